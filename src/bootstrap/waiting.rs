@@ -1,4 +1,4 @@
-//! Why a server has not bootstrapped yet, as values with stable codes.
+//! The reasons why a server has not bootstrapped a cluster yet. Each reason has a stable code.
 //!
 //! Tests and users match on the [codes](crate::docs::codes). The messages may change.
 
@@ -28,10 +28,10 @@ pub enum Waiting {
         /// The servers with a different setting.
         others: Vec<(NodeName, Expectation)>,
     },
-    /// Some servers or `retry_join` addresses do not respond, so they may already be in a cluster
-    /// (rules 4 and 5 of `src/docs/one-cluster.md`).
+    /// Some servers or `retry_join` addresses do not respond. This server waits, because it cannot
+    /// rule out that they already belong to a cluster (rules 4 and 5 of `src/docs/one-cluster.md`).
     UnknownPeers {
-        /// Servers that gossip knows and that did not answer.
+        /// Servers that were discovered through gossip but did not respond.
         silent: Vec<NodeName>,
         /// Addresses from `retry_join` that this server has not reached.
         unreached: Vec<Address>,
@@ -63,7 +63,7 @@ pub enum Waiting {
     Blocked {
         /// The id of the proposed cluster.
         cluster: ClusterId,
-        /// The bootstrap proposal's members that do not answer.
+        /// The servers in the proposed cluster that do not respond.
         silent: Vec<NodeName>,
     },
 }

@@ -1,9 +1,10 @@
-//! Unsupported Consul commands, with the reason and what to do instead.
+//! Lists the Consul commands that Quorate does not support. Each entry explains why, and what to do
+//! instead.
 
 use std::ffi::OsString;
 
-/// Consul commands that are not supported, such as `config read`, grouped by the explanation that
-/// is printed for them.
+/// The Consul commands that Quorate does not support, such as `config read`. Each entry pairs a
+/// list of commands with the explanation to print for them.
 pub(super) const ABSENT: &[(&[&str], &str)] = &[
     (
         &["exec"],

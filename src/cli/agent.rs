@@ -67,8 +67,8 @@ pub(super) fn check_query(text: &str) -> Result<(), String> {
         .map_err(|error| chain(&error))
 }
 
-/// Returns an error for each setting with an invalid value. These errors are printed together with
-/// errors about unknown flags.
+/// Returns an error message for each setting with an invalid value. When a command line has an
+/// unknown flag, this lets the user see the invalid values in the same run.
 ///
 /// Missing or conflicting settings are not reported, because a misspelt flag may have caused them.
 pub(super) fn invalid_values(matches: &ArgMatches) -> Vec<String> {

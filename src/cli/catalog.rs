@@ -95,7 +95,8 @@ pub(super) struct Services {
     agent: AgentOptions,
 }
 
-/// A catalogue node, decoded from either the API's node list or its list of service instances.
+/// A node in the catalogue. This type decodes entries of two API responses: the list of nodes, and
+/// the list of a service's instances.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Node {

@@ -70,7 +70,7 @@ pub(super) fn answer_shell(root: &Command, world: &mut World) -> bool {
     true
 }
 
-/// The possible completions of the last word of a line.
+/// Returns the tab completions for the last word of the command line `line`.
 fn candidates(root: &Command, line: &str) -> Vec<String> {
     let (before, last) = line.rsplit_once(char::is_whitespace).unwrap_or_default();
     let words = before.split_whitespace().skip(1);

@@ -1,7 +1,7 @@
 //! Options and environment variables with which commands find their agent.
 //!
-//! An option wins over the variables, and a `QUORATE_` variable over the `CONSUL_` variable with
-//! the same suffix.
+//! Command-line options take precedence over environment variables. `QUORATE_<NAME>` takes
+//! precedence over `CONSUL_<NAME>`.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,15 +18,15 @@ use crate::tls::Caller;
 /// Maximum size of a token file in bytes; far more than a UUID or a JWT needs.
 const TOKEN_BYTES_MAX: u64 = 64 * 1024;
 
-/// Environment variables for unsupported Consul features, without the `CONSUL_` prefix, each with
-/// an error message. Setting one is an error: ignoring it could send a request somewhere that the
-/// user did not intend.
+/// Environment variables for Consul features that Quorate lacks, as `(name, error message)`. The
+/// names omit the `CONSUL_` prefix. Commands reject these variables, because ignoring them could
+/// send a request somewhere that the user did not intend.
 const UNSUPPORTED: [(&str, &str); 2] = [
     ("NAMESPACE", "there are no namespaces"),
     ("PARTITION", "there are no partitions"),
 ];
 
-/// The `QUORATE_` and `CONSUL_` variables, by their full names.
+/// The `QUORATE_*` and `CONSUL_*` environment variables. The map keys include the prefix.
 pub(super) type Environment = BTreeMap<String, String>;
 
 /// Options of every command that talks to an agent.
@@ -147,7 +147,8 @@ impl ReadOptions {
 }
 
 impl AgentOptions {
-    /// Creates the client from the options and the environment.
+    /// Creates an HTTP client for the agent's API from the command-line options and environment
+    /// variables.
     pub(super) fn client(&self, env: &Environment) -> Result<Client, Failure> {
         let fail = |why: String| Failure::new(format!("Error connecting to Consul agent: {why}"));
         refuse_unsupported(env).map_err(fail)?;
@@ -181,8 +182,8 @@ impl AgentOptions {
         })
     }
 
-    /// The token, with Consul's precedence: `-token-file`, `-token`, `*_HTTP_TOKEN_FILE`,
-    /// `*_HTTP_TOKEN`.
+    /// Returns the API token. As in Consul, the sources are tried in this order: `-token-file`,
+    /// `-token`, then the environment variables `*_HTTP_TOKEN_FILE` and `*_HTTP_TOKEN`.
     fn token(&self, env: &Environment) -> Result<Option<Token>, String> {
         if let Some(path) = &self.token_file {
             return token_in(path).map(Some);
@@ -231,7 +232,8 @@ fn named<'a>(env: &'a Environment, name: &str) -> Option<(String, &'a str)> {
     })
 }
 
-/// Reads a boolean environment variable. Returns `unset` if it is not set.
+/// Reads a boolean environment variable. The `unset` parameter is the default for a missing
+/// variable.
 fn switch(env: &Environment, name: &str, unset: bool) -> Result<bool, String> {
     let Some((full, value)) = named(env, name) else {
         return Ok(unset);

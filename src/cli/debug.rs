@@ -21,7 +21,8 @@ use super::{Failure, World};
 use crate::config::parse_duration;
 use crate::http::Client;
 
-/// Minimum sampling interval. More samples would load the agent without showing anything new.
+/// Minimum interval between metrics samples. Sampling faster would add load on the agent without
+/// showing anything new.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Maximum length of a CPU profile that an agent records, in seconds.
 const PROFILE_SECONDS_MAX: u64 = 600;
@@ -38,7 +39,8 @@ enum Target {
     Pprof,
 }
 
-/// The files of the archive, and the endpoints that they come from.
+/// The files that `quorate debug` collects. Each entry holds the `-capture` target, the file name
+/// in the archive, and the API endpoint to fetch.
 const FILES: [(Target, &str, &str); 9] = [
     (Target::Agent, "agent.json", "/v1/agent/self"),
     (Target::Agent, "why.json", "/v1/agent/why"),
@@ -88,7 +90,7 @@ pub(super) struct Record {
 }
 
 impl Record {
-    /// Collects the files, and prints where they are.
+    /// Collects debug data from the agent, and prints the path where the data was saved.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         if self.since.is_some() {
             let text = "-since is not supported: for past logs, use `journalctl -u quorate \
@@ -137,7 +139,8 @@ impl Record {
         }
     }
 
-    /// Writes the requested files concurrently. Returns one error message per incomplete file.
+    /// Fetches the requested debug data and writes it to files, concurrently. Returns an error
+    /// message for each file that could not be completed.
     async fn collect_all(
         &self,
         client: &Client,
@@ -234,7 +237,8 @@ async fn download(
     Ok(())
 }
 
-/// Replaces a directory by an archive that only its owner can read.
+/// Packs `dir` into a `.tar.gz` archive, then deletes `dir`. Only the archive's owner can read the
+/// archive.
 fn pack(dir: &Path, archive: &Path) -> io::Result<()> {
     let file = OpenOptions::new()
         .write(true)

@@ -1,5 +1,5 @@
-//! `config explain`: every setting of an agent with its value, and the file, flag or default that
-//! set it.
+//! The `config explain` command. It prints the value of each agent setting, and says which file,
+//! flag or default supplied that value.
 
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _};
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! `info`: the state of an agent, and why it is not ready.
+//! The `info` command. It prints an agent's state, and can explain why the agent is not ready.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,8 @@ const SELF: &str = "/v1/agent/self";
 /// The endpoint that reports why an agent is not ready.
 const WHY: &str = "/v1/agent/why";
 
-/// Agent statistics that change constantly or with every write. When its output is not a terminal,
-/// `-watch` prints a line for each change. It skips these statistics, which would flood that
-/// output.
+/// Agent statistics that change constantly or with every write. `info -watch` omits them when
+/// writing to a pipe or file. There it prints a line per change, so they would flood the output.
 const VOLATILE: [&str; 7] = [
     "applied_index",
     "commit_index",
@@ -28,8 +27,8 @@ const VOLATILE: [&str; 7] = [
     "last_log_index",
 ];
 
-/// The most important agent statistics, in display order. The list is short enough for a 24-row
-/// terminal, where the agent's readiness takes the first two rows.
+/// The most important agent statistics, in display order. They must fit in a 24-row terminal, below
+/// two rows that show whether the agent is ready.
 const KEY_VALUES: [(&str, &[&str]); 2] = [
     (
         "raft",
@@ -123,8 +122,8 @@ impl Info {
         }
         let headline = match client.get(WHY, "", &[]).await.and_then(|got| got.json()) {
             Ok(why) => vec![why::headline(&why)],
-            // A Consul agent does not have this endpoint. Omit the headline, so that the command
-            // still works against Consul.
+            // Consul has no `/v1/agent/why` endpoint. Skip the readiness summary instead of
+            // failing, so that this command also works against a Consul agent.
             Err(ClientError::Status { .. }) => Vec::new(),
             Err(error) => return Err(failure(&error)),
         };

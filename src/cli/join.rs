@@ -35,9 +35,9 @@ impl Join {
         }
         let client = self.agent.client(&world.env)?;
         let mut joined = 0_usize;
-        // Users often pass a list of all servers, which includes this agent. The agent refuses to
-        // join itself, whereas Consul reports success. Collect those errors here, and report them
-        // only if no other address could be joined.
+        // Users often pass a list of all servers, including this agent. Unlike Consul, the agent
+        // returns an error when asked to join itself. Hold such errors back, and report them only
+        // if no join succeeds.
         let mut own = Vec::new();
         let mut params = vec![("others", "")];
         params.extend(self.wan.then_some(("wan", "1")));
@@ -76,7 +76,7 @@ impl Join {
     }
 }
 
-/// Whether the agent refused to join an address because it is the agent's own.
+/// Returns whether a join failed because the agent was asked to join its own address.
 fn is_own(error: &ClientError) -> bool {
     matches!(error, ClientError::Status { body, .. } if body.trim_end().ends_with(OWN_ADDRESS))
 }

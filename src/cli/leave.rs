@@ -45,8 +45,9 @@ impl Leave {
         Ok(())
     }
 
-    /// Asks the agent to leave, and polls its progress. Prints each completed step on standard
-    /// error. Steps that the polling missed are printed from the agent's final response.
+    /// Asks the agent to leave the cluster, and prints each completed step on standard error.
+    /// Progress is polled while the request is pending. The final response also lists the steps, so
+    /// none is missed.
     async fn stages(&self, client: &Client, world: &mut World) -> Result<(), ClientError> {
         let mut params = vec![("stages", "")];
         params.extend(self.force.then_some(("force", "")));

@@ -23,12 +23,13 @@ const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct Frame {
     /// The parts that are drawn in a terminal, from top to bottom.
     pub(super) parts: Vec<Part>,
-    /// The output to use when standard output is not a terminal. Each key names an item, such as a
-    /// member. The item's line is printed whenever it changes.
+    /// The lines to print when standard output is not a terminal. There is one line per item, such
+    /// as a cluster member, keyed by the item's name. A line is printed again whenever it changes.
     pub(super) lines: BTreeMap<String, String>,
 }
 
-/// Prints the state repeatedly until interrupted. Fails if the agent stops responding.
+/// Implements `-watch`: repeatedly calls `frame` and prints the result, until interrupted. Fails if
+/// the agent stops responding.
 pub(super) async fn watch(
     world: &mut World,
     mut frame: impl AsyncFnMut() -> Result<Frame, Failure>,
@@ -76,7 +77,8 @@ fn draw(world: &mut World, parts: &[Part]) {
     world.out.raw(screen);
 }
 
-/// One line for each new, changed or removed entry.
+/// Compares two refreshes of `-watch` output. Returns a line for each item that was added, changed
+/// or removed.
 fn changes(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Vec<String> {
     let changed = new
         .iter()

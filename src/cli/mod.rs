@@ -63,7 +63,8 @@ const ABOUT: &str = "Joins machines into one cluster, and serves its nodes, serv
 const DONE: u8 = 0;
 /// The exit code for a failure or wrong usage.
 const FAILED: u8 = 1;
-/// The exit code if nothing matches, or if fewer addresses were found than requested.
+/// The exit code if `members` finds no matching member, or if `discover` finds fewer addresses than
+/// `-at-least` requires.
 const NOTHING: u8 = 2;
 /// The exit code of `info -why` if the agent is not ready.
 const NOT_READY: u8 = 2;
@@ -89,7 +90,8 @@ pub struct World {
 }
 
 impl World {
-    /// The streams and the environment of the process. Variables that are not UTF-8 are left out.
+    /// Creates a `World` from this process's standard streams and environment. Skips environment
+    /// variables that are not valid UTF-8.
     pub fn of_process() -> Self {
         let is_ours = |name: &str| {
             name.starts_with("QUORATE_")

@@ -22,7 +22,7 @@ pub(super) struct Monitor {
 }
 
 impl Monitor {
-    /// Prints lines until an interrupt, or until the agent stops.
+    /// Prints the agent's log until the user interrupts the command or the agent stops.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         tokio::select! {
             biased;

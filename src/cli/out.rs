@@ -49,7 +49,7 @@ impl Out {
         self.is_terminal
     }
 
-    /// Rows and columns of the terminal; 24 and 80 if unknown.
+    /// Returns the terminal size as `(rows, columns)`, or `(24, 80)` if the size is unknown.
     pub(super) fn size(&self) -> (usize, usize) {
         let size = self.is_terminal.then(|| tcgetwinsize(io::stdout()));
         match size {
@@ -97,13 +97,14 @@ impl Out {
         }
     }
 
-    /// Prints bytes on standard output without sanitizing them, followed by a newline.
+    /// Prints bytes and a newline on standard output. Terminal control characters are passed
+    /// through unchanged.
     pub(super) fn raw_line(&mut self, bytes: impl AsRef<[u8]>) {
         self.raw(bytes);
         self.raw("\n");
     }
 
-    /// Prints bytes on standard output without sanitizing them.
+    /// Prints bytes on standard output unchanged, including any terminal control characters.
     pub fn raw(&mut self, bytes: impl AsRef<[u8]>) {
         let written = self.stdout.write_all(bytes.as_ref());
         self.is_broken |= written.is_err();
@@ -132,7 +133,7 @@ impl fmt::Debug for Out {
     }
 }
 
-/// Whether standard output is a pipe or socket whose other end is closed.
+/// Returns whether standard output is a pipe or socket that its reader has closed.
 fn has_no_reader() -> bool {
     let stdout = io::stdout();
     let mut polled = [PollFd::new(&stdout, PollFlags::empty())];

@@ -8,14 +8,14 @@ use clap::{ArgMatches, Command};
 use super::dashes::{FlagError, from_go_style};
 use super::{AGENT, DONE, FAILED, NO_COMMAND, World, absent, agent};
 
-/// Ways to ask for the version without a command.
+/// Flags that print the version without a subcommand, as in `quorate -v`.
 const VERSION: [&str; 4] = ["-v", "--v", "-version", "--version"];
 
 /// In Consul, this flag adds tab completion to the user's shell start-up files. Quorate accepts it
 /// so that installation scripts keep working, but only prints setup instructions.
 const AUTOCOMPLETE: [&str; 2] = ["-autocomplete-install", "--autocomplete-install"];
 
-/// What to print instead of running a command.
+/// A help or error message to print instead of running a command.
 #[derive(Debug)]
 pub(super) struct EarlyExit {
     text: String,
@@ -93,7 +93,8 @@ pub(super) fn parse(
         })
 }
 
-/// The subcommand names that a command line starts with: `["kv", "get"]` for `quorate kv get a`.
+/// Returns the subcommand names at the start of a command line. For example, `quorate kv get a`
+/// yields `["kv", "get"]`.
 pub(super) fn names(command: &Command, words: &[OsString]) -> Vec<String> {
     let mut below = command;
     let mut names = Vec::new();

@@ -1,4 +1,4 @@
-//! Child programs and signals, for commands that run for a long time.
+//! Helpers that let long-running commands start child processes and handle signals.
 
 use tokio::process::Command;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -21,7 +21,8 @@ pub(super) fn program_command(words: &[String], uses_shell: bool) -> Command {
     command
 }
 
-/// Listens for SIGINT and SIGTERM. Once a listener exists, these signals no longer end the process.
+/// Listens for SIGINT and SIGTERM. Once an `Interrupt` has been created, these signals no longer
+/// terminate the process.
 pub(super) struct Interrupt([Signal; 2]);
 
 impl Interrupt {

@@ -16,7 +16,7 @@ pub(super) struct Reload {
 }
 
 impl Reload {
-    /// Requests the reload, and waits for the result.
+    /// Asks the agent to reload its configuration, and waits for the result.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let response = client.put("/v1/agent/reload", "", &[], Bytes::new()).await;

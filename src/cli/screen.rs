@@ -23,7 +23,8 @@ pub(super) enum Part {
     /// Lines that are wrapped if too wide, so that no text is lost. Continuation rows are indented.
     Text {
         lines: Vec<String>,
-        /// The indentation in columns, at most half of the width.
+        /// How far to indent the continuation rows of a wrapped line, in columns. Capped at half
+        /// the terminal width.
         indent: usize,
     },
     /// Lines that are truncated if too wide, because their beginning matters most.
@@ -33,7 +34,8 @@ pub(super) enum Part {
     Columns {
         /// The rows, starting with the header.
         rows: Vec<Vec<String>>,
-        /// Headers of the columns that may be left out, least important first.
+        /// The columns that may be dropped if the terminal is too narrow, named by their headers.
+        /// The least important column comes first.
         optional: &'static [&'static str],
     },
 }
@@ -58,8 +60,8 @@ impl Part {
     }
 }
 
-/// The output for a terminal of this size. Rows that do not fit are left out, because they would
-/// make the terminal scroll.
+/// Renders `parts` and `footer` as one screen of terminal output. Rows that do not fit are omitted,
+/// so that the terminal does not scroll.
 pub(super) fn screen(parts: &[Part], footer: &str, (rows, width): (usize, usize)) -> String {
     let mut lines: Vec<String> = parts.iter().flat_map(|part| part.rows(width)).collect();
     // Reserve three rows at the bottom: an empty line, the footer, and the line with the cursor.
@@ -81,7 +83,8 @@ pub(super) fn screen(parts: &[Part], footer: &str, (rows, width): (usize, usize)
     screen
 }
 
-/// Formats a table, dropping `optional` columns in order while it is wider than `width`.
+/// Formats a table to fit in `width` characters. Drops the `optional` columns one at a time, until
+/// the table fits or no optional column is left.
 fn narrowed(mut rows: Vec<Vec<String>>, optional: &[&str], width: usize) -> Vec<String> {
     let mut optional = optional.iter();
     loop {

@@ -148,8 +148,8 @@ impl Deregister {
     }
 }
 
-/// The service definitions to act on, either from the flags or from `files`. Fails if any file is
-/// invalid.
+/// Returns the service definitions that the user gave, either through flags or in `files`. Fails if
+/// both or neither were given, or if a file is invalid.
 fn definitions(
     from_flags: Option<Value>,
     flag: &str,

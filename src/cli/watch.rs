@@ -14,7 +14,8 @@ use crate::http::Client;
 
 /// Delay after a failed request.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// The `wait` parameter of each blocking query. It must be below the HTTP client's timeout.
+/// How long the agent may hold a request open while waiting for a change. This is sent as the
+/// `wait` parameter, and must be shorter than the HTTP client's timeout.
 const WAIT: &str = "60s";
 
 /// Watch for changes and run a program on each change
@@ -141,8 +142,8 @@ impl Watch {
             state: self.state.clone().unwrap_or_default(),
             name: self.name.clone().unwrap_or_default(),
             filter: self.filter.clone().unwrap_or_default(),
-            // Leave these two unset. `fetch` adds the values of `-stale` and `-datacenter` to each
-            // request.
+            // Leave `is_stale` and `datacenter` unset. `fetch` already adds the `-stale` and
+            // `-datacenter` options to each request.
             is_stale: false,
             datacenter: String::new(),
         }
@@ -165,7 +166,8 @@ impl Watch {
         Ok((got.index(), got.json_or_null()?))
     }
 
-    /// Runs the program and waits for it to exit. Prints an error if it fails.
+    /// Runs the user's handler program with `answer` on its standard input, and waits for it to
+    /// exit. Prints an error if the program fails.
     async fn handle(&self, index: u64, answer: &Value, world: &mut World) {
         let mut command = program_command(&self.program, self.shell);
         command.env("CONSUL_INDEX", index.to_string());

@@ -2,7 +2,7 @@
 
 use crate::http::{SourceJson, WhyJson};
 
-/// Width of the label column in the report, including its padding.
+/// Width of the label column in the output of `info -why`, including padding.
 pub(super) const INDENT: usize = 11;
 
 /// Formats the report on why an agent is not ready. After a summary line, it explains the problem,
@@ -29,7 +29,8 @@ pub(super) fn lines(why: &WhyJson) -> Vec<String> {
     lines
 }
 
-/// The agent's reason code, such as `no-leader`, followed by its one-line summary.
+/// Formats the first line of an agent's readiness report: a code such as `no-leader`, then a short
+/// summary.
 pub(super) fn headline(why: &WhyJson) -> String {
     format!("{}: {}", why.code, why.line)
 }

@@ -24,7 +24,8 @@ with_unset! {
     pub struct Config {
         /// Name of this node; by default the host name.
         pub node_name: NodeName = "unset".parse().ok()?,
-        /// Id of this node; `None` to use the id in the data directory, or create one.
+        /// This node's id. If `None`, the agent uses the id stored in its data directory, or
+        /// generates a new id.
         pub node_id: Option<NodeId>,
         /// Datacenter of this node.
         pub datacenter: Datacenter = "unset".parse().ok()?,
@@ -42,7 +43,8 @@ with_unset! {
         /// The files and directories that the settings were read from, if `auto_reload_config` is
         /// on.
         pub config_paths: Vec<PathBuf>,
-        /// Whether `-dev` was given: one server, in memory, on loopback.
+        /// Whether `-dev` was given. Development mode runs a single server on the loopback address
+        /// and keeps all data in memory.
         pub dev: bool,
         /// Server or client.
         pub mode: Mode = Mode::Client,
@@ -111,7 +113,7 @@ with_unset! {
         pub https_port: Option<u16>,
         /// The DNS settings.
         pub dns: DnsConfig = DnsConfig::unset()?,
-        /// The settings of the HTTP API, except addresses.
+        /// The HTTP API's settings, except for its listen addresses.
         pub http: HttpConfig,
         /// The web page.
         pub ui: UiConfig,
@@ -133,14 +135,14 @@ with_unset! {
         pub raft_multiplier: u8,
         /// How long a request is held while there is no leader.
         pub rpc_hold_timeout: Duration,
-        /// Log entries between two snapshots; at least 1.
+        /// The number of raft log entries between one snapshot and the next. At least 1.
         pub raft_snapshot_threshold: u64,
-        /// Log entries kept after a snapshot; at least 1.
+        /// The number of raft log entries to keep after taking a snapshot. At least 1.
         pub raft_trailing_logs: u64,
         /// The initial autopilot settings. The cluster's first leader writes them to the replicated
         /// state.
         pub autopilot: AutopilotConfig,
-        /// How long open requests may continue when this server leaves or stops.
+        /// How long in-flight requests get to finish when this server leaves the cluster or stops.
         pub leave_drain_time: Duration,
         /// A server refuses to start if it has been offline for longer than this; at least 6 hours.
         pub server_rejoin_age_max: Duration,
@@ -152,7 +154,7 @@ with_unset! {
         pub log_level: LogLevel = LogLevel::Info,
         /// Log JSON.
         pub log_json: bool,
-        /// The log file, in addition to standard output.
+        /// A file to write the log to. The log still goes to standard output as well.
         pub log_file: Option<PathBuf>,
         /// When to rotate the log file, and how many rotated files to keep.
         pub log_rotation: Rotation,
@@ -166,8 +168,8 @@ with_unset! {
 }
 
 impl Config {
-    /// All settings and their values, with the names and nesting of a JSON configuration file.
-    /// Secrets and credentials are redacted.
+    /// Returns all settings and their values, structured like a JSON configuration file. Secrets
+    /// and credentials are redacted.
     pub fn describe(&self) -> Value {
         let mut shown = Map::new();
         for setting in SETTINGS {
@@ -228,7 +230,7 @@ impl Config {
         files.flatten().chain(self.config_paths.clone()).collect()
     }
 
-    /// Whether this server forms a cluster alone: with `bootstrap` or `-dev`.
+    /// Returns whether this server forms a cluster alone, as it does with `bootstrap` or `-dev`.
     pub const fn founds_alone(&self) -> bool {
         matches!(self.mode, Mode::Server) && (self.bootstrap || self.dev)
     }
@@ -247,7 +249,8 @@ impl Config {
         SocketAddr::new(self.bind_addr, self.ports.server)
     }
 
-    /// The listen addresses for HTTPS if `is_tls`, otherwise for HTTP. Defaults to `client_addrs`.
+    /// Returns the addresses that the API listens on: for HTTPS if `is_tls`, otherwise for plain
+    /// HTTP. Falls back to `client_addrs` if that protocol has no addresses configured.
     pub(super) fn api_addrs(&self, is_tls: bool) -> Vec<ApiAddress> {
         let own = if is_tls {
             &self.https_addrs
@@ -304,7 +307,7 @@ fn put(shown: &mut Map<String, Value>, key: &str, value: Value) {
     }
 }
 
-/// Strings that may contain credentials, which `Debug` hides.
+/// A list of strings that may contain credentials. The `Debug` output hides the credentials.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Texts(Vec<String>);
 
@@ -339,14 +342,14 @@ pub struct Ports {
     pub server: u16,
     /// Gossip, over TCP and UDP.
     pub serf_lan: u16,
-    /// The HTTP API; `None` if it is off.
+    /// The port of the HTTP API, or `None` if plain HTTP is disabled.
     pub http: Option<u16>,
 }
 
 /// The mode of an agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// Stores the state and takes part in raft.
+    /// A server stores the cluster's state and takes part in raft.
     Server,
     /// Forwards requests to servers.
     Client,

@@ -21,7 +21,8 @@ const HCL: &str = "hcl";
 /// error.
 const EXTRA: &str = "extra";
 
-/// Heading for the flags that are not settings.
+/// The `--help` heading for flags that say where the configuration comes from, such as
+/// `-config-file`.
 const SOURCES_HEADING: &str = "Configuration sources";
 
 /// Builds the clap command for `agent`.
@@ -114,7 +115,7 @@ pub(super) struct CommandLine {
     pub(super) paths: Vec<PathBuf>,
     /// The value of `-config-format`.
     pub(super) format: Option<String>,
-    /// The strings of `-hcl`, in the order given.
+    /// The configuration snippets passed with `-hcl` flags, in command-line order.
     pub(super) fragments: Vec<String>,
     /// The settings that were given as flags, with their values, in the order of `settings::all`.
     pub(super) flags: Vec<(&'static Setting, String)>,
@@ -123,8 +124,8 @@ pub(super) struct CommandLine {
 }
 
 impl CommandLine {
-    /// Extracts the `agent` flags from clap's `matches`. These normally come from [`command()`]. If
-    /// they come from a command that lacks some of the flags, those flags are treated as not given.
+    /// Extracts the flags of `quorate agent` from a parsed command line. The parser does not have
+    /// to be [`command()`]: a flag that the parser does not define counts as not given.
     pub(super) fn from_matches(matches: &ArgMatches) -> Self {
         let flags = settings::all().flat_map(|setting| {
             let texts = setting
@@ -142,8 +143,8 @@ impl CommandLine {
         }
     }
 
-    /// The error to report if there are positional arguments. As in Go, the first positional
-    /// argument ends flag parsing, so any flags after it were not read.
+    /// Returns an error if there are positional arguments, which `quorate agent` does not accept.
+    /// Flag parsing stops at the first such argument, as in Go, so any later flags were not read.
     pub(super) fn extra_error(&self) -> Option<ConfigError> {
         let first = self.extra.first()?;
         let extra = self.extra.join(" ");
@@ -192,7 +193,7 @@ fn texts(matches: &ArgMatches, id: &str) -> Vec<String> {
     found.into_iter().flatten().cloned().collect()
 }
 
-/// The files and directories in one list, in the order given.
+/// Returns the paths from all `-config-file` and `-config-dir` flags, in command-line order.
 fn paths(matches: &ArgMatches) -> Vec<PathBuf> {
     let mut found: Vec<(usize, PathBuf)> = Vec::new();
     for id in [CONFIG_FILE, CONFIG_DIR] {

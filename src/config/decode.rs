@@ -17,7 +17,7 @@ use crate::types::parse_switch;
 pub(super) struct ShapeError {
     /// Where the value was set.
     pub(super) place: Place,
-    /// The value as the error message shows it.
+    /// The rejected value, formatted for the error message.
     pub(super) found: String,
 }
 

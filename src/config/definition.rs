@@ -7,7 +7,8 @@ use figment::value::{Dict, Value};
 
 use super::syntax::{Entry, Tree};
 
-/// Keys whose value is always a list of blocks, even if a file has only one.
+/// Configuration keys that always hold a list of blocks. A single block under such a key becomes a
+/// list with one element.
 const LISTS: [&str; 4] = ["checks", "paths", "services", "upstreams"];
 
 /// Converts a parsed block to a `figment` value, dropping `null` entries. Nested blocks with the

@@ -15,7 +15,8 @@ with_unset! {
         pub addrs: Vec<IpAddr>,
         /// The port for UDP and TCP: `ports.dns`. `None` if it is off, 0 for any free port.
         pub port: Option<u16>,
-        /// The domain: in lower case, with a dot at its end.
+        /// The DNS domain that the agent answers queries for. It is in lower case and ends with a
+        /// dot.
         pub domain: String = "consul.".to_owned(),
         /// A second domain, in the same form.
         pub alt_domain: Option<String>,
@@ -23,7 +24,7 @@ with_unset! {
         pub recursors: Vec<SocketAddr>,
         /// Whether any server may answer, and not only the leader.
         pub allow_stale: bool,
-        /// Maximum staleness of data from a server other than the leader.
+        /// How out of date a follower's data may be when the follower answers a DNS query.
         pub max_stale: Duration,
         /// The TTL of answers about nodes.
         pub node_ttl: Duration,
@@ -33,7 +34,7 @@ with_unset! {
         /// Omit service instances whose health status is `warning`. Instances that are `critical`
         /// are always omitted.
         pub only_passing: bool,
-        /// Maximum number of records over UDP for clients without EDNS.
+        /// Maximum number of records in a UDP response to a client that does not support EDNS.
         pub udp_answer_limit: usize,
         /// Maximum number of addresses in a response; 0 for no limit.
         pub a_record_limit: usize,
@@ -41,7 +42,7 @@ with_unset! {
         pub enable_truncate: bool,
         /// Do not compress names in answers.
         pub disable_compression: bool,
-        /// Add the metadata of nodes as additional TXT records.
+        /// Whether DNS responses include node metadata as additional TXT records.
         pub enable_additional_node_meta_txt: bool,
         /// The time limit for one recursor.
         pub recursor_timeout: Duration,

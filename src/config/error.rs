@@ -1,8 +1,8 @@
-//! The errors of a configuration, each on one line.
+//! Errors found while loading a configuration. Each error prints as a single line.
 
 use std::fmt;
 
-/// All errors in a configuration, in the order in which they were found; at least one.
+/// A nonempty list of configuration errors, in the order in which they were found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigErrors(Vec<ConfigError>);
 
@@ -159,7 +159,7 @@ pub enum ConfigError {
     MisplacedArguments {
         /// The words, separated by spaces.
         arguments: String,
-        /// What was probably meant, if that can be guessed.
+        /// A suggested correction, if the user's intent can be guessed.
         hint: String,
     },
     /// `validate` was given no file or directory. The message matches Consul's.
@@ -180,8 +180,8 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    /// Whether this error kept a file or other input from being read, so that its settings are
-    /// missing.
+    /// Returns whether this error prevented some input, such as a file, from being read. The
+    /// settings in that input then appear to be missing.
     pub(super) const fn hides_settings(&self) -> bool {
         matches!(
             self,
@@ -193,7 +193,8 @@ impl ConfigError {
         )
     }
 
-    /// For an unknown setting name, the setting that the user probably meant.
+    /// If this error is about an unknown setting name, returns the name that the user probably
+    /// meant.
     pub(super) const fn meant(&self) -> Option<&'static str> {
         match self {
             Self::UnknownKey { nearest, .. } => *nearest,

@@ -13,7 +13,8 @@ use super::report::Report;
 use super::syntax::Format;
 use crate::host::open_regular;
 
-/// Maximum file size in bytes: a hundred times the longest example in Consul's documentation.
+/// Maximum size of a configuration file, in bytes. This is a hundred times the size of the longest
+/// example in Consul's documentation.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// A file and its format.

@@ -1,4 +1,4 @@
-//! The settings of the HTTP API: its addresses and its rules.
+//! The HTTP API's settings: listen addresses, limits and access restrictions.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +15,7 @@ pub(super) const UNIX: &str = "unix://";
 /// larger commands.
 pub const WRITE_BYTES_MAX: usize = 4 << 20;
 
-/// An address of the API without its port.
+/// An address that the HTTP API listens on. The port is configured separately.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ApiAddress {
     /// An IP address of this machine.

@@ -1,4 +1,5 @@
-//! Classifies the entries of `retry_join` and `start_join`, for validation and for the agent.
+//! Tells whether a `retry_join` or `start_join` entry is an address or a `provider=...` string.
+//! Both configuration validation and the running agent use this.
 
 use crate::types::{Address, AddressError};
 

@@ -18,18 +18,20 @@ use super::report::Report;
 use super::settings::{self, Setting};
 use super::syntax::{Entry, Tree};
 
-/// Maximum total number of values in all files and flags. The limit keeps merging fast, since each
-/// value is merged separately. It is far above the number of settings.
+/// Maximum number of values in all configuration files and flags combined. Values are merged one at
+/// a time, so an unlimited number could make loading slow. The limit is far higher than the number
+/// of known settings.
 const VALUES_MAX: usize = 4096;
 
-/// Pairs each singular key with its list setting. For example, a `service` block is appended to
-/// `services`.
+/// Maps singular block names to the list settings that they add to. For example, a `service` block
+/// is appended to `services`.
 const SINGULAR: [(&str, &str); 2] = [("service", "services"), ("check", "checks")];
 
 /// A deprecated setting. As in Consul, using it implies `acl.enabled = true`.
 const ACL_DATACENTER: &str = "acl_datacenter";
 
-/// A figment layer that holds a single value of a setting: a scalar, list element or map entry.
+/// One configuration value, wrapped so that the `figment` crate can merge it. The value is a
+/// scalar, a list element or a map entry.
 pub(super) struct Layer {
     setting: &'static Setting,
     value: Value,
@@ -48,7 +50,8 @@ impl figment::Provider for Layer {
     }
 }
 
-/// Collects one figment layer per value. Later layers override earlier ones.
+/// Collects configuration values for the `figment` crate to merge. Each value becomes a separate
+/// layer, and later layers override earlier ones.
 pub(super) struct Layers<'r> {
     given: Vec<Layer>,
     report: &'r mut Report,
@@ -62,7 +65,8 @@ impl<'r> Layers<'r> {
         }
     }
 
-    /// Returns the layers in merge order, and the report with the errors and warnings so far.
+    /// Returns the collected configuration values in merge order. Also returns the errors and
+    /// warnings found so far.
     pub(super) fn finish(self) -> (Vec<Layer>, &'r mut Report) {
         (self.given, self.report)
     }
@@ -147,7 +151,8 @@ impl<'r> Layers<'r> {
         }
     }
 
-    /// Adds a block. As in Consul, names are not case-sensitive.
+    /// Adds the settings in a configuration block. `prefix` is the block's dotted path, and is
+    /// empty at the top level. As in Consul, setting names are case-insensitive.
     fn add_block(&mut self, prefix: &str, entries: Vec<Entry>, place: &Place) {
         for entry in entries {
             let name = entry.key.to_lowercase();
@@ -170,7 +175,8 @@ impl<'r> Layers<'r> {
         }
     }
 
-    /// Adds a block, or a list of blocks, which are merged.
+    /// Adds the settings inside the configuration block named `key`. If `tree` is a list of blocks,
+    /// adds the settings from all of them.
     fn add_nested(&mut self, key: &str, tree: Tree, place: &Place) {
         match tree {
             Tree::Null => {}

@@ -1,4 +1,4 @@
-//! The host name and the addresses of this machine. Nothing is sent over the network.
+//! Reads this machine's host name and IP addresses, without sending anything over the network.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,7 +17,7 @@ use crate::types::NodeId;
 pub(super) struct Machine {
     /// The host name, if there is one.
     pub(super) host_name: Option<String>,
-    /// The addresses of its interfaces, as the system lists them.
+    /// The addresses of the machine's network interfaces, as the operating system lists them.
     pub(super) interfaces: Vec<Interface>,
     /// Whether this is the made-up machine that `quorate validate` uses. If so, an address template
     /// such as `{{ GetPrivateIP }}` produces an address even if it matches no interface.
@@ -65,7 +65,7 @@ impl Machine {
     /// matches no interface expands to nothing.
     ///
     /// # Errors
-    /// If a template is invalid. The text continues a sentence that starts with `KEY = VALUE`.
+    /// Fails if a template is invalid. The message is worded to follow the prefix `KEY = VALUE`.
     pub(super) fn expand(&self, text: &str) -> Result<String, String> {
         if !text.contains("{{") {
             return Ok(text.to_owned());
@@ -78,8 +78,8 @@ impl Machine {
         })
     }
 
-    /// Returns the error text for an address template that matched no interface. The text continues
-    /// a sentence that starts with `KEY = VALUE`.
+    /// Returns the error message for an address template, such as `{{ GetPrivateIP }}`, that
+    /// matched no network interface. The message is worded to follow the prefix `KEY = VALUE`.
     pub(super) fn no_match_reason(&self) -> String {
         let addrs = self.interfaces.iter();
         let addrs: Vec<String> = addrs
@@ -177,8 +177,8 @@ fn interface(
     }
 }
 
-/// The flags of each interface. `/sys/class/net` is not used, because it may show another network
-/// namespace.
+/// Returns the flags of each network interface, by name. This avoids `/sys/class/net`, which may
+/// list the interfaces of another network namespace.
 fn flags() -> BTreeMap<String, Flags> {
     let found = getifaddrs().into_iter().flatten();
     found.map(|one| (one.interface_name, one.flags)).collect()

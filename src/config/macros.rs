@@ -4,7 +4,8 @@
 /// blank struct that the settings are then applied to. A field declared as `name: Type = expr`
 /// starts as `expr`. Other fields start with their type's default.
 ///
-/// A public `Default` is not used instead, because the blank struct is not a valid configuration.
+/// The struct does not implement `Default`, because that would make the blank value public. The
+/// blank value is not a valid configuration.
 macro_rules! with_unset {
     (@value) => { Default::default() };
     (@value $value:expr) => { $value };

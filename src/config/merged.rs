@@ -32,7 +32,7 @@ impl Merged {
         self.root.find_ref(key)
     }
 
-    /// The value of a setting as a string, unless it is empty.
+    /// Returns the value of a string setting, or `None` if it is missing or empty.
     pub(super) fn text(&self, key: &str) -> Option<&str> {
         self.find(key)?.as_str().filter(|text| !text.is_empty())
     }
@@ -49,8 +49,9 @@ impl Merged {
         source.map_or_else(|| "default".to_owned(), ToString::to_string)
     }
 
-    /// Where a setting was set, such as a file position or a flag. A list or map may have several
-    /// origins; a setting that was not given has none.
+    /// Returns where the setting `key` was given, such as a file position or a flag. The elements
+    /// of a list or map may come from several places. The result is empty if the setting has no
+    /// value.
     pub(super) fn places(&self, key: &str) -> Vec<String> {
         let mut places = Vec::new();
         let elements: Vec<&Value> = match self.find(key) {
@@ -69,7 +70,8 @@ impl Merged {
     }
 }
 
-/// A value as it is written in a file, without quotes; lists and blocks are abbreviated.
+/// Formats a configuration value as text. Strings are not quoted. Nonempty lists and blocks become
+/// `[...]` and `{...}`.
 pub(super) fn plain_text(value: &Value) -> String {
     match value {
         Value::String(_, text) => text.clone(),

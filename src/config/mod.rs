@@ -74,8 +74,8 @@ pub type QueryCheck = fn(&str) -> Result<(), String>;
 pub struct Loaded {
     /// The configuration.
     pub config: Config,
-    /// Warnings, which the caller logs once logging has started. Where Consul has the same warning,
-    /// the wording is Consul's.
+    /// Warnings about the configuration. The caller should log them once logging is set up.
+    /// Warnings that also exist in Consul use Consul's wording.
     pub warnings: Vec<String>,
 }
 
@@ -97,7 +97,7 @@ pub fn load(matches: &ArgMatches, check_query: QueryCheck) -> Result<Loaded, Con
 /// the value of `-config-format`, if given.
 ///
 /// # Errors
-/// All errors found. None of them depends on the name or addresses of this machine.
+/// Returns every error found. Validation does not depend on the local host name or addresses.
 pub fn load_files(
     paths: &[PathBuf],
     format: Option<&str>,
@@ -122,7 +122,7 @@ pub fn load_files(
 pub fn load_services(paths: &[PathBuf]) -> Result<Vec<serde_json::Value>, ConfigErrors> {
     let given = CommandLine {
         paths: paths.to_vec(),
-        // Supply a dummy `data_dir`, the only required setting. Nothing is stored there.
+        // Loading fails without a `data_dir`, so supply a dummy path. Nothing is written there.
         fragments: vec!["data_dir = \"/\"".to_owned()],
         ..CommandLine::default()
     };
@@ -135,8 +135,8 @@ fn load_given(
     check_query: QueryCheck,
     machine: &Machine,
 ) -> Result<(Loaded, Merged), ConfigErrors> {
-    // A positional argument stops flag parsing, so later flags were not read. Report only this
-    // error, because the missing flags could cause misleading errors.
+    // A stray positional argument stops flag parsing, so any flags after it were not read. Report
+    // the stray argument and stop. Validating without those flags could give misleading errors.
     if let Some(error) = given.extra_error() {
         return Err(ConfigErrors::one(error));
     }

@@ -11,7 +11,8 @@ pub(super) enum Place {
     Default,
     /// A flag of the command line, without its dash.
     Flag(&'static str),
-    /// A position in a document. The string is the file's path, or `-hcl#N` for the Nth `-hcl` flag.
+    /// A position in a configuration file or in the text of an `-hcl` flag. The string is the
+    /// file's path, or `-hcl#N` for the Nth such flag.
     Document(String, Position),
 }
 
@@ -21,8 +22,8 @@ impl Place {
         Self::Document(name, Position::START)
     }
 
-    /// Returns the place at `pos` in the same document. A flag or default has no position, and is
-    /// returned unchanged.
+    /// Returns a `Place` that points to `pos` in the same file or `-hcl` text as `self`. If `self`
+    /// is a flag or a default, it has no position and is returned unchanged.
     pub(super) fn at(&self, pos: Position) -> Self {
         match self {
             Self::Document(name, _) => Self::Document(name.clone(), pos),

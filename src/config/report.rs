@@ -19,7 +19,8 @@ impl Report {
     /// Removes errors that an earlier error may have caused. For example, a setting can seem
     /// missing only because its file was unreadable or its name was misspelt.
     ///
-    /// The first `found` errors were reported before validation began, and are always kept.
+    /// `found` is the number of errors that were reported before validation began. Those errors are
+    /// always kept.
     pub(super) fn drop_consequences(&mut self, found: usize) {
         let mut checked = self.errors.split_off(found.min(self.errors.len()));
         let is_partial = self.errors.iter().any(ConfigError::hides_settings);
@@ -35,7 +36,7 @@ impl Report {
         self.errors.extend(checked);
     }
 
-    /// Whether the value of a setting was refused.
+    /// Returns whether an invalid value has already been reported for `setting`.
     pub(super) fn is_invalid(&self, setting: &str) -> bool {
         let mut errors = self.errors.iter();
         errors.any(|error| matches!(error, ConfigError::Value { key, .. } if *key == setting))

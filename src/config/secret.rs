@@ -1,4 +1,4 @@
-//! The gossip key, in a type that never shows it.
+//! A wrapper for the gossip encryption key that keeps the key from being printed.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ impl GossipKey {
     /// Parses a key in base64.
     ///
     /// # Errors
-    /// What is wrong, without any part of the key.
+    /// Fails if the encoding or length is invalid. The message never includes any part of the key.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         const HOW: &str = "generate one with `quorate keygen`";
         let text: String = text.split_whitespace().collect();

@@ -2,8 +2,11 @@
 
 use serde_json::Value;
 
-/// Services, checks and watches from configuration files, in file order and not yet validated. Keys
-/// keep their `snake_case` spelling, and a single block is a JSON object, not a list.
+/// The service, check and watch definitions from the configuration files, as unvalidated JSON in
+/// file order.
+///
+/// Keys keep their `snake_case` spelling. A single nested block, such as `check { ... }`, becomes a
+/// JSON object and not a one-element list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Definitions {
     /// From `service` and `services`.
@@ -31,8 +34,8 @@ pub enum ScriptChecks {
 pub struct UiConfig {
     /// Whether the web page is served.
     pub enabled: bool,
-    /// The page's path, with a slash at both ends.
+    /// The URL path of the web UI. It starts and ends with a slash, as in `/ui/`.
     pub content_path: String,
-    /// The name of this cluster on the page, to tell clusters apart.
+    /// A cluster name to display in the web UI, so that users can tell clusters apart.
     pub label: Option<String>,
 }

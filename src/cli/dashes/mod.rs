@@ -57,14 +57,15 @@ fn did_you_mean(nearest: Option<&str>) -> String {
     nearest.map_or_else(String::new, |name| format!("; did you mean -{name}?"))
 }
 
-/// Converts Go-style arguments, starting with the program's name, to equivalent ones for clap.
+/// Converts Go-style arguments such as `-node a` to clap's form, `--node=a`. The first item of
+/// `words` is the program name.
 ///
 /// Flags of subcommands are converted too. A flag whose value is optional has to be declared with
 /// `require_equals`. `-h`, `-help`, `-v` and `-version` become clap's own flags, unless the command
 /// has flags with these names.
 ///
-/// Words that Go would refuse are left out and returned as errors. A word without a dash after an
-/// unknown flag counts as that flag's value.
+/// Arguments that Go's parser would reject are dropped and returned as errors. If an unknown flag
+/// is followed by a word without a dash, that word is taken to be the flag's value.
 pub(super) fn from_go_style(
     command: &Command,
     words: impl IntoIterator<Item = OsString>,
@@ -170,7 +171,8 @@ impl<'c> Scope<'c> {
             .chain(self.globals.iter().copied())
     }
 
-    /// Converts a flag, and the next word if that is its value.
+    /// Converts a Go-style flag such as `-name` to clap's syntax. If the flag's value is a separate
+    /// argument, takes that argument from `words`.
     fn convert_flag(
         &self,
         name: &str,
@@ -235,8 +237,8 @@ impl<'c> Scope<'c> {
     }
 }
 
-/// Returns why `value` is invalid for this flag, if it is. Each value is checked separately so that
-/// all errors can be reported; clap stops at the first.
+/// Validates `value` for the flag `arg`, and returns a message if the value is invalid. clap stops
+/// at its first error, so values are checked one at a time in order to report every error.
 fn why_invalid(arg: &Arg, value: &OsStr) -> Option<String> {
     let alone = Arg::new("value")
         .value_parser(arg.get_value_parser().clone())
@@ -250,7 +252,7 @@ fn why_invalid(arg: &Arg, value: &OsStr) -> Option<String> {
     Some(match error.source() {
         Some(why) if why.is::<std::num::ParseIntError>() => format!("{why}; expected an integer"),
         Some(why) => why.to_string(),
-        // An empty path, or a string that is not UTF-8: clap reports this error later.
+        // The value is an empty path or is not UTF-8. Let clap report that later.
         None if possible.is_empty() => return None,
         None => format!("expected one of {}", possible.join(", ")),
     })
@@ -265,7 +267,7 @@ fn is_named(arg: &Arg, name: &str) -> bool {
         || (letter.is_some() && arg.get_short() == letter)
 }
 
-/// Whether clap accepts no value for this flag.
+/// Returns whether `arg` is a plain switch, meaning a flag that takes no value in clap.
 fn is_switch(arg: &Arg) -> bool {
     matches!(
         arg.get_action(),

@@ -1,4 +1,5 @@
-//! Explains why each instance was used or left out.
+//! Formats the output of `discover -explain`, which shows why each cloud instance was included in
+//! the result or left out.
 
 use quorate_providers::{Fate, Instance};
 
@@ -41,7 +42,8 @@ fn line(instance: &Instance, fate: &Fate) -> String {
     }
 }
 
-/// Whether an instance was kept, dropped or unreachable, and the reason if there is one.
+/// Describes what discovery did with a cloud instance. Returns a label, such as `kept`, and the
+/// reason if the instance was not kept.
 pub(super) fn fate(fate: &Fate) -> (&'static str, Option<&str>) {
     match fate {
         Fate::Kept(_) => ("kept", None),

@@ -1,7 +1,8 @@
-//! Everything that is known about each address, as one JSON object for programs.
+//! Implements `discover -json`, which prints a single JSON object with the details of every address
+//! found.
 //!
-//! The fields are part of the command's interface: new ones may be added, but none is removed or
-//! changed. Unknown values are `null`.
+//! Programs depend on this format. Fields may be added, but must never be removed or changed.
+//! Unknown values are `null`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +52,7 @@ fn answers<'a>(all: &'a [Finished<'_>]) -> impl Iterator<Item = (&'a Finished<'a
     })
 }
 
-/// One JSON object for each distinct address that the lookups found.
+/// Returns one JSON object for each distinct address in the lookup results.
 fn contacts(all: &[Finished<'_>]) -> Vec<Value> {
     let mut printed = BTreeSet::new();
     let mut found = Vec::new();
@@ -138,7 +139,8 @@ fn errors(all: &[Finished<'_>]) -> Vec<Value> {
     all.iter().filter_map(of).collect()
 }
 
-/// Every instance that a provider listed, and whether it was kept or dropped.
+/// Returns a JSON object for each cloud instance that a provider listed. The object says whether
+/// the instance was kept or dropped.
 fn instances(all: &[Finished<'_>]) -> Vec<Value> {
     let of = |(finished, answer)| {
         let (finished, answer): (&Finished<'_>, &Answer) = (finished, answer);

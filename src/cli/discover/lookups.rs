@@ -18,7 +18,8 @@ pub(super) enum Outcome {
     Refused(QueryError),
     /// The lookup failed.
     Failed(ResolveError),
-    /// The lookup succeeded, although some parts (such as a region) may be missing.
+    /// The provider returned a result. The result may be incomplete, for example if one cloud
+    /// region could not be read.
     Answered(Answer),
 }
 
@@ -43,7 +44,7 @@ impl Finished<'_> {
     }
 }
 
-/// The `provider=...` strings, and how to resolve them.
+/// Looks up the addresses for a list of `provider=...` strings.
 #[derive(Debug)]
 pub(super) struct Lookups<'a> {
     texts: &'a [String],
@@ -127,8 +128,8 @@ impl<'a> Lookups<'a> {
     }
 }
 
-/// Returns the error messages for a lookup. Even a successful lookup can have some, if a region
-/// could not be read or no address was found.
+/// Returns the error messages for an address lookup. A successful lookup also produces messages if
+/// it could not read a cloud region or found no address.
 pub(super) fn problems(finished: &Finished<'_>) -> Vec<String> {
     match &finished.outcome {
         Outcome::Refused(error) => vec![query_error(finished.text, error)],

@@ -117,8 +117,8 @@ struct Count {
 }
 
 impl Count {
-    /// Adds one lookup to the totals, except to `found`. The caller sets that field after it has
-    /// removed duplicate addresses.
+    /// Counts the outcome of one address lookup. This does not update `found`, because the caller
+    /// must remove duplicate addresses first.
     const fn add(&mut self, outcome: &Outcome) {
         match outcome {
             Outcome::Refused(_) | Outcome::Failed(_) => self.missing += 1,
@@ -129,8 +129,8 @@ impl Count {
         }
     }
 
-    /// Returns the exit code. If the result is incomplete and also has fewer than `at_least`
-    /// addresses, the code for too few addresses wins.
+    /// Returns the exit code of `quorate discover`. Finding fewer than `at_least` addresses takes
+    /// precedence over a partial result.
     const fn code(self, at_least: usize) -> u8 {
         if self.answered == 0 {
             FAILED
@@ -194,9 +194,9 @@ impl Discover {
         })
     }
 
-    /// Fails if an option follows the first `provider=...` argument. As in Go, option parsing stops
-    /// at the first positional argument, so the option would be read as part of the provider
-    /// string.
+    /// Fails if an option comes after the first positional argument, as in `provider=aws -json`.
+    /// Option parsing stops at that argument, as in Go, so `-json` would become part of the
+    /// `provider=...` string.
     fn refuse_late_options(&self) -> Result<(), Failure> {
         match self.words.iter().skip(1).find(|word| word.starts_with('-')) {
             Some(word) => {
@@ -240,7 +240,7 @@ fn query_error(text: &str, error: &QueryError) -> String {
     format!("{words}\n{}", indented.join("\n"))
 }
 
-/// An error with its causes, one per line.
+/// Formats `error` with the prefix `what`, followed by one line for each underlying cause.
 fn chain(what: &str, error: &dyn Error) -> String {
     let mut lines = vec![format!("{what}: {error}")];
     let mut cause = error.source();

@@ -1,4 +1,4 @@
-//! Prints how `provider=...` strings are parsed, and whether they are valid, without a lookup.
+//! Parses or validates `provider=...` strings and prints the result. No provider is contacted.
 
 use quorate_providers::{Query, QueryError, read_pairs, redact_value};
 use serde_json::{Map, Value};

@@ -61,9 +61,8 @@ fn is_bare(key: &str) -> bool {
     !key.is_empty() && !key.contains([' ', '"'])
 }
 
-/// Whether it is safe to put quotes around the value of a `key=value` argument. A malformed value,
-/// such as one that starts with `=` or contains a quote, stays unquoted so that the parser reports
-/// it.
+/// Returns whether the value of a `key=value` argument may be wrapped in quotes. A malformed value,
+/// such as `=x` or `a"b`, must stay unquoted so that the parser reports the mistake.
 fn is_plain(value: &str) -> bool {
     !value.is_empty() && !value.starts_with([' ', '=']) && !value.contains(['"', '\n'])
 }

@@ -55,8 +55,8 @@ pub(in crate::cli) struct Get {
 }
 
 impl Get {
-    /// Reads the key or keys and prints them. A key that does not exist is an error, an empty list
-    /// is not.
+    /// Reads the requested keys and prints them. Fails if a single requested key does not exist.
+    /// Listing a prefix that has no keys is not an error.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let key = one_key(&self.args)?;
         if key.is_empty() && !self.recurse && !self.keys {
@@ -145,7 +145,8 @@ impl Get {
         Ok(())
     }
 
-    /// The value as it is printed: its bytes, or base64.
+    /// Returns the value of a KV entry for printing. The result is base64 if `-base64` was given,
+    /// and the raw bytes otherwise.
     fn value(&self, entry: &LockedKvJson) -> Result<Vec<u8>, Failure> {
         let encoded = entry.kv.value.as_deref().unwrap_or_default();
         if self.base64 {

@@ -78,9 +78,9 @@ impl Put {
             let text = "Error! Missing -session (required with -acquire and -release)";
             return Err(Failure::new(text));
         }
-        // Read slightly more than the largest valid value, allowing for base64 (4 bytes for every
-        // 3). Oversized input is then still too large after it is cut off, so the agent rejects it
-        // instead of storing a truncated value.
+        // Input is truncated at `limit`. Keep that limit slightly above the largest valid value,
+        // even in base64 (4 bytes for every 3). A truncated value is then still too large, so the
+        // agent rejects it instead of storing it.
         let limit = u64::try_from(WRITE_BYTES_MAX).unwrap_or(u64::MAX) * 4 / 3 + 8;
         let mut value = read_data(data, limit, world)?;
         if self.base64 {

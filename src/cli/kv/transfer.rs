@@ -1,4 +1,4 @@
-//! `kv export` and `kv import`: keys as JSON, in the format of Consul's commands.
+//! The `kv export` and `kv import` commands. They use the same JSON format as Consul.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,7 +9,8 @@ use crate::cli::connect::{AgentOptions, ReadOptions, ServerOptions};
 use crate::cli::{Failure, World};
 use crate::http::LockedKvJson;
 
-/// Maximum size of one import in bytes: ten times the size of a typical store.
+/// Maximum input size for `kv import`, in bytes. This is ten times the size of a typical key-value
+/// store.
 const IMPORT_BYTES_MAX: u64 = 1 << 30;
 
 /// A key in the exported JSON.

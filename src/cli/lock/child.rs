@@ -1,4 +1,5 @@
-//! The program that runs under a lock. It is stopped together with the processes that it started.
+//! Runs the child process of `quorate lock`. Stopping the child also stops the processes that it
+//! spawned.
 
 use std::io::{self, IsTerminal as _};
 use std::process::{ExitStatus, Stdio};
@@ -9,10 +10,11 @@ use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
-/// How long the program may take to exit after SIGTERM. As in Consul.
+/// How long the child process gets to exit after SIGTERM before it is killed. Consul uses the same
+/// value.
 const GRACE: Duration = Duration::from_secs(5);
-/// Interval between checks of whether the child's process group has exited. The group may contain
-/// grandchildren, and a process can `wait` only for its direct children.
+/// How often to poll whether all processes in the child's process group have exited. Polling is
+/// needed because the group may contain grandchildren, and `wait` works only on direct children.
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// A running program.
@@ -27,8 +29,8 @@ impl Child {
         if !passes_stdin {
             command.stdin(Stdio::null());
         }
-        // Give the child its own process group, unless it reads from the terminal: only the
-        // foreground process group may do that.
+        // Give the child its own process group, unless it needs to read from the terminal. Only the
+        // foreground process group can read from a terminal.
         let has_own_group = !(passes_stdin && io::stdin().is_terminal());
         if has_own_group {
             command.process_group(0);
@@ -58,7 +60,8 @@ impl Child {
         }
     }
 
-    /// Sends SIGTERM, and then SIGKILL if a process is still running after [`GRACE`].
+    /// Stops the child, along with its process group if it has its own. Sends SIGTERM first, then
+    /// SIGKILL if any of those processes outlives [`GRACE`].
     pub(super) async fn stop(mut self) {
         self.send(Signal::TERM);
         let ending = async {

@@ -20,12 +20,14 @@ use crate::http::{Client, ClientError, LockedKvJson};
 use crate::types::duration;
 
 const KV: &str = "/v1/kv/";
-/// The flags with which Consul's clients mark the keys of a lock and of a semaphore.
+/// Magic numbers that mark a key as belonging to a lock or a semaphore. They are stored in the
+/// key's `Flags` field, and match the numbers that Consul's clients use.
 const LOCK_FLAGS: u64 = 0x2ddc_cbc0_58a5_0c18;
 const SEMAPHORE_FLAGS: u64 = 0xe0f6_9a2b_aa41_4de0;
 /// The session's TTL. As in Consul.
 const TTL: Duration = Duration::from_secs(15);
-/// How long one blocking read waits. As in Consul.
+/// How long a read of the lock's key waits for a change before it returns. Consul uses the same
+/// value.
 const WAIT: &str = "15s";
 /// How long to wait before retrying a failed request or a refused attempt to lock. The servers
 /// refuse to lock a key for a while after its holder's session has ended (the "lock delay").
@@ -55,15 +57,16 @@ struct Semaphore {
 /// The state of a lock or semaphore.
 #[derive(Debug, Default)]
 struct LockState {
-    /// The index to pass to the next blocking query.
+    /// The index at which this state was read. Pass it to the next read to wait for a change.
     index: u64,
-    /// The modify index of `.lock`; 0 if it does not exist.
+    /// The index at which the key `PREFIX/.lock` was last modified, or 0 if that key does not
+    /// exist.
     version: u64,
     /// The live sessions that hold the lock or semaphore.
     holders: Vec<String>,
 }
 
-/// A session, and the lock or semaphore that it wants or holds.
+/// Competes for a lock or semaphore on behalf of one session.
 #[derive(Debug)]
 pub(super) struct Contender {
     client: Client,
@@ -75,7 +78,8 @@ pub(super) struct Contender {
 }
 
 impl Contender {
-    /// Creates the session. A limit above 1 means a semaphore.
+    /// Creates a session that will compete for the lock. `limit` is the maximum number of holders,
+    /// so a value above 1 makes the lock a semaphore.
     pub(super) async fn open(
         client: Client,
         server: ServerOptions,
@@ -133,9 +137,9 @@ impl Contender {
                 } else if self.try_acquire().await? {
                     return Ok(());
                 } else if let Ok(changed) = timeout(RETRY, self.read(state.index)).await {
-                    // The lock looked free, but acquiring it failed. A key stays blocked for a
-                    // while after its holder's session ends. A blocking read does not return when
-                    // that period is over, hence the timeout above.
+                    // The lock looked free, but acquiring it failed. When a holder's session ends,
+                    // the servers refuse to grant the lock for a while. The end of that delay does
+                    // not wake a blocking read, so the read above has a timeout.
                     state = changed?;
                 }
             }
@@ -146,8 +150,8 @@ impl Contender {
         }
     }
 
-    /// Returns when this session no longer holds the lock, or when reading the lock still fails
-    /// after `retries` retries.
+    /// Waits until this session loses the lock. If the lock's state cannot be read even after
+    /// `retries` retries, the lock also counts as lost.
     pub(super) async fn lost(&self, retries: u32) {
         let watching = async {
             let (mut index, mut failures) = (0, 0);
@@ -173,14 +177,14 @@ impl Contender {
     /// Releases the lock, ends the session, and deletes the key if no other session holds it.
     pub(super) async fn release(self) -> Result<(), LockError> {
         if !self.is_semaphore() {
-            // Release the key first. Destroying a session that still holds the key would keep
-            // others from locking it for a while (the "lock delay").
+            // Release the lock before destroying the session. If a session ends while it holds a
+            // lock, nobody can take that lock for a while (the "lock delay").
             self.write(&self.key(), ("release", &self.session), Bytes::new())
                 .await?;
         }
         self.on_session("/v1/session/destroy/").await?;
-        // Delete the key if nobody holds it. If this fails, a semaphore's key may still list this
-        // session as a holder. That is harmless, because readers ignore ended sessions.
+        // Delete the lock's key if there are no holders left. Errors are ignored. A leftover
+        // semaphore key may still list our session, but an ended session never counts as a holder.
         if let Ok(state) = self.read(0).await
             && state.holders.is_empty()
             && state.version > 0

@@ -72,8 +72,8 @@ fn rows(servers: &[RaftServerJson]) -> Vec<Vec<String>> {
     rows
 }
 
-/// Returns the last log index of `server`, or `None` if the API reported 0, which means unknown.
-/// The leader learns a follower's index once that follower has responded.
+/// Returns the last log index of `server`, or `None` if it is unknown. The API reports 0 for an
+/// unknown index, as when a follower has not yet responded to the leader.
 fn last_index(server: &RaftServerJson) -> Option<u64> {
     Some(server.last_index).filter(|index| *index > 0)
 }

@@ -31,7 +31,7 @@ pub(in crate::cli) struct RemovePeer {
 }
 
 impl RemovePeer {
-    /// Sends the request to the agent, which forwards it to the leader.
+    /// Asks the leader, through the agent, to remove a server from the raft configuration.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let fail = |why: String| Failure::new(format!("Error removing peer: {why}"));
         let filled = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
@@ -74,7 +74,7 @@ pub(in crate::cli) struct TransferLeader {
 }
 
 impl TransferLeader {
-    /// Sends the request to the agent, which forwards it to the leader.
+    /// Asks the leader, through the agent, to hand leadership to another server.
     pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let client = self.agent.client(&world.env)?;
         let mut params = self.server.params();

@@ -35,8 +35,8 @@ pub(in crate::cli) struct Inspect {
     kvfilter: Option<String>,
 }
 
-/// Maps each entry type or key prefix to its number of snapshot entries and their total encoded
-/// size in bytes.
+/// Counts a snapshot's entries, grouped by entry type or by key prefix. Each value is `(number of
+/// entries, total encoded bytes)`.
 #[derive(Debug, Default)]
 struct Tally(BTreeMap<String, (usize, usize)>);
 

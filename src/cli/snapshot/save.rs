@@ -62,8 +62,8 @@ impl Save {
     /// Downloads a snapshot to `unverified`, verifies it, and renames it to `path`. Returns the
     /// snapshot's raft index.
     async fn download(&self, client: &Client, unverified: &Path, path: &Path) -> io::Result<u64> {
-        // The download is later renamed to `path`. Refuse a device such as /dev/stdout, which the
-        // rename would replace.
+        // Refuse a `path` that is not a regular file. Otherwise, the rename below could replace a
+        // device such as `/dev/stdout`.
         if fs::metadata(path).is_ok_and(|found| !found.is_file()) {
             return Err(io::Error::other("not a regular file"));
         }

@@ -112,7 +112,8 @@ impl Create {
     }
 }
 
-/// The first name `PREFIX-N` for which neither a certificate file nor a key file exists.
+/// Picks an unused file name stem, `PREFIX-N`, for a new certificate and key. `N` is the lowest
+/// number for which neither file exists.
 fn unused_stem(prefix: &str) -> Result<String, Failure> {
     let is_free = |stem: &String| !file_names(stem).iter().any(|name| Path::new(name).exists());
     let found = (0..NUMBERS).map(|n| format!("{prefix}-{n}")).find(is_free);

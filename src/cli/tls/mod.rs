@@ -42,12 +42,13 @@ impl Tls {
     }
 }
 
-/// The file names of a certificate and its key.
+/// Returns the file names for a certificate and its private key, in that order.
 fn file_names(stem: &str) -> [String; 2] {
     [format!("{stem}.pem"), format!("{stem}-key.pem")]
 }
 
-/// Writes certificate and key. Only the owner can read the key.
+/// Writes a certificate to `STEM.pem` and its private key to `STEM-key.pem`. The key file is
+/// readable only by its owner.
 fn save(made: &Made, stem: &str, world: &mut World) -> Result<(), Failure> {
     let [certificate, key] = &file_names(stem);
     for name in [certificate, key] {

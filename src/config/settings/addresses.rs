@@ -109,13 +109,14 @@ fn advertise_addr(it: &mut Reader<'_>) -> Option<IpAddr> {
         }
         Ok(addr)
     });
-    // Do not pick an address automatically if `bind_addr` or `advertise_addr` was invalid. That
-    // could add a second, misleading error.
+    // If `bind_addr` or `advertise_addr` was invalid, do not pick an address automatically. Picking
+    // can fail too, which would add a second, misleading error.
     let is_valid = !it.report.is_invalid("bind_addr") && !it.report.is_invalid(it.setting.key);
     given.or_else(|| is_valid.then(|| choose_advertise(it, it.config.bind_addr)))
 }
 
-/// The address to advertise if none was given.
+/// Picks the address at which other agents should reach this agent. Used when `advertise_addr` is
+/// not set.
 fn choose_advertise(it: &mut Reader<'_>, bind: IpAddr) -> IpAddr {
     if !bind.is_unspecified() {
         return bind;
@@ -206,8 +207,8 @@ fn optional_port(it: &mut Reader<'_>) -> Option<u16> {
     (it.value()?.to_i128()? >= 0).then(|| u16::read(it).unwrap_or_default())
 }
 
-/// Reads `ports.https`. If no certificate is configured, the port stays closed and this reports a
-/// warning. If plain HTTP is disabled too, it reports an error instead.
+/// Reads `ports.https`. Without a certificate, the port stays closed. That is an error if plain
+/// HTTP is also disabled, and a warning otherwise.
 fn https_port(it: &mut Reader<'_>) -> Option<u16> {
     const NO_CERTIFICATE: &str = "needs a certificate; set cert_file and key_file in tls.https";
     let port = optional_port(it).filter(|port| *port > 0)?;
@@ -255,7 +256,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
     }
 }
 
-/// Whether two listeners would conflict. Port 0 never does.
+/// Returns whether listeners on `a` and `b` would compete for the same port. Port 0 means any free
+/// port, so it never conflicts.
 fn conflicts(a: SocketAddr, b: SocketAddr) -> bool {
     let is_wildcard = a.ip().is_unspecified() || b.ip().is_unspecified();
     a.port() != 0 && a.port() == b.port() && (is_wildcard || a.ip() == b.ip())
@@ -271,7 +273,7 @@ fn parse_api(text: &str) -> Result<Vec<ApiAddress>, String> {
     unique_words(text).map(parse).collect()
 }
 
-/// The IP addresses among the API's addresses, without the unix sockets.
+/// Returns the IP addresses in `addrs`, skipping unix sockets.
 fn ips(addrs: &[ApiAddress]) -> Vec<IpAddr> {
     let ip = |addr: &ApiAddress| match addr {
         ApiAddress::Ip(addr) => Some(*addr),
@@ -285,8 +287,8 @@ fn parse_ips(text: &str) -> Result<Vec<IpAddr>, String> {
     unique_words(text).map(parse_ip).collect()
 }
 
-/// Splits `text` at whitespace and drops duplicates. Duplicates arise when two templates expand to
-/// the same address.
+/// Splits `text` at whitespace and drops duplicate words. An address list can contain duplicates if
+/// two `{{ ... }}` templates expand to the same address.
 fn unique_words(text: &str) -> impl Iterator<Item = &str> {
     let mut seen = BTreeSet::new();
     text.split_whitespace()

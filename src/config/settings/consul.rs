@@ -21,7 +21,8 @@ const NO_CACHE: &str =
     "DNS answers are read from a server each time, so they are at least as fresh";
 const OWN_RATES: &str = "requests between agents have fixed limits";
 
-/// These settings are recognized in files and flags, but not stored in the configuration.
+/// Consul settings that Quorate does not implement. They are recognized in files and flags, but not
+/// stored in the configuration.
 pub(super) const ROWS: &[Setting] = &[
     // Addresses.
     row("translate_wan_addrs", Switch, Idle(NO_WAN)),

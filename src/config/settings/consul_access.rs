@@ -13,7 +13,8 @@ const NO_AUTO_CONFIG: &str = "servers do not distribute settings";
 const NO_AUTO_ENCRYPT: &str = "servers issue no certificates: if they verify clients, give each \
                                client a cert_file and key_file, made by `quorate tls cert create`";
 
-/// These settings are recognized in files and flags, but not stored in the configuration.
+/// Consul's settings for ACLs and server-issued certificates. They are recognized in files and
+/// flags, but not stored in the configuration.
 pub(super) const ROWS: &[Setting] = &[
     row("acl.enabled", Switch, Missing(NO_ACLS)).harmless(&["false"]),
     row(

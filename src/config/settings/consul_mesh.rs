@@ -6,7 +6,8 @@ use super::setting::{Setting, any, row};
 
 const NO_MESH: &str = "there is no service mesh";
 
-/// These settings are recognized in files and flags, but not stored in the configuration.
+/// Consul's mesh and peering settings. They are recognized in files and flags, but not stored in
+/// the configuration.
 pub(super) const ROWS: &[Setting] = &[
     row("connect.enabled", Switch, Idle(NO_MESH)),
     row("connect.ca_provider", Text, Missing(NO_MESH))

@@ -22,7 +22,8 @@ use crate::types::{Datacenter, NodeId, NodeName};
 
 /// Implemented by every type that stores a setting in `Config`.
 pub(super) trait Field {
-    /// The type of the setting in files and flags.
+    /// The kind of value, such as an integer or a list, that files and flags must supply for this
+    /// type.
     const KIND: Kind;
 
     /// The value as it would be written in a JSON file, with secrets masked.
@@ -53,7 +54,8 @@ fields! {
     BootstrapSafety, LogLevel, RecursorStrategy, Facility, MinVersion => Text, |it| it.as_str();
     GossipKey => Text, |_| mask::HIDDEN;
     Texts => List, |it| it.iter().map(mask::query).collect::<Vec<_>>();
-    // A service, check or watch. Only its name is shown: the rest may contain tokens and passwords.
+    // A `Value` holds the definition of a service, check or watch. Show only its name, id or type,
+    // because the other fields may contain tokens and passwords.
     Value => Map, |it| ["name", "id", "type"].iter().find_map(|key| it.get(key));
 }
 

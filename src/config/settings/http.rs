@@ -9,8 +9,8 @@ use super::field::Plain as _;
 use super::reader::Reader;
 use crate::config::WRITE_BYTES_MAX;
 
-/// The highest allowed size limit for values and transactions. It leaves room for a key, because
-/// key and value must fit into a single raft command.
+/// Upper bound for the settings that limit the size of KV values and transactions. A key and its
+/// value must fit in one raft command, so this leaves 64 KiB for the key.
 const VALUE_BYTES_MAX: usize = WRITE_BYTES_MAX - (64 << 10);
 
 settings! {
@@ -110,7 +110,8 @@ fn header(name: &str, value: &str) -> Result<String, String> {
     Ok(value.to_owned())
 }
 
-/// Requires the leading slash, since an empty prefix would block every path.
+/// Parses an entry of `http_config.block_endpoints`, the API path prefixes to block. The entry must
+/// start with a slash. This rules out the empty prefix, which would block every path.
 fn path_prefix(text: &str) -> Result<String, &'static str> {
     let path = text.starts_with('/').then(|| text.to_owned());
     path.ok_or("is not an absolute path, such as /v1/agent/self")

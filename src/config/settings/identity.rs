@@ -8,8 +8,8 @@ use super::reader::Reader;
 use crate::config::ConfigError;
 use crate::types::{Datacenter, NodeId, NodeName};
 
-/// `node_meta` has the same limits as in Consul on the number of pairs and on the length of names
-/// and values.
+/// Limits for the `node_meta` setting: the number of pairs, and the lengths of names and values.
+/// They match Consul's.
 const META_PAIRS_MAX: usize = 64;
 const META_NAME_CHARS_MAX: usize = 128;
 const META_VALUE_CHARS_MAX: usize = 512;

@@ -7,8 +7,9 @@ use serde_json::json;
 use super::reader::{Reader, duration};
 use crate::config::{GossipKey, JoinSource, Texts};
 
-/// Maximum number of keys in `encrypt_accept`. A key rotation needs only one extra key, so a long
-/// list means that old keys were never removed. Each key adds a decryption attempt per datagram.
+/// Maximum number of extra gossip keys in `encrypt_accept`. Each key adds a decryption attempt per
+/// datagram. Rotating keys needs only one extra key, so a long list means that old keys were never
+/// removed.
 const ACCEPTED_MAX: usize = 8;
 
 /// Minimum `reconnect_timeout`. Consul documents this minimum but does not enforce it.
@@ -64,8 +65,8 @@ settings! {
     "disable_coordinates" => disable_coordinates, default("false");
 }
 
-/// Reads `retry_join` or `start_join`, and reports every invalid entry. A template may expand to
-/// several addresses.
+/// Reads the `retry_join` or `start_join` setting, and reports every invalid entry. An entry with a
+/// `{{ ... }}` address template may expand to several addresses.
 fn sources(it: &mut Reader<'_>) -> Option<Texts> {
     let mut sources = Vec::new();
     for value in it.elements()? {

@@ -24,7 +24,8 @@ settings! {
     "server_rejoin_age_max" => server_rejoin_age_max = rejoin_age, default("168h");
 }
 
-/// Reads a boolean setting. If the setting is absent, returns whether the agent runs in `mode`.
+/// Reads a boolean setting whose default differs between servers and clients. The default is true
+/// if the agent runs in `mode`, and false otherwise.
 fn or_in_mode(it: &mut Reader<'_>, mode: Mode) -> bool {
     bool::read(it).unwrap_or(it.config.mode == mode)
 }

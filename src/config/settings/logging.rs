@@ -6,7 +6,8 @@ use super::reader::{COUNT_MAX, Reader};
 use crate::config::{Config, LogLevel};
 use crate::telemetry::Facility;
 
-/// Upper bound for `log_rotate_bytes`. At 16 TiB, it is larger than any log disk.
+/// Upper bound for the `log_rotate_bytes` setting. 16 TiB is more than any disk used for logs will
+/// hold.
 const ROTATE_BYTES_MAX: i64 = 1 << 44;
 
 settings! {
@@ -47,7 +48,8 @@ fn level(word: &str) -> Result<LogLevel, &'static str> {
         .ok_or("is not a log level; valid log levels are: [TRACE DEBUG INFO WARN ERROR]")
 }
 
-/// As in Consul, 0 keeps all old files, and a negative number keeps none.
+/// Reads `log_rotate_max_files`, the number of old log files to keep. As in Consul, 0 keeps all of
+/// them and a negative number keeps none. Returns `None` for no limit.
 fn kept_files(it: &mut Reader<'_>) -> Option<usize> {
     let kept: i64 = it.number(-COUNT_MAX..=COUNT_MAX)?;
     (kept != 0).then(|| usize::try_from(kept).unwrap_or_default())

@@ -78,7 +78,7 @@ use reader::Reader;
 /// `--help` uses the heading of the group.
 type Part = (&'static [Setting], Group, Option<&'static str>);
 
-/// The parts of the table, in the order of `--help`.
+/// The sections of the settings table, in the order in which `--help` lists them.
 const PARTS: &[Part] = &[
     (identity::ROWS, Group::Identity, None),
     (bootstrap::ROWS, Group::Founding, None),
@@ -135,7 +135,8 @@ const fn joined() -> [Setting; count()] {
     table
 }
 
-/// [`SETTINGS`], followed by the settings of Consul that have no effect here.
+/// Returns every recognized setting: first [`SETTINGS`], then the Consul settings that have no
+/// effect in Quorate.
 pub(crate) fn all() -> impl Iterator<Item = &'static Setting> {
     let unsupported = [consul::ROWS, consul_access::ROWS, consul_mesh::ROWS];
     SETTINGS.iter().chain(unsupported.into_iter().flatten())

@@ -25,8 +25,8 @@ pub(super) const COUNT_MAX: i64 = 0xffff_ffff;
 pub(super) struct Reader<'a> {
     /// The setting that is being read.
     pub(super) setting: &'static Setting,
-    /// The configuration being built. Only settings that come earlier in the table have their final
-    /// values.
+    /// The configuration being built. Settings are read in the order of `SETTINGS`, so only those
+    /// before the current setting have their final values.
     pub(super) config: Config,
     pub(super) merged: &'a Merged,
     /// The machine on which the configuration will be used.
@@ -40,7 +40,7 @@ impl<'a> Reader<'a> {
         self.merged.find(self.setting.key)
     }
 
-    /// The value as a string, unless it is empty.
+    /// Returns the string value of the setting being read, or `None` if it is missing or empty.
     pub(super) fn text(&self) -> Option<&'a str> {
         self.merged.text(self.setting.key)
     }
@@ -80,7 +80,8 @@ impl<'a> Reader<'a> {
         self.accept(self.value()?, parse(self.text()?))
     }
 
-    /// Like [`parse`](Self::parse), but an empty string is passed to the parser too.
+    /// Like [`parse`](Self::parse), but passes an empty string to the parser instead of treating it
+    /// as absent.
     pub(super) fn parse_required<T, E: Display>(
         &mut self,
         parse: impl FnOnce(&str) -> Result<T, E>,
@@ -88,9 +89,9 @@ impl<'a> Reader<'a> {
         self.accept(self.value()?, parse(self.text().unwrap_or_default()))
     }
 
-    /// Like [`parse`](Self::parse), but first expands address templates such as `{{ GetPrivateIP
-    /// }}`. If a template expands to nothing, the setting counts as absent, as in Consul. A warning
-    /// is reported in that case.
+    /// Expands address templates such as `{{ GetPrivateIP }}`, then parses the result like
+    /// [`parse`](Self::parse). If the expansion is empty, reports a warning and treats the setting
+    /// as absent, as Consul does.
     pub(super) fn template<T>(&mut self, parse: impl Fn(&str) -> Result<T, String>) -> Option<T> {
         let (value, text) = (self.value()?, self.text()?);
         let expanded = self.accept(value, self.machine.expand(text))?;
@@ -113,7 +114,7 @@ impl<'a> Reader<'a> {
         Some(parsed.collect())
     }
 
-    /// Parses each value of a map. `parse` gets the name and the value.
+    /// Reads a setting that is a map. `parse` is called with the key and value of each entry.
     pub(super) fn map<T>(
         &mut self,
         parse: impl Fn(&str, &str) -> Result<T, String>,
@@ -125,8 +126,8 @@ impl<'a> Reader<'a> {
         Some(pairs.collect())
     }
 
-    /// Converts `read`, the result of parsing `value`, to an `Option`. If parsing failed, reports
-    /// the error.
+    /// Returns the parsed value if `read` is `Ok`. Otherwise, reports `value` as invalid and
+    /// returns `None`.
     pub(super) fn accept<T>(&mut self, value: &Value, read: Result<T, impl Display>) -> Option<T> {
         read.map_err(|why| self.refuse(value, why)).ok()
     }
