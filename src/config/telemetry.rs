@@ -9,7 +9,7 @@ pub struct TelemetryConfig {
     pub dogstatsd: Option<String>,
     /// Tags for every value that is sent to the `dogstatsd` server, each as `name:value`.
     pub dogstatsd_tags: Vec<String>,
-    /// The prefix of the metrics that have Consul's names.
+    /// The prefix for Consul-compatible metric names.
     pub metrics_prefix: String,
     /// Whether to leave the machine's host name out of the names of gauges.
     pub disable_hostname: bool,

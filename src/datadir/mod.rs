@@ -46,7 +46,7 @@ const RAFT_ID: &str = "raft-id";
 const RAFT: &str = "raft";
 /// The record that stores the generation, a number that increases with every start.
 const GENERATION: &str = "generation";
-/// The record that stores the last known servers.
+/// The name of the `.record` file that lists the last known servers.
 const PEERS: &str = "peers";
 /// The record that stores whether the agent has left the cluster and not rejoined since.
 const LEFT: &str = "left";
@@ -121,7 +121,7 @@ impl DataDir {
         }
     }
 
-    /// A data directory backed by a store, such as a simulated disk.
+    /// Creates a data directory that keeps its files in `store`, for example a simulated disk.
     pub fn on(store: Arc<dyn Store>) -> Self {
         Self {
             backend: Arc::new(Backend::Store(store)),

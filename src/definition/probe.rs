@@ -39,7 +39,8 @@ pub enum Probe {
     Alias {
         /// The node's name; empty for this node.
         node: String,
-        /// The service's id; empty to mirror only the node-level checks.
+        /// The id of the service whose health is mirrored. If empty, only the node's own checks are
+        /// mirrored.
         service: String,
     },
     /// The exit code of a program.

@@ -176,8 +176,8 @@ fn since(known: u64, events: Value) -> Value {
     events.into_iter().skip(past).collect()
 }
 
-/// Derives a user event's index as the XOR of both halves of its UUID. Blocking queries use this
-/// index to identify the event.
+/// Converts a user event's UUID to the `index` that identifies the event in a blocking query. The
+/// index is the XOR of the UUID's two halves.
 fn index_of(id: &str) -> Option<u64> {
     let bits = u128::from_str_radix(&id.replace('-', ""), 16).ok()?;
     u64::try_from((bits >> 64) ^ (bits & u128::from(u64::MAX))).ok()

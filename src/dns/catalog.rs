@@ -19,7 +19,8 @@ pub struct Found {
 
 /// Read access to the catalogue.
 pub trait Catalog: Send + Sync + 'static {
-    /// Runs a query on any server if `is_stale` is set, otherwise on the leader.
+    /// Queries the catalogue. If `is_stale` is set, any server may answer. Otherwise the leader
+    /// must answer.
     fn find(&self, query: Query, is_stale: bool) -> BoxFuture<'_, Result<Found, String>>;
 
     /// The wall clock, in milliseconds since the Unix epoch.

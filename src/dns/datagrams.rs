@@ -59,8 +59,8 @@ impl Datagrams {
         })
     }
 
-    /// Receives a datagram, truncating it to fit the buffer. Returns its length and the addresses
-    /// for the response.
+    /// Receives a datagram into `buffer`, dropping any bytes that do not fit. Returns the number of
+    /// bytes received, and the addresses to send the response to and from.
     ///
     /// # Errors
     /// The operating system's error.

@@ -137,8 +137,7 @@ fn drop_unneeded(message: &mut Message) {
         match &record.data {
             RData::SRV(data) => needed.insert(data.target.clone()),
             RData::NS(data) => needed.insert(data.0.clone()),
-            // A kept record points to this CNAME, so also keep the records that the CNAME points
-            // to.
+            // Follow CNAME chains: if an alias is needed, so is its target.
             RData::CNAME(data) if needed.contains(&record.name) => needed.insert(data.0.clone()),
             _ => false,
         };

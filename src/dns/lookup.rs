@@ -25,7 +25,7 @@ const HOSTS_MAX: usize = 8;
 const CNAME_DEPTH_MAX: u8 = 3;
 
 impl Responder {
-    /// The response to a query about a name in the domain.
+    /// Answers a query for a name in the agent's domain, such as `web.service.consul`.
     pub(super) async fn answer(
         &self,
         question: &Question<'_>,
@@ -136,7 +136,8 @@ impl Responder {
         }
     }
 
-    /// Resolves the host names in `records`, and adds their address records.
+    /// Looks up the IP addresses of any host names that `records` points to, and adds the results
+    /// to `records`.
     async fn resolve_hosts(&self, records: &mut Records, kind: RecordType) {
         let ttl = records.answers.first().map_or(0, |record| record.ttl);
         let hosts = std::mem::take(&mut records.hosts)
@@ -156,7 +157,8 @@ impl Responder {
         }
     }
 
-    /// Resolves a host name. Returns its address records, plus any CNAME records that lead to them.
+    /// Resolves a host name to address records. If the name is an alias, the result also includes
+    /// the CNAME records that were followed.
     ///
     /// Names in the agent's domain are looked up in the catalogue. Other names go to the upstream
     /// DNS servers.

@@ -32,7 +32,7 @@ pub(super) struct Question<'a> {
     pub(super) ttl: u32,
     /// Maximum number of answer records to build.
     pub(super) max_answers: usize,
-    /// Whether the metadata of nodes is added as additional records.
+    /// Whether to put node metadata into the response's additional section, as TXT records.
     pub(super) adds_metadata: bool,
 }
 
@@ -112,8 +112,9 @@ pub(super) fn of_service(instances: &[&Instance], question: &Question<'_>) -> Re
 
 /// Builds one A or AAAA record for each distinct IP address among the service instances.
 ///
-/// Instances that have a host name instead are only a fallback, used if there are no address
-/// records. A host name needs a CNAME, and DNS does not allow a CNAME alongside other records.
+/// An instance may have a host name instead of an IP address. Such an instance is used only if
+/// there are no address records, because it needs a CNAME, and DNS forbids other records next to a
+/// CNAME.
 fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
     let mut records = Records::default();
     let mut seen = HashSet::new();
@@ -208,7 +209,8 @@ pub(super) fn of_node(node: &NodeInfo, question: &Question<'_>) -> Records {
         Endpoint::Host(_) => {}
     }
     let texts = metadata(node, question.name, question.ttl);
-    // As in Consul, an ANY query gets the metadata TXT records even if the answer has a CNAME.
+    // Node metadata is served as TXT records. As in Consul, an ANY query gets these records even if
+    // the answer also has a CNAME.
     if matches!(question.kind, RecordType::TXT | RecordType::ANY) {
         records.answers.extend(texts);
     } else if question.adds_metadata {

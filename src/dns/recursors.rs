@@ -54,8 +54,8 @@ impl Recursors {
         self.addrs.is_empty()
     }
 
-    /// Forwards a query to each recursor in turn until one returns NOERROR or NXDOMAIN. That
-    /// response is returned unchanged, except for the message ID.
+    /// Forwards a query to each upstream DNS server in turn, until a server answers NOERROR or
+    /// NXDOMAIN. Returns that response with the query's original message ID.
     pub(super) async fn ask(&self, question: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let _slot = self.slots.acquire().await.ok()?;
         let mut order = self.addrs.clone();
@@ -96,8 +96,8 @@ fn is_usable(answer: &[u8]) -> bool {
     matches!(code, Some(NO_ERROR | NO_SUCH_NAME))
 }
 
-/// Sends a query to one recursor. The message ID is replaced with a random one, because the client
-/// knows the original ID and could use it to forge the recursor's response.
+/// Sends a query to one upstream DNS server, under a new random message ID. The client chose the
+/// original ID, and could use it to forge the upstream server's response.
 async fn exchange(to: SocketAddr, question: &[u8], transport: Transport) -> io::Result<Vec<u8>> {
     let own = with_id(question, rand::random());
     let answer = match transport {

@@ -67,8 +67,8 @@ impl Responder {
                     kind: query.query_type,
                     ttl: 0,
                     adds_metadata: self.settings.enable_additional_node_meta_txt,
-                    // Build one record more than the limit, so that the encoder can tell when the
-                    // response is incomplete.
+                    // Build one extra record. If the encoder gets more records than the limit
+                    // allows, it knows that the response is incomplete.
                     max_answers: limits.answers.saturating_add(1),
                 };
                 let started = std::time::Instant::now();
@@ -91,8 +91,9 @@ impl Responder {
         }
     }
 
-    /// Splits a name into its zone and the labels before the zone's domain. If the name is under
-    /// both `domain` and `alt_domain`, the more specific zone wins.
+    /// Finds the zone that contains `name`, and returns it with the labels in front of the zone's
+    /// domain. For example, `web.service.consul` has the labels `web` and `service` in the zone
+    /// `consul`. If both `domain` and `alt_domain` match, the longer domain wins.
     pub(super) fn zone(&self, name: &Name) -> Option<(&Zone, Vec<String>)> {
         let zones = self.zones.iter();
         let around = zones.filter_map(|zone| Some((zone, zone.labels(name)?)));
@@ -127,7 +128,8 @@ impl Responder {
         zone.soa(&self.settings.soa, self.catalog.now_ms())
     }
 
-    /// Handles a reverse lookup. Returns `None` if the query should go to the recursors instead.
+    /// Looks up the name of an IP address. Returns `None` if the query should be forwarded to the
+    /// upstream DNS servers instead.
     async fn reverse(
         &self,
         name: &Name,
@@ -167,7 +169,7 @@ impl Responder {
         }
     }
 
-    /// Forwards a query about a name outside the domain to the recursors.
+    /// Forwards a query to the upstream DNS servers. Used for names outside the agent's own domain.
     async fn forward(
         &self,
         packet: &[u8],

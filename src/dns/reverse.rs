@@ -1,4 +1,4 @@
-//! The names of IP addresses, for PTR queries.
+//! Maps IP addresses back to DNS names, to answer PTR queries.
 //!
 //! The catalogue has no index by address, so a lookup reads the whole catalogue. Concurrent lookups
 //! are batched: one read serves all queries that were waiting when it began.
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::zone::Zone;
 use crate::state::{CatalogNode, Instance};
 
-/// The address-to-name map from the latest catalogue read.
+/// Caches the DNS name of each IP address in the catalogue, for reverse lookups.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     last: Mutex<Option<Reading>>,
@@ -28,9 +28,9 @@ struct Reading {
 impl Names {
     /// Returns the DNS name for an IP address.
     ///
-    /// `read` fetches all names from the catalogue, and concurrent lookups share that work. If
-    /// another lookup starts a fetch after this call begins, that result is fresh enough to reuse.
-    /// `read` is then never awaited.
+    /// `read` fetches all names from the catalogue. To share that work, this call skips `read` if a
+    /// concurrent lookup has fetched the names. That fetch must have started after this call did,
+    /// so the result is never stale.
     ///
     /// # Errors
     /// Returns the errors of `read`.

@@ -4,8 +4,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The labels that select the kind of lookup, such as `node` in `web1.node.dc1.consul`.
 ///
-/// Only Consul supports some of them, such as `query`. They are listed so that names containing
-/// them get NXDOMAIN instead of being misparsed.
+/// Quorate does not support all of Consul's kinds, for example `query`. The unsupported kinds are
+/// listed anyway, so that such names get NXDOMAIN instead of being misparsed.
 const KINDS: &[&str] = &[
     "service", "node", "addr", "query", "connect", "virtual", "ingress",
 ];
@@ -56,8 +56,9 @@ pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Target 
     }
 }
 
-/// Returns whether a DNS name refers to the local datacenter. `place` holds the labels between
-/// `service` or `node` and the domain. In datacenter `dc1`, it must be `dc1`, `dc1.dc` or empty.
+/// Returns whether the datacenter part of a DNS name refers to `datacenter`. `place` holds that
+/// part, such as the `dc1` in `web.service.dc1.consul`. The form `dc1.dc` is also accepted, and an
+/// empty `place` always matches.
 fn is_in(place: &[String], datacenter: &str) -> bool {
     match place {
         [] => true,

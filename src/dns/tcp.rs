@@ -16,12 +16,12 @@ use super::responder::Responder;
 use super::{QUERY_BYTES_MAX, Transport};
 use crate::host::{Refused, descriptor_share, propagate_panic};
 
-/// Maximum number of open TCP connections. Excess connections are closed. This is estimated to be
-/// enough, since resolvers mostly use UDP. The limit is also capped at 1/12 of the process's file
-/// descriptor limit.
+/// Maximum number of open TCP connections. Further connections are closed. The value is an
+/// estimate: most DNS clients use UDP, so few connections are needed. If 1/12 of the process's file
+/// descriptor limit is lower, that applies instead.
 const CONNECTIONS_MAX: usize = 500;
-/// How long a connection may be idle, and how long writing a response may take. This is estimated
-/// to be enough, since resolvers send their query immediately and reconnect when needed.
+/// The timeout for an idle connection, and for writing a response. The value is an estimate. DNS
+/// clients send their query immediately and reconnect when needed, so they should not need longer.
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Backoff after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);

@@ -8,8 +8,8 @@ use hickory_proto::rr::{Name, RData, Record};
 use crate::config::Soa;
 use crate::types::Datacenter;
 
-/// A DNS domain that the agent serves, such as `consul`. Subdomains such as `node.dc1.consul` are
-/// parsed in advance, because one response may need many names under them.
+/// A DNS domain that the agent serves, such as `consul`. It stores suffixes such as
+/// `node.dc1.consul` in parsed form, because a single response may need them for many names.
 #[derive(Debug, Clone)]
 pub(super) struct Zone {
     name: Name,
@@ -44,7 +44,9 @@ impl Zone {
         &self.name
     }
 
-    /// The labels in front of the domain, in lower case; `None` if the name is outside the domain.
+    /// Returns the labels of `name` that precede this zone's domain, in lower case. For
+    /// `Web.service.consul`, these are `web` and `service`. Returns `None` if `name` is outside the
+    /// zone.
     pub(super) fn labels(&self, name: &Name) -> Option<Vec<String>> {
         let mut labels = name.iter();
         for own in self.name.iter().rev() {

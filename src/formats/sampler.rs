@@ -2,8 +2,8 @@
 //! a deserializer, so serde tells it about every enum variant.
 //!
 //! Options are always `Some`, and lists and maps have one element. The first sample uses the first
-//! variant of each enum, and `false` for each boolean. Each remaining variant, and each `true`,
-//! adds one more sample.
+//! variant of each enum, and `false` for each boolean. Each further sample covers one more variant,
+//! or sets one boolean to `true`.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -14,11 +14,13 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-/// Enums that are nested in many formats. To avoid repeating all their variants in every golden
-/// file, only the first variant is sampled unless the enum is the top-level type.
+/// Enums that appear inside many serialized types. Only their first variant is sampled there, so
+/// that the golden files do not all repeat every variant. When such an enum is sampled on its own,
+/// all variants are covered.
 const PINNED_ALONE: [&str; 4] = ["Command", "Health", "IpAddr", "SocketAddr"];
 
-/// Maps each field path to the index of the variant to generate there.
+/// Selects which variant to generate for each enum inside a sample value. The key is the enum's
+/// field path, and the value is the variant's index.
 type Choices = BTreeMap<String, usize>;
 
 #[derive(Default)]
@@ -28,7 +30,8 @@ struct Search {
     queue: VecDeque<(String, Choices)>,
 }
 
-/// Generates all samples of a type, keyed by the path of the variant that each sample covers.
+/// Generates sample values of `T` that cover the variants of the enums inside it. Each key is the
+/// path of the variant that the sample covers.
 pub(crate) fn samples<T: DeserializeOwned>() -> BTreeMap<String, T> {
     let search = RefCell::new(Search::default());
     let mut next = Some((".".to_owned(), Choices::new()));
@@ -59,8 +62,8 @@ impl Sampler<'_> {
         }
     }
 
-    /// A number derived from the field path, so that swapping two fields of the same type changes
-    /// the encoded bytes.
+    /// Returns a sample number that is hashed from the field's path. Fields thus get different
+    /// values, so swapping two fields of the same type changes the encoded bytes.
     fn number(&self) -> u16 {
         let bytes = self.path.bytes();
         let hash = bytes.fold(0_u16, |hash, byte| {
@@ -69,8 +72,8 @@ impl Sampler<'_> {
         128 + hash % 3_967
     }
 
-    /// Returns the variant to use in the current sample. On the first visit to a path, queues a
-    /// sample for each other variant.
+    /// Picks the variant of the enum at `self.path` for the sample being generated. The first time
+    /// that this enum is reached, also queues one sample for each of its other variants.
     fn choose(&self, variants: &[&str]) -> usize {
         let search = &mut *self.search.borrow_mut();
         if search.seen.insert(self.path.clone()) {
@@ -152,7 +155,7 @@ impl IntoDeserializer<'_> for Sampler<'_> {
     }
 }
 
-/// The index of a variant, and the sampler for its content.
+/// An enum variant to generate: its index, and the sampler that generates its fields.
 struct Variant<'a>(usize, Sampler<'a>);
 
 impl<'de> EnumAccess<'de> for Variant<'_> {

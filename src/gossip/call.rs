@@ -8,18 +8,20 @@ use crate::types::NodeId;
 /// An outgoing push/pull (an exchange of member lists over TCP) for the driver to perform.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Call {
-    /// A push/pull with any agent at this address.
+    /// Exchanges member lists with whichever agent listens at this address.
     Exchange(SocketAddr),
-    /// A push/pull with this specific member. Fails if another agent now has the address.
+    /// Exchanges member lists with this specific member. Fails if a different agent answers at the
+    /// address.
     ExchangeWith(SocketAddr, NodeId),
-    /// A push/pull with a suspected member, to find out whether it is alive.
+    /// Tests whether a suspected member is alive by exchanging member lists with it.
     CheckSuspect(Identity),
-    /// Checks whether a member still runs at its old address, before a new address is accepted for
-    /// that member. The old address is the one that this agent saved before restarting.
+    /// Checks whether a member still answers at the address that this agent saved before its last
+    /// restart. Used when the member shows up at a different address, before that address is
+    /// accepted.
     CheckOldAddress(SocketAddr, NodeId),
 }
 
-/// The agent at the other end of a push/pull.
+/// Identifies who answered when this agent tried to exchange member lists with an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Partner {
     /// Another member; lists were exchanged.
@@ -28,17 +30,18 @@ pub(crate) enum Partner {
     Own,
 }
 
-/// Agents to exchange member lists with (push/pull) at the next tick. Each field keeps only the
-/// latest agent, so that a flood of datagrams does not become a flood of connections.
+/// Agents that this agent should exchange member lists with, the next time its periodic work runs.
+/// Each field holds one agent, and a newer agent replaces it. A flood of datagrams therefore cannot
+/// cause a flood of connections.
 #[derive(Debug, Default)]
 pub(crate) struct FollowUps {
-    /// The sender of a datagram, if that sender is not in the member list. This agent must have
-    /// missed the gossip that introduced it.
+    /// An agent that sent us a datagram but is not in our member list. We must have missed the
+    /// gossip about its joining.
     pub(crate) unknown: Option<SocketAddr>,
-    /// An agent from another cluster, or with this agent's node id. The push/pull lets both sides
-    /// report the conflict.
+    /// An agent that belongs to another cluster, or that has this agent's node id. Exchanging
+    /// member lists with it lets both agents report the conflict.
     pub(crate) conflicting: Option<SocketAddr>,
-    /// A member with the same name as this agent. The push/pull lets both sides report the
-    /// conflict.
+    /// A member with the same name as this agent. Exchanging member lists with it lets both agents
+    /// report the duplicate name.
     pub(crate) same_name: Option<(SocketAddr, NodeId)>,
 }

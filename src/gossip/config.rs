@@ -20,17 +20,18 @@ pub struct GossipConfig {
     /// The address to listen on for UDP and TCP. The agent's default port is 8301. Port 0 selects a
     /// port that is free for both protocols.
     pub bind: SocketAddr,
-    /// What this agent tells other members about itself. `gossip_addr` is the advertised address; a
-    /// port of 0 in it is replaced by the bound port.
+    /// What this agent tells other members about itself, such as its name and address. If
+    /// `gossip_addr` has port 0, the port that was actually bound is advertised instead.
     pub announcement: Announcement,
     /// The encryption keys; `None` for unencrypted gossip.
     pub keys: Option<Keys>,
-    /// The addresses that members had before this agent restarted. If a member appears at a new
-    /// address, the agent first checks whether it still runs at the old one.
+    /// The addresses that members had before this agent restarted. Before accepting a different
+    /// address for one of these members, this agent checks whether the member still answers at its
+    /// old address.
     pub homes: Vec<(NodeId, SocketAddr)>,
-    /// Whether the agent's own `retry_join` entries get the first chance to find a cluster. If
-    /// true, an agent without a cluster holds back incoming joins from cluster members until
-    /// [`Gossip::open`](super::Gossip::open) is called.
+    /// Whether to try this agent's own `retry_join` entries before letting other agents pull it
+    /// into their cluster. If true, and this agent has no cluster yet, member lists from existing
+    /// clusters are set aside until [`Gossip::open`](super::Gossip::open) is called.
     pub is_reserved: bool,
     /// Intervals and timeouts.
     pub tuning: Tuning,
@@ -66,9 +67,9 @@ pub struct Tuning {
     pub suspicion: Duration,
     /// The timeout for checking over TCP whether a member is alive. Default 1 s.
     pub confirmation: Duration,
-    /// The suspicion timeout for a member that accepts connections but does not respond. The
-    /// default of 7 s tolerates a process that stalls for 5 s, yet detects a hung process within
-    /// 10 s.
+    /// How long to wait before declaring a member failed, if it accepts connections but does not
+    /// respond. The default of 7 s tolerates a 5 s stall. Even with the time needed to first
+    /// suspect the member, a hang is detected within 10 s.
     pub hung: Duration,
     /// How often the whole member list is exchanged with a random member. Above 32 members, the
     /// interval grows with the logarithm of the cluster size. Default 30 s (memberlist's

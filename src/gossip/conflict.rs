@@ -17,8 +17,7 @@ use crate::types::{Announcement, ClusterId, Datacenter, NodeId, NodeName, Reason
 pub enum ConflictKind {
     /// The two members belong to different clusters.
     Cluster,
-    /// An agent that belongs to no cluster yet knows members of one cluster, but has contacted
-    /// another cluster.
+    /// An agent that belongs to no cluster yet has found members of two different clusters.
     AmbiguousCluster,
     /// Two live agents have the same node id.
     NodeId,
@@ -51,16 +50,17 @@ impl ConflictKind {
 pub struct Party {
     /// The agent's gossip address, or the source address of its datagram.
     pub addr: SocketAddr,
-    /// The agent's node id; unknown when only a datagram was seen.
+    /// The agent's node id. `None` if the conflict was detected from a UDP datagram alone.
     pub node_id: Option<NodeId>,
-    /// The agent's name; unknown when only a datagram was seen.
+    /// The agent's name. `None` if the conflict was detected from a UDP datagram alone.
     pub name: Option<NodeName>,
-    /// The agent's datacenter; unknown when only a datagram was seen.
+    /// The agent's datacenter. `None` if the conflict was detected from a UDP datagram alone.
     pub datacenter: Option<Datacenter>,
-    /// The agent's cluster id; `None` if it has no cluster yet, or if only a datagram was seen.
+    /// The agent's cluster id. `None` if the agent has no cluster yet, or if the conflict was
+    /// detected from a UDP datagram alone.
     pub cluster: Option<ClusterId>,
-    /// The agent's generation, which increases with each restart; unknown when only a datagram was
-    /// seen.
+    /// A number that increases each time the agent restarts. `None` if the conflict was detected
+    /// from a UDP datagram alone.
     pub generation: Option<u64>,
 }
 
@@ -112,10 +112,10 @@ impl fmt::Display for Party {
 /// The member that refused this agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RefusedBy {
-    /// The conflicting agent itself sent the refusal, which proves that it is alive.
+    /// The refusal came directly from the conflicting agent, so that agent is known to be alive.
     Other,
-    /// A third member refused the join: for example, C refuses A because its member list already
-    /// has an agent B with the same name.
+    /// The refusal came from a member that merely knows the conflicting agent. For example, that
+    /// member already lists an agent with our name.
     Third,
 }
 
@@ -124,22 +124,23 @@ pub enum RefusedBy {
 pub struct Conflict {
     /// What the two agents disagree about.
     pub kind: ConflictKind,
-    /// The party that `theirs` conflicts with: either the agent that detected the conflict, or a
-    /// member already in that agent's list.
+    /// The existing member that the refused agent conflicts with. This may be the agent that
+    /// detected the conflict, or any other member.
     pub ours: Party,
     /// The agent that was refused.
     pub theirs: Party,
-    /// Whether `ours` is the agent that detected the conflict, rather than a member in its list.
+    /// True if the refused agent conflicts with the agent that refused it. False if it conflicts
+    /// with some other member of the cluster.
     pub own: bool,
-    /// If this agent was refused, says who refused it. `None` if this agent did the refusing. Not
-    /// sent on the wire.
+    /// Who refused to admit this agent. `None` if it was this agent that refused a peer. Not sent
+    /// on the wire.
     #[serde(skip)]
     pub refused_by: Option<RefusedBy>,
 }
 
 impl Conflict {
-    /// Converts a received conflict to the refused agent's point of view, swapping `ours` and
-    /// `theirs`.
+    /// Swaps `ours` and `theirs`. A peer that refuses this agent describes the conflict from the
+    /// peer's side, and this converts it to our side.
     pub(crate) fn swap_sides(self) -> Self {
         Self {
             kind: self.kind,
@@ -162,13 +163,14 @@ impl Conflict {
         key(self) == key(other) && (mine == theirs || mine.is_none() || theirs.is_none())
     }
 
-    /// Whether `theirs` is identified by its node id, and not only by its address.
+    /// Returns whether the other agent's node id is known, and not just its address.
     pub(crate) const fn is_named(&self) -> bool {
         self.theirs.node_id.is_some()
     }
 
     fn fmt_clusters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // If only a datagram was seen, the cluster id is unknown rather than absent.
+        // `cluster` is `None` in two cases. If the node id is known, the agent really has no
+        // cluster. Otherwise we saw only a datagram from it, and do not know its cluster id.
         let cluster_of = |party: &Party| match party.cluster {
             Some(id) => format!("cluster {id}"),
             None if party.node_id.is_some() => String::from("no cluster yet"),

@@ -10,8 +10,8 @@ use super::conflict::{Conflict, RefusedBy};
 /// Maximum number of conflicts kept. The least recently seen conflict is evicted first.
 const REMEMBERED_MAX: usize = 16;
 
-/// How often a recurring conflict is republished, so that the status reported by the agent stays
-/// current.
+/// The interval at which subscribers are told about a conflict that keeps recurring. This keeps the
+/// agent's reported status current.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An entry in the conflict log. Records when a conflict occurred, and how many times.
@@ -36,8 +36,9 @@ pub(crate) struct ConflictLog {
 }
 
 impl ConflictLog {
-    /// Records a conflict and returns it, possibly with more detail. If `conflict` has only the
-    /// other agent's address, the missing details are taken from an earlier occurrence.
+    /// Adds `conflict` to the log and returns the logged version. If `conflict` identifies the
+    /// other agent only by address, the log keeps any fuller description from an earlier
+    /// occurrence.
     pub(crate) fn note(&mut self, conflict: Conflict, now: Instant) -> Conflict {
         let known = self.seen.iter().position(|s| s.conflict.is_same(&conflict));
         let mut seen = match known {
@@ -53,8 +54,8 @@ impl ConflictLog {
         if conflict.is_named() || !seen.conflict.is_named() {
             let refused_by = seen.conflict.refused_by;
             seen.conflict = conflict;
-            // Never overwrite `RefusedBy::Other`. A refusal from the conflicting agent itself
-            // proves that this rival is alive. A later refusal from a third member does not.
+            // If the conflicting agent has refused us directly, keep that on record: it proves that
+            // the agent is alive. A later refusal by some other member is no such proof.
             if refused_by == Some(RefusedBy::Other) {
                 seen.conflict.refused_by = refused_by;
             }
@@ -74,14 +75,15 @@ impl ConflictLog {
         conflict
     }
 
-    /// Whether the name of this conflict's other party is known.
+    /// Returns whether the log already identifies the other agent in `conflict` by more than its
+    /// address.
     pub(crate) fn is_named(&self, conflict: &Conflict) -> bool {
         let mut same = self.seen.iter().filter(|s| s.conflict.is_same(conflict));
         same.any(|s| s.conflict.is_named())
     }
 
-    /// Returns the conflicts if they should be published now: immediately after a new conflict,
-    /// otherwise at most once a second.
+    /// Returns the logged conflicts if subscribers are due an update. An update is due immediately
+    /// after a new conflict, and otherwise at most once a second.
     pub(crate) fn publish(&mut self, now: Instant) -> Option<Vec<SeenConflict>> {
         let is_soon = self
             .published

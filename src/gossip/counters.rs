@@ -13,7 +13,7 @@ pub struct Counters {
     /// Members that left.
     pub left: usize,
     /// How overloaded this agent is, from 0 (healthy) to 8. The score rises when timers fire late.
-    /// SWIM's Lifeguard extension calls this "local health".
+    /// Lifeguard, an extension of the SWIM gossip protocol, calls this "local health".
     pub health_score: u8,
     /// Whether this agent has found two clusters while it has no cluster id. If so, it joins
     /// neither and sends no datagrams.
@@ -36,9 +36,9 @@ pub struct Counters {
     pub opened_by_accepted_key: u64,
     /// Datagrams and streams rejected because they came from another cluster.
     pub turned_cluster: u64,
-    /// Push/pulls that were refused because of a duplicate node id or name.
+    /// Number of member list exchanges that were refused because of a duplicate node id or name.
     pub turned_duplicate: u64,
-    /// Datagrams whose sender is not in the member list.
+    /// Number of datagrams received from senders that are not in the member list.
     pub turned_stranger: u64,
     /// Successful push/pulls, incoming and outgoing.
     pub exchanges: u64,

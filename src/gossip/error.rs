@@ -142,7 +142,7 @@ pub enum GossipError {
     },
 }
 
-/// The steps of a TCP exchange.
+/// The stage at which a TCP request to another agent can time out.
 ///
 /// [`GossipError::Timeout`] stores the step as a string. No code outside this file creates or
 /// compares those strings.

@@ -48,7 +48,8 @@ pub struct Gossip {
     addr: SocketAddr,
 }
 
-/// The result of a join for each address, in the given order.
+/// The outcome of trying to join a list of addresses. Each field keeps the addresses in their
+/// original order.
 #[derive(Debug, Default)]
 pub struct JoinReport {
     /// The addresses and node ids of the agents that were joined successfully.
@@ -262,8 +263,8 @@ impl Gossip {
             .step(|it, _| Some(it.detector.coordinates.as_ref()?.own()))
     }
 
-    /// The fingerprints of this agent's gossip keys, and which of those keys other members use.
-    /// Returns `None` if this agent has no key.
+    /// Returns the fingerprints of this agent's gossip keys, and statistics on the messages that
+    /// its secondary keys have decrypted. Returns `None` if this agent has no key.
     pub fn shown_keys(&self) -> Option<ShownKeys> {
         self.driver.step(|machine, _| machine.shown_keys())
     }
@@ -279,7 +280,7 @@ impl Gossip {
     /// This method is cancel safe.
     pub async fn ended(&self) {
         let mut ended = self.tasks.ended.clone();
-        // An error means that all tasks have ended.
+        // `wait_for` fails only once all tasks have ended, so the error can be ignored.
         drop(ended.wait_for(|ended| *ended).await);
     }
 

@@ -14,13 +14,14 @@ use crate::types::{Announcement, NodeId};
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 pub(crate) struct Life {
-    /// The start time of the agent process, as in its announcement. Increases with each restart.
+    /// Distinguishes runs of the same agent. It is based on the process's start time, and increases
+    /// with each restart.
     pub(crate) generation: u64,
     /// How many times the process has rejoined after being declared down.
     pub(crate) renewal: u32,
 }
 
-/// The identity that the failure detector knows a member by.
+/// Identifies a member to the failure detector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
     /// The member's node id, which stays the same across restarts and changes of address.
@@ -66,8 +67,8 @@ impl foca::Identity for Identity {
     /// Decides between two identities with the same node id. The process that started or rejoined
     /// later wins.
     ///
-    /// Two processes that run from copies of one data directory can have the same `life` too. The
-    /// higher address then wins, so that all members pick the same process.
+    /// If a data directory is copied, two processes can share both the node id and the counters in
+    /// `life`. The higher address breaks that tie, so that all members pick the same process.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
         (self.life, self.addr) > (adversary.life, adversary.addr)
     }

@@ -111,8 +111,9 @@ impl Key {
         self.fingerprint
     }
 
-    /// Encrypts `text` and appends the result to `out`. `context` is authenticated but not
-    /// included. Returns `None` if the operating system fails to provide a random nonce.
+    /// Encrypts `text` and appends the result to `out`. `context` is associated data: it is
+    /// authenticated, but not written to `out`. Returns `None` if the operating system fails to
+    /// provide a random nonce.
     pub(crate) fn encrypt(&self, context: &[u8], text: &[u8], out: &mut Vec<u8>) -> Option<()> {
         let mut nonce = [0; NONCE_LEN];
         self.random.fill(&mut nonce).ok()?;

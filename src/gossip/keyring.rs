@@ -1,7 +1,8 @@
 //! Decides which gossip keys to use: those in the configuration, or those set by `quorate keyring`.
 //!
-//! Whichever changed last wins (ADR 22). To detect an edit of the configuration, the keyring file
-//! also records the fingerprints of the keys that were configured when the file was written.
+//! The more recently changed keys win (ADR 22). The keyring file records fingerprints of the
+//! configured keys. If the configuration no longer matches those fingerprints, it was edited after
+//! the file was written.
 
 use std::fmt;
 
@@ -26,12 +27,13 @@ pub(crate) trait KeyringFile: fmt::Debug + Send {
     fn save(&self, content: Option<&StoredKeyring>) -> Result<(), String>;
 }
 
-/// Tracks the gossip keys from the configuration and those from the keyring file, and decides which
-/// to use. Methods that take `&mut self` may block on the disk.
+/// Decides which gossip encryption keys to use: the configured keys, or the keys saved in the
+/// keyring file. Methods that take `&mut self` may block on the disk.
 #[derive(Debug, Default)]
 pub(crate) struct Keyring {
     configured: Vec<Fingerprint>,
-    /// The keys set by the last keyring operation, unless a configuration change has replaced them.
+    /// The keys that were last set with `quorate keyring`. `None` if there are none, or if a later
+    /// edit of the configuration has overridden them.
     managed: Option<Keys>,
     file: Option<Box<dyn KeyringFile>>,
     revision: u64,
@@ -82,12 +84,12 @@ impl Keyring {
         Ok(self.managed.clone().or(Some(keys)))
     }
 
-    /// Carries a change of the configured keys over to `managed`, the keys that `quorate keyring`
-    /// stored. Simply replacing `managed` during a key rotation could cut this agent off from its
-    /// peers.
+    /// Handles an edit of the keys in the configuration, by making the same edit to `managed`.
+    /// `managed` holds the keys that were set with `quorate keyring`. Discarding those keys during
+    /// a key rotation could cut this agent off from its peers.
     ///
-    /// Two kinds of change are supported: making an installed key primary, and removing keys.
-    /// Returns `None` for anything else, and for both at once.
+    /// The edit must either make an installed key primary or remove keys, but not both. Returns
+    /// `None` for any other edit.
     fn merged(&self, managed: &Keys, keys: &Keys, configured: &[Fingerprint]) -> Option<Keys> {
         if configured.get(1..) == self.configured.get(1..) {
             return managed.changed(&KeyChange::Use(keys.own().clone())).ok();
@@ -97,7 +99,7 @@ impl Keyring {
         let removed = managed.all().filter(|key| {
             self.configured.contains(&key.fingerprint()) && !configured.contains(&key.fingerprint())
         });
-        // The primary key cannot be removed; ignore that error and keep the key.
+        // Removal fails if `key` is the primary key, which encrypts messages. Keep it in that case.
         let remove = |kept: Keys, key: &Key| {
             kept.changed(&KeyChange::Remove(key.clone()))
                 .unwrap_or(kept)

@@ -1,7 +1,8 @@
-//! The keys of an agent: the primary key encrypts, and all of them decrypt. So a key can be rotated
-//! without losing a message: install the new key everywhere, make it primary, remove the old one.
+//! An agent's gossip encryption keys. The primary key encrypts, and every key can decrypt. This
+//! allows rotating keys without losing messages: install the new key on all agents, make it
+//! primary, then remove the old key.
 //!
-//! Decryption tries one key after the other, so their number must be small.
+//! Decryption tries each key in turn, so an agent must have only a few keys.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,7 +12,8 @@ use tokio::time::Instant;
 
 use super::key::{Fingerprint, Key, Undecryptable};
 
-/// The primary key of an agent, and the keys that it accepts for decryption.
+/// An agent's gossip keys: a primary key that encrypts and decrypts, and secondary keys that only
+/// decrypt.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keys {
     own: Key,

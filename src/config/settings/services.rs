@@ -127,7 +127,8 @@ fn script_checks(it: &Reader<'_>) -> ScriptChecks {
     }
 }
 
-/// Names an unnamed check after its ID. Consul allows unnamed checks in files, but not in the API.
+/// Uses a check's ID as its name if it has no name. Consul allows unnamed checks in configuration
+/// files, but not in the API.
 fn default_name_to_id(check: &mut Value) {
     let Ok(mut fields) = Loose::new(check.clone()) else {
         return;

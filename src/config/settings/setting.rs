@@ -48,7 +48,8 @@ pub(crate) enum Verdict {
     Works,
     /// The setting is accepted, and ignored without a warning. The text says why that is harmless.
     Idle(&'static str),
-    /// The setting is accepted with a warning. The text says what is missing.
+    /// Quorate lacks the feature behind this setting, and accepts the setting with a warning. The
+    /// string describes the missing feature.
     Missing(&'static str),
     /// The setting keeps the agent from starting. The text says why, and what to do instead.
     Refused(&'static str),
@@ -120,28 +121,29 @@ pub struct Setting {
     pub(crate) verdict: Verdict,
     /// Deprecated top-level names for this setting. They still work, but cause a warning.
     pub(crate) former: &'static [&'static str],
-    /// Values that are accepted silently even though the setting is unsupported. They describe what
-    /// Quorate does anyway, such as `acl.enabled = false`. An entry of the form `=key` matches the
-    /// value of the setting named `key`.
+    /// Values of an unsupported setting that cause no warning, because they ask for what Quorate
+    /// does anyway. An example is `false` for `acl.enabled`. An entry written as `=key` stands for
+    /// the current value of the setting `key`.
     pub(crate) harmless: &'static [&'static str],
-    /// The name of a boolean setting that, when false, disables this setting.
+    /// The name of a boolean setting that switches this feature on. If that switch is false, this
+    /// setting has no effect.
     pub(crate) enabled_by: Option<&'static str>,
     /// The default with `-dev`, if it differs.
     pub(crate) dev: Option<&'static str>,
     /// Whether a value of zero selects the default, as in Consul. Generated configuration files
     /// often contain such zeros.
     pub(crate) zero_is_default: bool,
-    /// Whether the value may contain nested blocks. For a list such as `services`, this means that
-    /// the elements are blocks. For every other kind, it means that any value is accepted.
+    /// Whether the value may contain nested blocks. If true, a list setting such as `services`
+    /// takes blocks as its elements, and a setting that is not a list accepts any value.
     ///
     /// This is a flag because a new [`Kind`] variant would break exhaustive matches in other
     /// crates.
     pub(crate) is_nested: bool,
-    /// Returns the setting's value for display, with secrets masked; `None` for settings without
-    /// effect.
+    /// Formats the setting's value for display, with secrets masked. This field is `None` if the
+    /// setting has no effect.
     pub(crate) show: Option<Show>,
-    /// Whether the setting differs between two configurations. Comparing the output of `show` would
-    /// miss a changed secret.
+    /// Returns whether the setting differs between two configurations. Comparing the displayed
+    /// values is not enough, because they mask secrets.
     pub(crate) differs: fn(&Config, &Config) -> bool,
     /// Parses and checks the value, and stores it in the configuration.
     pub(super) store: fn(&mut Reader<'_>),
@@ -172,7 +174,7 @@ pub(super) const fn row(key: &'static str, kind: Kind, verdict: Verdict) -> Sett
     }
 }
 
-/// Like `row`, for a setting that accepts any value or block.
+/// Declares a setting that has no field in `Config`, and that accepts any value or block.
 pub(super) const fn any(key: &'static str, verdict: Verdict) -> Setting {
     row(key, Kind::Map, verdict).nested()
 }
@@ -225,8 +227,9 @@ impl Setting {
         self
     }
 
-    /// Sets a custom display function. A reload then uses the displayed value to detect changes. Do
-    /// not use this for secrets: they are masked, so a change would go unnoticed.
+    /// Sets a custom function for displaying this setting. A configuration reload then detects
+    /// changes by comparing displayed values. Do not use this for a secret: its displayed value is
+    /// masked, so a reload would miss a change.
     pub(super) const fn show(mut self, show: Show) -> Self {
         self.show = Some(show);
         self.differs = |_, _| false;

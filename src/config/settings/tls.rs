@@ -103,8 +103,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
     }
 }
 
-/// Evaluates the rules against conflicting TLS settings. Returns `(is_violated, message, hint)` for
-/// each rule. Rules that Consul also has use Consul's message.
+/// Checks for TLS settings that contradict each other. Returns `(is_violated, message, hint)` for
+/// each possible contradiction. The messages match Consul's where Consul makes the same check.
 fn contradictions(rpc: &tls::Settings) -> [(bool, &'static str, &'static str); 5] {
     let has_ca = rpc.ca_file.is_some();
     let (has_cert, has_key) = (rpc.cert_file.is_some(), rpc.key_file.is_some());

@@ -34,7 +34,8 @@ impl Position {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SyntaxError {
     pub pos: Position,
-    /// The error message. It quotes at most one character of the input, which may contain secrets.
+    /// The error message. The input may contain secrets, so the message quotes at most one
+    /// character of it.
     pub why: String,
 }
 
@@ -49,7 +50,8 @@ pub(super) struct Entry {
     pub value: Tree,
 }
 
-/// A value. `Debug` exists only in tests, because any string may be a secret.
+/// A parsed configuration value. It implements `Debug` only in tests, because any string in it may
+/// be a secret.
 #[derive(Clone, PartialEq)]
 #[cfg_attr(test, derive(Debug))]
 pub(super) enum Tree {

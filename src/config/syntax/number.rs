@@ -2,8 +2,8 @@
 
 use super::Tree;
 
-/// Parses a number of HCL 1: decimal, hexadecimal with `0x`, octal with a leading zero, or with a
-/// fraction or exponent. All may be negative.
+/// Parses an HCL 1 number, such as `10`, `0x1f`, `017` (octal), `1.5` or `1e3`. Each form may have
+/// a minus sign.
 pub(super) fn parse_hcl(text: &str) -> Option<Tree> {
     let (sign, digits) = match text.strip_prefix('-') {
         Some(digits) => ("-", digits),

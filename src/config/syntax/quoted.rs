@@ -7,8 +7,9 @@ const NOT_CLOSED: &str = "the string that begins here has no closing quote on it
 
 /// Parses a quoted string of HCL 1. The cursor is at the opening quote.
 ///
-/// Escapes are Go's. `${...}` is kept unchanged, including quotes and line ends in it, because HCL
-/// 1 leaves interpolation to the program (hashicorp/hcl, `scanner.scanString`).
+/// Escape sequences are the same as in Go. HCL 1 leaves interpolation to the application, so
+/// `${...}` is copied verbatim, even if it contains quotes or newlines (hashicorp/hcl,
+/// `scanner.scanString`).
 pub(super) fn parse_hcl(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError> {
     let opened = cursor.pos();
     cursor.next();

@@ -1,4 +1,4 @@
-//! A parser for TOML 1.0, based on the crate `toml`. This module adds the positions.
+//! Parses TOML 1.0 with the `toml` crate, and converts its byte offsets to lines and columns.
 
 use std::fmt;
 

@@ -125,8 +125,8 @@ fn stage(name: &str, args: &[Value]) -> Result<Value, String> {
     })
 }
 
-/// Returns the private or the public addresses that other machines may be able to reach. The
-/// interface with the default route comes first.
+/// Returns the local addresses that other machines may be able to reach. `is_private` selects
+/// between private and public addresses. The interface with the default route comes first.
 fn reachable(all: &[Interface], is_private: bool) -> Result<Vec<Interface>, String> {
     let up = select("flags", "forwardable", all.to_vec(), true)?;
     let up = select("flags", "up", up, true)?;
@@ -165,7 +165,8 @@ fn network(one: &Interface) -> IpAddr {
 
 type Filter = Box<dyn Fn(&Interface) -> bool>;
 
-/// Keeps the matching interfaces if `is_kept` is true, and the other interfaces otherwise.
+/// Filters `list` by comparing the attribute `by`, such as `name`, with the pattern `what`. Keeps
+/// the matches if `is_kept` is true, and removes them otherwise.
 fn select(
     by: &str,
     what: &str,
@@ -259,8 +260,9 @@ fn flag(word: &str) -> Option<Flag> {
 
 /// Returns whether an interface passes a template's `flags` filter.
 ///
-/// Some conditions test the interface (`up`), and others test its address (`forwardable`). As in
-/// go-sockaddr, it is enough to meet all interface conditions, or any one address condition.
+/// A flag describes either the interface, like `up`, or its address, like `forwardable`. As in
+/// go-sockaddr, the filter passes if all of its interface flags match, or if any of its address
+/// flags matches.
 fn has_flags(flags: &[Flag], one: &Interface) -> bool {
     let mut required = flags.iter().filter_map(|(flags, _)| *flags).peekable();
     let of_interface =
@@ -308,8 +310,9 @@ fn sort(by: &str, mut list: Vec<Interface>) -> Result<Vec<Interface>, String> {
     Ok(list)
 }
 
-/// The `math` function: `address` adds an offset to the address, `network` selects the host at an
-/// offset within the network, and `mask` applies a prefix length.
+/// Implements the `math` function of address templates. `what` selects the operation: `address`
+/// adds `by` to the IP address, `network` picks the host at offset `by` in the network, and `mask`
+/// keeps the first `by` bits.
 fn math(what: &str, by: &str, one: &Interface) -> Result<Interface, String> {
     let wrong =
         || format!("has a template with invalid math {what} {by:?}; use a number such as +1");

@@ -40,7 +40,8 @@ struct Expander<'a> {
 }
 
 impl Expander<'_> {
-    /// Evaluates the parts of a template. `dot` is the value of `.`.
+    /// Evaluates the parsed template `nodes` and appends the output to `expanded`. `dot` is what
+    /// `.` refers to in the template, such as the current item of a `range` loop.
     fn nodes(
         &self,
         nodes: &[Node],

@@ -10,13 +10,13 @@ use super::CLUSTERS_MAX;
 use crate::gossip::wire::Record;
 use crate::types::ClusterId;
 
-/// How long a cluster is remembered after the last contact. An idle agent looks up its `retry_join`
-/// entries every five minutes. Twice that interval keeps a single missed lookup from making the
-/// agent forget the cluster at once.
+/// How long a new agent remembers a cluster after the last contact with it. An idle agent retries
+/// its `retry_join` entries every five minutes. This is twice as long, so the cluster is not
+/// forgotten as soon as one attempt fails.
 const REMEMBERED_FOR: Duration = Duration::from_mins(10);
 
-/// The clusters that this agent has been in contact with while it had no cluster id. Holds one
-/// member of each, and the time of the last contact.
+/// The clusters that this agent has met before belonging to a cluster itself. Maps each cluster id
+/// to one member of that cluster and the time of the last contact.
 #[derive(Debug, Default)]
 pub(super) struct MetClusters(BTreeMap<ClusterId, (Record, Instant)>);
 

@@ -1,9 +1,9 @@
 //! Holds back member lists that reach a new agent too early (ADR 18). A list is too early if the
 //! agent has no cluster yet and is still waiting for results from its own `retry_join` entries.
 //!
-//! The sender may be trying to reach an agent that used to have this IP address. Merging the list
-//! could then pull this agent into the wrong cluster. The list does prove that a cluster exists,
-//! though, so it stops this agent from bootstrapping a new cluster.
+//! Such a list may be meant for an earlier agent that had the same IP address. Merging it could
+//! pull this agent into the wrong cluster. However, the list proves that a cluster exists, so this
+//! agent will not bootstrap a new cluster.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use super::CLUSTERS_MAX;
 use crate::gossip::wire::{MemberList, Record};
 use crate::types::{Announcement, ClusterId};
 
-/// Maximum number of members kept per deferred list. The rest arrive with the next push/pull (full
-/// exchange of member lists).
+/// When a peer's member list is set aside to be merged later, it is cut to this many members. The
+/// next exchange of member lists supplies the rest.
 const RECORDS_MAX: usize = 64;
 
 /// Member lists that were received but not merged yet. They are held until this agent's own
@@ -31,8 +31,8 @@ impl Deferred {
         }
     }
 
-    /// Holds back a member's description of itself, to be merged later. Does nothing if a member
-    /// list from the same cluster is already being held.
+    /// Sets aside a member's announcement (its name, address and so on) to be merged later. Does
+    /// nothing if data from that member's cluster has already been set aside.
     pub(super) fn add(&mut self, says: Announcement, renewal: u32) {
         if says.cluster.is_some_and(|it| !self.0.contains_key(&it)) {
             let (from, others) = (Record::alive(says, renewal), Vec::new());

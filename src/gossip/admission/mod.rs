@@ -23,12 +23,12 @@ use super::table::{List, Table, Update, rules};
 use super::wire::{MemberList, News, Record};
 use crate::types::{Announcement, ClusterId, NodeId, Role};
 
-/// Maximum number of clusters that a new agent keeps track of. A small limit is enough, because
-/// finding just two clusters already stops the agent from joining.
+/// Maximum number of clusters that an agent remembers meeting before it belongs to one. A small
+/// limit is enough, because an agent that has met two clusters already refuses to join either.
 const CLUSTERS_MAX: usize = 4;
 
-/// Keeps an agent that has no cluster id yet from joining the wrong cluster. Tracks the clusters
-/// that it has been in contact with, and holds member lists that arrived too early to merge.
+/// Keeps a new agent from joining the wrong cluster. Records which clusters the agent has met, and
+/// sets aside member lists that arrive before the agent has tried its own join addresses.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
     /// Received member lists that are being held back. This is `Some` while the agent waits for the
@@ -40,8 +40,8 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// Starts holding back membership data from existing clusters. The data is held until
-    /// [`Self::open`] is called.
+    /// Starts setting aside the member lists and announcements that arrive from existing clusters.
+    /// They are not merged before [`Self::open`] is called.
     pub(crate) fn start_deferring(&mut self) {
         self.deferred.get_or_insert_default();
     }
@@ -60,8 +60,8 @@ impl Admission {
     /// Returns the received list `theirs` if it can be merged now. Otherwise stores the list for
     /// later and returns `None`.
     ///
-    /// Lists from an existing cluster are held back while this agent waits for results from its own
-    /// `retry_join` entries. The exception is a sender with the same node id as this agent, because
+    /// While this agent is still trying its own `retry_join` entries, it sets aside lists from
+    /// existing clusters. A list is never set aside if its sender has this agent's node id, because
     /// both agents need to learn of that conflict.
     pub(crate) fn defer(&mut self, list: &List, theirs: MemberList) -> Option<MemberList> {
         let is_early = self.is_deferring(list)
@@ -85,8 +85,8 @@ impl Admission {
     /// Returns whether this agent belongs to no cluster yet, but has found more than one. Such an
     /// agent joins none of them.
     ///
-    /// A cluster counts if this agent contacted it directly, or if its members appear in `list`.
-    /// This agent may have learned of those members indirectly, through another new agent.
+    /// Two kinds of cluster count: those that this agent has contacted, and the cluster whose
+    /// members are in `list`. The latter may be known only through gossip from another new agent.
     pub(crate) fn is_ambiguous(&mut self, now: Instant, list: &List) -> bool {
         let mut clusters = self.met.recent(now).chain(list.cluster());
         let first = clusters.next();
@@ -101,8 +101,8 @@ impl Admission {
     /// Returns the clusters that this agent has heard of. Returns an empty set once the agent
     /// belongs to a cluster.
     ///
-    /// Unmerged data counts too. That includes member lists held back during startup, and
-    /// announcements from members whose change of address is still being verified.
+    /// A cluster counts even if none of its members is in the member list yet. Their data may have
+    /// been set aside during startup, or may be waiting while a change of address is verified.
     pub(crate) fn heard_of(&mut self, now: Instant, table: &Table) -> BTreeSet<ClusterId> {
         if table.list.own().cluster.is_some() {
             return BTreeSet::new();
@@ -125,8 +125,8 @@ impl Admission {
 
     /// Builds the member list to send to a peer.
     ///
-    /// If this agent has found two clusters, the list holds just one member of each. Either cluster
-    /// then sees a foreign member, and refuses this agent.
+    /// A new agent that has found two clusters must join neither. Its list then holds just one
+    /// member of each cluster, so that both clusters see a foreign member and refuse the agent.
     pub(crate) fn outgoing(&self, table: &Table) -> Option<MemberList> {
         let own = table.list.own().node_id;
         let mut others: Vec<Record> = table.records().collect();
@@ -137,9 +137,11 @@ impl Admission {
         Some(MemberList { from, others })
     }
 
-    /// Applies the news in a datagram: members describing themselves, or saying that they are
-    /// leaving. During startup, some news is held back instead. Returns the ids of the members that
-    /// changed.
+    /// Applies gossiped member announcements and leave notices to `table`. Returns the ids of the
+    /// members that changed.
+    ///
+    /// While a new agent is still trying its own join addresses, announcements from existing
+    /// clusters are set aside instead.
     pub(crate) fn apply_news(&mut self, table: &mut Table, news: Vec<News>) -> BTreeSet<NodeId> {
         let mut changed = BTreeSet::new();
         let is_deferring = self.is_deferring(&table.list);
@@ -160,8 +162,8 @@ impl Admission {
         changed
     }
 
-    /// Merges a peer's member list into `table`. If a conflict rules out the peer, returns that
-    /// conflict and merges nothing.
+    /// Merges a peer's member list into `table`. If the peer must be refused, for example because
+    /// it belongs to another cluster, merges nothing and returns the conflict.
     pub(crate) fn merge(
         &mut self,
         now: Instant,
@@ -199,14 +201,14 @@ impl Admission {
             }
         }
         if table.pending.spread.contains(&partner) {
-            // Gossip this agent's own announcement too: the partner is new, so the members in its
-            // list may not know this agent yet.
+            // The peer is new to us, so the members that it knows may not have heard of us either.
+            // Gossip our own announcement too.
             table.pending.spread.push(table.list.own().node_id);
         }
         Ok(())
     }
 
-    /// Handles a push/pull response in which the remote agent refuses this agent.
+    /// Handles another agent's refusal to exchange member lists with this agent.
     pub(crate) fn refused(&mut self, now: Instant, table: &mut Table, conflict: &Conflict) {
         let Party { addr, node_id, .. } = conflict.theirs;
         let is_direct = conflict.refused_by == Some(RefusedBy::Other);
@@ -222,8 +224,8 @@ impl Admission {
             (ConflictKind::Cluster, true) => return prune_if_in_other_cluster(table, conflict),
             _ => return,
         }
-        // Remember the other agent's cluster even though the join failed, so that this agent does
-        // not bootstrap a second one.
+        // The join failed, but it may have revealed that a cluster exists. Remember that cluster,
+        // so that this agent does not bootstrap a second cluster.
         if let Some(record) = as_record(&conflict.theirs) {
             self.meet(now, &table.list, &record);
             self.is_ambiguous(now, &table.list);
@@ -231,8 +233,8 @@ impl Admission {
     }
 }
 
-/// Removes a member from `table` if `conflict` shows that the member has joined a different
-/// cluster. This applies only to members that `table` still lists as having no cluster.
+/// Removes a member that had no cluster yet and has now joined a cluster other than ours. Does
+/// nothing unless `conflict` shows that this has happened.
 fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
     let theirs = &conflict.theirs;
     if conflict.kind == ConflictKind::Cluster
@@ -245,8 +247,9 @@ fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
     }
 }
 
-/// Converts one side of a conflict to a member `Record`, so that its cluster can be remembered.
-/// Some fields are unknown, so the record is never added to the member table.
+/// Builds a member `Record` for an agent that is known only from a conflict. The record serves to
+/// remember that agent's cluster. Some of its fields are placeholders, so it is never added to the
+/// member table.
 fn as_record(party: &Party) -> Option<Record> {
     let says = Announcement {
         node_id: party.node_id?,

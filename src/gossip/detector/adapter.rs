@@ -1,8 +1,8 @@
 //! Integrates the `foca` SWIM library: provides its codec, broadcast handler and configuration, and
 //! a runtime that collects its output.
 //!
-//! foca would probe any member that it hears of. The codec therefore hides members that are not in
-//! the member table, such as those of another cluster.
+//! foca probes every member that it hears of. To keep it from probing strangers, such as agents of
+//! another cluster, the codec hides any agent that is not in this agent's member table.
 
 use std::net::SocketAddr;
 use std::num::{NonZeroU8, NonZeroUsize};
@@ -29,12 +29,12 @@ const FAN_OUT: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 /// transmissions in a cluster of three, so one lost datagram could make a member miss the update.
 const TRANSMISSIONS_MIN: u8 = 10;
 
-/// How many more times an update is gossiped for each doubling of the cluster size. A value of 2
-/// proved too low: in a cluster of fifty, one agent never heard of a member's failure.
+/// Each doubling of the cluster size adds this many transmissions of every membership update. A
+/// value of 2 proved too low: in a cluster of fifty, one agent never heard of a member's failure.
 const TRANSMISSIONS_PER_DOUBLING: u32 = 3;
 
-/// The suspicion timeout is constant while `floor(log2(members))` is at most this value. It
-/// therefore starts to grow at 128 members.
+/// Sets the cluster size above which suspected members get more time to respond. The timeout grows
+/// once `floor(log2(members))` exceeds this value, that is, from 128 members on.
 const SUSPICION_DOUBLINGS: u32 = 6;
 
 /// Creates the foca instance for an agent that has just started.
@@ -154,9 +154,9 @@ impl foca::Codec<Identity> for Codec {
             .map_err(CodecError::Postcard)?;
         let mut table = self.table.lock();
         if !table.list.contains(&header.src) {
-            // The sender is unknown. Ask for its member list only if the datagram is addressed to
-            // our node id. Any other datagram may be meant for a previous owner of our address, and
-            // contacting its sender could pull us into the wrong cluster.
+            // Ask an unknown sender for its member list, but only if the datagram names our node id
+            // as its recipient. Otherwise it may be meant for an agent that used to have our
+            // address, and responding could pull us into the wrong cluster.
             if header.dst.node_id == table.list.own().node_id {
                 table.pending.unknown_sender = Some(header.src.addr);
             }
@@ -176,9 +176,9 @@ impl foca::Codec<Identity> for Codec {
             .map_err(CodecError::Postcard)
     }
 
-    /// Decodes a membership update. If the update is about a member that is not in the member
-    /// table, foca must not see it. In that case, returns a harmless substitute that says "the
-    /// sender is alive".
+    /// Decodes a membership update for foca, the SWIM library. foca must not learn of agents that
+    /// are missing from the member table. An update about such an agent is replaced by the harmless
+    /// update "the sender is alive".
     fn decode_member(&mut self, buf: impl Buf) -> Result<foca::Member<Identity>, CodecError> {
         let member: foca::Member<Identity> = PostcardCodec
             .decode_member(buf)
@@ -205,8 +205,8 @@ impl foca::Invalidates for NewsKey {
     }
 }
 
-/// Lets foca broadcast the [`News`] that this agent queues. Received items are ignored here and
-/// handled by [`read_news`] instead.
+/// Lets foca, the SWIM library, broadcast this agent's queued [`News`]. This handler ignores
+/// incoming broadcasts, because [`read_news`] parses those.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct NewsHandler;
 
@@ -264,8 +264,9 @@ pub(crate) fn read_news(payload: &[u8], own: NodeId) -> Vec<News> {
     items(payload, own).flat_map(parse_news).collect()
 }
 
-/// Iterates over the raw items piggybacked after foca's own data. Yields nothing unless the payload
-/// is addressed to `own`.
+/// Iterates over the extra items, such as member announcements, that follow the SWIM message in a
+/// payload. The items are not decoded. Yields nothing unless the payload is addressed to node
+/// `own`.
 pub(super) fn items(mut rest: &[u8], own: NodeId) -> impl Iterator<Item = &[u8]> {
     let header = take_header(&mut rest).filter(|header| header.dst.node_id == own);
     let is_valid = header
@@ -283,7 +284,8 @@ pub(super) fn add_item(payload: &mut Vec<u8>, item: &[u8]) {
     }
 }
 
-/// Skips foca's membership updates, which precede the piggybacked items.
+/// Advances `rest` past the SWIM membership updates in a payload. Any extra items, such as member
+/// announcements, come after those updates.
 fn skip_updates(rest: &mut &[u8]) -> Option<()> {
     let count = rest.try_get_u16().ok()?;
     for _ in 0..count {

@@ -54,8 +54,8 @@ impl Coordinates {
     /// Inspects an outgoing payload. For a ping, records the send time. For an ack, appends this
     /// agent's network coordinate.
     ///
-    /// Sequence number 0 is skipped. Many pings share that number, so there is no way to tell which
-    /// ping an ack belongs to.
+    /// Pings and acks with sequence number 0 are ignored. Many pings share that number, so an ack
+    /// cannot be matched to its ping.
     pub(super) fn sending(&mut self, now: Instant, payload: &mut Vec<u8>) {
         let header = adapter::take_header(&mut payload.as_slice());
         match header.map(|it| (it.dst.node_id, it.message)) {
@@ -65,8 +65,8 @@ impl Coordinates {
         }
     }
 
-    /// Inspects an incoming payload. If it is the ack for the ping being timed, and includes the
-    /// sender's network coordinate, updates this agent's coordinate.
+    /// Updates this agent's network coordinate from an incoming ack. Does nothing unless the ack
+    /// answers the most recently timed ping and carries the sender's coordinate.
     pub(super) fn received(&mut self, now: Instant, header: &Header<Identity>, payload: &[u8]) {
         let from = header.src.node_id;
         if let Message::Ack(number) = header.message
@@ -78,13 +78,14 @@ impl Coordinates {
             let recent = self.recent.entry(from).or_insert([rtt; 3]);
             let [a, b, _] = *recent;
             *recent = [rtt, a, b];
-            // CPU load can only add delay, so the minimum is the best estimate of network latency.
+            // Use the shortest of the last three round trips. CPU load can only add delay, so the
+            // shortest is closest to the true network latency.
             self.vivaldi
                 .update(&position, rtt.min(a).min(b).as_secs_f64());
         }
     }
 
-    /// Drops the measurements of members that are no longer in the list.
+    /// Forgets the round-trip times of members that are no longer in `list`.
     pub(super) fn retain(&mut self, list: &List) {
         self.recent.retain(|id, _| list.get(*id).is_some());
     }

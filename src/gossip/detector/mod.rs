@@ -90,9 +90,9 @@ impl Detector {
 
     /// Runs all expired timers.
     ///
-    /// Returns `true` if the caller should call `tick` now, even if that is early. Both `tick` and
-    /// foca's random probe run once a second. Running them together lets an idle agent wake once a
-    /// second instead of twice.
+    /// Returns `true` to ask the caller to run `tick` now, even ahead of schedule. This aligns
+    /// `tick` with SWIM's probe of a random member. Both run once a second, so an idle agent then
+    /// wakes once a second instead of twice.
     pub(crate) fn wake(&mut self, now: Instant, calls: &mut Vec<Call>) -> bool {
         let mut has_probed = false;
         while let Some((at, due)) = self.timers.pop(now) {
@@ -114,8 +114,8 @@ impl Detector {
 
     /// Pings this agent's successor, the next live member in node id order. Called once a second.
     ///
-    /// If the previous ping went unanswered, first marks its target as suspect. Both steps are
-    /// skipped if `is_probing` is false.
+    /// If the member pinged by the previous call has not responded, it becomes a suspect. If
+    /// `is_probing` is false, no member is pinged or suspected.
     pub(crate) fn tick(&mut self, now: Instant, is_probing: bool) {
         self.health.tick();
         let silent = std::mem::take(&mut self.ring).awaited();
@@ -136,8 +136,8 @@ impl Detector {
     /// Passes membership updates to foca. Returns `true` if there were any updates, or if this
     /// agent has just rejoined the cluster.
     pub(crate) fn feed(&mut self, updates: Vec<Member<Identity>>) -> bool {
-        // If this agent has just rejoined, call `apply` below even without updates: foca needs that
-        // call to resume probing.
+        // After this agent rejoins, foca does not resume probing until `apply` is called. So in
+        // that case, call `apply` even if `updates` is empty.
         if let Some(own) = self.swim.output.rejoined.take() {
             self.suspicions.clear();
             self.table
@@ -150,8 +150,9 @@ impl Detector {
         true
     }
 
-    /// Returns the payloads to send after an event has been handled. Also starts a gossip round if
-    /// one is due, and schedules the timers that foca requested.
+    /// Returns the datagram payloads that are ready to send. Call this after each event. It also
+    /// starts a gossip round if one is due, and sets the timers requested by foca, the SWIM
+    /// library.
     pub(crate) fn flush(
         &mut self,
         now: Instant,

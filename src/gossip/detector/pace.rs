@@ -46,7 +46,8 @@ impl Pace {
         self.next
     }
 
-    /// Returns whether a round is due, and if so records it as sent.
+    /// Returns whether it is time for the next round of gossip. If so, assumes that the caller
+    /// sends the round now.
     pub(super) fn take_round(&mut self, now: Instant) -> bool {
         if now < self.due() {
             return false;

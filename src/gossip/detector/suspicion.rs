@@ -17,13 +17,14 @@ use crate::gossip::config::Tuning;
 use crate::gossip::error::GossipError;
 use crate::gossip::identity::Identity;
 
-/// The interval between pings to a suspect, which gives ten pings in 2 s. At 25% packet loss, the
-/// chance that all ten round trips fail is 1 in 4,000.
+/// The interval between pings to a member that is suspected of having failed. Ten pings fit into
+/// the default suspicion timeout of 2 s. Even at 25% packet loss, the chance that all ten go
+/// unanswered is only 1 in 4,000.
 pub(super) const PING_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long to wait before declaring a suspected member failed, once it has refused a TCP
-/// connection. The member may be alive with only its TCP port blocked. This delay lets it answer
-/// either of two more UDP pings.
+/// The delay between a suspected member refusing a TCP connection and being declared failed. The
+/// member may be alive with only its TCP port blocked, so the delay leaves time for two more UDP
+/// pings.
 const REFUSED_GRACE: Duration = Duration::from_millis(400);
 
 /// The result of checking a suspect over TCP.
@@ -41,8 +42,8 @@ pub(crate) enum Check {
 }
 
 impl Check {
-    /// Interprets the outcome of a TCP member list exchange that was made to test whether `suspect`
-    /// is alive.
+    /// Decides whether `suspect` is alive. `ended` is the result of trying to exchange member lists
+    /// with it over TCP.
     pub(crate) fn of(suspect: &Identity, ended: &Result<Partner, GossipError>) -> Self {
         match ended {
             Ok(Partner::Other(node_id)) if *node_id == suspect.node_id => Self::Answered,
@@ -76,7 +77,7 @@ pub(super) struct Suspicion {
     /// The suspected member, with the SWIM incarnation number that it had when it became suspect.
     pub(super) member: foca::Member<Identity>,
     raised: Instant,
-    /// From this time on, a failed TCP check causes the suspect to be declared down.
+    /// If the suspected member fails a TCP check at or after this time, it is declared down.
     deadline: Instant,
     is_refused: bool,
     last_check: Instant,
@@ -108,8 +109,8 @@ impl Suspicion {
         self.is_refused && now >= self.deadline
     }
 
-    /// Returns whether a TCP check of the suspect is due, and if so records it as started. A check
-    /// is also due if the result of the previous one never arrived.
+    /// Returns whether it is time to check the suspected member over TCP. If so, the caller must
+    /// start the check. If a check never reports a result, another check eventually becomes due.
     pub(super) fn take_check(&mut self, now: Instant, tuning: &Tuning) -> bool {
         let is_lost = now > self.last_check + tuning.confirmation.saturating_mul(3);
         let is_due = self.next_check.map_or(is_lost, |at| now >= at);

@@ -86,8 +86,8 @@ impl Swim {
         self.foca.updates_backlog() + self.foca.custom_broadcast_backlog()
     }
 
-    /// Contacts a member that was declared failed. If the member is actually alive, this makes it
-    /// notice that verdict and rejoin.
+    /// Contacts a member that was declared failed. If the member is still running, it learns that
+    /// it was declared failed, and rejoins.
     pub(crate) fn reconnect(&mut self, member: Identity) {
         log(self.foca.announce(member, &mut self.output));
     }
@@ -101,8 +101,8 @@ impl Swim {
         }
     }
 
-    /// Copies foca's member states to the table, and reconfigures foca if the cluster size has
-    /// changed by 20% or more.
+    /// Copies member states from foca, the SWIM library, to the member table. Also reconfigures
+    /// foca if the cluster has grown or shrunk by at least 20% since foca was last configured.
     pub(crate) fn update_table(&mut self) {
         if !std::mem::take(&mut self.output.changed) {
             return;
@@ -124,7 +124,8 @@ impl Swim {
         }
     }
 
-    /// Queues an announcement or leave intent for broadcast.
+    /// Queues `news` to be gossiped. News is a member's description of itself, or a notice that a
+    /// member is leaving.
     pub(crate) fn broadcast(&mut self, news: &News) {
         if let Some(bytes) = encode_news(news) {
             log(self.foca.add_broadcast(&bytes).map(drop));
@@ -135,8 +136,8 @@ impl Swim {
     /// Gossips what this agent knows about a member: the member's description of itself, and any
     /// notice that it is leaving.
     ///
-    /// The description is skipped if the member is down. Otherwise, agents that have already
-    /// removed the member would add it back as alive.
+    /// The description of a member that is down is not sent. Agents that have already removed the
+    /// member would take it as a sign of life, and add the member back.
     pub(crate) fn broadcast_member(&mut self, node_id: NodeId) {
         let Some(entry) = self.table.lock().list.get(node_id).cloned() else {
             return;

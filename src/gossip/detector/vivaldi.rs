@@ -7,8 +7,8 @@ use rand::{RngExt, SeedableRng};
 
 use crate::gossip::wire::Position;
 
-/// The initial network coordinate. Nothing has been measured yet, so `error` starts at its maximum.
-/// `height` starts at its minimum.
+/// The network coordinate that an agent starts with, before it has measured any round-trip time.
+/// `error` is at its maximum, and `height` is at its minimum.
 const ORIGIN: Position = Position {
     vec: [0.0; 8],
     error: 1.5,
@@ -16,15 +16,17 @@ const ORIGIN: Position = Position {
     height: 1e-5,
 };
 
-/// Maximum weight of one measurement when updating the position and the error estimate.
+/// Limits how far one round-trip measurement can move this agent's network coordinate and its error
+/// estimate.
 const GAIN: f64 = 0.25;
 
 /// The weight of one measurement in `Position::adjustment`. That field is a moving average of the
 /// prediction error over about twenty measurements, and is added to predicted round-trip times.
 const ADJUSTMENT_GAIN: f64 = 0.1;
 
-/// Scales the pull towards the origin, which keeps the cluster's coordinates from drifting. The
-/// pull is `(distance / GRAVITY)^2`, in seconds.
+/// Each update pulls the network coordinate towards the origin, so that the cluster as a whole does
+/// not drift. A coordinate at `distance` from the origin moves by `(distance / GRAVITY)^2`.
+/// Distances are in seconds.
 const GRAVITY: f64 = 150.0;
 
 /// Values below this are treated as zero.
@@ -47,7 +49,7 @@ impl Vivaldi {
     pub(super) fn update(&mut self, other: &Position, rtt: f64) {
         let (own, rtt) = (&mut self.own, rtt.max(EPSILON));
         let excess = rtt - distance(own, other);
-        // Move further if our error estimate is large compared to the other agent's.
+        // The less certain our coordinate is compared to the peer's, the further we move it.
         let weight = GAIN * own.error / (own.error + other.error).max(EPSILON);
         own.error += weight * (excess.abs() / rtt - own.error);
         own.error = own.error.clamp(EPSILON, ORIGIN.error);
@@ -56,8 +58,8 @@ impl Vivaldi {
         if length(&away) < EPSILON {
             away = away.map(|_| self.rng.random_range(-1.0..1.0));
         }
-        // Split the movement between the Euclidean vector and the height, in proportion to what
-        // each contributes to the distance.
+        // The distance between two coordinates is the Euclidean distance plus both heights. Move
+        // our vector and our height in proportion to those two parts.
         let heights = own.height + other.height;
         let step = weight * excess / (length(&away) + heights);
         let pull = length(&own.vec) / (GRAVITY * GRAVITY);
@@ -66,8 +68,9 @@ impl Vivaldi {
         }
         own.height = (own.height + step * heights).max(ORIGIN.height);
 
-        // Track the remaining prediction error in `adjustment`. Take only half of it, because a
-        // prediction adds the adjustments of both agents.
+        // `adjustment` corrects for the gap between the measured round-trip time and the distance
+        // between the coordinates. A prediction adds the adjustments of both agents, so each agent
+        // covers half of the gap.
         let rest = (rtt - distance(own, other)) / 2.0;
         own.adjustment += ADJUSTMENT_GAIN * (rest - own.adjustment);
         if !own.is_valid() {

@@ -21,8 +21,9 @@ use crate::types::NodeId;
 
 /// Joins the agent at `addr` by exchanging member lists with it.
 ///
-/// The received list is merged immediately, whereas [`exchange`] may hold it back. There is no need
-/// to wait here, because `addr` was chosen by an operator or by a setting such as `retry_join`.
+/// Unlike [`exchange`], this never sets the received list aside during startup. The operator chose
+/// `addr`, directly or through a setting such as `retry_join`, so it is taken to lead to the right
+/// cluster.
 pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, GossipError> {
     let answer = request(driver, addr, driver.tuning.join_deadline, Machine::list).await;
     finish(driver, addr, |machine, now| {
@@ -75,8 +76,8 @@ pub(super) async fn request(
     let written = timeout_at(deadline, writing)
         .await
         .map_err(late(Step::Write))?;
-    // On a key mismatch the remote agent reports the error and may close the connection early, so
-    // read the response even if the write failed.
+    // Read the response even if the write failed. If the encryption keys do not match, the peer
+    // sends an error and may close the connection before we finish writing.
     let reading = async {
         let header = read_header(&mut stream).await?;
         read(
@@ -103,8 +104,8 @@ pub(super) async fn write(
     message: &Message,
 ) -> Result<(), StreamError> {
     let cluster = match message.list() {
-        // Use the member list's cluster id in the header, because the two must match. This agent's
-        // current cluster id would differ if it joined a cluster after building the list.
+        // The cluster id in the message header must match the id in the member list. Copy it from
+        // the list, because this agent may have joined a cluster since the list was built.
         Some(list) => list.from.says.cluster,
         None => driver.step(|machine, _| machine.own().cluster),
     };
@@ -115,7 +116,8 @@ pub(super) async fn write(
     write_message(&mut BufWriter::new(stream), frame, side, &message.encode()).await
 }
 
-/// Reads a message. Also returns the key that decrypted it, if that is not the primary key.
+/// Reads a message. If the sender encrypted it with one of this agent's secondary keys, also
+/// reports which key.
 pub(super) async fn read(
     driver: &Driver,
     (stream, addr): (&mut Stream, SocketAddr),

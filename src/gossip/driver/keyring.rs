@@ -22,7 +22,8 @@ use crate::types::{Announcement, MemberStatus};
 /// members takes a third of a second.
 const CALLS_AT_ONCE: usize = 64;
 
-/// The request timeout per member, long enough for a lost packet and a slow disk.
+/// The timeout for sending a keyring request to one member and getting its response. It allows for
+/// a lost packet and a slow disk.
 const DEADLINE: Duration = Duration::from_secs(5);
 
 /// The result of a keyring operation on one member.

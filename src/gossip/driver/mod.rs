@@ -34,12 +34,13 @@ pub(crate) use streams::{run_calls, run_listener};
 /// request is dropped. The gossip state machine repeats the request later.
 pub(crate) const CALLS_MAX: usize = 64;
 
-/// The state machine, together with the socket and channels that carry its output.
+/// Connects the gossip state machine to the outside world: sends its datagrams, and publishes its
+/// member list and conflicts.
 #[derive(Debug)]
 pub(crate) struct Driver {
     machine: Mutex<Machine>,
-    /// The gossip encryption keys. This lock is held while they are changed and saved. If both
-    /// locks are needed, take `keyring` before `machine`.
+    /// The gossip encryption keys. The mutex is held while the keys are changed and saved. Code
+    /// that also locks `machine` must lock `keyring` first.
     keyring: Mutex<Keyring>,
     tuning: Tuning,
     host: Arc<dyn Host>,

@@ -27,9 +27,9 @@ const HEADER_DEADLINE: Duration = Duration::from_secs(2);
 /// `TCPTimeout`).
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time and size limits for discarding a peer's request after an encryption key mismatch. The
-/// request has to be read, because closing a socket with unread data resets the connection. The
-/// peer would then miss the error response.
+/// If a peer uses the wrong encryption key, its request is read and discarded, within these time
+/// and size limits. Closing the socket with unread data would reset the connection, and the peer
+/// would miss the error response.
 const DRAIN_DEADLINE: Duration = Duration::from_secs(1);
 const DRAIN_BYTES_MAX: u64 = 1_024 * 1_024;
 
@@ -59,8 +59,8 @@ pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: Socket
                 .await
                 .ok()
         };
-        // Best effort: the mismatch is already logged locally, even if the peer never reads the
-        // response.
+        // Ignore a failure to tell the peer about the key mismatch. This agent has already logged
+        // the mismatch.
         let _drained = timeout(DRAIN_DEADLINE, rejecting).await;
     }
 }
@@ -87,8 +87,9 @@ async fn answer(
     write(driver, stream, (&encryption, Side::Listener), &answer).await
 }
 
-/// Checks that a peer can decrypt this agent's messages, by connecting back to the peer. This is
-/// needed if the peer encrypts with a different primary key. Without our key, the peer would join,
+/// Connects back to a joining peer to check that the peer can decrypt this agent's messages.
+///
+/// A peer that encrypts with a different key may lack this agent's key. Such a peer would join,
 /// miss every probe and be marked failed, over and over.
 async fn has_our_key(driver: &Driver, caller: &Announcement) -> bool {
     let limit = driver.tuning.confirmation;
@@ -96,13 +97,11 @@ async fn has_our_key(driver: &Driver, caller: &Announcement) -> bool {
     !matches!(ended, Err(GossipError::KeyMismatch { .. }))
 }
 
-/// Decides whether `caller` is a known member that changed its address, or a clone of that member
-/// (ADR 11).
+/// Handles a `caller` that has the node id of a live member, but a different address (ADR 11).
 ///
-/// If a live member at another address has the same node id, this contacts the old address. If
-/// nothing listens there, the member has moved, and `caller` is admitted immediately. If the member
-/// still responds, `caller` must be running on a copy of the member's data directory, and is
-/// refused.
+/// This contacts the member's known address. If nothing listens there, the member has moved, and
+/// `caller` is admitted immediately. If the member still responds, `caller` must be running on a
+/// copy of the member's data directory, and is refused.
 async fn check_claim(driver: &Driver, caller: &Announcement) {
     let Some(holder) = driver.with_table(|table| table.claimed(caller)) else {
         return;

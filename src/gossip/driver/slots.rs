@@ -1,7 +1,8 @@
-//! Limits accepted connections. A connection is *silent* until it has sent its header, and then
-//! waits for its turn to be served.
+//! Limits the number of incoming gossip connections. A new connection is *silent* until its message
+//! header arrives. After that, it waits for its turn to be served.
 //!
-//! Silent connections do not delay the others. If there are too many, the oldest is closed.
+//! A silent connection never holds up another connection. If too many are silent, the oldest is
+//! closed.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,8 +16,8 @@ use crate::host::lock;
 /// Maximum number of connections served concurrently.
 const SERVED_MAX: usize = 64;
 
-/// Maximum number of accepted connections that have not sent their header yet. The limit is four
-/// times `SERVED_MAX`, which is still a small number of file descriptors.
+/// Maximum number of accepted connections on which no message header has arrived yet. This is four
+/// times the number of connections served at once, but still uses few file descriptors.
 const SILENT_MAX: usize = 256;
 
 /// The limit on all accepted connections.
@@ -32,7 +33,7 @@ pub(super) struct Slots {
     silent: Mutex<BTreeMap<u64, Option<AbortHandle>>>,
 }
 
-/// Tracks a connection that has not sent its header yet. The slot is released on drop.
+/// Counts an accepted connection as waiting for its message header, until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Slot {
     slots: Arc<Slots>,
@@ -48,8 +49,8 @@ impl Slots {
         }
     }
 
-    /// Allocates a slot for a new connection. If too many connections have not sent their header,
-    /// the oldest of them is closed.
+    /// Registers a newly accepted connection. If `SILENT_MAX` connections have yet to send a
+    /// message header, first closes the oldest of them.
     pub(super) fn slot(self: &Arc<Self>) -> Slot {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let mut silent = self.silent();
@@ -83,7 +84,7 @@ impl Slot {
         self.number
     }
 
-    /// Releases the slot and waits for a permit to serve the connection.
+    /// Marks the connection as having sent its header, then waits for its turn to be served.
     pub(super) async fn acquire_permit(self) -> Option<OwnedSemaphorePermit> {
         let permits = Arc::clone(&self.slots.permits);
         drop(self);

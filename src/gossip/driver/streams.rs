@@ -54,7 +54,8 @@ pub(crate) async fn run_listener(
     }
 }
 
-/// Runs the member list exchanges that arrive on `calls`, until `stop` is signalled.
+/// Receives requests from `calls` until `stop` is signalled. For each request, spawns a task that
+/// exchanges member lists with a peer.
 pub(crate) async fn run_calls(
     driver: Arc<Driver>,
     mut calls: mpsc::Receiver<Call>,
@@ -73,7 +74,8 @@ pub(crate) async fn run_calls(
     }
 }
 
-/// Runs one push/pull. Errors can be dropped here because `exchange` counts and logs them.
+/// Exchanges member lists with one peer. Errors can be dropped here because `exchange` counts and
+/// logs them.
 async fn run(driver: &Driver, call: Call) {
     let (long, short) = (driver.tuning.join_deadline, driver.tuning.confirmation);
     match call {

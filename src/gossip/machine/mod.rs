@@ -47,8 +47,8 @@ use crate::types::{Announcement, ClusterId, Member};
 /// members.
 const LEAVE_WAIT: Duration = Duration::from_millis(80);
 
-/// The extra time, one gossip round, that a leaving agent waits for each doubling of the cluster
-/// size.
+/// A leaving agent waits for the news of its departure to spread. Each doubling of the cluster size
+/// adds this much, one gossip round, to the wait.
 const LEAVE_WAIT_PER_DOUBLING: Duration = Duration::from_millis(20);
 
 /// What the caller of `begin_leave` must do before it calls `finish_leave`.
@@ -56,7 +56,8 @@ const LEAVE_WAIT_PER_DOUBLING: Duration = Duration::from_millis(20);
 pub(crate) struct LeavePlan {
     /// A member to tell over TCP that this agent is leaving, in case all datagrams are lost.
     pub(crate) notify: Option<SocketAddr>,
-    /// How long to let the leave intent spread; zero if there are no other live members.
+    /// How long to wait for gossip to spread the news that this agent is leaving. Zero if there are
+    /// no other live members.
     pub(crate) wait: Duration,
 }
 
@@ -129,8 +130,8 @@ impl Machine {
         result
     }
 
-    /// Runs the work that the member table has queued. Returns whether more work may now be
-    /// pending.
+    /// Carries out the actions that changes to the member table have queued, such as gossiping
+    /// about a new member. Returns whether this may have queued further actions.
     fn run_pending(&mut self, now: Instant) -> bool {
         let mut table = self.table.lock();
         let pending = table.take_pending();
@@ -235,20 +236,23 @@ impl Machine {
         calls.extend(self.schedule.push_pull(now, &table.list, size));
     }
 
-    /// The member list for a push/pull; `None` after this agent has left.
+    /// Builds the message that sends this agent's member list to a peer. Returns `None` once this
+    /// agent has left the cluster.
     pub(crate) fn list(&self) -> Option<Message> {
         self.detector.swim.copy_states();
         let list = self.admission.outgoing(&self.table.lock())?;
         (self.detector.swim.phase() != Phase::Left).then(|| Message::List(Box::new(list)))
     }
 
-    /// Handles an incoming push/pull request and returns the response.
+    /// Handles a member list that a peer has sent. Returns the response: this agent's own list, or
+    /// the reason for declining the exchange.
     pub(crate) fn answer(&mut self, now: Instant, theirs: MemberList) -> Message {
         let declined = self.push_pull(now, |it| it.accept(theirs)).err();
         declined.or_else(|| self.list()).unwrap_or(Message::Leaving)
     }
 
-    /// Runs `work`, which handles a push/pull request or response, as one atomic step.
+    /// Runs `work` as one atomic step of the state machine. `work` handles a request or response in
+    /// a member list exchange (push/pull).
     pub(crate) fn push_pull<T>(&mut self, now: Instant, work: impl FnOnce(PushPull<'_>) -> T) -> T {
         self.step(now, |this| {
             work(PushPull {
@@ -271,9 +275,10 @@ impl Machine {
         });
     }
 
-    /// Starts accepting member lists from other agents. During startup, such lists are set aside.
-    /// They are merged now, unless this agent has already found a cluster through its own join
-    /// addresses.
+    /// Starts merging the member lists that other agents send.
+    ///
+    /// Lists that arrived during startup were set aside. This merges them too, unless this agent
+    /// has already found a cluster through its own join addresses.
     pub(crate) fn open(&mut self, now: Instant) {
         self.push_pull(now, |mut it| it.merge_deferred());
     }
@@ -290,7 +295,8 @@ impl Machine {
         Arc::clone(self.table.lock().list.own())
     }
 
-    /// Changes and broadcasts this agent's announcement, unless it would not fit a datagram.
+    /// Applies `change` to this agent's description of itself, and gossips the result. Fails if the
+    /// new description would not fit in a datagram.
     pub(crate) fn announce(
         &mut self,
         now: Instant,
@@ -321,8 +327,8 @@ impl Machine {
         }
     }
 
-    /// Declares this agent down. A second call gossips the declaration again, for members that
-    /// missed it.
+    /// Completes a graceful leave by telling other members that this agent is down. Calling this
+    /// again repeats the message, in case a member missed it.
     pub(crate) fn finish_leave(&mut self, now: Instant) {
         self.step(now, |this| match this.detector.swim.phase() {
             Phase::Member | Phase::Leaving => this.detector.swim.finish_leave(),
