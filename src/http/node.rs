@@ -175,9 +175,9 @@ pub struct Abandoned {
 /// Describes how up to date a snapshot was when a server took it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedSnapshot {
-    /// Whether the server knew who the leader was when it took the snapshot.
+    /// The raft index of the last change in the snapshot.
     pub index: u64,
-    /// Whether the server knew a leader.
+    /// Whether the server knew who the leader was when it took the snapshot.
     pub known_leader: bool,
     /// How long the server had gone without hearing from the leader when it took the snapshot, in
     /// milliseconds. Zero if the server was the leader.

@@ -85,8 +85,8 @@ impl Report {
     /// Reports a datagram from another cluster, and schedules a member list exchange to learn the
     /// sender's name.
     ///
-    /// If this agent has no cluster id yet, it skips the exchange. Otherwise it would learn of a
-    /// second cluster, and would then refuse to join either cluster.
+    /// If this agent has no cluster id yet, it skips the exchange. The exchange would tell it of a
+    /// second cluster, and an agent that knows of two clusters joins neither.
     pub(super) fn other_cluster(&mut self, now: Instant, table: &mut Table, from: SocketAddr) {
         let mut ours = Party::from(&**table.list.own());
         let has_no_cluster = ours.cluster.is_none();

@@ -2,6 +2,8 @@
 //!
 //! The language is that of go-bexpr. A *selector*, such as `Name`, is the path of a field in the
 //! JSON response. The operators are `==`, `!=`, `in`, `contains`, `is empty` and `matches`.
+//! The last four have negated forms, such as `not in` and `is not empty`.
+//!
 //! Expressions can be combined with `not`, `and`, `or` and parentheses. Quotes around values are
 //! optional. A numeric field can only be compared with a number.
 //!
