@@ -104,7 +104,7 @@ pub struct Source {
     /// The attempt number from which the exponential backoff counts.
     ///
     /// A bootstrapping server first retries with shortened delays, and those retries do not grow
-    /// the backoff. This is the last attempt that got such a delay, or 0 if none did.
+    /// the backoff. This is the last such attempt in the current round of lookups, or 0.
     last_fast_retry: u32,
     /// How many periodic refreshes to skip because the last lookup result is still valid.
     fresh: u32,

@@ -17,7 +17,7 @@ use crate::types::{NodeId, RaftId};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
     /// The id of the agent that runs this raft node. When a server's data is wiped, the server gets
-    /// a new raft id but keeps this id.
+    /// a new raft id. It keeps this id only if the id is configured or derived from the host.
     pub node_id: NodeId,
     /// The agent's name, for display only.
     pub name: String,

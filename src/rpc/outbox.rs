@@ -39,9 +39,9 @@ pub(super) struct Outbox {
     /// The start of the timeout that detects a stalled connection. It is reset when bytes are
     /// written, and when a frame is pushed to an empty queue.
     last_progress: Option<Instant>,
-    /// Preallocated space for encoding frame headers.
+    /// Whether written bytes may still be buffered in a TLS stream.
     is_unflushed: bool,
-    /// Buffer for the next headers.
+    /// Preallocated space for encoding frame headers.
     heads: BytesMut,
 }
 
