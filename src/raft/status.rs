@@ -52,8 +52,8 @@ pub struct Status {
     /// The node's term; 0 until it first votes or hears from a leader.
     pub term: u64,
     /// The leader of the current term, if known. This becomes `None` if this node stops hearing
-    /// from the leader, or is itself the leader and stops hearing from a quorum. Both time out
-    /// after four times the lease duration (2 s by default).
+    /// from the leader, or if the leader stops hearing from a quorum. Both time out after four
+    /// times the lease duration (2 s by default).
     pub leader: Option<(RaftId, Peer)>,
     /// Index and term of the node's last log entry, if any. The first index is 0.
     pub last_log: Option<(u64, u64)>,
