@@ -93,8 +93,8 @@ impl Ledger {
     /// Returns the id of this server's cluster, or `None` until that cluster is known to have
     /// committed an entry.
     ///
-    /// Gossip and RPC messages carry this id, so they never advertise a cluster that might still
-    /// fail to form.
+    /// Gossip announcements and RPC frames carry this id, so they never advertise a cluster that
+    /// might still fail to form. Raft messages also carry [`Ledger::raft_cluster`].
     pub const fn cluster(&self) -> Option<ClusterId> {
         match self.seat {
             Seat::Member(cluster) => Some(cluster),

@@ -1,9 +1,9 @@
 //! A server's knowledge of itself and its peers: the input of every bootstrap decision.
 //!
 //! The agent builds a `View` from gossip, from other servers' responses and from its `retry_join`
-//! entries. When a server's response gets too old, the agent resets that server to
-//! [`Contact::Unasked`]. [Rules 1, 4 and 5](crate::docs::one_cluster) define how this information
-//! is used.
+//! entries. (`start_join` entries count as `retry_join` entries throughout.) When a server's
+//! response gets too old, the agent resets that server to [`Contact::Unasked`]. [Rules 1, 4 and
+//! 5](crate::docs::one_cluster) define how this information is used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -205,9 +205,9 @@ impl View {
             .filter(|peer| peer.standing() == Some(Standing::Blank))
     }
 
-    /// Estimates how many servers exist. A majority of them must agree to create a cluster (rule 5
-    /// of `src/docs/one-cluster.md`). The estimate counts this server and its peers. Depending on
-    /// `bootstrap_safety`, each unreached `retry_join` address counts too.
+    /// Estimates how many servers exist. At least a majority of them must agree to create a cluster
+    /// (rule 5 of `src/docs/one-cluster.md`). The estimate counts this server and its peers.
+    /// Depending on `bootstrap_safety`, each unreached `retry_join` address counts too.
     ///
     /// With `-bootstrap`, only this server counts (rule 10).
     pub fn electorate(&self) -> u64 {

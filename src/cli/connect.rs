@@ -19,8 +19,8 @@ use crate::tls::Caller;
 const TOKEN_BYTES_MAX: u64 = 64 * 1024;
 
 /// Environment variables for Consul features that Quorate lacks, as `(name, error message)`. The
-/// names omit the `CONSUL_` prefix. Commands reject these variables, because ignoring them could
-/// send a request somewhere that the user did not intend.
+/// names omit the `CONSUL_` prefix. Commands fail if a variable selects such a feature, because
+/// ignoring it could send a request somewhere that the user did not intend.
 const UNSUPPORTED: [(&str, &str); 2] = [
     ("NAMESPACE", "there are no namespaces"),
     ("PARTITION", "there are no partitions"),

@@ -133,7 +133,8 @@ impl Why {
         self.leaving.borrow().clone().unwrap_or_default()
     }
 
-    /// Returns the agent's readiness and the status of each `retry_join` entry.
+    /// Returns the agent's readiness and the status of each join source, such as a `retry_join` or
+    /// `start_join` entry.
     pub(crate) fn report(&self) -> Report {
         let shown = self.shown.borrow().clone();
         Report {
@@ -151,7 +152,8 @@ impl Why {
         statuses.iter().map(SourceStatus::now).collect()
     }
 
-    /// Returns the result of the last successful lookup for each `retry_join` entry.
+    /// Returns the result of the last successful lookup for each join source, such as a
+    /// `retry_join` entry.
     pub(crate) fn listings(&self) -> Vec<Option<Listing>> {
         self.source_statuses
             .borrow()

@@ -16,8 +16,8 @@ use clap::{Arg, ArgAction, Command};
 
 use crate::config::{nearest, parse_switch};
 
-/// An invalid command-line flag. Each message starts with the text that Go's `flag` package prints
-/// for the same mistake.
+/// An invalid command-line flag. If Go's `flag` package reports the same mistake, the message
+/// starts with Go's text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FlagError {
     /// The command has no such flag.

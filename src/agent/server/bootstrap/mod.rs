@@ -42,8 +42,8 @@ pub(crate) use ledger::{LedgerStore, RECORD};
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
 /// Interval at which the bootstrap loop reconsiders its next step if nothing wakes it earlier.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a server started with `-bootstrap` looks for an existing cluster through `retry_join`.
-/// After that, it creates its own cluster.
+/// Maximum time that a server started with `-bootstrap` waits for its first join attempts. If they
+/// find no cluster, it creates its own.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(10);
 /// Retry delay after a disk or raft error, to avoid flooding the log.
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
