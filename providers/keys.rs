@@ -149,8 +149,8 @@ pub(crate) fn nearest(wrong: &str, valid: &[&'static str]) -> Vec<&'static str> 
     // `dns`.
     let letters = wrong.chars().count();
     let distance_max = (letters / 3).max(2).min(letters.saturating_sub(1));
-    // Also suggest a valid name that is a prefix of `wrong`. For example, suggest `addr` if the
-    // user wrote `addr_type`.
+    // Also suggest a valid name that `wrong` starts with, if `_` follows it. For example, suggest
+    // `addr` if the user wrote `addr_type`.
     let is_longer = |name: &str| {
         let rest = wrong.strip_prefix(name);
         rest.is_some_and(|rest| rest.starts_with('_'))

@@ -37,7 +37,7 @@ const POD: [&str; 2] = [
 pub(super) type Found = (String, &'static str);
 
 /// Finds the default AWS region. Tries ECS task metadata, EC2 instance metadata, environment
-/// variables and the AWS profile, in that order.
+/// variables and the AWS profile, in that order. EKS pods may skip instance metadata; see [`POD`].
 pub(super) async fn find(
     transport: &Transport,
     config: &ProviderConfig,

@@ -72,7 +72,8 @@ fn instance(machine: &Machine, settings: &Settings) -> Result<Instance, ResolveE
 }
 
 /// Collects an EC2 instance's addresses, primary addresses first. A secondary IPv4 address is used
-/// only if the query selects it with `network=`. IPv6 addresses never count as secondary.
+/// only if the query selects it with `network=`. This does not apply to IPv6, which has no primary
+/// address.
 fn addresses(
     machine: &Machine,
     id: &str,

@@ -66,8 +66,8 @@ struct Access {
     external_ipv6: Option<String>,
 }
 
-/// Maximum number of zones to query one by one. If `zone_pattern` matches more, the provider lists
-/// instances across all zones instead. A region has three or four zones.
+/// If `zone_pattern` matches at most this many zones, each is queried separately. Otherwise the
+/// provider first tries to list all zones' instances at once. A region has three or four zones.
 const ZONES_MAX: usize = 10;
 
 /// Limits listing instances across all zones to 70% of the remaining time. In very large projects

@@ -116,6 +116,7 @@ impl Drop for Group {
 }
 
 /// Fails if any user could change the program, because the file or its directory is world-writable.
+/// A world-writable directory is accepted if it has the sticky bit.
 async fn check_permissions(program: &Path) -> Result<(), ExecError> {
     /// Mode bit: others may write.
     const WRITABLE: u32 = 0o002;

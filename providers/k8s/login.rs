@@ -163,7 +163,7 @@ async fn of_pod(lookup: Lookup<'_>, host: &str) -> Result<Login, ResolveError> {
 }
 
 /// Reads the API address and credentials from the kubeconfig files in `paths`. Merges the files as
-/// kubectl does, and skips missing files.
+/// kubectl does, and skips missing files. Fails if all are missing.
 async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, ResolveError> {
     let wrong_in = |path: &dyn Display, why: &str| {
         let error = failed("read the kubeconfig");

@@ -85,8 +85,8 @@ async fn of_servers(
     search::ask(host, &kinds, settings).await
 }
 
-/// Resolves `host` without a name server. Returns no addresses unless `host` is in the hosts file
-/// or is `localhost`.
+/// Resolves `host` without a name server. Returns no addresses unless `host` is in the hosts file,
+/// is `localhost` or ends in `.localhost`.
 fn own(file: &str, host: &str) -> Vec<IpAddr> {
     let ips = hosts::addresses(file, host);
     let last = host.trim_end_matches('.').rsplit('.').next();
