@@ -44,7 +44,7 @@ async fn an_address_that_another_cluster_reuses_merges_nothing() {
         let mut pair = Pair::form(seal).await;
         let (x, y) = (pair.ids('x').await, pair.ids('y').await);
         // Agents of cluster y reuse the addresses of dead agents of cluster x. With a shared gossip
-        // key each address keeps its role; otherwise client and server are swapped.
+        // key, client and server swap addresses. Otherwise each address keeps its role.
         let (client_at, server_at) = match seal {
             Seal::SameKey => (2, 3),
             Seal::Plain | Seal::OwnKeys => (3, 2),

@@ -112,7 +112,7 @@ pub(super) enum Knowledge {
     Full,
     /// Some servers are known only as addresses that have not been reached.
     Addresses,
-    /// The proposer has never heard of some servers that its peers know.
+    /// A server may never have heard of some servers that its peers know.
     Blind,
     /// Some live servers appear dead, as in a lasting partition.
     Cut,
