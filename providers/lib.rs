@@ -263,7 +263,7 @@ pub fn pace(query: &Query) -> Pace {
     find(query.provider(), PROVIDERS).map_or_else(Pace::default, |provider| provider.pace(query))
 }
 
-/// Makes any string safe to log: replaces possible secrets with `****`, and puts it on one line.
+/// Prepares any string for logging: replaces possible secrets with `****`, and puts it on one line.
 ///
 /// In a `provider=...` string, even an invalid one, only known key names and non-secret values stay
 /// visible. Any other string, such as an address, is hidden after a `=` or after a word like

@@ -1,5 +1,5 @@
-//! Assembles mDNS records into the instances of a service, with their hosts and addresses. Also
-//! tracks which records still have to be requested.
+//! Assembles multicast DNS records into the instances of a service, with their hosts and addresses.
+//! Also tracks which records still have to be requested.
 //!
 //! This module does no I/O.
 
@@ -17,8 +17,9 @@ use crate::{Address, Instance};
 /// 6762, section 5.4).
 const CLASS: u16 = 0x8001;
 
-/// Maximum number of follow-up questions in one mDNS query. They ask for the ports and addresses of
-/// instances already found. With 60-byte names, this many questions still fit in one packet.
+/// Maximum number of follow-up questions in one multicast DNS query. They ask for the ports and
+/// addresses of instances already found. With 60-byte names, this many questions still fit in one
+/// packet.
 const QUESTIONS_MAX: usize = 16;
 
 /// Port and host of an instance.
@@ -86,8 +87,8 @@ impl Records {
         message.to_vec()
     }
 
-    /// Parses an mDNS response, and stores the records about the service being looked up. Ignores
-    /// an invalid message.
+    /// Parses a multicast DNS response, and stores the records about the service being looked up.
+    /// Ignores an invalid message.
     pub(super) fn take(&mut self, message: &[u8]) {
         let Ok(message) = Message::from_vec(message) else {
             return;

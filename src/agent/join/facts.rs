@@ -14,7 +14,7 @@ use crate::types::{Member, MemberStatus};
 use crate::why::Told;
 
 /// After this long without a leader, the agent looks for other agents again, for example through
-/// `retry_join`. No election takes this long.
+/// `retry_join`. A normal election ends sooner.
 const LEADERLESS: Duration = Duration::from_secs(10);
 
 impl JoinDriver {

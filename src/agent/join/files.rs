@@ -35,8 +35,8 @@ struct PollResult {
 /// The join sources that are files.
 pub(super) struct Files {
     lookup: Lookup,
-    /// The hosts in each address file as of the last join attempt. A value is `None` until that
-    /// file has been read successfully.
+    /// The hosts in each source's files as of its last join attempt. A value is `None` until those
+    /// files have been read successfully.
     contents: BTreeMap<SourceId, Option<HostList>>,
     polls: FuturesUnordered<BoxFuture<'static, PollResult>>,
 }

@@ -53,8 +53,9 @@ impl Sources {
         self
     }
 
-    /// Returns the discovery state to report before any lookup has run. Every `retry_join` entry is
-    /// marked as unresolved, so the bootstrap protocol knows that more servers may still turn up.
+    /// Returns the discovery state to report before any lookup has run. Every `retry_join` and
+    /// `start_join` entry is marked as unresolved, so the bootstrap protocol knows that more
+    /// servers may still turn up.
     pub(crate) fn initial_evidence(&self) -> Evidence {
         let configured = self
             .entries

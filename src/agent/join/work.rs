@@ -28,8 +28,8 @@ const ADDRESSES_SHOWN: usize = 50;
 /// example on some DNS names. Such errors usually have the same cause.
 const GAPS_SHOWN: usize = 8;
 
-/// Resolves a `retry_join` entry to addresses. If the entry queries a cloud API, `agents` is the
-/// number of agents that share the API's rate limit.
+/// Resolves a join source, such as a `retry_join` entry, to addresses. If the source queries a
+/// cloud API, `agents` is the number of agents that share the API's rate limit.
 pub(super) async fn resolve(
     entry: Option<Entry>,
     lookup: Lookup,

@@ -47,8 +47,8 @@ impl Agent {
     }
 
     /// Like [`Agent::start`], but runs on the given `host`, which may be a simulated machine.
-    /// Lookups for `retry_join` go through `io`. The HTTP API and the cloud vendors' SDKs still use
-    /// the real network.
+    /// Lookups for `retry_join` and `start_join` go through `io`. The HTTP API and the cloud
+    /// vendors' SDKs still use the real network.
     ///
     /// # Errors
     /// See [`AgentError`].

@@ -121,8 +121,8 @@ pub(crate) fn ambiguity(gossip: &Gossip) -> Option<Said> {
     })
 }
 
-/// Waits until this agent has tried to join through every `retry_join` entry once. Gives up after
-/// `SOURCES_DEADLINE`.
+/// Waits until this agent has tried to join once through every source: `retry_join`, `start_join`
+/// and the addresses saved by its previous run. Gives up after `SOURCES_DEADLINE`.
 pub(crate) async fn sources_tried(mut evidence: watch::Receiver<Evidence>) {
     let heard = evidence.wait_for(|evidence| evidence.is_first_round_over);
     let _done_or_timed_out = tokio::time::timeout(SOURCES_DEADLINE, heard).await;

@@ -1,29 +1,29 @@
-//! Tracks the addresses discovered through `retry_join`, each of which may be a server. A majority
-//! of these potential servers must agree before a cluster is bootstrapped.
+//! Tracks the addresses discovered through the join sources, which are the `retry_join` and
+//! `start_join` entries. Each address may be a server. A majority of these potential servers must
+//! agree before a cluster is bootstrapped.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use crate::types::{Address, Member};
 
-/// Records which addresses the `retry_join` entries resolved to, and which of those responded. Each
-/// address may be a server, so the bootstrap protocol checks this before it creates a cluster.
+/// Records which addresses the join sources resolved to, and which of those responded. Each address
+/// may be a server, so the bootstrap protocol checks this before it creates a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Evidence {
-    /// The addresses that the `retry_join` entries currently resolve to.
+    /// The addresses that the join sources currently resolve to.
     pub(crate) listed: BTreeSet<SocketAddr>,
     /// Addresses at which an agent responded, including this agent itself.
     pub(crate) reached: BTreeSet<SocketAddr>,
-    /// The names of the `retry_join` entries that are not fully resolved yet.
+    /// The names of the join sources that are not fully resolved yet.
     pub(crate) open_sources: BTreeSet<String>,
-    /// Whether this agent has looked up every `retry_join` entry and tried to join the resulting
-    /// addresses at least once.
+    /// Whether this agent has looked up every join source and tried to join the resulting addresses
+    /// at least once.
     pub(crate) is_first_round_over: bool,
 }
 
 impl Evidence {
-    /// Returns the addresses that were discovered through `retry_join` but belong to no known
-    /// agent.
+    /// Returns the addresses that a join source listed but that belong to no known agent.
     pub(crate) fn unreached(&self, members: &[Member]) -> BTreeSet<Address> {
         let is_member = |addr: &SocketAddr| {
             members
