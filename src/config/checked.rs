@@ -358,8 +358,8 @@ pub enum Mode {
 words! {
     /// Which servers must respond before a cluster is bootstrapped.
     BootstrapSafety {
-        /// More than half of all servers must agree to bootstrap. Each unreached `retry_join`
-        /// address counts as a server (rule 5 of `src/docs/one-cluster.md`).
+        /// More than half of all servers that may exist must agree to bootstrap. That total
+        /// includes listed servers that have not responded (rule 5 of `src/docs/one-cluster.md`).
         Majority = "majority",
         /// All listed addresses must answer.
         Strict = "strict",

@@ -2,8 +2,7 @@
 
 use serde_json::Value;
 
-/// The service, check and watch definitions from the configuration files, as unvalidated JSON in
-/// file order.
+/// The service, check and watch definitions from the configuration files, as JSON in file order.
 ///
 /// Keys keep their `snake_case` spelling. A single nested block, such as `check { ... }`, becomes a
 /// JSON object and not a one-element list.

@@ -61,8 +61,8 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Checks that `dir` is usable as a data directory. This neither writes nor locks, so `quorate
-    /// validate` can call it while an agent is running.
+    /// Checks that `dir` is usable as a data directory. This neither writes nor locks, so it also
+    /// works while an agent is running.
     ///
     /// # Errors
     ///

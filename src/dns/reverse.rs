@@ -30,7 +30,7 @@ impl Names {
     ///
     /// `read` fetches all names from the catalogue. To share that work, this call skips `read` if a
     /// concurrent lookup has fetched the names. That fetch must have started after this call did,
-    /// so the result is never stale.
+    /// so sharing it does not make the result any older.
     ///
     /// # Errors
     /// Returns the errors of `read`.

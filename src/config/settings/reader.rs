@@ -90,8 +90,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Expands address templates such as `{{ GetPrivateIP }}`, then parses the result like
-    /// [`parse`](Self::parse). If the expansion is empty, reports a warning and treats the setting
-    /// as absent, as Consul does.
+    /// [`parse`](Self::parse). If the expansion is empty, the setting counts as absent, as in
+    /// Consul. A warning is also reported.
     pub(super) fn template<T>(&mut self, parse: impl Fn(&str) -> Result<T, String>) -> Option<T> {
         let (value, text) = (self.value()?, self.text()?);
         let expanded = self.accept(value, self.machine.expand(text))?;

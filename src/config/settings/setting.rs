@@ -121,9 +121,9 @@ pub struct Setting {
     pub(crate) verdict: Verdict,
     /// Deprecated top-level names for this setting. They still work, but cause a warning.
     pub(crate) former: &'static [&'static str],
-    /// Values of an unsupported setting that cause no warning, because they ask for what Quorate
-    /// does anyway. An example is `false` for `acl.enabled`. An entry written as `=key` stands for
-    /// the current value of the setting `key`.
+    /// Values of an unsupported setting that cause no warning or error, because they ask for what
+    /// Quorate does anyway. An example is `false` for `acl.enabled`. An entry written as `=key`
+    /// stands for the current value of the setting `key`.
     pub(crate) harmless: &'static [&'static str],
     /// The name of a boolean setting that switches this feature on. If that switch is false, this
     /// setting has no effect.
