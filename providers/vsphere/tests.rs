@@ -124,6 +124,7 @@ fn what_would_turn_the_check_of_certificates_off_is_refused() {
 
 #[tokio::test]
 async fn the_longest_timeout_does_not_overflow() {
+    assert!(Query::parse(&QUERY.replace("20s", "18446744074s host=vc.test")).is_err());
     let network = Network::default().with("POST https://vc.test/api/session", 401, "{}");
     let io = network.io(&FakeFiles::default(), &[]);
     io.clock().sleep(Duration::from_hours(1)).await;
