@@ -7,7 +7,7 @@ use crate::types::Address;
 
 use super::{Ended, Reason, SourceId};
 
-/// The actions that result from one event, in the order to start them.
+/// The actions to perform in response to one event. The caller should start them in order.
 pub type Actions = Vec<Action>;
 
 /// An action for the driver to perform.
@@ -30,9 +30,9 @@ pub enum Action {
         token: Token,
         /// The addresses to try, in the source's order. Not empty, and without duplicates.
         addresses: Vec<Address>,
-        /// If true, do not contact addresses that belong to live members, but report them as
-        /// reached. This is true only while the cluster is healthy, because the member list may be
-        /// wrong at other times.
+        /// If true, addresses of live gossip members count as joined without being contacted. This
+        /// is set only while the cluster is healthy, because the member list may be wrong at other
+        /// times.
         spare_members: bool,
     },
     /// Report [`Woke`](super::Event::Woke) after a delay chosen uniformly at random from `window`.
@@ -61,7 +61,7 @@ pub enum Action {
 pub struct Token {
     /// The source; `None` for the periodic refresh.
     pub(super) source: Option<SourceId>,
-    /// A sequence number. Each join source has its own sequence, and so does the refresh timer.
+    /// A sequence number that tells apart tokens with the same `source`.
     pub(super) number: u64,
 }
 
@@ -91,7 +91,7 @@ pub struct Window {
     pub to: Duration,
 }
 
-/// A progress report from the retry-join engine, for the operator's information.
+/// Tells the operator how the attempts to join a cluster are going.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Notice {
     /// A source's lookup succeeded.
@@ -114,7 +114,8 @@ pub enum Notice {
     Failed {
         /// The source.
         source: SourceId,
-        /// The attempt's number, counted from 1 in each round of lookups.
+        /// Which attempt failed. The count restarts at 1 whenever the agent begins a new search for
+        /// agents to join.
         attempt: u32,
         /// The cause.
         reason: Reason,
@@ -128,7 +129,7 @@ pub enum Notice {
         /// Why the last attempt failed.
         reason: Reason,
     },
-    /// The engine is going idle, because the agent has joined and knows a leader.
+    /// The agent has stopped searching for other agents, because it has joined and knows a leader.
     Rests,
     /// A new round of lookups begins.
     Woken(Waker),
@@ -137,9 +138,9 @@ pub enum Notice {
 /// What triggered a new round of lookups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Waker {
-    /// The agent has joined, and it is time for its periodic lookups. Cheap `retry_join` entries,
-    /// such as DNS names, are looked up together. Of the entries that call an API, only one is
-    /// looked up each time.
+    /// The refresh timer fired, which happens periodically after the agent has joined. The agent
+    /// looks up the cheap `retry_join` entries, such as DNS names, but at most one entry that needs
+    /// an API call.
     Refresh,
     /// The data behind one `retry_join` entry changed, for example because an address file was
     /// edited. Only that entry is looked up.
@@ -159,10 +160,11 @@ pub enum Waker {
 pub enum Outcome {
     /// The engine received a `Stop` event.
     Told,
-    /// The agent never joined, and every join source is out of attempts or misconfigured.
+    /// The agent never joined, and every `retry_join` entry is misconfigured or has run out of
+    /// attempts.
     Exhausted,
-    /// The first attempt to join through a `Kind::Once` source failed. Such a source is not
-    /// retried.
+    /// Joining failed, and the addresses came from a source that allows only one attempt
+    /// (`Kind::Once`).
     OnceFailed {
         /// The source.
         source: SourceId,

@@ -13,16 +13,16 @@ use super::{Policy, Retry, Window};
 /// come up within a fraction of a second.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 
-/// Maximum delay between successful lookups while a server is waiting to bootstrap. The goal is to
-/// have a leader within 5 s after the last server becomes discoverable. This delay leaves 2 s for
-/// the bootstrap itself.
+/// The longest that a server waits before repeating a successful address lookup, until the cluster
+/// is bootstrapped. The goal is a leader within 5 s after the last server becomes discoverable: 3 s
+/// to find that server, and 2 s to bootstrap.
 const FAST_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// Maximum number of fast retries per `retry_join` entry.
 ///
-/// Before the cluster is bootstrapped, a server repeats its lookups every few seconds instead of
-/// backing off. This many retries last about five minutes, which is longer than a cluster's
-/// machines take to start. After that, the normal backoff applies, to limit API calls.
+/// Until the cluster is bootstrapped, a server repeats its address lookups every few seconds
+/// instead of backing off. The limit allows about five minutes of this, enough for all machines to
+/// start. The normal backoff then takes over, to limit API calls.
 pub(super) const FAST_RETRIES_MAX: u32 = 200;
 
 /// Returns the normal backoff range, capped at `FAST_RETRY_DELAY`.
@@ -37,7 +37,8 @@ pub(super) fn fast_retry(policy: &Policy, attempt: u32) -> Window {
     }
 }
 
-/// The range of the backoff after the given attempt. Attempts are numbered from 1.
+/// Returns the shortest and longest delay before retrying a failed attempt. `attempt` counts from
+/// 1.
 pub(super) fn after_attempt(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     let doublings = attempt.saturating_sub(1);
     let factor = 2_u32.checked_pow(doublings).unwrap_or(u32::MAX);
@@ -55,9 +56,9 @@ pub(super) fn after_attempt(policy: &Policy, attempt: u32, retry: Retry) -> Wind
 
 /// Returns the backoff range to use while `retry_max` limits the number of attempts.
 ///
-/// This is like [`after_attempt`], but has no jitter once the backoff reaches `policy.interval`.
-/// Jitter shortens the delays, so the agent would run out of attempts sooner than configured. The
-/// jitter of the earlier attempts has already spread the agents out.
+/// This is like [`after_attempt`], except that the jitter stops once the backoff reaches
+/// `policy.interval`. Jitter shortens the delays, which would make the agent give up too early. It
+/// is also no longer needed, because the earlier delays have already staggered the agents.
 pub(super) fn counted(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     let window = after_attempt(policy, attempt, retry);
     let is_grown = window.to.saturating_sub(window.from) >= policy.interval;
@@ -67,14 +68,16 @@ pub(super) fn counted(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     }
 }
 
-/// How many attempts are made before the backoff cap reaches `interval`.
+/// Returns the number of attempts whose maximum backoff is shorter than `interval`. The maximum
+/// starts at `INITIAL_BACKOFF` and doubles with each attempt.
 pub(super) fn quick_attempts(interval: Duration) -> u32 {
     let caps = std::iter::successors(Some(INITIAL_BACKOFF), |cap| cap.checked_mul(2));
     let quick = caps.take_while(|cap| *cap < interval).count();
     u32::try_from(quick).unwrap_or(u32::MAX)
 }
 
-/// Returns the delay range between the periodic lookups that an agent makes after joining.
+/// Returns the shortest and longest wait before an agent that has already joined looks up its
+/// `retry_join` entries again.
 ///
 /// The delay is at least `policy.refresh`, to limit API calls. Jitter adds up to 40%, so that
 /// agents with the same start time soon drift apart.
@@ -86,11 +89,11 @@ pub(super) fn refresh(policy: &Policy) -> Window {
     }
 }
 
-/// Converts the TTL of a lookup result into the number of periodic lookups to skip.
+/// Returns how many periodic address lookups can be skipped after a result with the TTL
+/// `fresh_for`. For example, with a lookup every 5 minutes, a 12 minute TTL skips two lookups.
 ///
-/// The retry-join state machine has no clock. But periodic lookups are at least [`Policy::refresh`]
-/// apart, so counting them shows when the TTL must have expired. For example, with a 5 minute
-/// interval, a 12 minute TTL skips two lookups.
+/// The caller has no clock, so it measures time by counting these lookups. They are at least
+/// [`Policy::refresh`] apart.
 pub(super) fn refreshes_within(policy: &Policy, fresh_for: Duration) -> u32 {
     let Some(last) = fresh_for.checked_sub(Duration::from_nanos(1)) else {
         return 0;

@@ -25,7 +25,7 @@ pub enum Event {
     Joined {
         /// The correlation id of the action that produced this result.
         token: Token,
-        /// The addresses at which another agent was joined. If empty, the join failed.
+        /// The addresses of the agents that this agent joined. Empty if the join failed.
         reached: Vec<Address>,
         /// The addresses that were tried and turned out to be this agent's own.
         own: Vec<Address>,
@@ -47,31 +47,32 @@ pub enum Event {
     /// Gossip reports another live member. Either this agent joined that member, or that member
     /// joined this agent.
     Met,
-    /// Gossip sees no other member alive any more.
+    /// According to gossip, this agent is now the only live member.
     Isolated,
-    /// The number of members or servers fell below the expected minimum. The driver should report
-    /// each drop only once, because every report triggers a lookup of all join sources.
+    /// The number of members or servers fell below the expected minimum. Send this event only once
+    /// per drop, because each event triggers a lookup of all `retry_join` entries.
     BelowFloor,
-    /// An operator requested an immediate lookup of all join sources.
+    /// An operator requested an immediate lookup of all `retry_join` entries.
     Asked,
-    /// A join source's content has changed since its last attempt, for example because its file was
-    /// edited.
+    /// The data behind a `retry_join` entry has changed since the last lookup. For example, a file
+    /// of addresses was edited.
     Changed(SourceId),
     /// The agent stops or leaves.
     Stop,
 }
 
-/// The parts of a lookup result that the engine needs.
+/// The result of looking up the addresses of one `retry_join` entry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Found {
     /// The addresses to try, each with a port. Addresses known to be this agent's own are left out.
     pub addresses: Vec<Address>,
     /// Whether the lookup also returned this agent's own address, which is left out of `addresses`.
     pub has_own: bool,
-    /// Whether the whole lookup succeeded. If only a part did, the agent still tries to join
-    /// `addresses`. However, the cluster bootstrap then assumes that more servers may exist.
+    /// False if part of the address lookup failed. The agent still tries to join `addresses`, but
+    /// the cluster bootstrap assumes that the list may be missing some servers.
     pub complete: bool,
-    /// The result's TTL, if any. A healthy agent does not query the source again before it expires.
+    /// How long the addresses stay valid (their TTL), if known. While the cluster is healthy, the
+    /// agent does not repeat the lookup within this time.
     pub fresh_for: Option<Duration>,
 }
 
@@ -84,15 +85,16 @@ pub struct Failure {
     pub retry: Retry,
 }
 
-/// When to retry a failed lookup or join. The engine acts only on this, not on the failure's cause.
+/// When to retry a failed address lookup or join. Retries are scheduled from this value, regardless
+/// of what caused the failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Retry {
     /// Do not retry: the source cannot work until the configuration is changed.
     Never,
     /// Retry after a backoff.
     Backoff,
-    /// The lookup itself works, and may return more addresses in a moment. Retry after a backoff.
-    /// Servers shorten that backoff until the cluster is bootstrapped
+    /// Retry after a backoff, because the address lookup works and may soon find more agents. The
+    /// backoff is shorter on a server that has yet to bootstrap its cluster
     /// ([`Policy::founds`](super::Policy::founds)).
     Soon,
     /// Retry after this delay, which the discovery provider requested, plus a backoff.

@@ -11,16 +11,15 @@ use crate::types::Address;
 
 use super::{Found, SourceId};
 
-/// The addresses that one join source has listed, and which of them were reached.
+/// The addresses that one `retry_join` entry resolved to, and which of those this agent has joined.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Evidence {
     /// The source.
     pub source: SourceId,
     /// Whether at least one lookup of this `retry_join` entry has fully succeeded.
     pub is_complete: bool,
-    /// The addresses from the last fully successful lookup. If later lookups succeeded only in
-    /// part, the addresses from the newest of them are added. This agent's own addresses are
-    /// excluded.
+    /// The addresses that the `retry_join` entry resolved to, except this agent's own. This
+    /// combines the last complete lookup result with the latest partial result, if that is newer.
     pub listed: BTreeSet<Address>,
     /// The subset of `listed` that this agent has joined. An address also counts if it was joined
     /// through a different `retry_join` entry.
@@ -32,7 +31,8 @@ pub struct Evidence {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Listing {
     complete: Option<BTreeSet<Address>>,
-    /// The addresses of the latest partial result, if it is newer than `complete`.
+    /// The addresses from the latest lookup that partly failed. Empty if a lookup has fully
+    /// succeeded since.
     partial: BTreeSet<Address>,
     /// Whether the last lookup returned this agent's own address. Sometimes the agent finds this
     /// out only when it tries to join an address and reaches itself.
@@ -76,8 +76,8 @@ impl Listing {
     }
 }
 
-/// Records who answered at each joined address: another agent (`reached`) or this agent itself
-/// (`own`). All `retry_join` entries share this record.
+/// Remembers which addresses led to another agent (`reached`) and which led back to this agent
+/// (`own`). All `retry_join` entries share these sets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(super) struct Contacts {
     reached: BTreeSet<Address>,
@@ -97,7 +97,8 @@ impl Contacts {
         self.own.extend(own);
     }
 
-    /// Forgets addresses that no source lists any more, so that the sets do not grow without bound.
+    /// Forgets the addresses that no `retry_join` entry resolves to any more. Otherwise `reached`
+    /// and `own` would grow without bound.
     pub(super) fn retain(&mut self, is_listed: impl Fn(&Address) -> bool) {
         self.reached.retain(&is_listed);
         self.own.retain(&is_listed);

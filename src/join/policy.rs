@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use super::backoff;
 
-/// Maximum backoff for a server that already belongs to a cluster. If all server addresses change,
-/// there is no leader until the servers find each other again. This limit restores a leader within
-/// 15 s after a join source lists the new addresses. A few servers polling at this rate are a small
-/// load for any API.
+/// The longest delay between join attempts for a server that already belongs to a cluster.
+///
+/// If all servers change address, there is no leader until they find each other again. With this
+/// limit, a leader is back within 15 s after `retry_join` resolves to the new addresses. A few
+/// servers polling at this rate put little load on a discovery API.
 const MEMBER_BACKOFF_MAX: Duration = Duration::from_secs(10);
 
-/// How often and for how long the engine retries.
+/// The delays and limits for an agent's attempts to join a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Policy {
     /// The maximum backoff, `retry_interval`. Default 30 s, as in Consul. A smaller value finds
@@ -23,8 +24,9 @@ pub struct Policy {
     /// Whether this agent is a server that needs other servers to bootstrap a cluster. Default
     /// false.
     ///
-    /// If true, the delay after a successful lookup is at most 3 s, so that new servers are found
-    /// quickly. This ends after 200 such retries, or once a leader is known.
+    /// If true, the agent waits at most 3 s before repeating a successful address lookup, so that
+    /// it finds new servers quickly. Normal delays resume after 200 such retries, or once a leader
+    /// is known.
     pub founds: bool,
     /// The minimum time between discovery API calls while the cluster is healthy. Default 5 min.
     pub refresh: Duration,

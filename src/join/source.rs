@@ -13,21 +13,22 @@ pub struct SourceId(pub u16);
 /// Whether a join source's failure is retried or fatal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
-    /// The source is retried after a failure. The agent uses this kind for all its sources.
+    /// Failed attempts are retried. The Quorate agent always uses this variant.
     Retry,
-    /// The first attempt must succeed, or the state machine stops. After that, this behaves like
-    /// `Retry`. This variant is meant for other programs that use `Engine` as a library.
+    /// If the first join attempt fails, the `Engine` stops. If it succeeds, later failures are
+    /// retried as with `Retry`. This variant is for other programs that use `Engine` as a library.
     Once,
 }
 
 /// How much load a lookup puts on external services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Cost {
-    /// A lookup is free or needs only DNS queries. After joining, the agent includes this source in
-    /// all its periodic lookups, unless the last result is still within its TTL.
+    /// Looking up the addresses is free or needs only DNS. Once the agent has joined, it repeats
+    /// such a lookup in every refresh interval, unless the last result is still within its TTL.
     Light,
-    /// A lookup calls an API, such as a cloud provider's. After joining, the agent queries only one
-    /// such source per refresh interval, in round-robin order.
+    /// Looking up the addresses needs an API call, for example to a cloud provider. Once the agent
+    /// has joined, such `retry_join` entries take turns: only one is looked up per refresh
+    /// interval.
     Call,
 }
 
@@ -83,7 +84,8 @@ pub enum Activity {
 /// Why a source is not tried again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Ended {
-    /// The source exceeded `retry_max` before the first join. A new round of lookups restarts it.
+    /// The `retry_join` entry used up its `retry_max` retries before the agent first joined. The
+    /// entry is tried again if a new search starts.
     Exhausted,
     /// The source cannot work until the configuration is changed.
     Misconfigured,
@@ -98,15 +100,17 @@ pub struct Source {
     pub(super) activity: Activity,
     pub(super) last_failure: Option<Reason>,
     pub(super) listing: Listing,
-    /// How many more times a successful lookup may be repeated within seconds, instead of after the
-    /// normal backoff. Servers do this only until the cluster is bootstrapped.
+    /// The remaining budget of fast retries. A fast retry repeats a successful address lookup
+    /// within seconds instead of backing off. Servers use fast retries only until the cluster is
+    /// bootstrapped.
     fast_retries_left: u32,
     /// The attempt number from which the exponential backoff counts.
     ///
     /// A bootstrapping server first retries with shortened delays, and those retries do not grow
     /// the backoff. This is the last such attempt in the current round of lookups, or 0.
     last_fast_retry: u32,
-    /// How many periodic refreshes to skip because the last lookup result is still valid.
+    /// The number of periodic address lookups still to skip, because the last result is within its
+    /// TTL.
     fresh: u32,
     token: Token,
 }
@@ -152,13 +156,14 @@ impl Source {
         }
     }
 
-    /// The correlation id of the join source's last attempt.
+    /// Returns the token that identifies the latest attempt to join through this `retry_join`
+    /// entry.
     pub(super) const fn token(&self) -> Token {
         self.token
     }
 
-    /// Starts an attempt under a new correlation id, so that late results of earlier attempts are
-    /// ignored.
+    /// Starts a join attempt, and returns the action that looks up the addresses. The attempt gets
+    /// a new `Token`, so that late results from earlier attempts are ignored.
     #[must_use]
     pub(super) const fn resolve(&mut self, attempt: u32) -> Action {
         self.token = self.token.next();
@@ -173,9 +178,8 @@ impl Source {
         }
     }
 
-    /// Returns whether the delay after `attempt` may be shortened to speed up the cluster
-    /// bootstrap. Only a limited number of delays may be shortened, and returning `true` uses one
-    /// up.
+    /// Takes one fast retry from a limited budget, or returns `false` if none is left. A fast retry
+    /// shortens the delay after `attempt`, so that a new cluster bootstraps sooner.
     pub(super) const fn take_fast_retry(&mut self, attempt: u32) -> bool {
         let has_one = self.fast_retries_left > 0;
         if has_one {
@@ -190,8 +194,9 @@ impl Source {
         self.fast_retries_left = 0;
     }
 
-    /// Returns the attempt number to compute the exponential backoff from. A bootstrapping server
-    /// first retries with shortened delays, and the count restarts after the last such retry.
+    /// Returns which step of the exponential backoff applies to `attempt`. A server retries quickly
+    /// while it waits to bootstrap, and the steps count only the attempts after the last quick
+    /// retry.
     pub(super) const fn backoff_step(&self, attempt: u32) -> u32 {
         attempt.saturating_sub(self.last_fast_retry)
     }
@@ -210,7 +215,7 @@ impl Source {
         is_due
     }
 
-    /// Whether the source's first attempt in this round of lookups is still running.
+    /// Whether a lookup or join is running for this `retry_join` entry and is not a retry.
     pub(super) const fn is_on_first_attempt(&self) -> bool {
         matches!(
             self.activity,
@@ -218,8 +223,8 @@ impl Source {
         )
     }
 
-    /// Whether a new round of lookups would query this source: it is neither mid-attempt nor
-    /// misconfigured.
+    /// Whether a new lookup of this `retry_join` entry can start. False if an attempt is running or
+    /// the entry is misconfigured.
     pub(super) const fn is_startable(&self) -> bool {
         matches!(
             self.activity,

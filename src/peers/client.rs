@@ -7,14 +7,13 @@ use super::{Probe, Question, Table};
 use crate::types::{RaftId, Reason};
 use crate::why::Told;
 
-/// The granularity at which servers' response times are compared, so that similarly fast servers
-/// rank equally. The value is larger than the usual jitter of a busy server on an idle datacenter
-/// network.
+/// Servers are ranked by response time in steps of this size, so that similarly fast servers tie.
+/// One step exceeds the usual jitter of a busy server on an idle datacenter network.
 const LATENCY_STEP: Duration = Duration::from_millis(2);
 
 impl Table {
-    /// Returns a [`Question::Reason`] probe for each live server, in the client's order of
-    /// preference.
+    /// Lists the live servers, most preferred first. Each item is a probe that asks for that
+    /// server's readiness status ([`Question::Reason`]).
     pub fn servers(&self) -> impl Iterator<Item = Probe> {
         self.alive().map(|row| row.probe(Question::Reason))
     }
@@ -41,8 +40,8 @@ impl Table {
         });
     }
 
-    /// Picks which of the probed servers' readiness statuses this client agent should report.
-    /// Returns `None` if `probed` is empty.
+    /// Compares the readiness statuses of the servers in `probed`, and returns the best status for
+    /// this client agent to report. Returns `None` if `probed` is empty.
     ///
     /// A server that knows a leader wins, because a partitioned server cannot speak for the
     /// cluster. Servers that gave a worse status, or no response, move to the end of the client's

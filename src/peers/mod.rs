@@ -20,8 +20,9 @@ use crate::why::Said;
 
 pub use server::{LEADER_SILENT_AFTER, Position, Round, UNCALLED_AFTER, UNPROBED_ROUNDS};
 
-/// How long a peer's reported bootstrap state is cached. Until the cluster is bootstrapped, a
-/// server therefore probes each peer once a second, and operators see changes promptly.
+/// How long a server caches the bootstrap state that a peer reported. The time is short so that
+/// operators see changes promptly. As a result, each peer is probed once a second until the cluster
+/// is bootstrapped.
 pub const FRESH: Duration = Duration::from_secs(1);
 
 /// A probe request to send to one server.
@@ -44,8 +45,8 @@ pub enum Question {
     Standing,
     /// Checks that the server port responds. Followers send this to their leader.
     Ping,
-    /// Asks a server who its leader is. The field is the sender's raft id. The receiver names the
-    /// leader only if the sender is in the receiver's raft configuration.
+    /// Asks a server who its leader is, passing the sender's raft id. The server names its leader
+    /// only if that id is in its raft configuration.
     LeaderOf(RaftId),
     /// Checks whether an operator has removed the server with this raft id.
     Removal(RaftId),
@@ -60,7 +61,7 @@ pub enum Answer {
     Standing(Standing),
     /// The response to [`Question::LeaderOf`].
     Leader(Option<Leader>),
-    /// The response to any other probe. The table records only that the server responded.
+    /// The server responded, and the content of its response does not need to be stored.
     Alive,
 }
 
@@ -69,7 +70,7 @@ pub enum Answer {
 pub struct Failure {
     /// A single-line error message.
     pub error: String,
-    /// Whether the cause is a mismatch between the two agents' TLS settings.
+    /// Whether the probe failed because the TLS settings of this agent and the server do not match.
     pub is_tls: bool,
 }
 
@@ -87,12 +88,12 @@ pub struct Leader {
 /// What is known about the other servers.
 #[derive(Debug, Clone, Default)]
 pub struct Table {
-    /// The servers, in a client's order of preference.
+    /// One row per server. A client agent keeps its preferred servers at the front.
     rows: Vec<Row>,
-    /// This server's raft role in the latest probe round.
+    /// The raft role that this server had when it last decided which servers to probe.
     position: Position,
-    /// When the leader stopped responding to pings. Stored outside `rows`, because raft may know a
-    /// leader that gossip does not.
+    /// When the leader stopped responding to pings. This is not stored in `rows`, because `rows`
+    /// comes from gossip, and gossip may not know the leader.
     leader_silent_since: Option<Duration>,
     /// When the last raft message arrived, whether it was accepted or not.
     raft_message_at: Duration,
@@ -130,8 +131,8 @@ struct History {
     /// When this peer's last bootstrap message arrived. A long gap suggests that this agent's own
     /// port is blocked.
     ///
-    /// Until the first message arrives, this is the time at which the wait began. It is `None` if
-    /// the peer is not expected to send such messages.
+    /// Before the first message, this holds the time at which this agent began to expect one. It is
+    /// `None` if no bootstrap messages are expected from the peer.
     bootstrap_message_at: Option<Duration>,
 }
 
@@ -150,8 +151,10 @@ impl Row {
 }
 
 impl Table {
-    /// Syncs the table with the gossip member list. `place(n)` picks the index in `0..=n` at which
-    /// a new server is inserted; a random index spreads clients over the servers.
+    /// Updates the list of servers to match the gossip members.
+    ///
+    /// A new server is inserted at index `place(n)`, which must be in `0..=n`. Client agents prefer
+    /// the front of the list, so a random index spreads them over the servers.
     pub fn set_members(
         &mut self,
         members: &[Member],
@@ -167,9 +170,9 @@ impl Table {
             .retain(|row| servers.iter().any(|(_, role)| role.raft_id == row.id));
         for (member, role) in servers {
             let is_alive = member.status == MemberStatus::Alive;
-            // If a server's node id changes, gossip lists the server twice for a while: under the
-            // new id, and as dead under the old id. Both entries have the same raft id, so keep the
-            // dead entry from overwriting the row.
+            // After a server's node id changes, gossip still lists the old node id as a dead member
+            // for a while. The old and new members share a raft id, and therefore a row. Do not let
+            // the dead member overwrite that row.
             let is_outdated = |row: &Row| {
                 row.member.says.node_id != member.says.node_id
                     && !is_alive
@@ -183,7 +186,8 @@ impl Table {
                 None => (place(self.rows.len()), History::default()),
             };
             if !is_alive {
-                // Forget old failures, so that the timeout starts afresh if the server returns.
+                // Forget the failed probes of a server that is no longer alive. If the server
+                // returns, those old failures must not mark it as unresponsive.
                 (history.failure, history.probed_at) = (None, None);
             }
             // If the peer has `bootstrap_expect` set and no cluster yet, it should query us once a
@@ -246,8 +250,9 @@ impl Table {
         }
     }
 
-    /// Returns whether a server answered a query for its bootstrap state, and the state that it
-    /// last reported. A result older than [`FRESH`] counts as `Contact::Unasked`.
+    /// Returns whether `server` answered the latest request for its bootstrap state, and the last
+    /// state that it reported. The first value reverts to `Contact::Unasked` once it is older than
+    /// [`FRESH`].
     pub fn standing(&self, server: RaftId, now: Duration) -> (Contact, Option<Standing>) {
         let Some(Row { history, .. }) = self.row(server) else {
             return (Contact::Unasked, None);

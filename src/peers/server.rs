@@ -15,32 +15,33 @@ use std::time::Duration;
 use super::{Leader, Probe, Question, Row, Table};
 use crate::types::{ClusterId, NodeId, RaftId};
 
-/// How long a follower's probes must fail before it reports the leader's port as unreachable.
+/// A follower reports the leader's port as unreachable once its probes have failed for this long.
 ///
-/// This spans four probes. Client agents learn of the outage from the follower, and can still
-/// report it within ten seconds after the outage began.
+/// This allows for four probes. The delay is kept short because client agents learn of the outage
+/// from the follower, and the goal is for them to report it within ten seconds.
 pub const LEADER_SILENT_AFTER: Duration = Duration::from_secs(4);
-/// How long a server waits for expected messages before it concludes that its own port is
-/// unreachable.
+/// If the messages that peers normally send stop for this long, a server concludes that its own RPC
+/// port is unreachable.
 ///
 /// The value exceeds the normal gaps between messages. During bootstrap, each peer sends a query at
 /// least every two seconds (a 1 s interval plus a 1 s timeout). Later, the leader sends several
 /// heartbeats a second, and reconnects within a second.
 pub const UNCALLED_AFTER: Duration = Duration::from_secs(3);
-/// How many probe rounds (one per second) a leader tolerates without a request from another server.
+/// A leader transfers leadership after this many probe rounds (one per second) without a request
+/// from another server.
 ///
-/// Followers ping the leader in every round. If nothing arrives, the leader assumes that its port
-/// is blocked, and transfers leadership. By then the followers have reported the problem. Counting
-/// rounds instead of seconds excludes any time in which the process was suspended.
+/// Followers ping the leader in every round, so silence suggests that the leader's port is blocked.
+/// The wait gives the followers time to report the problem. It is counted in rounds to exclude any
+/// time in which the process was suspended.
 pub const UNPROBED_ROUNDS: u32 = 10;
-/// How long a server must fail its probes before it is assumed unable to vote. This spans two
-/// probes. The agent waits longer than this before it reports that there is no leader, so that
-/// report can already name the unresponsive servers.
+/// A server is assumed unable to vote once its probes have failed for this long, which covers two
+/// probes. The agent takes longer than this to report a missing leader. Its report can therefore
+/// name the unresponsive servers.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
 /// How long to wait before probing a new server again after a TLS error. The server is not added to
 /// raft in the meantime. The delay is short, so that fixing a TLS file takes effect within seconds.
 const TLS_RETRY_AFTER: Duration = Duration::from_secs(5);
-/// Maximum number of servers probed in one round; more than the voters of any realistic cluster.
+/// Maximum number of servers to probe at a time. No realistic cluster has this many voters.
 const PROBED_MAX: usize = 16;
 
 /// A server's current raft role.
@@ -60,7 +61,7 @@ pub enum Position {
     },
 }
 
-/// What a server should do in one probe round.
+/// What a server should do when it is time for its periodic probes of other servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Round {
     /// Send these probes.
@@ -70,7 +71,8 @@ pub enum Round {
 }
 
 impl Table {
-    /// Starts a probe round for the local server, whose raft id is `own`, and returns what to do.
+    /// Decides which servers to probe now, or that this server should transfer leadership instead.
+    /// `own` is this server's raft id.
     pub fn round(&mut self, own: RaftId, cluster: Option<ClusterId>, position: Position) -> Round {
         if position != self.position {
             self.leader_silent_since = None;
@@ -118,8 +120,9 @@ impl Table {
         })
     }
 
-    /// Records that another server sent this server a probe or a forwarded request. A leader that
-    /// receives neither assumes that its port is blocked, and eventually transfers leadership.
+    /// Records that a probe or a forwarded request arrived from another server. If a leader
+    /// receives no such requests for a while, it assumes that its RPC port is blocked and transfers
+    /// leadership.
     pub const fn note_request(&mut self) {
         self.unprobed_rounds = 0;
     }
@@ -137,9 +140,8 @@ impl Table {
         }
     }
 
-    /// Returns the names of the peers that should be sending this server bootstrap queries, but
-    /// have not been heard from lately. Either they are blocked from this server's port, or this
-    /// server advertises the wrong address.
+    /// Returns the names of the peers whose periodic bootstrap queries are overdue. This suggests
+    /// that this server's RPC port is blocked, or that it advertises the wrong address.
     pub fn not_calling(&self, now: Duration) -> BTreeSet<String> {
         let is_late = |at: Duration| now >= at + UNCALLED_AFTER;
         let late = self
@@ -148,7 +150,8 @@ impl Table {
         late.map(|row| row.member.says.name.to_string()).collect()
     }
 
-    /// The leader, if this server receives its heartbeats but cannot connect to its port.
+    /// Returns the leader if contact works in only one direction: heartbeats arrive here, but this
+    /// server cannot reach the leader's RPC port.
     pub fn unreachable_leader(&self, now: Duration) -> Option<&Leader> {
         let Position::Follower(leader) = &self.position else {
             return None;
@@ -156,11 +159,11 @@ impl Table {
         (now >= self.leader_silent_since? + LEADER_SILENT_AFTER).then_some(leader)
     }
 
-    /// Returns the leaders that appear unable to reach this server: peers name them as leader, yet
-    /// no raft messages arrive here.
+    /// Returns the leaders that seem unable to reach this server. Other servers report these
+    /// leaders when probed, but this server receives no raft messages.
     ///
-    /// A peer must name the same leader twice in a row. A leader that has only just added this
-    /// server may simply not have connected yet.
+    /// A leader is included only if one server reports it twice in a row. A single report is not
+    /// enough, because the leader may have just added this server and not connected yet.
     pub fn unheard_leaders(&self, now: Duration) -> BTreeSet<Leader> {
         if self.position != Position::Leaderless || now < self.raft_message_at + UNCALLED_AFTER {
             return BTreeSet::new();

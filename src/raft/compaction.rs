@@ -14,9 +14,9 @@ use super::type_config::{LogId, TypeConfig};
 /// A smaller value would make the log longer and a restart slower.
 const KEYS_PER_ENTRY: u64 = 8;
 
-/// Maximum number of log entries between snapshots, as a multiple of `snapshot_threshold`.
-/// Snapshots get rarer as the state grows. With this cap, `snapshot_threshold` still limits the
-/// size of the log.
+/// Caps the number of log entries between snapshots at this multiple of `snapshot_threshold`. A
+/// larger state is snapshotted less often, so without a cap that setting would not limit the log's
+/// size.
 const THRESHOLDS_MAX: u64 = 8;
 
 /// Triggers snapshots until raft stops.

@@ -54,9 +54,9 @@ use openraft::{Config, SnapshotPolicy};
 const MULTIPLIER_MIN: u32 = 1;
 const MULTIPLIER_MAX: u32 = 10;
 
-/// Minimum leader lease, in milliseconds. It leaves room for two round trips of 75 ms. Without this
-/// minimum, `raft_multiplier = 1` would give a lease of 100 ms, and a busy machine can stall for
-/// longer than that.
+/// The shortest leader lease, in milliseconds. Without this minimum, `raft_multiplier = 1` would
+/// give 100 ms, and a busy machine can stall for longer than that. The value also fits two round
+/// trips on a link with a 75 ms round-trip time.
 const LEASE_MIN: u32 = 200;
 
 /// Backoff between attempts to reach an unresponsive peer. The delays are short because a refused
@@ -112,7 +112,8 @@ pub enum ConfigError {
     },
 }
 
-/// The timers derived from a multiplier; see the module documentation.
+/// Raft's timeouts and intervals, all scaled by `raft_multiplier`. The module documentation
+/// explains their values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Timers {
     /// The lease, in milliseconds.
@@ -159,8 +160,8 @@ impl Timers {
 
     /// How long a voter refuses to vote after a restart.
     ///
-    /// The leader may still hold a read lease, which assumes that this voter elects no one else.
-    /// The voter therefore waits out one read lease, plus 20% for clock drift.
+    /// The leader may still be serving reads under a lease, trusting this voter not to elect anyone
+    /// else. The voter therefore waits for the duration of that lease, plus 20% for clock drift.
     pub(super) const fn restart(self) -> Duration {
         self.percent(60)
     }
@@ -171,15 +172,15 @@ impl Timers {
         self.percent(70)
     }
 
-    /// How much longer a voter delays its election after the leader's lease has expired, if
-    /// requests to the leader time out. Such a leader may just be slow.
+    /// Extra time for a leader that may just be slow. If requests to the leader time out, a voter
+    /// waits this long after the lease expires before it starts an election.
     pub(super) const fn grace_period(self) -> Duration {
         self.percent(40)
     }
 
-    /// How long a voter waits between the end of the leader's lease and starting an election. Other
-    /// voters may have received the last heartbeat slightly later. For them the lease ends later,
-    /// and they refuse to vote until then.
+    /// A short delay between the expiry of the leader's lease and the start of an election. Other
+    /// voters may have received the last heartbeat slightly later, and they refuse to vote until
+    /// their own lease timers expire.
     pub(super) const fn skew(self) -> Duration {
         self.percent(3)
     }
@@ -190,15 +191,16 @@ impl Timers {
         self.percent(300)
     }
 
-    /// The timeout after which this node reports that there is no leader. A follower counts from
-    /// the leader's last message. A leader counts from its last acknowledgement by a quorum.
+    /// A node reports that there is no leader after this long without contact. For a follower,
+    /// contact means a message from the leader. For a leader, it means an acknowledgement from a
+    /// quorum.
     pub(super) const fn contact_timeout(self) -> Duration {
         self.percent(400)
     }
 
-    /// Timeout for replicating entries to a peer, including the peer's fsync. It is longer than the
-    /// heartbeat timeout: if the peer's disk is slow, a retry would only make it write the same
-    /// entries twice.
+    /// Timeout for replicating entries to a peer, including the peer's fsync. This is longer than
+    /// the heartbeat timeout, to allow for slow disks. An early retry would only make the peer
+    /// write the same entries twice.
     pub(super) const fn append_deadline(self) -> Duration {
         self.contact_timeout()
     }
@@ -229,9 +231,9 @@ impl RaftConfig {
             heartbeat_interval: millis(timers.heartbeat_timeout()),
             election_timeout_min: millis(timers.vote()),
             election_timeout_max: millis(timers.lease()),
-            // Make a restarted leader win a new election. The commit index is not synced to disk,
-            // so it can be out of date after a restart. A leader that resumed its old term could
-            // then serve older data than it did before.
+            // Do not let a restarted leader resume its old term; it must be elected again. The
+            // commit index is saved without an fsync, so a restart can move it backwards. A resumed
+            // leader could then serve older data than before.
             enable_leader_restore: Some(false),
             // The module `compaction` triggers snapshots.
             snapshot_policy: SnapshotPolicy::Never,

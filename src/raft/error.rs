@@ -178,8 +178,8 @@ pub enum TransferError {
     /// No other voter has responded recently, or the requested target is not a responsive voter.
     #[error("no other voter can take over leadership")]
     NoTarget,
-    /// No new leader was elected in time. This node accepts no more writes in its term, and the
-    /// other voters will hold a normal election.
+    /// The leadership transfer produced no new leader in time. This node refuses writes for the
+    /// rest of its term, and the other voters will hold a normal election.
     #[error("raft node {id} did not take over leadership in time")]
     TimedOut {
         /// The raft node.
@@ -278,7 +278,8 @@ impl From<Openraft<ClientWriteError<TypeConfig>>> for WriteError {
             ClientWriteError::LogEntryDiscarded(forward) => Self::Uncertain {
                 leader: forward.leader_node,
             },
-            // Neither error applies to a plain write. Nothing was written, so the caller may retry.
+            // An ordinary write should not cause these two errors. Both mean that nothing was
+            // written, so return an error that allows a retry.
             ClientWriteError::ChangeMembershipError(_)
             | ClientWriteError::PreconditionFailed(_) => Self::NotLeader { leader: None },
         }

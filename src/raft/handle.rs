@@ -167,8 +167,9 @@ impl Raft {
             .map_err(|fatal| RaftError::stopped(&fatal))
     }
 
-    /// Waits until this node has written a vote to disk. Votes from before the last restart do not
-    /// count. Afterwards, [`Self::is_pristine`] is false. Never returns if the node stops first.
+    /// Waits until this node has written a vote to disk, ignoring votes from before the last
+    /// restart. Once this returns, [`Self::is_pristine`] is false. If the node stops first, this
+    /// never returns.
     pub async fn has_spoken(&self) {
         let mut voted = self.inner.voted.clone();
         if voted.wait_for(|voted| *voted).await.is_err() {
@@ -176,9 +177,11 @@ impl Raft {
         }
     }
 
-    /// Creates a cluster of these voters and starts an election at once. Call it only when the
-    /// bootstrap protocol decides so, and on one server only: calls with different voter sets could
-    /// create two clusters. Returns once the first entry is on this node's disk.
+    /// Creates a cluster of `voters` and starts an election at once. Returns when the first log
+    /// entry is on this node's disk.
+    ///
+    /// Call this only on the one server that the bootstrap protocol selects. Calls with different
+    /// sets of voters could create two clusters.
     ///
     /// # Errors
     /// `Initialize` if this node is not pristine or not in the set; `Stopped`.
@@ -254,10 +257,11 @@ impl Raft {
         }
     }
 
-    /// Asks openraft to confirm this node's leadership, and waits until the state has caught up.
+    /// Asks openraft to confirm that this node still leads, then waits until the state machine has
+    /// applied the committed entries.
     async fn confirm(&self, option: LinearizerOption) -> Result<(), ReadError> {
-        // On a slow link, confirmation takes up to two round trips: one for the heartbeat in flight
-        // and one for a new heartbeat.
+        // On a slow link, confirming leadership can take two round trips. A heartbeat that is
+        // already in flight must return before a new heartbeat is sent.
         let max_wait = self.inner.timers.lease() * 2;
         let raft = &self.inner.raft;
         let request = raft.get_read_linearizer(option.with_wait_timeout(max_wait));
@@ -421,9 +425,9 @@ impl Raft {
     }
 }
 
-/// Returns how long this node must wait after starting before it votes. The wait lets any read
-/// lease expire that a leader obtained before the restart. A node need not wait if it has no raft
-/// state yet or is the only voter.
+/// Returns how long this node must refuse to vote after startup. A leader may still hold a read
+/// lease from before the restart, and that lease must expire first. Returns zero if this node has
+/// no raft state yet or is the only voter.
 async fn wait_to_vote(
     raft: &openraft::Raft<TypeConfig, Machine>,
     timers: Timers,

@@ -151,8 +151,8 @@ impl Raft {
         }
     }
 
-    /// Whether a peer has responded recently, meaning within twice the length of the leader lease.
-    /// A single lease would be too strict for a healthy peer on a slow link.
+    /// Whether a peer has responded within twice the duration of the leader lease. The factor of
+    /// two allows for healthy peers on slow links.
     fn is_responsive(&self, peer: &PeerStatus) -> bool {
         let recent = self.inner.timers.lease() * 2;
         peer.last_answer.is_some_and(|ago| ago <= recent)

@@ -59,11 +59,12 @@ pub enum OfflineError {
 /// has lost its quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Upto {
-    /// The whole log, treating every entry as committed. Use this when the server becomes the only
-    /// voter.
+    /// Snapshot the whole log, treating every entry as committed. Use this if the server will be
+    /// the only voter after recovery.
     Last,
-    /// The snapshot ends at the known commit index or at the last configuration entry, whichever is
-    /// later. Later entries stay in the log, and the new voters commit or discard them.
+    /// Snapshot the log up to the known commit index or the last configuration entry, whichever is
+    /// later. Any remaining entries stay in the log, for the recovered cluster to commit or
+    /// discard.
     Committed,
 }
 
@@ -204,7 +205,7 @@ impl Replay {
 /// Log and snapshot of one server.
 struct Data {
     scan: Scan,
-    /// The state from the newest snapshot, where replay starts.
+    /// The state from the newest snapshot. Log entries are replayed on top of it.
     start: Replay,
 }
 

@@ -43,9 +43,9 @@ struct ElectionTimer {
     since: Instant,
     /// When this node last heard from a leader.
     heard: Option<Instant>,
-    /// Whether there is no leader worth waiting for: no leader is known, a connection to the leader
-    /// failed, or the leader stepped down. If false, the election is delayed a little, in case the
-    /// leader is just slow.
+    /// True if no leader is known, a connection to the leader failed, or the leader stepped down.
+    /// Otherwise the leader may just be slow, so this node waits a little longer before it starts
+    /// an election.
     is_gone: bool,
     /// When this voter last granted a vote or started an election.
     voted: Option<Instant>,

@@ -16,13 +16,15 @@ type Confirmed = Result<(), ReadError>;
 /// Groups consistent reads into batches that share one leadership check. One check runs at a time.
 #[derive(Debug, Default)]
 pub(super) struct ReadBatches {
-    /// The batch that new reads join. The cell receives the result of the next leadership check.
+    /// Newly arrived reads wait on this cell. It will hold the result of the next check that this
+    /// node is still the leader.
     open: ArcSwap<OnceCell<Confirmed>>,
     in_flight: Mutex<()>,
 }
 
 impl ReadBatches {
-    /// Waits for a leadership check that starts after this call, and returns its result.
+    /// Confirms that this node is still the leader, using a check that starts after this call.
+    /// `confirm` performs such a check.
     ///
     /// Concurrent callers share a check, so only one caller's `confirm` runs. If that caller is
     /// cancelled, another caller's `confirm` runs instead.

@@ -30,8 +30,8 @@ impl Raft {
     }
 
     async fn ended(&self) -> String {
-        // openraft's metrics channels close when its core task exits. Watch `server_metrics` for
-        // that, because `metrics` would wake us on every heartbeat.
+        // Detect the exit of openraft's core task by waiting for a metrics channel to close. Use
+        // `server_metrics`, because `metrics` would wake us on every heartbeat.
         let mut server = self.inner.raft.server_metrics();
         let core_ended = async { while server.changed().await.is_ok() {} };
         let machine_ended = async { self.inner.machine_ended.lock().await.recv().await };
@@ -51,8 +51,8 @@ impl Raft {
     /// Transfers leadership like [`Self::transfer_leader`], then waits briefly for pending writes.
     /// Returns `true` if each of them was either applied or discarded in time.
     ///
-    /// Keep the server port open until this returns. Only the new leader can tell this node what
-    /// became of the writes, and their clients get no response otherwise.
+    /// Keep the RPC port open until this returns. This node can answer the waiting clients only
+    /// after the new leader tells it the outcome of their writes.
     ///
     /// # Errors
     /// See [`TransferError`].
@@ -77,9 +77,9 @@ impl Raft {
     /// handle. Does not transfer leadership; see [`Self::step_down`].
     pub async fn shutdown(&self) {
         self.inner.stopping.store(true, Ordering::Release);
-        // openraft's `shutdown` can panic. This happens if raft has failed and an earlier call was
-        // cancelled while waiting for the error. Run it in a separate task, so that the panic does
-        // not end the process before the real failure is reported.
+        // Run openraft's `shutdown` in a separate task, because it can panic. That happens if raft
+        // has failed and an earlier call into openraft was cancelled while waiting for the error.
+        // The panic must not end the process before the real failure is reported.
         let raft = self.inner.raft.clone();
         match tokio::spawn(async move { raft.shutdown().await }).await {
             Ok(Ok(())) => {}

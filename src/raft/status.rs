@@ -31,7 +31,8 @@ pub enum ServerState {
 }
 
 impl ServerState {
-    /// The name that the `info` command prints. Consul shows a non-voter as a follower.
+    /// Returns the name that the `info` command prints for this state. A learner is shown as
+    /// "Follower", as in Consul.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Learner | Self::Follower => "Follower",
@@ -51,9 +52,9 @@ pub struct Status {
     pub state: ServerState,
     /// The node's term; 0 until it first votes or hears from a leader.
     pub term: u64,
-    /// The leader of the current term, if known. This becomes `None` if this node stops hearing
-    /// from the leader, or if the leader stops hearing from a quorum. Both time out after four
-    /// times the lease duration (2 s by default).
+    /// The leader of the current term, if known. Becomes `None` if this node has not heard from the
+    /// leader for 2 s, or the leader has not heard from a quorum for 2 s. That is the default
+    /// timeout; in general it is four times the leader lease.
     pub leader: Option<(RaftId, Peer)>,
     /// Index and term of the node's last log entry, if any. The first index is 0.
     pub last_log: Option<(u64, u64)>,
@@ -128,7 +129,8 @@ pub struct StatusWatch {
     metrics: Metrics,
     data: DataMetrics,
     inbox: Arc<Inbox>,
-    /// How long a leader may go unheard, or lack a quorum, before the status shows no leader.
+    /// If the leader is silent or lacks a quorum for this long, the status reports that there is no
+    /// leader.
     ///
     /// openraft has no such timeout. It reports a dead leader until a new term begins, and without
     /// a quorum no new term can begin.

@@ -72,8 +72,8 @@ pub(super) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 /// A snapshot's metadata and state. Cheap to clone.
 pub(super) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, State>;
 
-/// The size of a value in postcard, computed without writing it; `usize::MAX` if it cannot be
-/// serialized.
+/// Returns the length of the postcard encoding of `value`, without building that encoding. Returns
+/// `usize::MAX` if `value` cannot be serialized.
 pub(super) fn encoded_len(value: &impl Serialize) -> usize {
     postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())
         .unwrap_or(usize::MAX)

@@ -14,7 +14,8 @@ use super::measure::Elections;
 use super::status::{Metrics, ServerMetrics, Status, StatusWatch};
 use crate::types::RaftId;
 
-/// How often the status is polled. openraft sends no event when a leader stops responding.
+/// The interval for polling the raft status. Polling is needed because openraft sends no event when
+/// a leader stops responding.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The raft leader and configuration. On a client agent, the view is empty and never changes.
@@ -39,8 +40,8 @@ impl From<&Status> for RaftView {
     }
 }
 
-/// Starts the task that keeps the view up to date. When raft stops, the task empties the view and
-/// closes its channel.
+/// Spawns a task that publishes the current leader and raft configuration on the returned channel.
+/// When raft stops, the task publishes an empty `RaftView` and closes the channel.
 pub(super) fn spawn(
     status: StatusWatch,
     all: Metrics,
@@ -59,9 +60,9 @@ async fn publish(
 ) {
     let mut elections = Elections::default();
     loop {
-        // openraft publishes metrics on two channels, and `all` can lag behind `server`. The status
-        // comes from `all`. Check for lag before reading the status: otherwise `all` could catch up
-        // in between, and an outdated status would pass as current.
+        // `status` is read from the `all` metrics channel, which can lag behind the `server`
+        // channel. Test for that lag first. In the other order, `all` could catch up just after the
+        // read, and an outdated `status` would look current.
         let is_current = has_caught_up(&all, &server);
         let status = watch.status();
         elections.record(&status);
@@ -73,8 +74,8 @@ async fn publish(
             if is_current && status.leader.is_some() {
                 server.changed().await.is_ok()
             } else {
-                // Either there is no leader, or the status is outdated. Wake on every status
-                // change, because any heartbeat may bring a leader back.
+                // Either no leader is known, or `status` is outdated. Wake on every status change,
+                // because the next heartbeat may restore contact with a leader.
                 watch.changed().await.is_ok()
             }
         };
@@ -93,7 +94,8 @@ fn has_caught_up(all: &Metrics, server: &ServerMetrics) -> bool {
         && all.membership_config.log_id() == server.membership_config.log_id()
 }
 
-/// Waits until the view satisfies `is_wanted`. Returns false if raft stops first.
+/// Waits until the value in the `view` channel satisfies `is_wanted`. Returns false if raft stops
+/// first.
 pub(crate) async fn until(
     view: &mut watch::Receiver<RaftView>,
     is_wanted: impl FnMut(&RaftView) -> bool,

@@ -3,8 +3,9 @@
 //! A query watches either a key prefix or a set of topics. A topic is one part of the state, such
 //! as a key or a service.
 //!
-//! Unrelated watches add almost nothing to the cost of a write. The write needs one map lookup for
-//! each topic that it changed. A changed key needs one more lookup for each prefix length in use.
+//! A write does not scan the watches, so unrelated watches cost it almost nothing. It does one map
+//! lookup per changed topic. For a changed key, it also does one lookup per distinct length of
+//! watched prefix.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;

@@ -17,8 +17,8 @@ pub(super) const HEAD_BYTES: usize = LENGTH_BYTES + 1 + 8 + 16;
 /// Initial size of a connection's read buffer, in bytes. One read can fetch many small frames, such
 /// as heartbeats and writes of a few hundred bytes.
 pub(super) const READ_BYTES: usize = 16 << 10;
-/// If a payload exceeds this size, the read buffer is replaced after reading it. Otherwise a
-/// connection would keep a buffer as big as its largest frame.
+/// A connection replaces its read buffer after receiving a payload larger than this. Otherwise the
+/// buffer would stay as big as the largest frame ever received.
 const KEEP_BYTES: usize = 1 << 20;
 
 /// The type of a frame.

@@ -67,9 +67,9 @@ pub struct Caller {
 /// A connection or request between agents that have different cluster ids.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {
-    /// This agent's identity at the time of the conflict.
+    /// This agent's identity when the cluster ids were found to differ.
     pub own: Party,
-    /// The other agent's identity at the time of the conflict.
+    /// The other agent's identity when the cluster ids were found to differ.
     pub other: Party,
     /// The other agent's address.
     pub addr: SocketAddr,

@@ -22,7 +22,8 @@ const REASON_BYTES_MAX: usize = 4 << 10;
 /// A completed request.
 struct Done {
     id: u64,
-    /// Size of the request, to subtract from `running_bytes`.
+    /// The request's size. It is subtracted from `Inbound::running_bytes` when the request
+    /// completes.
     bytes: usize,
     answer: Result<Bytes, Refusal>,
 }
@@ -55,8 +56,7 @@ impl<S: Service> Inbound<S> {
     }
 
     /// Serves requests until the peer disconnects or the connection has been idle for twice
-    /// `Limits::idle`. Requests that are still running then finish, but their responses are
-    /// dropped.
+    /// `Limits::idle`. Then waits for any running requests to finish, and discards their responses.
     ///
     /// When this agent shuts down, it sends a `Closing` frame and waits for the peer to disconnect.
     /// Closing the socket from this side could lose the last response.

@@ -1,4 +1,4 @@
-//! The limits of the server port, with the reason for each.
+//! Limits and timeouts for RPC connections between agents.
 
 use std::time::Duration;
 

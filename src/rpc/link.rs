@@ -22,9 +22,8 @@ use crate::host::Stream;
 use crate::tls::Fault;
 use crate::types::ClusterId;
 
-/// The minimum size at which the table of pending requests is cleaned up. Cancelled requests stay
-/// in that table at first. They are removed whenever the table has doubled in size since the last
-/// cleanup.
+/// Cancelled requests are swept from the map of pending requests only if the map has at least this
+/// many entries. The map must also have doubled in size since the last sweep.
 const SWEEP_MIN: usize = 64;
 
 /// A request that has left the queue and awaits its response.
@@ -188,7 +187,7 @@ impl<'a> Link<'a> {
             self.handle_closing(frame.id);
             return Ok(());
         }
-        // The waiter may be missing if the request was cancelled.
+        // If the request was cancelled, there may be no caller waiting for this response.
         if let Some(waiter) = self.waiting.remove(&frame.id) {
             let answer = self.to_result(frame, waiter.cluster);
             self.track_tls_status(&answer);

@@ -69,7 +69,7 @@ impl Listener {
         })
     }
 
-    /// The address that was bound, with its real port.
+    /// Returns the listening address. If port 0 was requested, this contains the assigned port.
     pub const fn addr(&self) -> SocketAddr {
         self.addr
     }
@@ -214,8 +214,8 @@ impl<S: Service> Shared<S> {
     /// Starts TLS if the peer uses it. Returns the stream and the first byte of the peer's RPC
     /// handshake, which has already been read.
     ///
-    /// If the peer uses TLS and this agent allows only plaintext, or the reverse, this notifies the
-    /// peer and fails.
+    /// Fails if the peer uses TLS but this agent does not accept it, or if the peer uses plaintext
+    /// but this agent requires TLS. In both cases the peer is notified first.
     async fn open(&self, mut stream: Stream) -> Result<(u8, Accepted), HelloError> {
         let tls = self.identity.tls();
         let first = hello::first(&mut stream).await?;

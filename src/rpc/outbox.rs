@@ -13,15 +13,15 @@ use super::frame::{Frame, HEAD_BYTES};
 /// The number of frame headers to allocate space for at a time.
 const HEADS: usize = 64;
 
-/// A connection with at least this many requests in flight counts as busy, and batches its writes.
-/// Raft alone never makes a connection busy: it has at most two requests in flight.
+/// A connection starts to batch its writes when this many requests are in flight. Raft traffic
+/// alone stays below this threshold, with at most two requests in flight.
 const BUSY_FROM: usize = 4;
 
 /// Yields to the scheduler if the connection has many requests in flight. Other tasks can then
 /// queue their frames, and a single write sends them all.
 ///
-/// Without the yield, each frame would cost a system call. Queueing a frame wakes the writer task,
-/// and tokio runs a newly woken task before the others.
+/// Queueing a frame wakes the writer task, and tokio runs a newly woken task first. Without the
+/// yield, the writer would therefore make one system call per frame.
 pub(super) async fn let_others_queue(open_requests: usize) {
     if open_requests >= BUSY_FROM {
         tokio::task::yield_now().await;
@@ -36,8 +36,8 @@ pub(super) struct Outbox {
     chunks: VecDeque<Bytes>,
     /// The total length of `chunks`, in bytes.
     bytes: usize,
-    /// The start of the timeout that detects a stalled connection. It is reset when bytes are
-    /// written, and when a frame is pushed to an empty queue.
+    /// When bytes were last written, or a frame was added to an empty queue. The timeout for a
+    /// stalled connection counts from this time.
     last_progress: Option<Instant>,
     /// Whether written bytes may still be buffered in a TLS stream.
     is_unflushed: bool,

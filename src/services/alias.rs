@@ -39,8 +39,8 @@ impl Table {
 }
 
 /// Computes the status and output of an alias check, which mirrors the health of `service` and its
-/// node. The first critical check decides the result. If no check is critical, the last warning
-/// does.
+/// node. The alias reports the first of their checks that is critical or, failing that, the last
+/// check with a warning.
 pub(super) fn state_of(
     service: &str,
     exists: bool,

@@ -21,8 +21,8 @@ impl Counter {
         }
     }
 
-    /// Counts the result of one run and returns the check's new state. Returns `None` if there have
-    /// been too few consecutive successes or failures to change the state.
+    /// Records one result of a health check, and returns the check's new state. Returns `None` if
+    /// the streak of successes or failures is still too short to change the state.
     pub(super) fn count(&mut self, found: Health) -> Option<Health> {
         if found == Health::Critical {
             self.successes = 0;

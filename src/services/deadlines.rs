@@ -57,7 +57,8 @@ impl Table {
         overdue
     }
 
-    /// Marks a TTL check as critical. The new output quotes the last reported output.
+    /// Marks a check as critical because its TTL has run out. Its output becomes "TTL expired",
+    /// followed by any previous output.
     fn expire(&mut self, id: &str, at: Moment) {
         let Some(row) = self.checks.get_mut(id) else {
             return;
@@ -87,8 +88,8 @@ impl Table {
         let Probe::Ttl(ttl) = row.definition.as_ref()?.probe else {
             return None;
         };
-        // Leave the timer set for the old expiry time. Waking up early is harmless, and cheaper
-        // than resetting the timer at every renewal.
+        // `wake_at` never postpones a wake-up, so the timer may still fire at the old expiry time.
+        // That is harmless, and cheaper than resetting the timer at every TTL renewal.
         row.expires = Some(at.now + ttl);
         self.wake_at(Some(at.now + ttl));
         Some(self.update(id, status, output, at))

@@ -20,10 +20,11 @@ const SERVICES_MAX: usize = 64;
 /// takes 1 MiB.
 const CHECKS_MAX: usize = 256;
 
-/// Identifies a row of the local [`Table`] to mark as synced once a catalogue write succeeds.
+/// Identifies an item in the local [`Table`]: the node, a service or a check. The item is marked as
+/// synced once its change has been written to the catalogue.
 ///
-/// The `u64` is the version of the row that was sent. If the row changes during the write, it gets
-/// a newer version and stays unsynced.
+/// The `u64` is the version that was sent. If the item changes during the write, it gets a newer
+/// version and stays unsynced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Mark {
     Node(u64),
@@ -33,8 +34,8 @@ pub(super) enum Mark {
     GoneCheck(String),
 }
 
-/// One write to the catalogue. Once `command` is applied, the local entries listed in `marks` count
-/// as synced.
+/// A command that updates the catalogue, and the local items to mark as synced once the command is
+/// applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Batch {
     pub(super) command: Command,
@@ -100,9 +101,9 @@ impl Table {
         })
     }
 
-    /// Groups the unsynced services and checks into one registration per service. Each registration
-    /// is paired with the rows to mark as synced afterwards. Checks without a service form their
-    /// own registration, which comes first.
+    /// Builds one registration per service from the unsynced services and health checks. Node-level
+    /// checks go into a separate registration, which comes first. Each registration comes with a
+    /// list of the items to mark as synced once it is written.
     fn groups(&self) -> Vec<(Registration, Vec<Mark>)> {
         let mut groups: BTreeMap<&str, (Registration, _)> = BTreeMap::new();
         let services = self.services.iter();
@@ -120,8 +121,8 @@ impl Table {
             let owner = self.services.get(service);
             let waits = owner.is_some_and(|owner| !owner.sync.is_synced());
             if waits && !groups.contains_key(service) {
-                // Defer this check: its service must be written first, but didn't fit into this
-                // command.
+                // This health check belongs to a service that did not fit into this command. The
+                // service must be registered first, so leave the check for a later command.
                 continue;
             }
             let group = groups.entry(service);
@@ -150,8 +151,8 @@ impl Table {
             && self.checks.values().all(|row| row.sync.is_synced())
     }
 
-    /// Marks rows as synced after a command has written them to the catalogue. Rows that changed
-    /// after the command was built stay unsynced.
+    /// Records that the node data, services and checks in `marks` were written to the catalogue. An
+    /// item stays unsynced if it changed again during the write.
     pub(super) fn confirm(&mut self, marks: &[Mark]) {
         for mark in marks {
             match mark {
@@ -190,7 +191,8 @@ impl Table {
         self.compare_checks(found);
     }
 
-    /// Marks all rows as unsynced, because the catalogue has no entry for this node.
+    /// Marks the local node and all its services and checks as unsynced. Used when the node is
+    /// missing from the catalogue.
     fn mark_all_unsynced(&mut self) {
         self.node_sync.synced = 0;
         for row in self.services.values_mut() {
@@ -266,7 +268,8 @@ impl Table {
     }
 }
 
-/// Marks a row as synced if it equals its catalogue entry, and as unsynced otherwise.
+/// Returns the new sync status of a local item after comparing it with the catalogue's copy. The
+/// item counts as synced only if `is_same` is true.
 const fn after_comparison(sync: SyncStatus, is_same: bool) -> SyncStatus {
     SyncStatus {
         changed: sync.changed,

@@ -72,8 +72,8 @@ impl Engine {
         self.forget_unlisted();
     }
 
-    /// Returns how many periodic lookups to skip while `found` is within its TTL. If part of the
-    /// lookup failed, returns zero, because that part has no TTL.
+    /// Returns how many periodic address lookups can be skipped before the TTL of `found` expires.
+    /// Returns zero for a partial result, because the TTL does not cover the part that failed.
     fn refreshes_of(&self, found: &Found) -> u32 {
         let fresh_for = found.fresh_for.filter(|_| found.complete);
         fresh_for.map_or(0, |time| backoff::refreshes_within(&self.policy, time))
@@ -133,12 +133,12 @@ impl Engine {
         }
     }
 
-    /// Handles a failed attempt: stops the engine, gives up on the source, or schedules a retry.
+    /// Handles a failed attempt to join through one `retry_join` entry. This either schedules a
+    /// retry, gives up on that entry, or stops joining altogether.
     ///
-    /// If the source lists this agent's own address, a failure never stops the engine, and
-    /// `retry_max` does not apply. The first server to start can therefore wait indefinitely for
-    /// the others. Consul behaves the same way, because it counts reaching its own address as a
-    /// join.
+    /// If the entry's addresses include this agent's own, a failure is never fatal and `retry_max`
+    /// does not apply. This lets the first server wait indefinitely for the others to start. Consul
+    /// behaves the same way, because it counts reaching its own address as a join.
     fn fail(&mut self, id: SourceId, attempt: u32, failure: Failure, actions: &mut Actions) {
         let is_used_up = !self.was_joined && self.policy.is_used_up(attempt);
         let Some(source) = self.source_mut(id) else {
@@ -204,7 +204,8 @@ impl Engine {
         actions.push(Action::Sleep { token, window });
     }
 
-    /// Finds the running join that `token` identifies, and returns its source and attempt number.
+    /// Looks for a join in progress that was started with `token`. Returns the id of its
+    /// `retry_join` entry and its attempt number.
     fn joining(&mut self, token: Token) -> Option<(SourceId, u32)> {
         let (id, source) = self.source_of(token)?;
         let Activity::Joining {

@@ -25,17 +25,19 @@ pub struct Engine {
     /// `is_joined` was true at some time.
     was_joined: bool,
     is_leader_known: bool,
-    /// Identifies the latest refresh timer. That timer makes an idle agent repeat its lookups.
+    /// The token of the most recently set refresh timer. When that timer fires, an agent that has
+    /// already joined repeats its address lookups.
     last_refresh: Token,
-    /// The round-robin position in `sources`. An idle agent repeats its lookups periodically, but
-    /// queries only one API-backed source each time. The search for that source starts here.
+    /// The index in `sources` from which to search for the next source that calls an API. Such
+    /// sources take turns, because the periodic refresh queries only one of them each time.
     turn: usize,
 }
 
-/// What the engine as a whole is doing.
+/// The stage that an agent has reached in its search for a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Phase {
-    /// The engine has not started. It notes changes of leader and membership, but does no lookups.
+    /// Joining has not started yet. Changes of leader and membership are recorded, but no addresses
+    /// are looked up.
     New,
     /// Looking for other agents, or for a leader.
     Seeking,
@@ -90,7 +92,7 @@ impl Engine {
         (self, actions)
     }
 
-    /// What the engine as a whole is doing.
+    /// Returns the current phase of the retry-join state machine.
     pub const fn phase(&self) -> Phase {
         self.phase
     }
@@ -123,7 +125,8 @@ impl Engine {
         Some(failure.unwrap_or(Reason::Looking))
     }
 
-    /// The addresses that each join source has listed so far, and which of them were reached.
+    /// Returns, for each `retry_join` entry, the addresses that it resolved to and which of those
+    /// this agent has joined.
     pub fn evidence(&self) -> Vec<Evidence> {
         let numbered = (0..=u16::MAX).zip(&self.sources);
         numbered

@@ -9,14 +9,16 @@ use super::super::{
 use super::{Engine, Phase};
 
 impl Engine {
-    /// Starts a round of lookups on all join sources. Attempts in progress continue.
+    /// Looks up all `retry_join` entries again, without interrupting attempts that are already
+    /// running.
     pub(super) fn wake(&mut self, waker: Waker, actions: &mut Actions) {
         self.phase = Phase::Seeking;
         actions.push(Action::Notice(Notice::Woken(waker)));
         self.begin_all(actions);
     }
 
-    /// Starts a lookup on every join source, unless it is mid-attempt or misconfigured.
+    /// Starts an address lookup for every `retry_join` entry. Skips entries that are misconfigured
+    /// or already have an attempt running.
     pub(super) fn begin_all(&mut self, actions: &mut Actions) {
         for index in 0..self.sources.len() {
             self.begin(index, actions);
@@ -50,8 +52,9 @@ impl Engine {
         }
     }
 
-    /// Queries a join source whose content changed, unless it has an attempt in progress or is
-    /// misconfigured.
+    /// Looks up a `retry_join` entry again because its data changed, for example after an address
+    /// file was edited. Does nothing if the entry is misconfigured or an attempt is already
+    /// running.
     pub(super) fn on_changed(&mut self, id: SourceId, actions: &mut Actions) {
         let index = usize::from(id.0);
         if self.sources.get(index).is_some_and(Source::is_startable) {
@@ -61,11 +64,11 @@ impl Engine {
         }
     }
 
-    /// Decides whether to go idle, give up or keep trying.
+    /// Decides whether the search for a cluster should go idle, give up or continue.
     ///
-    /// The engine goes idle once the agent has joined and knows a leader. It first lets every join
-    /// source finish one attempt, so that a slow source's addresses are tried even if a faster
-    /// source succeeds. Attempts have deadlines, so this wait always ends.
+    /// The search goes idle once the agent has joined and knows a leader. Before that, every
+    /// `retry_join` entry gets to finish one attempt, so that a slow entry's addresses are tried
+    /// too. Attempts have deadlines, so this wait always ends.
     pub(super) fn update_phase(&mut self, actions: &mut Actions) {
         if self.phase != Phase::Seeking {
             return;
@@ -98,8 +101,8 @@ impl Engine {
         !self.was_joined && self.policy.retry_max.is_some() && has_sources && are_ended
     }
 
-    /// Marks this agent as joined. `retry_max` applies only until the first join, so join sources
-    /// that ran out of attempts are restarted.
+    /// Records that this agent has joined other agents. The `retry_max` limit no longer applies
+    /// after that, so any `retry_join` entry that ran out of attempts is tried again.
     pub(super) fn note_joined(&mut self, actions: &mut Actions) {
         self.is_joined = true;
         if std::mem::replace(&mut self.was_joined, true) {

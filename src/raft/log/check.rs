@@ -18,7 +18,8 @@ use super::files::{self, Contents, LogFile};
 use super::mark::{Mark, Position};
 use crate::types::RaftId;
 
-/// The name of the temporary file through which the last log file is atomically rewritten.
+/// The name of a temporary copy of the last log file. The copy is renamed over the original, so
+/// that the rewrite is atomic.
 const TEMP_FILE: &str = "tail.tmp";
 
 /// The last log file, with its raw bytes and a summary of its records.
@@ -45,8 +46,8 @@ pub(super) fn check(dir: &Path) -> Result<(), LogError> {
     examine(dir, None).map(drop)
 }
 
-/// Checks a log that is not open, truncates a torn tail and makes the rest durable. Returns the end
-/// position.
+/// Prepares the log for opening: validates it, cuts off a partly written last record, and syncs the
+/// rest to disk. Returns the position at which the log ends. The log must not be open.
 ///
 /// # Errors
 /// See [`LogError`]. After any error but `Open`, the files are unchanged.
@@ -195,8 +196,8 @@ fn log_truncation(file: &Path, start: u64, end: u64, index: Option<u64>) {
         "torn end of the raft log dropped; nothing in it was acknowledged");
 }
 
-/// Atomically replaces a file with `bytes`, a prefix of its contents. The new copy is durable when
-/// this returns, even if the original was only in the page cache.
+/// Atomically replaces the contents of `file` with `bytes`, the leading part that should be kept.
+/// The result is synced to disk, even if the original file never was.
 fn rewrite(dir: &Path, file: &LogFile, bytes: &[u8]) -> io::Result<()> {
     let temporary = dir.join(TEMP_FILE);
     let mut new = File::create(&temporary)?;

@@ -31,12 +31,12 @@ use crate::types::RaftId;
 /// File size at which the log rolls over to a new file. All entries of the current file are cached,
 /// so this must stay well below a server's memory budget of 25 MiB.
 const CHUNK_BYTES: usize = 8 * 1024 * 1024;
-/// Record count at which the log rolls over to a new file. A size limit alone is not enough,
-/// because each cached entry has a few hundred bytes of overhead.
+/// The log starts a new file after this many records. This bounds memory use: all entries of the
+/// current file are cached, and even a tiny entry has a few hundred bytes of overhead.
 const CHUNK_RECORDS: usize = 4 * 1024;
-/// Maximum number of cached entries from closed files.
+/// Maximum number of entries to cache from older log files, which are no longer written to.
 const CACHE_ITEMS: usize = 1024;
-/// Maximum total size of cached entries from closed files, in bytes.
+/// Maximum number of bytes to cache from older log files, which are no longer written to.
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
 /// Size of the buffer for reading the log at startup.
 const READ_BUFFER_BYTES: usize = 256 * 1024;
@@ -86,8 +86,8 @@ impl DiskLog {
         match self.log.log_state().user_data {
             Some(Owner(owner)) if owner != own => Err(LogError::Foreign { path, owner, own }),
             Some(_) => Ok(()),
-            // The log has no owner yet, so write this node's id. No fsync is needed, because the id
-            // reaches the disk before any later record does.
+            // Record that the log belongs to this node. No fsync is needed, because syncing any
+            // later record also syncs this one.
             None => self
                 .record(|log| log.save_user_data(Some(Owner(own))))
                 .and_then(|()| self.submit(false, Waiter::Nobody))
@@ -160,7 +160,7 @@ impl DiskLog {
         Ok(found)
     }
 
-    /// Writes a vote; the receiver is notified when it is on disk.
+    /// Writes a vote. The returned channel reports when the vote is on disk.
     pub(super) fn save_vote(
         &mut self,
         vote: &Vote,
@@ -197,8 +197,7 @@ impl DiskLog {
         self.submit(true, Waiter::Entries(callback))
     }
 
-    /// Removes the entries after `keep`, if there are any. The receiver is notified when that is on
-    /// disk.
+    /// Removes any entries after `keep`. The returned channel reports when the removal is on disk.
     pub(super) fn truncate_after(
         &mut self,
         keep: Option<LogId>,
@@ -264,8 +263,8 @@ fn make_dir(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Checks that the stored entries match the index range in the log's metadata. No other check
-/// detects a missing first file or swapped files.
+/// Checks that the log's first entry exists, and that no entry lies past the log's recorded end.
+/// Nothing else detects that the first log file is missing or that files were swapped.
 fn check_holes(dir: &Path, log: &RaftLog<LogTypes>) -> Result<(), LogError> {
     let state = log.log_state();
     let first = next_index(state.purged().map(|id| id.0));

@@ -82,7 +82,7 @@ pub enum LogError {
         end: u64,
         /// Index of the last entry, according to the last log file.
         last: Option<u64>,
-        /// The synced position, in bytes from the start of the log.
+        /// The log's length in bytes at the last recorded fsync.
         synced: u64,
         /// The last entry at the synced position.
         synced_last: Option<u64>,

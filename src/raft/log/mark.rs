@@ -60,7 +60,8 @@ impl Mark {
         Ok(position)
     }
 
-    /// Opens or creates the file, and durably records `position` as the synced end of the log.
+    /// Opens or creates the `synced` file, which tracks how much of the log is durable. Writes
+    /// `position` to that file and syncs it.
     pub(super) fn open(dir: &Path, position: Position) -> io::Result<Self> {
         let path = Self::path(dir);
         let file = OpenOptions::new()
@@ -77,10 +78,11 @@ impl Mark {
         Ok(mark)
     }
 
-    /// Records that the log is durable up to `position`. This file itself is not synced.
+    /// Writes `position` to the `synced` file, which tracks how much of the log is durable. This
+    /// write does no fsync.
     ///
-    /// Fails if this file has been unlinked. That means that someone deleted the log while the
-    /// server was running, so further writes would be lost on exit.
+    /// Fails if the `synced` file was unlinked. In that case someone has deleted the log under the
+    /// running server, and further writes would be lost on exit.
     pub(super) fn set(&self, position: Position) -> io::Result<()> {
         if self.file.metadata()?.nlink() == 0 {
             let text = format!(

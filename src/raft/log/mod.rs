@@ -168,8 +168,8 @@ impl LogStore {
         })
     }
 
-    /// Returns a receiver whose value becomes true when the log first persists a vote after being
-    /// opened. Holding the receiver does not keep the log open.
+    /// Watches whether the log has persisted a vote since it was opened. The returned receiver does
+    /// not keep the log open.
     pub(super) fn voted(&self) -> watch::Receiver<bool> {
         self.shared.voted.subscribe()
     }

@@ -16,7 +16,8 @@ use super::files::{self, Damage, LogFile, Record};
 use super::{LogError, check, next_index};
 use crate::types::RaftId;
 
-/// A record's location: the offset of its file in the log, and its number within that file.
+/// Locates a log record as `(file, n)`: record number `n` of the file that starts at byte offset
+/// `file` in the log.
 type Location = (u64, u64);
 
 /// The metadata of an on-disk log, and the location of each entry.

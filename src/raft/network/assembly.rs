@@ -1,7 +1,7 @@
 //! Reassembles a snapshot that the leader sends in pieces.
 //!
-//! Only one snapshot is assembled at a time. If another transfer starts, its sender is the current
-//! leader, so the unfinished snapshot is discarded. The buffer grows as data arrives; it is never
+//! Only one snapshot is assembled at a time. A new transfer replaces an unfinished transfer,
+//! because the new sender is the current leader. The buffer grows as data arrives; it is never
 //! preallocated from the size that the sender claims.
 
 use std::time::Duration;

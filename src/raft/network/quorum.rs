@@ -35,7 +35,7 @@ impl Quorum {
         let _first = self.metrics.set(metrics);
     }
 
-    /// Whether this node, leader since `began`, has lost its quorum.
+    /// Whether this leader has lost contact with its quorum. `began` is when it became leader.
     pub(super) fn is_lost(&self, began: Instant) -> bool {
         self.since_quorum_ack(began) > self.timers.contact_timeout()
     }
@@ -47,7 +47,8 @@ impl Quorum {
         sends_heartbeats_after(self.since_quorum_ack(began), self.timers)
     }
 
-    /// Time since a quorum last responded, but at most the time since this node became leader.
+    /// Returns the time since a quorum last responded. If no quorum has responded since this node
+    /// became leader at `began`, counts from `began`.
     fn since_quorum_ack(&self, began: Instant) -> Duration {
         let metrics = self.metrics.get().map(WatchReceiver::borrow_watched);
         let answered = metrics.and_then(|metrics| lease::since_quorum_ack(&metrics));

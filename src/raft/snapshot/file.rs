@@ -28,12 +28,12 @@ use crate::state::{Autopilot, Removals, State, Tables};
 const MAGIC: &[u8; 6] = b"QRSNAP";
 /// The original snapshot format, which stores neither removed servers nor autopilot's settings.
 const VERSION: u16 = 1;
-/// The snapshot format that appends the list of servers removed from the cluster.
+/// Snapshot format 2, which extends format 1 with the list of servers removed from the cluster.
 const VERSION_REMOVALS: u16 = 2;
-/// The snapshot format that appends the list of removed servers and autopilot's settings.
+/// Snapshot format 3, which extends format 2 with autopilot's settings.
 const VERSION_AUTOPILOT: u16 = 3;
-/// The snapshot format that appends the list of removed servers, autopilot's settings, and the
-/// tables of services, checks, sessions and locks.
+/// Snapshot format 4, which extends format 3 with the tables of services, checks, sessions and
+/// locks.
 const VERSION_TABLES: u16 = 4;
 const EXTENSION: &str = "snapshot";
 const TEMPORARY: &str = "writing";
@@ -139,7 +139,7 @@ pub(super) fn name(last: Option<LogId>) -> String {
     format!("{index:020}-{term:020}.{EXTENSION}")
 }
 
-/// Creates the directory and removes temporary files left by an interrupted write.
+/// Creates the snapshot directory, and removes any temporary files left by an interrupted write.
 pub(super) fn prepare_dir(dir: &Path) -> Result<(), SnapshotError> {
     fs::create_dir_all(dir).map_err(io_error("create", dir))?;
     if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
