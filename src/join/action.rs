@@ -1,5 +1,5 @@
-//! The actions that the retry-join state machine returns. It does no I/O itself, so its caller (the
-//! driver) performs them.
+//! The actions that the retry-join state machine returns. The state machine does no I/O itself, so
+//! its caller (the driver) performs the actions.
 
 use std::time::Duration;
 
@@ -50,9 +50,9 @@ pub enum Action {
 
 /// A correlation id, which matches an event to the action that caused it.
 ///
-/// Each join attempt gets a new token, which also covers the backoff after that attempt. An agent
-/// that has joined repeats its lookups on a refresh timer. That timer gets a new token each time it
-/// is set.
+/// Each join attempt gets a new token. The same token is used for the backoff after that attempt.
+/// After joining, the agent repeats its lookups on a refresh timer. Each setting of that timer also
+/// gets a new token.
 ///
 /// The state machine awaits at most one token per `retry_join` entry, plus one for the timer. It
 /// ignores an event whose token or kind it does not expect. The caller therefore never needs to
@@ -114,8 +114,8 @@ pub enum Notice {
     Failed {
         /// The source.
         source: SourceId,
-        /// Which attempt failed. The count restarts at 1 whenever the agent begins a new search for
-        /// agents to join.
+        /// The number of the failed attempt. Numbering restarts at 1 whenever this agent begins a
+        /// new search for other agents.
         attempt: u32,
         /// The cause.
         reason: Reason,
@@ -138,8 +138,8 @@ pub enum Notice {
 /// What triggered a new round of lookups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Waker {
-    /// The refresh timer fired, which happens periodically after the agent has joined. The agent
-    /// looks up the cheap `retry_join` entries, such as DNS names, but at most one entry that needs
+    /// The refresh timer fired. It fires periodically once the agent has joined. The agent looks up
+    /// the cheap `retry_join` entries, such as DNS names, plus at most one of the entries that need
     /// an API call.
     Refresh,
     /// The data behind one `retry_join` entry changed, for example because an address file was

@@ -1,9 +1,9 @@
 //! Computes the delays between join attempts. Each delay is returned as a range, and the caller
-//! picks a random duration from it.
+//! picks a random duration in that range.
 //!
-//! Uses "full jitter": the delay ranges from zero to a cap that doubles with each attempt. This
-//! spreads out agents that failed together and needs the fewest requests (M. Brooker, "Exponential
-//! Backoff And Jitter", AWS Architecture Blog, 2015).
+//! Uses "full jitter": the delay ranges from zero to a cap that doubles with each attempt. Full
+//! jitter needs the fewest requests, and spreads out the retries of agents that failed together (M.
+//! Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015).
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use super::{Policy, Retry, Window};
 /// come up within a fraction of a second.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 
-/// The longest that a server waits before repeating a successful address lookup, until the cluster
-/// is bootstrapped. The goal is a leader within 5 s after the last server becomes discoverable: 3 s
-/// to find that server, and 2 s to bootstrap.
+/// Maximum delay before a bootstrapping server repeats a successful address lookup. The goal is to
+/// have a leader within 5 s after the last server becomes discoverable: 3 s to find that server,
+/// and 2 s to bootstrap.
 const FAST_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// Maximum number of fast retries per `retry_join` entry.
@@ -57,8 +57,8 @@ pub(super) fn after_attempt(policy: &Policy, attempt: u32, retry: Retry) -> Wind
 /// Returns the backoff range to use while `retry_max` limits the number of attempts.
 ///
 /// This is like [`after_attempt`], except that the jitter stops once the backoff reaches
-/// `policy.interval`. Jitter shortens the delays, which would make the agent give up too early. It
-/// is also no longer needed, because the earlier delays have already staggered the agents.
+/// `policy.interval`. Further jitter would shorten the delays and make the agent give up too early.
+/// Nor is jitter needed by then, because the earlier delays have already staggered the agents.
 pub(super) fn counted(policy: &Policy, attempt: u32, retry: Retry) -> Window {
     let window = after_attempt(policy, attempt, retry);
     let is_grown = window.to.saturating_sub(window.from) >= policy.interval;

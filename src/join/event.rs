@@ -97,6 +97,6 @@ pub enum Retry {
     /// backoff is shorter on a server that has yet to bootstrap its cluster
     /// ([`Policy::founds`](super::Policy::founds)).
     Soon,
-    /// Retry after this delay, which the discovery provider requested, plus a backoff.
+    /// The discovery provider requested this delay. Retry after the delay plus a backoff.
     After(Duration),
 }

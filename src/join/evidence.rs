@@ -18,8 +18,9 @@ pub struct Evidence {
     pub source: SourceId,
     /// Whether at least one lookup of this `retry_join` entry has fully succeeded.
     pub is_complete: bool,
-    /// The addresses that the `retry_join` entry resolved to, except this agent's own. This
-    /// combines the last complete lookup result with the latest partial result, if that is newer.
+    /// The addresses that the `retry_join` entry resolved to, except this agent's own. The set
+    /// holds the last complete lookup result. If the latest partial result is newer, that result is
+    /// included too.
     pub listed: BTreeSet<Address>,
     /// The subset of `listed` that this agent has joined. An address also counts if it was joined
     /// through a different `retry_join` entry.
@@ -31,7 +32,7 @@ pub struct Evidence {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Listing {
     complete: Option<BTreeSet<Address>>,
-    /// The addresses from the latest lookup that partly failed. Empty if a lookup has fully
+    /// The addresses returned by the latest partly failed lookup. Empty if a lookup has fully
     /// succeeded since.
     partial: BTreeSet<Address>,
     /// Whether the last lookup returned this agent's own address. Sometimes the agent finds this

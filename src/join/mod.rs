@@ -5,7 +5,7 @@
 //! the returned [`Action`]s. The driver owns the clock, randomness, sockets, lookups, timeouts and
 //! logging.
 //!
-//! An [`Engine`] is therefore a plain value that can be cloned, compared and hashed, which lets a
+//! An [`Engine`] is therefore a plain value that can be cloned, compared and hashed. That lets a
 //! model checker visit every state (`tests/model/join`).
 //!
 //! ```text
@@ -22,17 +22,17 @@
 //!                           +------------+-----> Ended: exhausted, misconfigured
 //! ```
 //!
-//! It differs from Consul's retry joiner on purpose:
+//! The engine differs from Consul's retry joiner on purpose:
 //!
 //! - Reaching the agent's own address is not a join, so an agent that found only itself keeps
-//!   looking. Because Consul counts that as success, a source that lists this agent never runs out
-//!   of attempts or stops the agent.
+//!   looking. Consul does count it as a join. For compatibility, a source that lists this agent
+//!   therefore never runs out of attempts and never stops the agent.
 //! - After joining, the engine goes idle instead of exiting. It refreshes periodically, and
 //!   immediately if contact with the cluster is lost. While idle, API calls are at least
 //!   [`Policy::refresh`] apart, no source is queried before its last result expires, and addresses
 //!   of live members are skipped.
-//! - A server that waits for others to bootstrap with repeats a successful lookup within seconds
-//!   instead of backing off, a limited number of times ([`Policy::founds`]).
+//! - A server waiting to bootstrap does not back off after a successful lookup, but repeats the
+//!   lookup within seconds. The number of these repeats is limited ([`Policy::founds`]).
 //! - Sources run concurrently, each with its own attempt count and backoff.
 
 #![warn(

@@ -15,8 +15,9 @@ pub struct SourceId(pub u16);
 pub enum Kind {
     /// Failed attempts are retried. The Quorate agent always uses this variant.
     Retry,
-    /// If the first join attempt fails, the `Engine` stops. If it succeeds, later failures are
-    /// retried as with `Retry`. This variant is for other programs that use `Engine` as a library.
+    /// If the first join attempt fails, the `Engine` stops. If that attempt succeeds, later
+    /// failures are retried as with `Retry`. This variant is for other programs that use `Engine`
+    /// as a library.
     Once,
 }
 
@@ -106,8 +107,8 @@ pub struct Source {
     fast_retries_left: u32,
     /// The attempt number from which the exponential backoff counts.
     ///
-    /// A bootstrapping server first retries with shortened delays, and those retries do not grow
-    /// the backoff. This is the last such attempt in the current round of lookups, or 0.
+    /// A bootstrapping server begins with fast retries, and those do not increase the backoff. This
+    /// field holds the attempt number of the last fast retry in the current round of lookups, or 0.
     last_fast_retry: u32,
     /// The number of periodic address lookups still to skip, because the last result is within its
     /// TTL.
@@ -194,9 +195,9 @@ impl Source {
         self.fast_retries_left = 0;
     }
 
-    /// Returns which step of the exponential backoff applies to `attempt`. A server retries quickly
-    /// while it waits to bootstrap, and the steps count only the attempts after the last quick
-    /// retry.
+    /// Returns which step of the exponential backoff applies to `attempt`. A server uses fast
+    /// retries while it waits to bootstrap. Only the attempts after the last fast retry count as
+    /// steps.
     pub(super) const fn backoff_step(&self, attempt: u32) -> u32 {
         attempt.saturating_sub(self.last_fast_retry)
     }
@@ -215,7 +216,8 @@ impl Source {
         is_due
     }
 
-    /// Whether a lookup or join is running for this `retry_join` entry and is not a retry.
+    /// Whether this `retry_join` entry has a lookup or join running as a first attempt, rather than
+    /// as a retry.
     pub(super) const fn is_on_first_attempt(&self) -> bool {
         matches!(
             self.activity,

@@ -23,9 +23,9 @@ impl Table {
         self.rows.sort_by_key(|row| row.id == server);
     }
 
-    /// Sorts the servers by preference. Servers that know a leader come first, and unresponsive
-    /// servers come last. Within each group, faster servers come first. `random` breaks ties, so
-    /// that clients spread over equally fast servers.
+    /// Sorts the servers by preference. First come the servers that know of a leader, and last come
+    /// the unresponsive servers. Within each group, faster servers come first. `random` breaks
+    /// ties, so that clients spread over equally fast servers.
     pub fn rank(&mut self, mut random: impl FnMut() -> u32) {
         self.rows.sort_by_cached_key(|row| {
             let history = &row.history;
@@ -43,9 +43,9 @@ impl Table {
     /// Compares the readiness statuses of the servers in `probed`, and returns the best status for
     /// this client agent to report. Returns `None` if `probed` is empty.
     ///
-    /// A server that knows a leader wins, because a partitioned server cannot speak for the
-    /// cluster. Servers that gave a worse status, or no response, move to the end of the client's
-    /// server list.
+    /// A status is preferred if its server knows of a leader, because a partitioned server cannot
+    /// speak for the cluster. Servers that gave a worse status, or no response, move to the end of
+    /// the client's server list.
     pub fn choose(&mut self, probed: &[Probe]) -> Option<Result<Told, String>> {
         let told = |table: &Self, probe: &Probe| {
             let by = probe.addr.to_string();

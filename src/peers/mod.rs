@@ -43,10 +43,10 @@ pub enum Question {
     Reason,
     /// Requests the server's bootstrap state, a [`Standing`].
     Standing,
-    /// Checks that the server port responds. Followers send this to their leader.
+    /// Checks that the server port responds. Followers send this probe to their leader.
     Ping,
     /// Asks a server who its leader is, passing the sender's raft id. The server names its leader
-    /// only if that id is in its raft configuration.
+    /// only if the sender's id is in the server's own raft configuration.
     LeaderOf(RaftId),
     /// Checks whether an operator has removed the server with this raft id.
     Removal(RaftId),
@@ -92,10 +92,10 @@ pub struct Table {
     rows: Vec<Row>,
     /// The raft role that this server had when it last decided which servers to probe.
     position: Position,
-    /// When the leader stopped responding to pings. This is not stored in `rows`, because `rows`
-    /// comes from gossip, and gossip may not know the leader.
+    /// The time at which the leader stopped responding to pings. This is not stored in `rows`,
+    /// because `rows` comes from gossip, and gossip may not know the leader.
     leader_silent_since: Option<Duration>,
-    /// When the last raft message arrived, whether it was accepted or not.
+    /// The arrival time of the last raft message, whether or not the message was accepted.
     raft_message_at: Duration,
     /// Counts how long this leader has gone without a request from another server, in probe rounds
     /// (one per second). A high count suggests that the leader's port is blocked.
@@ -111,14 +111,14 @@ struct Row {
     history: History,
 }
 
-/// The results of probing one server, and when that server last contacted this agent.
+/// The results of probing one server, and the time at which that server last contacted this agent.
 #[derive(Debug, Clone, Default)]
 struct History {
     /// When the latest finished probe was sent.
     probed_at: Option<Duration>,
     /// How long the probe took.
     took: Duration,
-    /// Why the latest probe failed, and when the current run of failures began.
+    /// The cause of the latest probe failure, and the start time of the current run of failures.
     failure: Option<(Failure, Duration)>,
     reason: Option<Said>,
     /// The last bootstrap state that the server reported. Kept even if later probes fail.
@@ -126,10 +126,10 @@ struct History {
     /// Whether the server answered the latest query for its bootstrap state, and when that outcome
     /// was recorded.
     contact: Option<(Contact, Duration)>,
-    /// The server's last two answers when asked who its leader is, oldest first.
+    /// The server's last two answers to the question of who its leader is, oldest first.
     leaders: [Option<Leader>; 2],
-    /// When this peer's last bootstrap message arrived. A long gap suggests that this agent's own
-    /// port is blocked.
+    /// The arrival time of this peer's last bootstrap message. A long gap suggests that this
+    /// agent's own port is blocked.
     ///
     /// Before the first message, this holds the time at which this agent began to expect one. It is
     /// `None` if no bootstrap messages are expected from the peer.
@@ -154,7 +154,7 @@ impl Table {
     /// Updates the list of servers to match the gossip members.
     ///
     /// A new server is inserted at index `place(n)`, which must be in `0..=n`. Client agents prefer
-    /// the front of the list, so a random index spreads them over the servers.
+    /// the front of the list, so a random index spreads the clients over the servers.
     pub fn set_members(
         &mut self,
         members: &[Member],
@@ -250,9 +250,9 @@ impl Table {
         }
     }
 
-    /// Returns whether `server` answered the latest request for its bootstrap state, and the last
-    /// state that it reported. The first value reverts to `Contact::Unasked` once it is older than
-    /// [`FRESH`].
+    /// Returns a pair: whether `server` answered the latest request for its bootstrap state, and
+    /// the last state that the server reported. The `Contact` reverts to `Contact::Unasked` once it
+    /// is older than [`FRESH`].
     pub fn standing(&self, server: RaftId, now: Duration) -> (Contact, Option<Standing>) {
         let Some(Row { history, .. }) = self.row(server) else {
             return (Contact::Unasked, None);
@@ -264,7 +264,7 @@ impl Table {
         )
     }
 
-    /// Whether the latest probe of a server was sent at `since` or later, and was answered.
+    /// Whether the latest probe to `server` was both sent no earlier than `since` and answered.
     pub fn has_answered(&self, server: RaftId, since: Duration) -> bool {
         self.row(server).is_some_and(|row| {
             row.history.probed_at >= Some(since) && row.history.failure.is_none()

@@ -1,13 +1,13 @@
-//! Chooses the peers that a server probes once a second, and detects blocked ports from the
-//! results.
+//! Chooses which peers a server probes once a second. Uses the probe results to detect blocked
+//! ports.
 //!
 //! A leader whose server port is blocked stays leader, because it opens the connections to its
 //! followers. However, followers need that port to forward requests. Each follower therefore probes
 //! the port, and a leader that receives no probes transfers leadership.
 //!
 //! A follower whose port is blocked receives no heartbeats, but can still connect to other servers.
-//! A server without a leader therefore asks them who their leader is, and whether an operator has
-//! removed it.
+//! A server without a leader therefore asks the others who their leader is, and whether it has
+//! itself been removed by an operator.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,13 +15,14 @@ use std::time::Duration;
 use super::{Leader, Probe, Question, Row, Table};
 use crate::types::{ClusterId, NodeId, RaftId};
 
-/// A follower reports the leader's port as unreachable once its probes have failed for this long.
+/// A follower reports the leader's port as unreachable once probes to that port have failed for
+/// this long.
 ///
 /// This allows for four probes. The delay is kept short because client agents learn of the outage
-/// from the follower, and the goal is for them to report it within ten seconds.
+/// from the follower. The goal is for clients to report the outage within ten seconds.
 pub const LEADER_SILENT_AFTER: Duration = Duration::from_secs(4);
-/// If the messages that peers normally send stop for this long, a server concludes that its own RPC
-/// port is unreachable.
+/// A server concludes that its own RPC port is unreachable after this long without the usual
+/// messages from its peers.
 ///
 /// The value exceeds the normal gaps between messages. During bootstrap, each peer sends a query at
 /// least every two seconds (a 1 s interval plus a 1 s timeout). Later, the leader sends several
@@ -31,12 +32,12 @@ pub const UNCALLED_AFTER: Duration = Duration::from_secs(3);
 /// from another server.
 ///
 /// Followers ping the leader in every round, so silence suggests that the leader's port is blocked.
-/// The wait gives the followers time to report the problem. It is counted in rounds to exclude any
-/// time in which the process was suspended.
+/// The wait gives the followers time to report the problem. Counting in rounds excludes any time in
+/// which the process was suspended.
 pub const UNPROBED_ROUNDS: u32 = 10;
-/// A server is assumed unable to vote once its probes have failed for this long, which covers two
-/// probes. The agent takes longer than this to report a missing leader. Its report can therefore
-/// name the unresponsive servers.
+/// A server is assumed unable to vote once probes to it have failed for this long. The period
+/// covers two probes. The agent takes longer than this to report a missing leader, so that report
+/// can name the unresponsive servers.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
 /// How long to wait before probing a new server again after a TLS error. The server is not added to
 /// raft in the meantime. The delay is short, so that fixing a TLS file takes effect within seconds.
@@ -140,8 +141,8 @@ impl Table {
         }
     }
 
-    /// Returns the names of the peers whose periodic bootstrap queries are overdue. This suggests
-    /// that this server's RPC port is blocked, or that it advertises the wrong address.
+    /// Returns the names of the peers whose periodic bootstrap queries are overdue. Missing queries
+    /// suggest that this server has a blocked RPC port or advertises the wrong address.
     pub fn not_calling(&self, now: Duration) -> BTreeSet<String> {
         let is_late = |at: Duration| now >= at + UNCALLED_AFTER;
         let late = self
@@ -162,7 +163,7 @@ impl Table {
     /// Returns the leaders that seem unable to reach this server. Other servers report these
     /// leaders when probed, but this server receives no raft messages.
     ///
-    /// A leader is included only if one server reports it twice in a row. A single report is not
+    /// A leader is included only if the same peer reports it twice in a row. A single report is not
     /// enough, because the leader may have just added this server and not connected yet.
     pub fn unheard_leaders(&self, now: Duration) -> BTreeSet<Leader> {
         if self.position != Position::Leaderless || now < self.raft_message_at + UNCALLED_AFTER {

@@ -1,4 +1,4 @@
-//! Decides when to take a snapshot, after which openraft purges old log entries.
+//! Decides when to take a snapshot. After each snapshot, openraft purges old log entries.
 //!
 //! A snapshot writes the whole state. With a fixed number of entries between snapshots, the
 //! amortized cost of a write would grow with the state. So the interval grows with the key count.
@@ -14,9 +14,9 @@ use super::type_config::{LogId, TypeConfig};
 /// A smaller value would make the log longer and a restart slower.
 const KEYS_PER_ENTRY: u64 = 8;
 
-/// Caps the number of log entries between snapshots at this multiple of `snapshot_threshold`. A
-/// larger state is snapshotted less often, so without a cap that setting would not limit the log's
-/// size.
+/// Caps the number of log entries between snapshots at this multiple of `snapshot_threshold`. The
+/// larger the state, the less often it is snapshotted. Without a cap, `snapshot_threshold` would
+/// therefore not limit the log's size.
 const THRESHOLDS_MAX: u64 = 8;
 
 /// Triggers snapshots until raft stops.

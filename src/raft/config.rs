@@ -55,15 +55,16 @@ const MULTIPLIER_MIN: u32 = 1;
 const MULTIPLIER_MAX: u32 = 10;
 
 /// The shortest leader lease, in milliseconds. Without this minimum, `raft_multiplier = 1` would
-/// give 100 ms, and a busy machine can stall for longer than that. The value also fits two round
-/// trips on a link with a 75 ms round-trip time.
+/// give 100 ms, and a busy machine can stall for longer than that. The minimum also allows for two
+/// round trips of 75 ms each.
 const LEASE_MIN: u32 = 200;
 
 /// Backoff between attempts to reach an unresponsive peer. The delays are short because a refused
 /// connection is cheap. A peer that recovers is reached within half a second.
 const BACKOFF: &str = "20ms 50ms 100ms 200ms ...500ms";
 
-/// Maximum number of entries in one message to a peer. `log::READ_BYTES_MAX` limits their size.
+/// Maximum number of entries in one message to a peer. Their total size is limited by
+/// `log::READ_BYTES_MAX`.
 const ENTRIES_MAX: u64 = 1024;
 
 /// Raft's settings.
@@ -101,7 +102,8 @@ pub enum ConfigError {
         /// The configured value.
         value: u32,
     },
-    /// `raft_snapshot_threshold` is zero, which would take a snapshot after every entry.
+    /// `raft_snapshot_threshold` is zero. With that value, raft would take a snapshot after every
+    /// entry.
     #[error("raft_snapshot_threshold must be above 0")]
     Threshold,
     /// openraft rejected the configuration derived from the settings.

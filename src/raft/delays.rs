@@ -14,11 +14,11 @@ use tokio::time::Instant;
 use crate::host::lock;
 use crate::state::Changes;
 
-/// Maximum time for which a key cannot be locked after its lock holder's session ends. A session
-/// that requests a longer lock delay gets this value.
+/// Maximum lock delay. A lock delay keeps a key from being locked after its holder's session ends.
+/// If a session requests a longer delay, this maximum applies.
 const DELAY_MAX: Duration = Duration::from_mins(1);
 
-/// Keys that may not be locked, and until when.
+/// Keys that cannot be locked yet, each with the time at which its delay ends.
 #[derive(Debug, Default)]
 pub(super) struct LockDelays {
     until: Mutex<HashMap<String, Instant>>,

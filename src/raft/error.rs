@@ -71,8 +71,8 @@ pub enum WriteError {
         /// the leader but cannot reach a quorum.
         leader: Option<Peer>,
     },
-    /// The write may or may not be committed. Either leadership was lost while it was under way, or
-    /// no quorum confirmed it within 10 s.
+    /// The write may or may not be committed. Either leadership was lost during the write, or no
+    /// quorum confirmed the write within 10 s.
     #[error("no quorum confirmed the write; it may or may not have been done")]
     Uncertain {
         /// The leader as far as this node knows.
@@ -125,8 +125,8 @@ pub enum MembershipError {
         /// The leader as far as this node knows.
         leader: Option<Peer>,
     },
-    /// The membership change may or may not be committed. Either leadership was lost while it was
-    /// under way, or no quorum confirmed it within 10 s.
+    /// The membership change may or may not be committed. Either leadership was lost during the
+    /// change, or no quorum confirmed the change within 10 s.
     #[error("no quorum confirmed the change; it may or may not have been made")]
     Uncertain {
         /// The leader as far as this node knows.
@@ -151,7 +151,7 @@ pub enum MembershipError {
         /// The leader's last index.
         last: u64,
     },
-    /// The change would leave no voter, or openraft rejects it.
+    /// The change would leave the cluster without a voter, or openraft rejects the change.
     #[error("invalid change of the raft configuration: {reason}")]
     Refused {
         /// The error message from openraft.

@@ -167,9 +167,9 @@ impl Raft {
             .map_err(|fatal| RaftError::stopped(&fatal))
     }
 
-    /// Waits until this node has written a vote to disk, ignoring votes from before the last
-    /// restart. Once this returns, [`Self::is_pristine`] is false. If the node stops first, this
-    /// never returns.
+    /// Waits until this node has written a vote to disk. Votes from before the last restart do not
+    /// count. Afterwards, [`Self::is_pristine`] is false. If the node stops before it votes, the
+    /// call never returns.
     pub async fn has_spoken(&self) {
         let mut voted = self.inner.voted.clone();
         if voted.wait_for(|voted| *voted).await.is_err() {
@@ -219,7 +219,8 @@ impl Raft {
     }
 
     /// Waits until this leader's lease is valid, that is, until a quorum has recently acknowledged
-    /// it. openraft rejects writes without a valid lease. Gives up after twice the lease duration.
+    /// the leader. openraft rejects writes without a valid lease. The wait times out after twice
+    /// the lease duration.
     pub(super) async fn await_lease(&self) {
         let lease = self.inner.timers.lease();
         if !lease::is_expired(&self.inner.metrics.borrow_watched(), lease) {
@@ -299,7 +300,8 @@ impl Raft {
         self.inner.published.watch(query)
     }
 
-    /// Whether the key cannot be locked yet, because the session that held its lock ended recently.
+    /// Whether the key is still under a lock delay. It cannot be locked for a while after the
+    /// session that held its lock has ended.
     pub(crate) fn is_lock_delayed(&self, key: &str) -> bool {
         self.inner.published.is_lock_delayed(key)
     }
@@ -392,9 +394,9 @@ impl Raft {
     /// Sends future raft messages for peer `id` to `addr`. Does nothing if the peer is not in the
     /// raft configuration.
     ///
-    /// Call this on every server whenever a peer announces its address. Followers need it too: if
-    /// most servers have moved, they must reach each other to elect a leader. The leader later
-    /// makes the address permanent with [`Self::update_peer`].
+    /// Call this on every server whenever a peer announces its address. Followers need the address
+    /// too: if most servers have moved, they must reach each other to elect a leader. The leader
+    /// later makes the address permanent with [`Self::update_peer`].
     pub fn learn_address(&self, id: RaftId, addr: SocketAddr) {
         let metrics = self.inner.metrics.borrow_watched();
         if let Some(peer) = metrics.membership_config.get_node(&id) {
@@ -402,7 +404,7 @@ impl Raft {
         }
     }
 
-    /// Triggers a snapshot and waits until it covers every entry applied before this call.
+    /// Triggers a snapshot, and waits until a snapshot covers every entry applied before this call.
     ///
     /// # Errors
     /// `Stopped`. This includes a failure to write the snapshot, which stops raft.

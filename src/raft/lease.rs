@@ -26,7 +26,7 @@ use crate::types::RaftId;
 ///
 /// The node must be the leader, and must have applied all acknowledged writes. A quorum must also
 /// have responded to it within `lease`. `revoked_term` is the last term in which the node gave up
-/// leadership; it may not use a lease in that term.
+/// leadership. The node must not use a lease in that term.
 pub(super) fn holds(
     metrics: &RaftMetrics<TypeConfig>,
     revoked_term: Option<u64>,

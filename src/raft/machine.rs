@@ -50,7 +50,8 @@ impl Published {
         self.watchers.register(self.state.load().topics(query))
     }
 
-    /// Whether the key cannot be locked yet, because the session that held its lock ended recently.
+    /// Whether the key is still under a lock delay. It cannot be locked for a while after the
+    /// session that held its lock has ended.
     pub(super) fn is_lock_delayed(&self, key: &str) -> bool {
         self.lock_delays.is_active(key)
     }

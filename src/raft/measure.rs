@@ -42,7 +42,7 @@ pub(super) struct Elections {
 
 impl Elections {
     /// Updates the election metrics from `status`. On the leader, also measures how long ago each
-    /// other voter responded.
+    /// of the other voters responded.
     pub(super) fn record(&mut self, status: &Status) {
         let has_started = matches!(status.state, ServerState::Candidate | ServerState::Leader);
         if has_started && self.last_started.replace(status.term) != Some(status.term) {

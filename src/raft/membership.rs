@@ -196,7 +196,8 @@ struct Members {
     nodes: BTreeMap<RaftId, Peer>,
 }
 
-/// Waits for a change to commit, with a deadline: without a quorum it would wait forever.
+/// Waits for a change to commit. The wait has a deadline, because the change cannot commit without
+/// a quorum.
 async fn confirmed<R>(
     changing: impl Future<Output = Result<R, OpenraftError>>,
 ) -> Result<(), MembershipError> {

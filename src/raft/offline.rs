@@ -21,7 +21,7 @@ use super::type_config::{Entry, LogId, Peer, SnapshotMeta, StoredMembership, ind
 use crate::state::State;
 use crate::types::RaftId;
 
-/// Raft data that cannot be read or rewritten.
+/// A failure to read or rewrite the raft data.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OfflineError {
@@ -31,7 +31,7 @@ pub enum OfflineError {
     /// A snapshot cannot be read or written.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// The log was written by another raft node, so data directories were mixed up.
+    /// The log was written by another raft node. This means that data directories were mixed up.
     #[error("the raft log in {} belongs to raft node {owner}, not to {own}", dir.display())]
     Foreign {
         /// The data directory.
@@ -55,8 +55,8 @@ pub enum OfflineError {
     },
 }
 
-/// Selects how much of the log is turned into a snapshot when an operator recovers a cluster that
-/// has lost its quorum.
+/// Selects how much of the log is turned into a snapshot when an operator recovers a cluster from
+/// quorum loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Upto {
     /// Snapshot the whole log, treating every entry as committed. Use this if the server will be
@@ -73,7 +73,7 @@ pub enum Upto {
 pub struct StoredPeer {
     /// The raft node.
     pub id: RaftId,
-    /// The agent that runs the raft node, and its address.
+    /// The identity and address of the agent that runs the raft node.
     pub peer: Peer,
     /// Whether the server is a voter rather than a learner.
     pub is_voter: bool,
@@ -94,7 +94,7 @@ pub struct Stored {
     /// The servers in the latest raft configuration, sorted by name. That configuration may be
     /// uncommitted.
     pub peers: Vec<StoredPeer>,
-    /// Whether the log ends in a partly written record, which was never acknowledged.
+    /// Whether the log ends in a partly written record. Such a record was never acknowledged.
     pub is_torn: bool,
 }
 

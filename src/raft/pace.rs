@@ -10,7 +10,7 @@
 //! out, the leader may just be slow, so the voter waits longer.
 //!
 //! To avoid split votes, the remaining voters start their elections one after another, in the order
-//! of their ids. They are spaced apart by the timeout of a vote request.
+//! of their ids. The gap between two elections equals the timeout of a vote request.
 //!
 //! [Pre-Vote]: https://openraft.rs/docs/
 
@@ -41,13 +41,13 @@ pub(super) struct Pace {
 struct ElectionTimer {
     /// The earliest time at which this node may vote after starting.
     since: Instant,
-    /// When this node last heard from a leader.
+    /// The time at which this node last heard from a leader.
     heard: Option<Instant>,
     /// True if no leader is known, a connection to the leader failed, or the leader stepped down.
     /// Otherwise the leader may just be slow, so this node waits a little longer before it starts
     /// an election.
     is_gone: bool,
-    /// When this voter last granted a vote or started an election.
+    /// The time at which this voter last granted a vote or started an election.
     voted: Option<Instant>,
 }
 

@@ -16,8 +16,8 @@ type Confirmed = Result<(), ReadError>;
 /// Groups consistent reads into batches that share one leadership check. One check runs at a time.
 #[derive(Debug, Default)]
 pub(super) struct ReadBatches {
-    /// Newly arrived reads wait on this cell. It will hold the result of the next check that this
-    /// node is still the leader.
+    /// Newly arrived reads wait on this cell. It will hold the result of this node's next
+    /// leadership check.
     open: ArcSwap<OnceCell<Confirmed>>,
     in_flight: Mutex<()>,
 }

@@ -14,8 +14,8 @@ use crate::types::RaftId;
 /// takes far less.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(5);
 
-/// How long [`Raft::step_down`] waits for the next leader to commit or discard pending writes. That
-/// normally takes only a round trip and an fsync.
+/// How long [`Raft::step_down`] waits for the next leader to commit or discard pending writes. The
+/// new leader normally needs only a round trip and an fsync.
 const PENDING_WRITES_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Raft {
@@ -52,7 +52,7 @@ impl Raft {
     /// Returns `true` if each of them was either applied or discarded in time.
     ///
     /// Keep the RPC port open until this returns. This node can answer the waiting clients only
-    /// after the new leader tells it the outcome of their writes.
+    /// after it learns the outcome of their writes from the new leader.
     ///
     /// # Errors
     /// See [`TransferError`].

@@ -18,7 +18,7 @@ use crate::types::RaftId;
 /// The role of a raft node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServerState {
-    /// The node receives entries but does not vote, or has not joined a cluster yet.
+    /// Either the node receives entries without voting, or it has not joined a cluster yet.
     Learner,
     /// The node receives entries and votes.
     Follower,
@@ -52,13 +52,13 @@ pub struct Status {
     pub state: ServerState,
     /// The node's term; 0 until it first votes or hears from a leader.
     pub term: u64,
-    /// The leader of the current term, if known. Becomes `None` if this node has not heard from the
-    /// leader for 2 s, or the leader has not heard from a quorum for 2 s. That is the default
-    /// timeout; in general it is four times the leader lease.
+    /// The leader of the current term, if known. Becomes `None` after a timeout, if this node stops
+    /// hearing from the leader or the leader stops hearing from a quorum. The timeout is four times
+    /// the leader lease, or 2 s by default.
     pub leader: Option<(RaftId, Peer)>,
     /// Index and term of the node's last log entry, if any. The first index is 0.
     pub last_log: Option<(u64, u64)>,
-    /// Index up to which the node knows entries to be committed.
+    /// The highest log index that the node knows to be committed.
     pub commit: Option<u64>,
     /// Index of the last entry applied to the node's state.
     pub applied: Option<u64>,
@@ -82,7 +82,7 @@ pub struct Status {
 pub struct PeerStatus {
     /// The raft node.
     pub id: RaftId,
-    /// The agent that runs the raft node, and its address.
+    /// The identity and address of the agent that runs the raft node.
     pub peer: Peer,
     /// Whether the server is a voter rather than a learner.
     pub is_voter: bool,
@@ -214,8 +214,8 @@ impl StatusWatch {
     }
 }
 
-/// This node's role and its leader, which every API request needs. Cheaper to read than the whole
-/// [`Status`].
+/// This node's role and its leader. Every API request needs both, and this struct is cheaper to
+/// read than the whole [`Status`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Contact {
     pub(crate) state: ServerState,

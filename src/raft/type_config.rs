@@ -13,11 +13,12 @@ use super::error::ErrorMessage;
 use crate::state::{Applied, Command, State};
 use crate::types::{NodeId, RaftId};
 
-/// A node's details in the raft configuration, which is keyed by raft id.
+/// A node's details in the raft configuration. The configuration maps each raft id to a `Peer`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// The id of the agent that runs this raft node. When a server's data is wiped, the server gets
-    /// a new raft id. It keeps this id only if the id is configured or derived from the host.
+    /// The node id of the agent that runs this raft node. When a server's data is wiped, the server
+    /// gets a new raft id. Its node id survives the wipe only if that id is configured or derived
+    /// from the host.
     pub node_id: NodeId,
     /// The agent's name, for display only.
     pub name: String,

@@ -1,7 +1,7 @@
 //! The part of raft's status that seldom changes: the leader and the configuration.
 //!
-//! The full status changes with every heartbeat and every write. Tasks that watch the view instead
-//! stay asleep while the cluster is stable.
+//! The full status changes with every heartbeat and every write. By watching only the view, a task
+//! can stay asleep while the cluster is stable.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -40,8 +40,8 @@ impl From<&Status> for RaftView {
     }
 }
 
-/// Spawns a task that publishes the current leader and raft configuration on the returned channel.
-/// When raft stops, the task publishes an empty `RaftView` and closes the channel.
+/// Spawns a task that publishes the raft configuration and the current leader on the returned
+/// channel. When raft stops, the task publishes an empty `RaftView` and closes the channel.
 pub(super) fn spawn(
     status: StatusWatch,
     all: Metrics,
@@ -61,8 +61,8 @@ async fn publish(
     let mut elections = Elections::default();
     loop {
         // `status` is read from the `all` metrics channel, which can lag behind the `server`
-        // channel. Test for that lag first. In the other order, `all` could catch up just after the
-        // read, and an outdated `status` would look current.
+        // channel. Test for that lag before reading `status`. Otherwise, `all` could catch up
+        // between the read and the test, and an outdated `status` would look current.
         let is_current = has_caught_up(&all, &server);
         let status = watch.status();
         elections.record(&status);

@@ -3,9 +3,9 @@
 //! A query watches either a key prefix or a set of topics. A topic is one part of the state, such
 //! as a key or a service.
 //!
-//! A write does not scan the watches, so unrelated watches cost it almost nothing. It does one map
-//! lookup per changed topic. For a changed key, it also does one lookup per distinct length of
-//! watched prefix.
+//! A write does not scan the watches, so unrelated watches add almost no cost. The write does one
+//! map lookup per changed topic. For a changed key, it also does one lookup for each distinct
+//! length among the watched prefixes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::{Conflict, HelloError, Refusal};
 
-/// Whether a failed request may have run, which tells the caller if a retry is safe.
+/// Whether a failed request may have run. The caller uses this to decide if a retry is safe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Outcome {
     /// The request was not run. It is safe to retry on the same agent or on another.

@@ -114,8 +114,8 @@ pub(super) struct FrameDecoder {
 }
 
 impl FrameDecoder {
-    /// Reads and validates the next frame's length, which excludes the length field itself. Returns
-    /// `None` until all four bytes of the field have arrived.
+    /// Reads and validates the next frame's length. The length does not count the length field
+    /// itself. Returns `None` until all four bytes of the field have arrived.
     fn length(self, mut front: &[u8]) -> Result<Option<usize>, FrameError> {
         if front.len() < LENGTH_BYTES {
             return Ok(None);

@@ -20,8 +20,8 @@ const MAGIC: [u8; 4] = *b"qrte";
 pub(super) const FIRST_BYTE: u8 = b'q';
 /// The protocol version. Different versions are incompatible.
 const VERSION: u16 = 1;
-/// Maximum size of a handshake message's body. It fits two names of 128 bytes and two ids of up to
-/// 19 bytes, with room for future fields.
+/// Maximum size of a handshake message's body. This is enough for two names of 128 bytes and two
+/// ids of up to 19 bytes, with room for future fields.
 const BODY_BYTES_MAX: u16 = 1_024;
 
 /// Why the handshake failed.

@@ -27,8 +27,8 @@ pub struct Party {
     pub datacenter: Datacenter,
     /// The agent's cluster, if it has joined one.
     pub cluster: Option<ClusterId>,
-    /// When the agent's process started, in milliseconds since the Unix epoch, or 0 if unknown.
-    /// This tells a restarted agent apart from its earlier run.
+    /// The start time of the agent's process, in milliseconds since the Unix epoch, or 0 if
+    /// unknown. This distinguishes a restarted agent from its earlier run.
     pub generation: u64,
 }
 
@@ -183,8 +183,8 @@ impl Identity {
         }
     }
 
-    /// Counts and reports that a peer is in a different cluster. This is called both when this
-    /// agent refuses the peer and when the peer refuses this agent.
+    /// Counts and reports a conflict with a peer in a different cluster. This is called both when
+    /// this agent refuses the peer and when the peer refuses this agent.
     pub(super) fn conflict(
         &self,
         remote: &Remote,

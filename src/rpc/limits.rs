@@ -37,13 +37,13 @@ pub struct Limits {
     ///
     /// TCP retransmits a lost SYN at 1 s and again at 3 s (RFC 6298, section 2). The default allows
     /// the first retransmission. After that, a new connection attempt is faster than waiting for
-    /// the second.
+    /// the second retransmission.
     pub connect: Duration,
     /// Timeout for reading the other side's handshake message after connecting. Default 5 s.
     pub hello: Duration,
     /// A connection is closed if a write makes no progress for this long. Default 30 s. That gives
-    /// a paused peer time to resume. If the peer is dead, our buffers are freed long before TCP
-    /// would give up, which takes about 15 minutes.
+    /// a paused peer time to resume. If the peer is dead, our buffers are freed long before TCP's
+    /// own timeout of about 15 minutes.
     pub stall: Duration,
     /// How long an idle outbound connection stays open. Default 5 min.
     ///

@@ -43,7 +43,7 @@ pub(super) struct Link<'a> {
     /// Whether the connection is draining: it sends no new requests and waits for pending
     /// responses.
     is_closing: bool,
-    /// Whether a request has succeeded, which shows that the peer accepts our certificate.
+    /// Whether any request has succeeded. A success shows that the peer accepts our certificate.
     has_succeeded: bool,
     outbox: Outbox,
 }
@@ -196,9 +196,9 @@ impl<'a> Link<'a> {
         Ok(())
     }
 
-    /// Uses a response to track whether the peer accepts our TLS certificate. If the peer rejects
-    /// the certificate, this connection is closed. The next request then reconnects, and presents
-    /// the new certificate if it has been reloaded.
+    /// Checks a response to see whether the peer accepts our TLS certificate. If not, this
+    /// connection is closed. The next request then reconnects, and presents the new certificate if
+    /// there has been a reload.
     fn track_tls_status(&mut self, answer: &Result<Bytes, RpcError>) {
         let tls = self.dialler.identity.tls();
         match answer {

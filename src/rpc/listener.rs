@@ -17,8 +17,8 @@ use super::{HelloError, Identity, Limits, Remote, RpcError, Service, hello};
 use crate::host::{self, Host, Refused, Stream, propagate_panic};
 use crate::tls::{self, Accepted, Fault, TLS_FIRST_BYTE};
 
-/// Backoff after a failed accept, which usually means that file descriptors ran out. It avoids a
-/// busy loop without noticeably delaying connections.
+/// Backoff after a failed accept. Such a failure usually means that file descriptors ran out. The
+/// backoff avoids a busy loop without noticeably delaying connections.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A bound server port.
@@ -130,8 +130,8 @@ impl Listener {
     }
 }
 
-/// Accepts the next connection. Retries on errors, which usually mean a temporary lack of file
-/// descriptors.
+/// Accepts the next connection. Retries after an error, because the usual cause is a temporary lack
+/// of file descriptors.
 async fn accept(socket: &dyn host::Listener, refused: &mut Refused) -> (Stream, SocketAddr) {
     loop {
         match socket.accept().await {
@@ -211,10 +211,10 @@ impl<S: Service> Shared<S> {
         Ok(admitted.is_ok().then(|| (accepted, Arc::new(remote))))
     }
 
-    /// Starts TLS if the peer uses it. Returns the stream and the first byte of the peer's RPC
-    /// handshake, which has already been read.
+    /// Starts TLS if the peer uses it. Returns the stream and the one byte already read from it:
+    /// the first byte of the peer's RPC handshake.
     ///
-    /// Fails if the peer uses TLS but this agent does not accept it, or if the peer uses plaintext
+    /// Fails if the peer uses TLS but this agent does not accept TLS, or if the peer uses plaintext
     /// but this agent requires TLS. In both cases the peer is notified first.
     async fn open(&self, mut stream: Stream) -> Result<(u8, Accepted), HelloError> {
         let tls = self.identity.tls();

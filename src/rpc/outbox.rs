@@ -36,8 +36,8 @@ pub(super) struct Outbox {
     chunks: VecDeque<Bytes>,
     /// The total length of `chunks`, in bytes.
     bytes: usize,
-    /// When bytes were last written, or a frame was added to an empty queue. The timeout for a
-    /// stalled connection counts from this time.
+    /// The time of the last progress: either bytes were written, or a frame was added to an empty
+    /// queue. The timeout for a stalled connection counts from this time.
     last_progress: Option<Instant>,
     /// Whether written bytes may still be buffered in a TLS stream.
     is_unflushed: bool,

@@ -38,9 +38,9 @@ impl Table {
     }
 }
 
-/// Computes the status and output of an alias check, which mirrors the health of `service` and its
-/// node. The alias reports the first of their checks that is critical or, failing that, the last
-/// check with a warning.
+/// Computes the status and output of an alias check. An alias check mirrors the checks of `service`
+/// and of that service's node. It reports the first critical check or, if none is critical, the
+/// last check with a warning.
 pub(super) fn state_of(
     service: &str,
     exists: bool,

@@ -1,8 +1,8 @@
 //! Handles the deadlines of services and checks.
 //!
-//! There are three kinds. A TTL check expires if no client renews it. A service is deregistered if
-//! it stays critical for too long. A check's new output is written to the catalogue after a delay,
-//! which reduces load.
+//! There are three kinds of deadline. A TTL check expires if no client renews it. A service is
+//! deregistered if it stays critical for too long. To reduce load, a check's new output is written
+//! to the catalogue only after a delay.
 
 use std::collections::BTreeSet;
 

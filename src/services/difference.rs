@@ -1,9 +1,9 @@
 //! Works out which of this agent's services and checks must be written to the catalogue, and which
 //! must be removed from it.
 //!
-//! The agent is authoritative for its own node, except for two entries that the leader manages: the
-//! `serfHealth` check, which reports whether gossip reaches the node, and the `consul` service,
-//! which marks a server.
+//! The agent is authoritative for its own node, except for two entries that the leader manages. One
+//! is the `serfHealth` check, which reports whether gossip reaches the node. The other is the
+//! `consul` service, which marks the node as a server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,8 +16,8 @@ const SERVER_SERVICE: &str = "consul";
 
 /// Maximum number of services in one command, so that log entries stay small.
 const SERVICES_MAX: usize = 64;
-/// Maximum number of checks in one command. At an estimated 4 KiB of output per check, a command
-/// takes 1 MiB.
+/// Maximum number of checks in one command. At an estimated 4 KiB of output per check, a full
+/// command is 1 MiB in size.
 const CHECKS_MAX: usize = 256;
 
 /// Identifies an item in the local [`Table`]: the node, a service or a check. The item is marked as

@@ -66,9 +66,9 @@ impl Engine {
 
     /// Decides whether the search for a cluster should go idle, give up or continue.
     ///
-    /// The search goes idle once the agent has joined and knows a leader. Before that, every
-    /// `retry_join` entry gets to finish one attempt, so that a slow entry's addresses are tried
-    /// too. Attempts have deadlines, so this wait always ends.
+    /// The search goes idle once the agent has joined and a leader is known. However, it first lets
+    /// every `retry_join` entry finish one attempt, so that a slow entry's addresses are tried too.
+    /// Attempts have deadlines, so this wait always ends.
     pub(super) fn update_phase(&mut self, actions: &mut Actions) {
         if self.phase != Phase::Seeking {
             return;

@@ -159,7 +159,7 @@ fn check_chain(
     Ok(())
 }
 
-/// The id of the raft node that wrote a log file, according to its first record.
+/// Reads the first record of a log file to get the id of the raft node that wrote the file.
 fn first_owner(path: &Path) -> io::Result<Option<RaftId>> {
     /// An upper bound for the size of a file's first record, in bytes.
     const HEAD: u64 = 512;
@@ -196,8 +196,8 @@ fn log_truncation(file: &Path, start: u64, end: u64, index: Option<u64>) {
         "torn end of the raft log dropped; nothing in it was acknowledged");
 }
 
-/// Atomically replaces the contents of `file` with `bytes`, the leading part that should be kept.
-/// The result is synced to disk, even if the original file never was.
+/// Atomically replaces the contents of `file` with `bytes`. Those bytes are the part to keep, from
+/// the start of the file. The result is synced to disk, even if the original file never was.
 fn rewrite(dir: &Path, file: &LogFile, bytes: &[u8]) -> io::Result<()> {
     let temporary = dir.join(TEMP_FILE);
     let mut new = File::create(&temporary)?;

@@ -1,10 +1,10 @@
 //! The on-disk log, built on the `raft-log` crate. Votes and entries share one sequence of files.
 //! Each record has a checksum, and only the last file is ever modified.
 //!
-//! Opening the log drops a torn record at the very end, and logs its file and byte range. This is
-//! safe, because a record is acknowledged only after it is synced. A separate file tracks how far
-//! the log has been synced, and opening fails if the log is shorter than that. Any other corruption
-//! is also an error, and leaves the files unchanged.
+//! Opening the log drops a torn record at the very end, and logs that record's file and byte range.
+//! Dropping it is safe, because a record is acknowledged only after it is synced. A separate file
+//! tracks how far the log has been synced, and opening fails if the log is shorter than that.
+//! Opening also fails on any other corruption, and leaves the files unchanged.
 
 use std::fs::{self, File};
 use std::io;
@@ -40,8 +40,9 @@ const CACHE_ITEMS: usize = 1024;
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
 /// Size of the buffer for reading the log at startup.
 const READ_BUFFER_BYTES: usize = 256 * 1024;
-/// How long the writer thread collects writes before an fsync. Without a delay, writes are never
-/// batched. The added latency is small, because an fsync takes at least ten times as long.
+/// How long the writer thread collects writes before an fsync. Without this delay, writes would
+/// never be batched. The added latency is small, because an fsync takes at least ten times as long
+/// as the delay.
 const BATCH_WAIT: Duration = Duration::from_micros(50);
 
 /// The log on disk.
@@ -229,8 +230,8 @@ impl DiskLog {
 }
 
 impl Drop for DiskLog {
-    /// Syncs pending writes and records the synced position. A failure is harmless: the next start
-    /// then rewrites the last log file to make it durable.
+    /// Syncs pending writes and records the synced position. A failure is harmless, because the
+    /// last log file is then rewritten at the next start to make it durable.
     fn drop(&mut self) {
         if self.submit(true, Waiter::Nobody).is_ok() {
             let _synced_or_not = self.log.wait_worker_idle();
@@ -264,7 +265,7 @@ fn make_dir(dir: &Path) -> io::Result<()> {
 }
 
 /// Checks that the log's first entry exists, and that no entry lies past the log's recorded end.
-/// Nothing else detects that the first log file is missing or that files were swapped.
+/// Without this check, a missing first log file or swapped files would go unnoticed.
 fn check_holes(dir: &Path, log: &RaftLog<LogTypes>) -> Result<(), LogError> {
     let state = log.log_state();
     let first = next_index(state.purged().map(|id| id.0));

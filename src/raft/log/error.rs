@@ -9,14 +9,14 @@ use crate::types::RaftId;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LogError {
-    /// The directory's path is not UTF-8, which the `raft-log` crate requires.
+    /// The directory's path is not UTF-8. The `raft-log` crate requires a UTF-8 path.
     #[error("the path {path:?} of the raft log is not UTF-8; choose another with -data-dir")]
     Path {
         /// The directory.
         path: PathBuf,
     },
-    /// A log file was written by another raft node, so data directories were mixed up. Using the
-    /// file would make this node treat the other node's votes and entries as its own.
+    /// A log file was written by another raft node. This means that data directories were mixed up.
+    /// Using the file would make this node treat the other node's votes and entries as its own.
     #[error(
         "the raft log in {path} belongs to raft node {owner}, not to {own}; give this agent its \
          own complete data directory, or an empty one"

@@ -3,8 +3,9 @@
 //!
 //! One mutex guards the log, and is never held across an await. A dedicated thread performs the
 //! disk writes, and batches them into one fsync. Nothing is acknowledged before that fsync. Saving
-//! a vote waits for the fsync. Appending entries returns early, and a callback tells openraft when
-//! they are durable. The commit index is not synced, because storing it only speeds up a restart.
+//! a vote waits for the fsync. An append returns early, and a callback tells openraft when the
+//! entries are durable. The commit index is not synced, because it is stored only to speed up a
+//! restart.
 
 mod check;
 mod codec;
@@ -148,8 +149,9 @@ impl LogStore {
         }
     }
 
-    /// Waits for the first failed write and returns a message with its file and cause. The log
-    /// accepts no writes after a failure. Never returns for an in-memory log.
+    /// Waits for the first failed write, and returns a message that names the file and the cause.
+    /// The log accepts no writes after a failure. For an in-memory log, this function never
+    /// returns.
     pub(super) async fn failed(failure: Option<Failure>) -> String {
         if let Some(mut failure) = failure
             && let Ok(first) = failure.wait_for(Option::is_some).await
@@ -159,8 +161,8 @@ impl LogStore {
         std::future::pending().await
     }
 
-    /// Returns a receiver for the log's first write error, to pass to [`Self::failed`]. Holding the
-    /// receiver does not keep the log open.
+    /// Returns a channel receiver that reports the log's first write error. Pass the receiver to
+    /// [`Self::failed`]. Holding it does not keep the log open.
     pub(super) fn failure(&self) -> io::Result<Option<Failure>> {
         Ok(match &*self.lock()? {
             Kind::Disk(log) => Some(log.failure()),
@@ -280,8 +282,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     /// Truncates the log and waits until the truncation is durable.
     ///
-    /// The wait matters because openraft may install a snapshot next, which can move the start of
-    /// the log past the truncated entries. If a crash then undid the truncation, the log would
+    /// The wait matters because openraft may install a snapshot next. Doing so can move the start
+    /// of the log past the truncated entries. If a crash then undid the truncation, the log would
     /// start after its own end, and could not be opened.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let synced = match &mut *self.lock()? {

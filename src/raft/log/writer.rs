@@ -1,10 +1,10 @@
 //! Defines the types that the `raft-log` crate is generic over, including the callback that reports
 //! the result of a write.
 //!
-//! `raft-log` writes on its own thread, which exits at the first failed write or fsync. Nothing
-//! more is written, because a later fsync cannot recover the data that a failed fsync lost. All
-//! pending and future writes get that first error, which names the affected file. The process must
-//! then exit.
+//! `raft-log` writes on its own thread. That thread exits at the first failed write or fsync.
+//! Nothing more is written, because data lost in a failed fsync cannot be recovered by a later
+//! fsync. All pending and future writes fail with that first error, and its message names the
+//! affected file. The process must then exit.
 
 use std::io;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Tracks peers whose address differs from their address in the raft configuration.
+//! Tracks peers whose current address differs from the address listed in the raft configuration.
 //!
 //! Updating the raft configuration is not enough when a peer moves, for two reasons. First,
 //! openraft keeps using the address that a connection was created with. Second, the update cannot

@@ -14,8 +14,8 @@ use super::message::{Piece, Transfer};
 /// near this size.
 pub(super) const SNAPSHOT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// A partly received snapshot is discarded if no more data arrives for this long. This is twice the
-/// sender's timeout for one message.
+/// A partly received snapshot is discarded if no more data arrives for this long. The period is
+/// twice the sender's timeout for one message.
 pub(super) const IDLE_MAX: Duration = Duration::from_mins(1);
 
 /// The receive buffer for the snapshot being transferred, if any.

@@ -82,14 +82,15 @@ pub(in crate::raft) struct Client {
     shared: Connector,
     target: RaftId,
     peer: Peer,
-    /// When this client was created. openraft creates new clients when a node becomes leader, so
-    /// this is roughly the start of this node's leadership.
+    /// The creation time of this client. openraft creates new clients when a node becomes leader,
+    /// so this is roughly the start of this node's leadership.
     began: Instant,
     is_for_heartbeats: bool,
 }
 
 impl Client {
-    /// Checks on a leader whose heartbeats have stopped, by sending it a request.
+    /// Sends a request to a leader whose heartbeats have stopped, to check whether that leader is
+    /// gone.
     ///
     /// Returns `true` if the request fails, for example because the connection is refused, or if
     /// the peer replies that it no longer leads. Returns `false` on a timeout, because the leader
@@ -133,8 +134,8 @@ impl Client {
                 target,
                 timeout: deadline,
             })),
-            // A rejected message would probably be rejected again, so report the peer as
-            // unreachable, which makes openraft back off.
+            // A rejected message would probably be rejected again. Report the peer as unreachable
+            // to make openraft back off.
             Err(error) => Err(RPCError::Unreachable(Unreachable::from_string(error))),
         }
     }

@@ -48,7 +48,8 @@ impl Inbox {
         }
     }
 
-    /// When this node last heard from a leader, if it has since starting.
+    /// The time at which this node last heard from a leader; `None` if it has heard from no leader
+    /// since startup.
     pub(in crate::raft) fn last_contact(&self) -> Option<Instant> {
         *lock(&self.last_contact)
     }
@@ -113,8 +114,8 @@ impl Inbox {
     /// serving reads under its lease, so no new leader may be elected yet.
     ///
     /// Two kinds of request are safe and skip the wait. The first comes from a candidate with an
-    /// empty log, which gets no vote anyway. The second is part of a leadership transfer, in which
-    /// the leader has already given up its lease.
+    /// empty log; such a candidate gets no vote anyway. The second is part of a leadership
+    /// transfer, in which the leader has already given up its lease.
     async fn await_vote(&self, rpc: &VoteRequest<TypeConfig>) {
         if rpc.last_log_id.is_some() && !rpc.leadership_transfer {
             sleep_until(self.votes_from).await;

@@ -26,7 +26,7 @@ pub(super) enum Request {
     Append(AppendEntriesRequest<TypeConfig>),
     /// Requests a vote.
     Vote(VoteRequest<TypeConfig>),
-    /// Checks whether the receiver would grant a vote, without changing its state.
+    /// Checks whether the receiver would grant a vote. The receiver's state does not change.
     PreVote(VoteRequest<TypeConfig>),
     /// Transfers leadership: the target starts an election at once.
     Transfer(TransferLeaderRequest<TypeConfig>),

@@ -24,8 +24,8 @@ pub(super) use client::Connector;
 pub(super) use inbox::Inbox;
 pub(super) use quorum::Quorum;
 
-/// Maximum encoded size of a command, in bytes: eight times Consul's default limit of 512 KiB for a
-/// value.
+/// Maximum encoded size of a command, in bytes. This is eight times Consul's default limit for a KV
+/// value (512 KiB).
 pub(super) const COMMAND_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// Maximum message size, in bytes. It comfortably fits a full batch of entries or one entry of

@@ -15,8 +15,8 @@ use super::super::config::Timers;
 use super::super::lease;
 use super::super::status::Metrics;
 
-/// Tracks whether this node, as leader, still hears from a quorum. It is created before openraft
-/// starts, so openraft's metrics are supplied later through `set_metrics`.
+/// Tracks whether this node, as leader, still hears from a quorum. The tracker is created before
+/// openraft starts, so openraft's metrics are supplied later through `set_metrics`.
 pub(in crate::raft) struct Quorum {
     timers: Timers,
     metrics: OnceLock<Metrics>,
