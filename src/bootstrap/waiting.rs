@@ -58,12 +58,13 @@ pub enum Waiting {
         /// The proposer, if known.
         proposer: Option<NodeName>,
     },
-    /// A bootstrap attempt is stuck. Some proposed voters do not respond, and the rest can neither
-    /// complete nor abort it alone (rule 9 of `src/docs/one-cluster.md`).
+    /// A bootstrap attempt is stuck. Some of the proposed voters do not respond. Without them, the
+    /// other voters can neither complete nor abort the attempt (rule 9 of
+    /// `src/docs/one-cluster.md`).
     Blocked {
         /// The id of the proposed cluster.
         cluster: ClusterId,
-        /// The servers in the proposed cluster that do not respond.
+        /// The unresponsive servers of the proposed cluster.
         silent: Vec<NodeName>,
     },
 }

@@ -67,8 +67,8 @@ pub(super) fn check_query(text: &str) -> Result<(), String> {
         .map_err(|error| chain(&error))
 }
 
-/// Returns an error message for each setting with an invalid value. When a command line has an
-/// unknown flag, this lets the user see the invalid values in the same run.
+/// Returns an error message for each setting that has an invalid value. This lets a run that fails
+/// on an unknown flag report the invalid values too.
 ///
 /// Missing or conflicting settings are not reported, because a misspelt flag may have caused them.
 pub(super) fn invalid_values(matches: &ArgMatches) -> Vec<String> {

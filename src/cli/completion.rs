@@ -9,8 +9,8 @@ use clap::{Arg, Command};
 
 use super::World;
 
-/// The environment variables in which a shell passes the line being typed and the cursor position.
-/// The position counts characters.
+/// The environment variables that a shell sets for completion. `LINE` names the variable with the
+/// line typed so far, and `POINT` the one with the cursor position, measured in characters.
 pub(super) const LINE: &str = "COMP_LINE";
 pub(super) const POINT: &str = "COMP_POINT";
 
@@ -45,8 +45,8 @@ pub(super) struct Completion {
 }
 
 impl Completion {
-    /// Prints the shell completion script. The script completes `consul` instead of `quorate` if
-    /// the binary was invoked under that name.
+    /// Prints the shell completion script. If the binary was invoked as `consul`, the script sets
+    /// up completion for that name instead of `quorate`.
     pub(super) fn run(&self, as_consul: bool, world: &mut World) {
         let script = match self.shell {
             Shell::Bash => BASH,

@@ -19,8 +19,8 @@ use crate::tls::Caller;
 const TOKEN_BYTES_MAX: u64 = 64 * 1024;
 
 /// Environment variables for Consul features that Quorate lacks, as `(name, error message)`. The
-/// names omit the `CONSUL_` prefix. Commands fail if a variable selects such a feature, because
-/// ignoring it could send a request somewhere that the user did not intend.
+/// names omit the `CONSUL_` prefix. Commands fail if a variable selects such a feature. If the
+/// variable were ignored, a request could go somewhere that the user did not intend.
 const UNSUPPORTED: [(&str, &str); 2] = [
     ("NAMESPACE", "there are no namespaces"),
     ("PARTITION", "there are no partitions"),
@@ -103,7 +103,7 @@ pub(super) struct AgentOptions {
     _partition: Option<String>,
 }
 
-/// Options for commands whose requests the agent forwards to the leader.
+/// Options for commands that send requests to the leader through the agent.
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "HTTP API options")]
 pub(super) struct ServerOptions {
@@ -124,7 +124,7 @@ impl ServerOptions {
     }
 }
 
-/// Options of commands that read from the servers.
+/// The options shared by commands that read from the servers.
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "HTTP API options")]
 pub(super) struct ReadOptions {
@@ -147,8 +147,8 @@ impl ReadOptions {
 }
 
 impl AgentOptions {
-    /// Creates an HTTP client for the agent's API from the command-line options and environment
-    /// variables.
+    /// Uses the command-line options and environment variables to create an HTTP client for the
+    /// agent's API.
     pub(super) fn client(&self, env: &Environment) -> Result<Client, Failure> {
         let fail = |why: String| Failure::new(format!("Error connecting to Consul agent: {why}"));
         refuse_unsupported(env).map_err(fail)?;
@@ -232,8 +232,7 @@ fn named<'a>(env: &'a Environment, name: &str) -> Option<(String, &'a str)> {
     })
 }
 
-/// Reads a boolean environment variable. The `unset` parameter is the default for a missing
-/// variable.
+/// Reads a boolean environment variable. If the variable is missing, returns the value of `unset`.
 fn switch(env: &Environment, name: &str, unset: bool) -> Result<bool, String> {
     let Some((full, value)) = named(env, name) else {
         return Ok(unset);

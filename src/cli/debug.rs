@@ -1,7 +1,7 @@
 //! `debug`: collects an agent's state, metrics, log and profiles in one archive for a bug report.
 //!
-//! The agent may be unhealthy, so a part that cannot be collected is reported, and the other parts
-//! are still saved.
+//! The agent may be unhealthy, so collecting some parts may fail. The command reports those
+//! failures and still saves the other parts.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -21,10 +21,10 @@ use super::{Failure, World};
 use crate::config::parse_duration;
 use crate::http::Client;
 
-/// Minimum interval between metrics samples. Sampling faster would add load on the agent without
-/// showing anything new.
+/// Minimum interval between two samples of the metrics. Sampling faster would add load on the agent
+/// without showing anything new.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// Maximum length of a CPU profile that an agent records, in seconds.
+/// The maximum duration for which an agent records a CPU profile, in seconds.
 const PROFILE_SECONDS_MAX: u64 = 600;
 
 /// What can be collected.
@@ -139,8 +139,8 @@ impl Record {
         }
     }
 
-    /// Fetches the requested debug data and writes it to files, concurrently. Returns an error
-    /// message for each file that could not be completed.
+    /// Concurrently fetches each requested kind of debug data and writes it to a file. Returns an
+    /// error message for each file that could not be completed.
     async fn collect_all(
         &self,
         client: &Client,

@@ -15,8 +15,9 @@ const SELF: &str = "/v1/agent/self";
 /// The endpoint that reports why an agent is not ready.
 const WHY: &str = "/v1/agent/why";
 
-/// Agent statistics that change constantly or with every write. `info -watch` omits them when
-/// writing to a pipe or file. There it prints a line per change, so they would flood the output.
+/// Agent statistics that change constantly or with every write. When writing to a pipe or file,
+/// `info -watch` prints a line per change. It then omits these statistics, because they would flood
+/// the output.
 const VOLATILE: [&str; 7] = [
     "applied_index",
     "commit_index",
@@ -27,8 +28,8 @@ const VOLATILE: [&str; 7] = [
     "last_log_index",
 ];
 
-/// The most important agent statistics, in display order. They must fit in a 24-row terminal, below
-/// two rows that show whether the agent is ready.
+/// The most important agent statistics, in display order. They must fit in a 24-row terminal. Two
+/// rows above them are used to show whether the agent is ready.
 const KEY_VALUES: [(&str, &[&str]); 2] = [
     (
         "raft",
@@ -183,8 +184,8 @@ fn states(stats: &Stats) -> BTreeMap<String, String> {
     stable
 }
 
-/// Lays out the statistics with the most important first, so that a small terminal shows them. The
-/// rest follow in the format of [`values`].
+/// Lays out the statistics. The most important ones come first, so that they are visible in a small
+/// terminal. The rest follow in the format of [`values`].
 fn key_values_first(mut stats: Stats) -> Part {
     let mut first = Vec::new();
     for (group, names) in KEY_VALUES {

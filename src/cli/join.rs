@@ -36,8 +36,8 @@ impl Join {
         let client = self.agent.client(&world.env)?;
         let mut joined = 0_usize;
         // Users often pass a list of all servers, including this agent. Unlike Consul, the agent
-        // returns an error when asked to join itself. Hold such errors back, and report them only
-        // if no join succeeds.
+        // returns an error when asked to join its own address. Hold such errors back, and report
+        // them only if no join succeeds.
         let mut own = Vec::new();
         let mut params = vec![("others", "")];
         params.extend(self.wan.then_some(("wan", "1")));

@@ -1,7 +1,7 @@
 //! Output that updates continuously, as for `-watch`. In a terminal, the display is redrawn in
 //! place. In a pipe or file, each change is printed as a new line.
 //!
-//! The output contains strings from other agents, so control characters for terminals are removed.
+//! Terminal control characters are removed, because the output contains strings from other agents.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -91,8 +91,8 @@ fn changes(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Ve
     changed.chain(gone).collect()
 }
 
-/// Awaits `work`. If it takes more than a second, prints the progress message `what` on standard
-/// error. In a terminal, the message includes the elapsed seconds.
+/// Awaits `work`. After one second of waiting, prints `what` on standard error as a progress
+/// message. In a terminal, the message includes the elapsed seconds.
 pub(super) async fn wait_for<T>(world: &mut World, what: &str, work: impl Future<Output = T>) -> T {
     let begin = Instant::now();
     let mut next = begin + PROGRESS_DELAY;

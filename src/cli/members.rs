@@ -99,8 +99,8 @@ impl Members {
         }
     }
 
-    /// Fetches the members for one refresh of `-watch`. Changes are tracked by node name and node
-    /// id together, because a new member may reuse an old member's name.
+    /// Fetches the members for one refresh of `-watch`. To track changes, each member is identified
+    /// by both its node name and its node id, because a new member may reuse an old member's name.
     async fn frame(&self, client: &Client, status: &Regex) -> Result<Frame, Failure> {
         let members = self.fetch(client, status).await?;
         let rows = self.rows(&members);
@@ -113,8 +113,8 @@ impl Members {
         Ok(Frame { parts, lines })
     }
 
-    /// Prepares the table rows for display in a terminal. With `-detailed` no column is left out,
-    /// however narrow the terminal is.
+    /// Prepares the table rows for display in a terminal. With `-detailed`, every column is kept,
+    /// even in a narrow terminal.
     fn part(&self, rows: Vec<Vec<String>>) -> Part {
         if !self.detailed {
             return Part::Columns {

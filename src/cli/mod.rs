@@ -118,7 +118,7 @@ impl World {
 }
 
 impl fmt::Debug for World {
-    /// Omits the values of environment variables, which may be secrets.
+    /// Omits the values of environment variables, because a value may be a secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("World")
             .field("out", &self.out)
@@ -143,7 +143,8 @@ impl Failure {
         }
     }
 
-    /// Returns a closure for `map_err` that prefixes the error message with `what` and a colon.
+    /// Returns a closure for `map_err`. The closure prefixes the error message with `what` and a
+    /// colon.
     fn context<E: fmt::Display>(what: &str) -> impl Fn(E) -> Self {
         move |error| Self::new(format!("{what}: {error}"))
     }
@@ -241,13 +242,13 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
 fn command() -> clap::Command {
     let root = clap::Command::new("quorate")
         .after_help("`quorate COMMAND -h` explains a command. Options take one dash or two.")
-        // As in Go, the last value of a repeated flag counts.
+        // As in Go, if a flag is repeated, its last value is used.
         .args_override_self(true)
         .subcommand_required(true)
         .arg_required_else_help(true)
         .disable_help_subcommand(true);
-    // Set `about` after `augment_subcommands`, which would overwrite it with the doc comment of
-    // `Command`.
+    // Call `augment_subcommands` before setting `about`, because that call overwrites `about` with
+    // the doc comment of `Command`.
     let root = Command::augment_subcommands(root).about(ABOUT);
     let mut root = root
         .subcommand(crate::config::command())

@@ -142,7 +142,7 @@ fn has_no_reader() -> bool {
     seen.is_ok() && polled.iter().any(|one| one.revents().intersects(gone))
 }
 
-/// Replaces terminal control characters with U+FFFD, except line ends and tabs.
+/// Replaces terminal control characters with U+FFFD. Newlines and tabs are kept.
 pub(super) fn sanitize(text: &str) -> String {
     text.replace(|c| !is_plain(c) && c != '\n' && c != '\t', "\u{fffd}")
 }

@@ -8,7 +8,7 @@ use clap::{ArgMatches, Command};
 use super::dashes::{FlagError, from_go_style};
 use super::{AGENT, DONE, FAILED, NO_COMMAND, World, absent, agent};
 
-/// Flags that print the version without a subcommand, as in `quorate -v`.
+/// Flags that print the version. They are used without a subcommand, as in `quorate -v`.
 const VERSION: [&str; 4] = ["-v", "--v", "-version", "--version"];
 
 /// In Consul, this flag adds tab completion to the user's shell start-up files. Quorate accepts it

@@ -1,12 +1,12 @@
-//! Helpers that let long-running commands start child processes and handle signals.
+//! Helpers for starting child processes and handling signals in long-running commands.
 
 use tokio::process::Command;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::Failure;
 
-/// Builds the command that runs `words`, a program and its arguments. With `uses_shell`, the words
-/// are joined into one shell script.
+/// Builds a `Command` from `words`: a program name followed by its arguments. If `uses_shell` is
+/// true, the words are joined into one shell script.
 pub(super) fn program_command(words: &[String], uses_shell: bool) -> Command {
     if uses_shell {
         // Prefer `$SHELL` to `/bin/sh`, as Consul does. The script may use that shell's syntax.

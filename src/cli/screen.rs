@@ -1,5 +1,5 @@
-//! Fits output into a terminal of a given size. Where the output is too wide, text is wrapped,
-//! values are truncated, and tables lose columns. This module does no I/O.
+//! Fits output into a terminal of a given size. If the output is too wide, this module wraps text,
+//! truncates values and drops table columns. It does no I/O.
 
 use super::out::sanitize_line;
 use super::table::columns;
@@ -27,15 +27,15 @@ pub(super) enum Part {
         /// the terminal width.
         indent: usize,
     },
-    /// Lines that are truncated if too wide, because their beginning matters most.
+    /// Lines whose beginning matters most. If a line is too wide, its end is cut off.
     Values(Vec<String>),
     /// A table. If it is too wide, the `optional` columns are dropped. If it is still too wide,
     /// each row is truncated.
     Columns {
         /// The rows, starting with the header.
         rows: Vec<Vec<String>>,
-        /// The columns that may be dropped if the terminal is too narrow, named by their headers.
-        /// The least important column comes first.
+        /// The headers of the optional columns, least important first. These columns may be dropped
+        /// if the terminal is too narrow.
         optional: &'static [&'static str],
     },
 }
@@ -60,8 +60,8 @@ impl Part {
     }
 }
 
-/// Renders `parts` and `footer` as one screen of terminal output. Rows that do not fit are omitted,
-/// so that the terminal does not scroll.
+/// Renders `parts` and `footer` as one screen of terminal output. To keep the terminal from
+/// scrolling, omits any rows that do not fit.
 pub(super) fn screen(parts: &[Part], footer: &str, (rows, width): (usize, usize)) -> String {
     let mut lines: Vec<String> = parts.iter().flat_map(|part| part.rows(width)).collect();
     // Reserve three rows at the bottom: an empty line, the footer, and the line with the cursor.

@@ -148,8 +148,8 @@ impl Deregister {
     }
 }
 
-/// Returns the service definitions that the user gave, either through flags or in `files`. Fails if
-/// both or neither were given, or if a file is invalid.
+/// Returns the service definitions that the user gave, either through flags or in `files`. Fails
+/// unless exactly one of those two sources is used. Also fails if a file is invalid.
 fn definitions(
     from_flags: Option<Value>,
     flag: &str,

@@ -1,4 +1,5 @@
-//! `watch`: prints the result of a query, or passes it to a program whenever it changes.
+//! `watch`: prints the result of an API query, or passes the result to a program each time that
+//! result changes.
 
 use std::process::Stdio;
 use std::time::Duration;

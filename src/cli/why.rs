@@ -5,9 +5,9 @@ use crate::http::{SourceJson, WhyJson};
 /// Width of the label column in the output of `info -why`, including padding.
 pub(super) const INDENT: usize = 11;
 
-/// Formats the report on why an agent is not ready. After a summary line, it explains the problem,
-/// what is missing and what to do. It ends with the status of each source of join addresses, such
-/// as a `retry_join` entry.
+/// Formats the report on why an agent is not ready. After a summary line, the report explains the
+/// problem, what is missing and what to do. It ends with the status of each source of join
+/// addresses. A `retry_join` entry is one such source.
 pub(super) fn lines(why: &WhyJson) -> Vec<String> {
     let held = seconds(why.since_seconds);
     let mut lines = vec![headline(why)];

@@ -17,9 +17,9 @@ use crate::tls;
 use crate::types::{AutopilotConfig, Datacenter, NodeId, NodeName};
 
 with_unset! {
-    /// The configuration of an agent. Each field is the setting with the same name in [`SETTINGS`],
-    /// which documents flags and defaults. Future versions will add fields, so avoid struct
-    /// literals: get a value from [`load`](super::load) and modify it.
+    /// The configuration of an agent. Each field holds the setting of the same name. See
+    /// [`SETTINGS`] for flags and defaults. Future versions will add fields, so avoid struct
+    /// literals: get a `Config` from [`load`](super::load) and modify it.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Config {
         /// Name of this node; by default the host name.
@@ -29,8 +29,8 @@ with_unset! {
         pub node_id: Option<NodeId>,
         /// Datacenter of this node.
         pub datacenter: Datacenter = "unset".parse().ok()?,
-        /// Key-value metadata for this node in the catalogue. It has been checked against Consul's
-        /// limits.
+        /// Key-value metadata for this node in the catalogue. The metadata has been checked against
+        /// Consul's limits.
         pub node_meta: BTreeMap<String, String>,
         /// The data directory; `None` only with `-dev`.
         pub data_dir: Option<PathBuf>,
@@ -40,8 +40,8 @@ with_unset! {
         pub disable_host_node_id: bool,
         /// Reload when one of [`Config::watched_paths`] has changed.
         pub auto_reload_config: bool,
-        /// The files and directories that the settings were read from, if `auto_reload_config` is
-        /// on.
+        /// The files and directories that the settings were read from. Filled in only if
+        /// `auto_reload_config` is on.
         pub config_paths: Vec<PathBuf>,
         /// Whether `-dev` was given. Development mode runs a single server on the loopback address
         /// and keeps all data in memory.
@@ -56,7 +56,7 @@ with_unset! {
         /// A value of 1 is not the same as `bootstrap`. With 1, the server still waits for
         /// unresponsive servers in `retry_join`.
         pub bootstrap_expect: Option<u32>,
-        /// Which servers must respond before a cluster is bootstrapped.
+        /// Determines which servers must respond before a cluster is bootstrapped.
         pub bootstrap_safety: BootstrapSafety = BootstrapSafety::Majority,
         /// Where to find agents to join. Each entry is an IP address, a DNS name or a validated
         /// `provider=...` string. Entries may contain credentials, so display them only through
@@ -109,7 +109,7 @@ with_unset! {
         pub unix_sockets: UnixSockets,
         /// The ports, except those of HTTPS and DNS.
         pub ports: Ports = Ports { server: 0, serf_lan: 0, http: None },
-        /// The port of the API over TLS, `ports.https`; `None` if it is off.
+        /// The port of the HTTPS API (`ports.https`), or `None` if HTTPS is disabled.
         pub https_port: Option<u16>,
         /// The DNS settings.
         pub dns: DnsConfig = DnsConfig::unset()?,
@@ -142,7 +142,8 @@ with_unset! {
         /// The initial autopilot settings. The cluster's first leader writes them to the replicated
         /// state.
         pub autopilot: AutopilotConfig,
-        /// How long in-flight requests get to finish when this server leaves the cluster or stops.
+        /// The time allowed for in-flight requests to finish when this server stops or leaves the
+        /// cluster.
         pub leave_drain_time: Duration,
         /// A server refuses to start if it has been offline for longer than this; at least 6 hours.
         pub server_rejoin_age_max: Duration,
@@ -261,8 +262,8 @@ impl Config {
         own.clone().unwrap_or_else(|| clients.collect())
     }
 
-    /// Returns the addresses that the API listens on, plain HTTP before HTTPS. Empty if both are
-    /// disabled.
+    /// Returns the addresses that the API listens on. Plain HTTP addresses come before HTTPS
+    /// addresses. Empty if both protocols are disabled.
     pub fn api_ports(&self) -> Vec<ApiPort> {
         let has_certificate = self.tls_of_https().cert_file.is_some();
         let https_port = self.https_port.filter(|_| has_certificate);
@@ -358,8 +359,8 @@ pub enum Mode {
 words! {
     /// Which servers must respond before a cluster is bootstrapped.
     BootstrapSafety {
-        /// More than half of all servers that may exist must agree to bootstrap. That total
-        /// includes listed servers that have not responded (rule 5 of `src/docs/one-cluster.md`).
+        /// More than half of all possible servers must agree to bootstrap. A listed server counts
+        /// as possible even if it has not responded (rule 5 of `src/docs/one-cluster.md`).
         Majority = "majority",
         /// All listed addresses must answer.
         Strict = "strict",

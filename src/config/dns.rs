@@ -7,8 +7,7 @@ use std::time::Duration;
 use super::macros::{with_unset, words};
 
 with_unset! {
-    /// The DNS settings. Unless noted, each field is the setting with the same name in
-    /// `dns_config`.
+    /// The DNS settings. Unless noted, each field holds the `dns_config` setting of the same name.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct DnsConfig {
         /// The listening addresses: `addresses.dns`, or `client_addr`.
@@ -22,9 +21,9 @@ with_unset! {
         pub alt_domain: Option<String>,
         /// Upstream DNS servers for names outside `domain` and `alt_domain`.
         pub recursors: Vec<SocketAddr>,
-        /// Whether any server may answer, and not only the leader.
+        /// Whether followers may answer as well as the leader.
         pub allow_stale: bool,
-        /// How out of date a follower's data may be when the follower answers a DNS query.
+        /// The maximum staleness of a follower's data when that follower answers a DNS query.
         pub max_stale: Duration,
         /// The TTL of answers about nodes.
         pub node_ttl: Duration,

@@ -48,8 +48,8 @@ pub enum ConfigError {
         /// The system's error.
         why: String,
     },
-    /// A file has an unknown extension. The message follows Consul's, but lists the formats that
-    /// Quorate supports.
+    /// A file has an unknown extension. The message is modelled on Consul's, but lists the formats
+    /// that Quorate supports.
     #[error(
         "file {path} has unknown extension; must be .hcl, .json or .toml, or config format must be set"
     )]

@@ -23,8 +23,8 @@ pub(super) struct Found {
     format: Format,
 }
 
-/// Expands `paths` to configuration files. A directory yields its files with known extensions,
-/// sorted by name. If a format is given, every file is read in that format.
+/// Expands `paths` into a list of configuration files. From a directory, takes the files that have
+/// a known extension, sorted by name. If a format is given, every file is read in that format.
 pub(super) fn find(paths: &[PathBuf], format: Option<Format>, report: &mut Report) -> Vec<Found> {
     let mut found = Vec::new();
     for path in paths {

@@ -85,8 +85,8 @@ pub struct HttpConfig {
     pub default_wait: Duration,
     /// Maximum wait of a blocking query.
     pub max_wait: Duration,
-    /// How stale node and service data may be when a request specifies neither `?stale` nor
-    /// `?consistent`. If zero, such requests go to the leader.
+    /// The maximum staleness of node and service data, for requests that specify neither `?stale`
+    /// nor `?consistent`. If the limit is zero, such requests go to the leader.
     pub discovery_max_stale: Duration,
     /// Whether profiles are served at `/debug/pprof/`.
     pub enable_debug: bool,

@@ -1,5 +1,5 @@
-//! Tells whether a `retry_join` or `start_join` entry is an address or a `provider=...` string.
-//! Both configuration validation and the running agent use this.
+//! Classifies a `retry_join` or `start_join` entry as either an address or a `provider=...` string.
+//! Both configuration validation and the running agent use this module.
 
 use crate::types::{Address, AddressError};
 

@@ -20,7 +20,7 @@ pub(super) struct Machine {
     /// The addresses of the machine's network interfaces, as the operating system lists them.
     pub(super) interfaces: Vec<Interface>,
     /// Whether this is the made-up machine that `quorate validate` uses. If so, an address template
-    /// such as `{{ GetPrivateIP }}` produces an address even if it matches no interface.
+    /// such as `{{ GetPrivateIP }}` produces an address even if no interface matches the template.
     pub(super) is_placeholder: bool,
 }
 
@@ -61,7 +61,7 @@ impl Machine {
         }
     }
 
-    /// Expands the address templates in a string, such as `{{ GetPrivateIP }}`. A template that
+    /// Expands each address template, such as `{{ GetPrivateIP }}`, in `text`. A template that
     /// matches no interface expands to nothing.
     ///
     /// # Errors
@@ -78,8 +78,8 @@ impl Machine {
         })
     }
 
-    /// Returns the error message for an address template, such as `{{ GetPrivateIP }}`, that
-    /// matched no network interface. The message is worded to follow the prefix `KEY = VALUE`.
+    /// Returns the error message to use when no network interface matches an address template such
+    /// as `{{ GetPrivateIP }}`. The message is worded to come after the prefix `KEY = VALUE`.
     pub(super) fn no_match_reason(&self) -> String {
         let addrs = self.interfaces.iter();
         let addrs: Vec<String> = addrs
@@ -177,8 +177,8 @@ fn interface(
     }
 }
 
-/// Returns the flags of each network interface, by name. This avoids `/sys/class/net`, which may
-/// list the interfaces of another network namespace.
+/// Maps the name of each network interface to its flags. This does not read `/sys/class/net`,
+/// because that directory may list the interfaces of another network namespace.
 fn flags() -> BTreeMap<String, Flags> {
     let found = getifaddrs().into_iter().flatten();
     found.map(|one| (one.interface_name, one.flags)).collect()

@@ -1,7 +1,7 @@
 //! Macros that declare the types of a configuration.
 
-/// Declares a configuration struct with a constructor named `unset`. The constructor creates the
-/// blank struct that the settings are then applied to. A field declared as `name: Type = expr`
+/// Declares a configuration struct with a constructor named `unset`. The constructor creates a
+/// blank struct, ready for the settings to be applied. A field declared as `name: Type = expr`
 /// starts as `expr`. Other fields start with their type's default.
 ///
 /// The struct does not implement `Default`, because that would make the blank value public. The
@@ -18,8 +18,8 @@ macro_rules! with_unset {
         }
 
         impl $name {
-            /// Creates the blank struct that the settings are then applied to. Returns `None` if a
-            /// field's initial value fails to parse, which is a bug.
+            /// Creates a blank struct, ready for the settings to be applied. Returns `None` if a
+            /// field's initial value fails to parse. Such a failure is a bug.
             pub(super) fn unset() -> Option<Self> {
                 Some(Self { $($field: with_unset!(@value $($value)?),)+ })
             }

@@ -21,8 +21,8 @@ pub(super) fn query(text: &str) -> String {
     quorate_providers::redact_as(text, HIDDEN)
 }
 
-/// Redacts credentials in the error message `why`, by replacing each occurrence of `value` with its
-/// redacted form.
+/// Redacts credentials in the error message `why`. Each occurrence of `value` is replaced with a
+/// redacted copy of `value`.
 pub(super) fn phrase(why: &str, value: &str) -> String {
     let shown = query(value);
     if shown == value || value.is_empty() {

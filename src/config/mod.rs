@@ -1,6 +1,6 @@
-//! Loads an agent's configuration. Defaults, files and flags are parsed, merged with the `figment`
-//! crate, and validated into a [`Config`]. The table of settings ([`SETTINGS`]) defines their
-//! names.
+//! Loads an agent's configuration. It parses defaults, files and flags, merges them with the
+//! `figment` crate, and validates the result to produce a [`Config`]. The [`SETTINGS`] table
+//! defines the name of every setting.
 //!
 //! Precedence, merge rules, names, defaults and messages follow Consul. Environment variables are
 //! not read. An unsupported Consul setting causes a warning, or an error if ignoring it would be
@@ -79,8 +79,8 @@ pub struct Loaded {
     pub warnings: Vec<String>,
 }
 
-/// Loads the configuration from the agent's flags and the files that they name. `matches` is the
-/// result of parsing the arguments with [`command()`].
+/// Loads the configuration from the agent's flags and from the files named in those flags.
+/// `matches` is the result of parsing the arguments with [`command()`].
 ///
 /// # Errors
 /// Every error in the configuration.

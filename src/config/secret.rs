@@ -1,4 +1,4 @@
-//! A wrapper for the gossip encryption key that keeps the key from being printed.
+//! Wraps the gossip encryption key so that it is not printed.
 
 use std::fmt;
 

@@ -16,8 +16,8 @@ use clap::{Arg, ArgAction, Command};
 
 use crate::config::{nearest, parse_switch};
 
-/// An invalid command-line flag. If Go's `flag` package reports the same mistake, the message
-/// starts with Go's text.
+/// An invalid command-line flag. If Go's `flag` package has an error for the same mistake, this
+/// error's message starts with Go's wording.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FlagError {
     /// The command has no such flag.
@@ -252,7 +252,7 @@ fn why_invalid(arg: &Arg, value: &OsStr) -> Option<String> {
     Some(match error.source() {
         Some(why) if why.is::<std::num::ParseIntError>() => format!("{why}; expected an integer"),
         Some(why) => why.to_string(),
-        // The value is an empty path or is not UTF-8. Let clap report that later.
+        // The value is an empty path or is not UTF-8. Let clap report the error later.
         None if possible.is_empty() => return None,
         None => format!("expected one of {}", possible.join(", ")),
     })

@@ -1,7 +1,7 @@
 //! `discover addrs`: imitates the CLI of go-discover, the library behind Consul's cloud auto-join.
 //!
-//! The arguments are joined with spaces into one `provider=...` string. The addresses found are
-//! printed on one line, which may be empty. Logs go to standard error unless `-q` is given.
+//! The arguments are joined with spaces into one `provider=...` string. The resulting addresses are
+//! printed on one line. That line may be empty. Logs go to standard error unless `-q` is given.
 //!
 //! Unlike go-discover, this command always prints errors. It also exits with code 3 if the result
 //! is incomplete, for example because one region could not be read.

@@ -42,8 +42,8 @@ fn line(instance: &Instance, fate: &Fate) -> String {
     }
 }
 
-/// Describes what discovery did with a cloud instance. Returns a label, such as `kept`, and the
-/// reason if the instance was not kept.
+/// Describes what discovery did with a cloud instance. Returns a label, such as `kept`. If the
+/// instance was not kept, also returns the reason.
 pub(super) fn fate(fate: &Fate) -> (&'static str, Option<&str>) {
     match fate {
         Fate::Kept(_) => ("kept", None),

@@ -23,8 +23,8 @@ pub(super) fn list(world: &mut World) {
 /// If the provider does not exist. The error suggests similar names.
 pub(super) fn one(name: &str, world: &mut World) -> Result<(), Failure> {
     let Some(provider) = PROVIDERS.iter().find(|provider| provider.name() == name) else {
-        // The parser already has an error message for an unknown provider. Trigger it by parsing
-        // `provider=<name>`.
+        // The parser already has an error message for an unknown provider. Get that message by
+        // parsing `provider=<name>`.
         let quoted = name.replace(['"', '\\'], "");
         let refused = Query::parse(&format!("provider=\"{quoted}\""));
         let why = refused.map_or_else(|error| error.to_string(), |query| query.to_string());

@@ -117,8 +117,8 @@ impl<'a> Lookups<'a> {
         }
     }
 
-    /// Prefixes `line` with a label such as `string 2:`, to show which `provider=...` argument it
-    /// is about. Adds no label if there is only one argument.
+    /// Prefixes `line` with a label, such as `string 2:`, to identify the `provider=...` argument
+    /// that the line is about. Adds no label if there is only one argument.
     fn named(&self, finished: &Finished<'_>, line: String) -> String {
         if self.texts.len() > 1 {
             format!("string {}: {line}", finished.index + 1)
@@ -128,8 +128,8 @@ impl<'a> Lookups<'a> {
     }
 }
 
-/// Returns the error messages for an address lookup. A successful lookup also produces messages if
-/// it could not read a cloud region or found no address.
+/// Returns the error messages for an address lookup. Even a lookup that did not fail can have
+/// messages: a cloud region may have been unreadable, or the result may be empty.
 pub(super) fn problems(finished: &Finished<'_>) -> Vec<String> {
     match &finished.outcome {
         Outcome::Refused(error) => vec![query_error(finished.text, error)],

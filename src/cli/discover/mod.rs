@@ -104,7 +104,7 @@ struct Output {
     quiet: bool,
 }
 
-/// Totals over all lookups, which determine the exit code.
+/// Totals over all lookups. These totals determine the exit code.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 struct Count {
     /// How many distinct addresses were found.
@@ -112,7 +112,7 @@ struct Count {
     /// How many lookups returned an answer, complete or not.
     answered: usize,
     /// Number of failures. A failed lookup counts once. An incomplete lookup counts once for each
-    /// part, such as a region, that it could not read.
+    /// unreadable part, such as a region.
     missing: usize,
 }
 
@@ -129,8 +129,8 @@ impl Count {
         }
     }
 
-    /// Returns the exit code of `quorate discover`. Finding fewer than `at_least` addresses takes
-    /// precedence over a partial result.
+    /// Returns the exit code of `quorate discover`. If the result is partial and also has fewer
+    /// than `at_least` addresses, the code for too few addresses is used.
     const fn code(self, at_least: usize) -> u8 {
         if self.answered == 0 {
             FAILED
@@ -208,8 +208,8 @@ impl Discover {
         }
     }
 
-    /// Fails if an option was given that `discover addrs` does not support. That command imitates
-    /// the go-discover tool, which lacks these options.
+    /// Rejects the options that `discover addrs` does not support. That command imitates the
+    /// go-discover tool, and go-discover lacks these options.
     fn check_addrs_options(&self) -> Result<(), Failure> {
         let unsupported = [
             (self.offline.parse, "-parse"),

@@ -43,8 +43,8 @@ fn names_provider(word: &str) -> bool {
     }
 }
 
-/// Prepares a command-line word for use in a `provider=...` string by restoring quotes that the
-/// shell removed: `tag_value=a b` becomes `tag_value="a b"`.
+/// Prepares a command-line word for use in a `provider=...` string. Restores any quotes that the
+/// shell removed, so `tag_value=a b` becomes `tag_value="a b"`.
 fn piece(word: &str) -> String {
     if read_pairs(word).is_ok() {
         return word.to_owned();

@@ -55,8 +55,8 @@ pub(in crate::cli) struct Get {
 }
 
 impl Get {
-    /// Reads the requested keys and prints them. Fails if a single requested key does not exist.
-    /// Listing a prefix that has no keys is not an error.
+    /// Reads the requested keys and prints them. A request for one key fails if that key does not
+    /// exist. Listing a prefix that has no keys is not an error.
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         let key = one_key(&self.args)?;
         if key.is_empty() && !self.recurse && !self.keys {

@@ -1,5 +1,5 @@
-//! Runs the child process of `quorate lock`. Stopping the child also stops the processes that it
-//! spawned.
+//! Runs the child process of `quorate lock`. Stopping the child also stops any processes that the
+//! child spawned.
 
 use std::io::{self, IsTerminal as _};
 use std::process::{ExitStatus, Stdio};
@@ -10,8 +10,7 @@ use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
-/// How long the child process gets to exit after SIGTERM before it is killed. Consul uses the same
-/// value.
+/// How long to wait after SIGTERM before killing the child process. Consul uses the same delay.
 const GRACE: Duration = Duration::from_secs(5);
 /// How often to poll whether all processes in the child's process group have exited. Polling is
 /// needed because the group may contain grandchildren, and `wait` works only on direct children.
@@ -29,8 +28,9 @@ impl Child {
         if !passes_stdin {
             command.stdin(Stdio::null());
         }
-        // Give the child its own process group, unless it needs to read from the terminal. Only the
-        // foreground process group can read from a terminal.
+        // Give the child its own process group, unless the child needs to read from the terminal. A
+        // new group would be in the background, and only the foreground group can read from a
+        // terminal.
         let has_own_group = !(passes_stdin && io::stdin().is_terminal());
         if has_own_group {
             command.process_group(0);
@@ -48,8 +48,9 @@ impl Child {
         })
     }
 
-    /// Waits for the child to exit, and forwards SIGHUP to it meanwhile. Otherwise, closing the
-    /// terminal would kill only `quorate lock`, and the child would keep running without the lock.
+    /// Waits for the child to exit, and forwards SIGHUP to it meanwhile. Without this forwarding,
+    /// closing the terminal would kill only `quorate lock`, and the child would keep running
+    /// without the lock.
     pub(super) async fn wait(&mut self) -> io::Result<ExitStatus> {
         let mut hangup = signal(SignalKind::hangup())?;
         loop {
@@ -60,8 +61,8 @@ impl Child {
         }
     }
 
-    /// Stops the child, along with its process group if it has its own. Sends SIGTERM first, then
-    /// SIGKILL if any of those processes outlives [`GRACE`].
+    /// Stops the child. If the child has its own process group, stops the whole group. Sends
+    /// SIGTERM first, then SIGKILL if any of those processes outlives [`GRACE`].
     pub(super) async fn stop(mut self) {
         self.send(Signal::TERM);
         let ending = async {

@@ -26,11 +26,12 @@ const LOCK_FLAGS: u64 = 0x2ddc_cbc0_58a5_0c18;
 const SEMAPHORE_FLAGS: u64 = 0xe0f6_9a2b_aa41_4de0;
 /// The session's TTL. As in Consul.
 const TTL: Duration = Duration::from_secs(15);
-/// How long a read of the lock's key waits for a change before it returns. Consul uses the same
-/// value.
+/// The maximum time to wait for a change during one blocking read of the lock's key. Consul uses
+/// the same duration.
 const WAIT: &str = "15s";
-/// How long to wait before retrying a failed request or a refused attempt to lock. The servers
-/// refuse to lock a key for a while after its holder's session has ended (the "lock delay").
+/// The delay before a retry, after a request fails or an attempt to lock is refused. Once a lock
+/// holder's session ends, the servers keep refusing to lock that key for a while (the "lock
+/// delay").
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Why a lock cannot be used.

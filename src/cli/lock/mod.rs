@@ -1,5 +1,5 @@
-//! `lock`: runs a program while holding a cluster-wide lock. With `-n`, the lock is a semaphore
-//! that admits that many holders.
+//! `lock`: runs a program while holding a cluster-wide lock. With `-n COUNT`, the lock is a
+//! semaphore that admits up to `COUNT` holders.
 //!
 //! If the lock is lost, the program is stopped, because another holder may already be running.
 

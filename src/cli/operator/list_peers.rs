@@ -78,7 +78,8 @@ fn last_index(server: &RaftServerJson) -> Option<u64> {
     Some(server.last_index).filter(|index| *index > 0)
 }
 
-/// How many log entries `server` is behind the leader, if the last index of both is known.
+/// Returns how far `server` trails the leader, in log entries. Returns `None` unless both of their
+/// last log indexes are known.
 fn lag(server: &RaftServerJson, leader: Option<&RaftServerJson>) -> Option<String> {
     let leader = leader.filter(|_| !server.leader)?;
     let behind = last_index(leader)?.saturating_sub(last_index(server)?);

@@ -1,7 +1,8 @@
 //! `operator raft recover`: recovers a cluster that has lost its quorum for good.
 //!
-//! The command works on the data directory of a stopped server. It prints the stored state, what
-//! the recovery would lose, and the planned steps. Nothing is changed without `--apply`.
+//! The command operates on the data directory of a stopped server. It prints three things: the
+//! stored state, what the recovery would lose, and the planned steps. Nothing is changed without
+//! `--apply`.
 
 use std::path::PathBuf;
 

@@ -59,8 +59,8 @@ impl Save {
         Ok(())
     }
 
-    /// Downloads a snapshot to `unverified`, verifies it, and renames it to `path`. Returns the
-    /// snapshot's raft index.
+    /// Downloads a snapshot to the path `unverified`, verifies the file, and renames it to `path`.
+    /// Returns the snapshot's raft index.
     async fn download(&self, client: &Client, unverified: &Path, path: &Path) -> io::Result<u64> {
         // Refuse a `path` that is not a regular file. Otherwise, the rename below could replace a
         // device such as `/dev/stdout`.

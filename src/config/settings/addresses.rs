@@ -109,8 +109,8 @@ fn advertise_addr(it: &mut Reader<'_>) -> Option<IpAddr> {
         }
         Ok(addr)
     });
-    // If `bind_addr` or `advertise_addr` was invalid, do not pick an address automatically. Picking
-    // can fail too, which would add a second, misleading error.
+    // If `bind_addr` or `advertise_addr` was invalid, do not pick an address automatically. That
+    // attempt could fail too, and add a second, misleading error.
     let is_valid = !it.report.is_invalid("bind_addr") && !it.report.is_invalid(it.setting.key);
     given.or_else(|| is_valid.then(|| choose_advertise(it, it.config.bind_addr)))
 }
@@ -207,8 +207,8 @@ fn optional_port(it: &mut Reader<'_>) -> Option<u16> {
     (it.value()?.to_i128()? >= 0).then(|| u16::read(it).unwrap_or_default())
 }
 
-/// Reads `ports.https`. Without a certificate, the port stays closed. That is an error if plain
-/// HTTP is also disabled, and a warning otherwise.
+/// Reads `ports.https`. Without a certificate, the port stays closed. A missing certificate is an
+/// error if plain HTTP is also disabled, and a warning otherwise.
 fn https_port(it: &mut Reader<'_>) -> Option<u16> {
     const NO_CERTIFICATE: &str = "needs a certificate; set cert_file and key_file in tls.https";
     let port = optional_port(it).filter(|port| *port > 0)?;

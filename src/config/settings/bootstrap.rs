@@ -8,7 +8,8 @@ use crate::bootstrap::MEMBERS_MAX;
 use crate::config::merged::plain_text;
 use crate::config::{BootstrapSafety, ConfigError, Mode};
 
-/// The Consul page on how many servers to run. Warnings about the cluster size link to it.
+/// The URL of Consul's advice about how many servers to run. It is included in warnings about the
+/// cluster size.
 const SIZES_PAGE: &str =
     "https://developer.hashicorp.com/consul/docs/reference/architecture/capacity";
 

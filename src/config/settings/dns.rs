@@ -110,8 +110,8 @@ fn recursors(it: &mut Reader<'_>) -> Option<Vec<SocketAddr>> {
 }
 
 /// Resolves `host` or `host:port`, preferring IPv4 as Consul does. A failure is only a warning,
-/// because this agent may itself be the machine's DNS server. In that case no name resolves until
-/// the agent has started.
+/// because this agent may itself be the machine's DNS server. On such a machine, names cannot be
+/// resolved until the agent has started.
 fn resolve_recursor(it: &mut Reader<'_>, text: &str) -> Option<SocketAddr> {
     if it.machine.is_placeholder {
         return None;

@@ -1,5 +1,5 @@
-//! Traits for the types of `Config` fields. A field's type determines which values its setting
-//! accepts, and how they are parsed and displayed.
+//! Traits for the types of `Config` fields. A field's type determines which values the setting
+//! accepts, and how those values are parsed and displayed.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -20,10 +20,10 @@ use crate::tls::MinVersion;
 use crate::types::duration::format_short;
 use crate::types::{Datacenter, NodeId, NodeName};
 
-/// Implemented by every type that stores a setting in `Config`.
+/// Implemented by the type of every `Config` field that stores a setting.
 pub(super) trait Field {
-    /// The kind of value, such as an integer or a list, that files and flags must supply for this
-    /// type.
+    /// The kind of value that files and flags must supply for this type: for example, an integer or
+    /// a list.
     const KIND: Kind;
 
     /// The value as it would be written in a JSON file, with secrets masked.

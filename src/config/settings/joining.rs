@@ -8,7 +8,7 @@ use super::reader::{Reader, duration};
 use crate::config::{GossipKey, JoinSource, Texts};
 
 /// Maximum number of extra gossip keys in `encrypt_accept`. Each key adds a decryption attempt per
-/// datagram. Rotating keys needs only one extra key, so a long list means that old keys were never
+/// datagram. Key rotation needs only one extra key, so a long list means that old keys were never
 /// removed.
 const ACCEPTED_MAX: usize = 8;
 

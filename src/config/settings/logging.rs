@@ -6,8 +6,7 @@ use super::reader::{COUNT_MAX, Reader};
 use crate::config::{Config, LogLevel};
 use crate::telemetry::Facility;
 
-/// Upper bound for the `log_rotate_bytes` setting. 16 TiB is more than any disk used for logs will
-/// hold.
+/// Upper bound for the `log_rotate_bytes` setting: 16 TiB. No disk for logs will hold that much.
 const ROTATE_BYTES_MAX: i64 = 1 << 44;
 
 settings! {

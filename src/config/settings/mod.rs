@@ -15,9 +15,10 @@
 /// "name.in.files" => field.of.config = read, flag("name"), default("1s"), reloaded;
 /// ```
 ///
-/// `read` gets the [`Reader`] and returns the value to store, or `None` to leave the field as it is
-/// in [`Config::unset`]. Without `= read`, [`field::Plain`] reads the value. The options after it
-/// are methods of [`Setting`]. Rows are read in order, so a row can use the fields of earlier rows.
+/// `read` receives the [`Reader`] and returns the value to store. If it returns `None`, the field
+/// keeps its value from [`Config::unset`]. Without `= read`, [`field::Plain`] reads the value. The
+/// remaining options, such as `flag`, are methods of [`Setting`]. Rows are read in order, so a row
+/// can use the fields of earlier rows.
 macro_rules! settings {
     (@read $it:ident) => { super::field::Plain::read($it) };
     (@read $it:ident $read:expr) => {{
@@ -183,7 +184,7 @@ pub(super) fn by_former(name: &str) -> Option<&'static Setting> {
     all().find(|setting| setting.former.contains(&name))
 }
 
-/// Returns whether `key` names a block that contains settings, such as `dns_config`.
+/// Returns whether `key` names a block of settings. For example, `dns_config` is such a block.
 pub(super) fn is_block(key: &str) -> bool {
     all().any(|setting| {
         let rest = setting.key.strip_prefix(key);

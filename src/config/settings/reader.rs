@@ -64,7 +64,7 @@ impl<'a> Reader<'a> {
         self.accept(value, number.ok_or(why))
     }
 
-    /// Reads a limit. Zero means no limit, and so does a negative number, as in Consul.
+    /// Reads a limit. As in Consul, zero and negative numbers mean no limit.
     pub(super) fn limit<T: TryFrom<i64> + Default>(&mut self) -> Option<T> {
         if self.value()?.to_i128()? < 0 {
             return Some(T::default());
@@ -89,9 +89,9 @@ impl<'a> Reader<'a> {
         self.accept(self.value()?, parse(self.text().unwrap_or_default()))
     }
 
-    /// Expands address templates such as `{{ GetPrivateIP }}`, then parses the result like
-    /// [`parse`](Self::parse). If the expansion is empty, the setting counts as absent, as in
-    /// Consul. A warning is also reported.
+    /// Expands address templates such as `{{ GetPrivateIP }}`, then parses the result as
+    /// [`parse`](Self::parse) does. An empty expansion causes a warning. As in Consul, the setting
+    /// then counts as absent.
     pub(super) fn template<T>(&mut self, parse: impl Fn(&str) -> Result<T, String>) -> Option<T> {
         let (value, text) = (self.value()?, self.text()?);
         let expanded = self.accept(value, self.machine.expand(text))?;
