@@ -1,5 +1,5 @@
-//! The agent: wires all modules together according to its configuration, and executes the decisions
-//! of the join, bootstrap and autopilot logic.
+//! The agent. It wires all modules together according to its configuration, and executes the
+//! decisions of the join, bootstrap and autopilot logic.
 //!
 //! ```text
 //! sources --> join engine --> gossip --> bootstrap rules --> raft --> leader's duties

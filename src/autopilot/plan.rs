@@ -78,7 +78,7 @@ fn keeps_quorum_counting(view: &View, without: &Peer, counts: impl Fn(&Peer) -> 
     rest().filter(is_there).count() * 2 > rest().count()
 }
 
-/// Whether a voter has announced that it is leaving but still responds. The voter may be the leader
+/// Whether a voter still responds after announcing that it is leaving. The voter may be the leader
 /// itself.
 fn is_leaving_but_responsive(view: &View, peer: &Peer) -> bool {
     let status = view.server(peer.raft_id).map(|server| server.status);
@@ -109,8 +109,8 @@ pub(super) fn update(view: &View) -> Option<Duty> {
         .map(|server| Duty::Update(server.clone()))
 }
 
-/// Adds a live server that is not in the raft configuration as a learner, unless the server belongs
-/// to another cluster or an operator removed it.
+/// Adds a live server as a learner if it is not in the raft configuration. Skips servers that
+/// belong to another cluster or were removed by an operator.
 pub(super) fn addition(view: &View) -> Option<Duty> {
     let is_new = |server: &&Server| {
         view.peer(server.raft_id).is_none() && !view.removed.contains(&server.raft_id)

@@ -6,15 +6,16 @@ use std::time::Duration;
 use super::ServerHealth;
 use crate::types::RaftId;
 
-/// When each server's health last changed. The caller supplies times from one monotonic clock.
+/// The time of each server's last health change. The caller supplies times from one monotonic
+/// clock.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stability {
     servers: BTreeMap<RaftId, (bool, Duration)>,
 }
 
 impl Stability {
-    /// Records each server's current health, and the time if its health changed. Forgets servers
-    /// that are not in `health`.
+    /// Records each server's current health. If the health changed, also records the time. Forgets
+    /// servers that are not in `health`.
     pub fn observe(&mut self, now: Duration, health: &[ServerHealth]) {
         let entry = |server: &ServerHealth| {
             let id = server.raft_id;

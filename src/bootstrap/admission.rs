@@ -39,17 +39,17 @@ pub enum Shut {
     /// This server has discovered a second cluster besides the sender's, so it joins neither.
     #[error("this server has also discovered cluster {0}")]
     Ambiguous(ClusterId),
-    /// This server is taking part in an unfinished bootstrap of the given cluster, which keeps it
-    /// from accepting this raft message.
+    /// This server cannot accept the raft message, because the server is taking part in an
+    /// unfinished bootstrap of the given cluster.
     #[error("this server is taking part in the bootstrap of cluster {0}")]
     Bound(ClusterId),
     /// This server has refused the attempt to bootstrap the sender's cluster (rule 9 of
     /// `src/docs/one-cluster.md`).
     #[error("this server refused the bootstrap of cluster {0}")]
     Refused(ClusterId),
-    /// The sender's cluster is not known to have committed an entry yet. Until then, only the
-    /// cluster's initial voters may accept its messages, and this server has not agreed to be a
-    /// voter.
+    /// The sender's cluster is not known to have committed an entry yet. Until that first commit,
+    /// only the initial voters may accept the cluster's messages, and this server has not agreed to
+    /// be a voter.
     #[error("this server is not a member of the proposed cluster {0}")]
     NotMember(ClusterId),
     /// This server has raft data, but no record of which cluster the data belongs to.
@@ -60,8 +60,9 @@ pub enum Shut {
 /// Decides whether an incoming raft message may be delivered.
 ///
 /// Until a new cluster has committed its first entry, only its initial voters accept its messages.
-/// Each must have promised to support the bootstrap, and must not have refused it since. Other
-/// servers accept the messages only after that commit (rules 8 and 9 of `src/docs/one-cluster.md`).
+/// Each of those voters must have promised to support the bootstrap, and must not have withdrawn
+/// that support since. Other servers accept the messages only after that commit (rules 8 and 9 of
+/// `src/docs/one-cluster.md`).
 pub fn admit(ledger: &Ledger, own: RaftId, raft: Raft, speech: Speech) -> Admission {
     match ledger.seat() {
         Seat::Member(cluster) if *cluster == speech.cluster => Admission::Open,

@@ -1,8 +1,9 @@
 //! Handles bootstrap requests from other servers.
 //!
 //! Implements the receiver's side of [rules 7 to 9](crate::docs::one_cluster). Some responses are
-//! binding, such as a promise to support one proposed cluster and no other. They come with new
-//! bootstrap state (a [`Ledger`]), which must be on disk before the response is sent.
+//! binding, such as a promise to support one proposed cluster and no other. A binding response
+//! comes with new bootstrap state (a [`Ledger`]). That state must be on disk before the response is
+//! sent.
 
 use super::{
     Answer, Ballot, Expectation, Fate, Ledger, Message, No, Proposal, Raft, Says, Seat, View,
@@ -100,8 +101,8 @@ fn state_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     }
 }
 
-/// Checks a proposed cluster against this server's configuration, its ids and what it knows of
-/// other servers. If they conflict, returns the reason to decline the proposal.
+/// Checks a proposed cluster against this server's configuration, ids and knowledge of other
+/// servers. If the proposal conflicts with any of these, returns the reason to decline it.
 fn config_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     let own = &view.own.server;
     if let Some(cluster) = view.clusters().into_keys().next() {
@@ -129,9 +130,9 @@ fn config_conflict(view: &View, proposal: &Proposal) -> Option<No> {
     (!view.ledger.has_room(proposal.ballot.proposer, true)).then_some(No::Full)
 }
 
-/// Whether the server that proposes the new cluster is in the gossip member list, with the same
-/// raft id. Without this check, a forged request could leave this server waiting for a proposer
-/// that does not exist. A real proposer retries, and succeeds once gossip has caught up.
+/// Whether the proposer is in the gossip member list, with the same raft id as in the proposal.
+/// Without this check, a forged request could leave this server waiting for a proposer that does
+/// not exist. A real proposer retries, and succeeds once gossip has caught up.
 fn knows_proposer(view: &View, proposal: &Proposal) -> bool {
     proposal
         .proposer()
@@ -142,8 +143,9 @@ fn knows_proposer(view: &View, proposal: &Proposal) -> bool {
 /// Reports what this server knows about a proposal for a new cluster (rule 9 of
 /// `src/docs/one-cluster.md`).
 ///
-/// Answering can abort the proposal, which needs the agreement of every proposed voter. If this
-/// server is a proposed voter and has not agreed yet, it records that it will never agree.
+/// Answering can abort the proposal, because a proposal needs the agreement of every proposed
+/// voter. If this server is a proposed voter and has not agreed yet, it records that it will never
+/// agree.
 fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
     let ledger = &view.ledger;
     match ledger.seat() {
@@ -170,8 +172,8 @@ fn proposal_status(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
     }
 }
 
-/// Returns whether this server may veto a proposed cluster. It must be one of the proposed voters.
-/// Even a voter has no veto if:
+/// Returns whether this server may veto a proposed cluster. The server must be one of the proposed
+/// voters. Even a voter has no veto if:
 ///
 /// - It made the proposal itself.
 /// - It has lost its bootstrap state (the [`Ledger`]), so it may have forgotten that it agreed.

@@ -6,11 +6,11 @@
 //!
 //! The proposed cluster can commit its first entry only if a quorum of its members (the initial
 //! voters) accept its raft messages. When the proposer stops responding, a member may *refuse* the
-//! proposal: it rejects those messages unless the cluster commits without it.
+//! proposal. The member then rejects those messages unless the cluster commits without that member.
 //!
-//! If so many members refuse that no quorum is left (two of three, for example), the cluster can
+//! If too many members refuse (two of three, for example), no quorum is left. The cluster can then
 //! never commit, whichever servers return later. If instead a quorum has accepted raft messages,
-//! too few members remain to stop the cluster, so they may withdraw their refusals.
+//! the remaining members are too few to stop the cluster, so they may withdraw their refusals.
 //!
 //! Raft is initialised only after every member has promised its support. So a member that has not
 //! promised yet can abort the proposal alone, by declaring that it never will.
@@ -117,9 +117,9 @@ fn ask(case: &Case<'_>) -> Option<Decision> {
     (!unasked.is_empty()).then_some(Decision::Ask(unasked))
 }
 
-/// Withdraws this server's support from a bootstrap proposal whose proposer does not respond.
-/// Applies only if no proposed voter is known to have started raft, because such a server could
-/// still complete the bootstrap.
+/// Withdraws this server's support from a bootstrap proposal whose proposer does not respond. Does
+/// not apply if any proposed voter is known to have started raft, because that voter could still
+/// complete the bootstrap.
 fn refuse(case: &Case<'_>) -> Option<Decision> {
     let is_member = case.proposal.has(case.own());
     let may = case.has_only_promised && is_member && !case.has_refused && case.started_raft() == 0;
@@ -149,9 +149,9 @@ impl Case<'_> {
             .count()
     }
 
-    /// Counts the other proposed voters that have started raft for the new cluster. The server that
-    /// proposed the cluster always starts first. If any voter has started, that server therefore
-    /// counts even without responding.
+    /// Counts the other proposed voters that have started raft for the new cluster. The proposer
+    /// always starts first. So if any voter has started, the proposer is counted too, even if it
+    /// did not respond.
     fn started_raft(&self) -> usize {
         let proposer = self.proposal.ballot.proposer;
         let started = self
@@ -169,8 +169,8 @@ impl Case<'_> {
         self.count(Fate::Committed) > 0 || self.view.clusters().contains_key(&self.proposal.cluster)
     }
 
-    /// Returns whether the server that proposed the cluster is effectively gone. Either it did not
-    /// answer a query, or it has lost its data and forgotten the proposal.
+    /// Returns whether the proposer is effectively gone. Either it did not answer a query, or it
+    /// has lost its data and forgotten the proposal.
     fn is_proposer_silent(&self) -> bool {
         let proposer = self.proposal.ballot.proposer;
         matches!(

@@ -1,9 +1,9 @@
 //! Decides a server's next bootstrap step from everything it knows.
 //!
-//! The [rules](crate::docs::one_cluster) are tried in order, and the first that applies wins. The
-//! decision depends only on the `View`, so it can be repeated at any time. Rules 2 to 5 all mean
-//! "wait", so any order of them is safe; the most informative comes first. The `bound` module
-//! handles stalled bootstrap attempts (rule 9).
+//! The [rules](crate::docs::one_cluster) are tried in order, and the first applicable rule decides.
+//! The decision depends only on the `View`, so it can be repeated at any time. Rules 2 to 5 all
+//! mean "wait", so they are safe in any order; the most informative rule comes first. The `bound`
+//! module handles stalled bootstrap attempts (rule 9).
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ pub enum Decision {
     /// Propose a new cluster (rule 6 of `src/docs/one-cluster.md`). The caller generates a cluster
     /// id, then starts a [`Tally`](super::Tally) to count the servers that agree.
     Propose(Draft),
-    /// Do not bootstrap; wait for this cluster's leader to add this server (rule 1 of
+    /// Do not bootstrap; wait until the leader of the given cluster adds this server (rule 1 of
     /// `src/docs/one-cluster.md`).
     Join(ClusterId),
     /// The bootstrap is complete: run as a member of this cluster.
@@ -58,8 +58,8 @@ pub enum Change {
     /// This server supports the proposed cluster again. It had withdrawn its support to abort the
     /// bootstrap, but aborting is no longer possible (rule 9 of `src/docs/one-cluster.md`).
     Lifted(ClusterId),
-    /// The proposed cluster can never form, so this server stops taking part in its bootstrap (rule
-    /// 9 of `src/docs/one-cluster.md`).
+    /// The proposed cluster can never form, so this server stops taking part in that bootstrap
+    /// attempt (rule 9 of `src/docs/one-cluster.md`).
     Released(ClusterId),
 }
 
@@ -111,7 +111,7 @@ pub fn decide(view: &View) -> Decision {
 }
 
 /// Blocks the bootstrap if this server has raft data but has lost its bootstrap state (the
-/// [`Ledger`]). It may already belong to a cluster.
+/// [`Ledger`]). Such a server may already belong to a cluster.
 fn lost(view: &View) -> Option<Decision> {
     view.is_lost()
         .then_some(Decision::Wait(Waiting::LedgerLost))
@@ -120,8 +120,8 @@ fn lost(view: &View) -> Option<Decision> {
 /// Records on disk that a cluster exists, so that this server never bootstraps a second cluster
 /// (rule 1 of `src/docs/one-cluster.md`).
 ///
-/// The record is permanent, so it requires a report from one of the cluster's own servers. Indirect
-/// evidence of a cluster also prevents a bootstrap, but is not saved.
+/// The record is permanent, so it is written only after a report from one of the cluster's own
+/// servers. Indirect evidence of a cluster also prevents a bootstrap, but is not saved.
 fn remember(view: &View) -> Option<Decision> {
     view.clusters()
         .into_iter()
@@ -149,8 +149,8 @@ fn resume(view: &View) -> Option<Decision> {
     }
 }
 
-/// Rule 1 of `src/docs/one-cluster.md`: if one cluster is known, join it. If several are known,
-/// join none.
+/// Joins the known cluster if there is exactly one. If several are known, joins none (rule 1 of
+/// `src/docs/one-cluster.md`).
 fn join(view: &View) -> Option<Decision> {
     let clusters: Vec<ClusterId> = view.clusters().into_keys().collect();
     match clusters.as_slice() {
@@ -168,8 +168,8 @@ fn not_asked(view: &View) -> Option<Decision> {
     (!is_set).then_some(Decision::Wait(Waiting::NotAsked))
 }
 
-/// Queries each live server whose bootstrap state is unknown or stale. A server counts as
-/// [free to bootstrap](Standing::Blank) only if it reports that state itself.
+/// Queries each live server whose bootstrap state is unknown or stale. A server counts as being [in
+/// no cluster or bootstrap attempt](Standing::Blank) only if it reports that state itself.
 fn ask(view: &View) -> Option<Decision> {
     let unasked: Vec<Question> = view
         .alive()
@@ -225,8 +225,8 @@ fn in_progress(view: &View) -> Option<Decision> {
     })
 }
 
-/// Rule 2 of `src/docs/one-cluster.md`: waits until at least `bootstrap_expect` servers are
-/// available as initial members.
+/// Waits until at least `bootstrap_expect` servers are available as initial members (rule 2 of
+/// `src/docs/one-cluster.md`).
 fn too_few(view: &View) -> Option<Decision> {
     let Expectation::Servers(expect) = view.own.expectation else {
         return None;
@@ -236,10 +236,10 @@ fn too_few(view: &View) -> Option<Decision> {
     (!is_enough).then_some(Decision::Wait(Waiting::Servers { here, expect }))
 }
 
-/// Waits until a majority of servers report that they are [free to bootstrap](Standing::Blank)
-/// (rule 5 of `src/docs/one-cluster.md`). By default, each unreached `retry_join` address counts
-/// towards the total, because it may be a server. [`Safety::Strict`](super::Safety::Strict)
-/// requires all servers instead of a majority.
+/// Waits until a majority of servers report that they are [in no cluster or bootstrap
+/// attempt](Standing::Blank). By default, each unreached `retry_join` address counts towards the
+/// total, because it may be a server. [`Safety::Strict`](super::Safety::Strict) requires all
+/// servers instead of a majority. See rule 5 of `src/docs/one-cluster.md`.
 fn too_few_blank(view: &View) -> Option<Decision> {
     if view.is_enough(view.consent(), view.electorate()) {
         return None;
@@ -269,10 +269,10 @@ fn stand_by(view: &View) -> Option<Decision> {
     })
 }
 
-/// Drafts a proposal for a new cluster (rule 6 of `src/docs/one-cluster.md`, or rule 10 for
-/// `-bootstrap`). The initial voters are the first `bootstrap_expect` servers from `candidates`, so
-/// servers with the same view choose the same voters. Every server that is [free to
-/// bootstrap](Standing::Blank) is asked to agree, even if it is not one of those voters.
+/// Drafts a proposal for a new cluster. The initial voters are the first `bootstrap_expect` servers
+/// from `candidates`, so servers with the same view choose the same voters. Every server that is
+/// [in no cluster or bootstrap attempt](Standing::Blank) is asked to agree, even if it is not one
+/// of those voters. See rule 6 of `src/docs/one-cluster.md`, or rule 10 for `-bootstrap`.
 fn propose(view: &View) -> Decision {
     let (count, ask) = match view.own.expectation {
         Expectation::Nothing => return Decision::Wait(Waiting::NotAsked),
@@ -291,7 +291,7 @@ fn propose(view: &View) -> Decision {
 }
 
 /// Returns the servers that could be a new cluster's initial voters: this server, and the peers
-/// that are [free to bootstrap](Standing::Blank).
+/// that are [in no cluster or bootstrap attempt](Standing::Blank).
 ///
 /// Servers that share this server's `bootstrap_expect` come first. Servers without the setting
 /// follow; Consul accepts them too. Each group is sorted by node id.
@@ -304,8 +304,8 @@ fn candidates(view: &View) -> impl Iterator<Item = &Server> {
     with_same_setting(view).into_iter().chain(without_setting)
 }
 
-/// This server, plus the servers that share its bootstrap setting and are
-/// [free to bootstrap](Standing::Blank).
+/// This server, plus the servers that share its bootstrap setting and are [in no cluster or
+/// bootstrap attempt](Standing::Blank).
 fn with_same_setting(view: &View) -> BTreeSet<&Server> {
     let others = view
         .blank()

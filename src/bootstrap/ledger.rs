@@ -13,12 +13,12 @@ use crate::types::{ClusterId, RaftId};
 
 use super::{Ballot, Proposal, Server, Standing};
 
-/// Maximum number of discovered clusters that a server remembers. The limit can be small, because
-/// two clusters are already enough to stop the server from joining any cluster.
+/// Maximum number of discovered clusters that a server remembers. The limit can be small, because a
+/// server joins no cluster at all once it knows of two.
 const KNOWN_CLUSTERS_MAX: usize = 8;
 
-/// Maximum number of servers whose aborted bootstrap attempts are recorded. Keeps a peer that
-/// forges server ids from filling the disk.
+/// Maximum number of servers whose aborted bootstrap attempts are recorded. Without a limit, a peer
+/// could fill the disk by forging server ids.
 const PROPOSERS_MAX: usize = 1024;
 
 /// Limits the disk writes that forged bootstrap messages can cause. Aborted attempts are recorded
@@ -28,11 +28,11 @@ const PROPOSERS_MAX: usize = 1024;
 /// Real servers can drop out of gossip too, but in far smaller numbers.
 const UNKNOWN_PROPOSERS_MAX: usize = 64;
 
-/// A server's persistent bootstrap state. The agent writes it atomically and syncs it before acting
-/// on it.
+/// A server's persistent bootstrap state. The agent writes the state atomically and syncs it to
+/// disk before acting on it.
 ///
-/// A server that loses this state needs a new raft id. It may have forgotten a promise to support a
-/// new cluster, and could otherwise help to create a second cluster under the same raft id.
+/// A server that loses this state needs a new raft id. The server may have forgotten a promise to
+/// support a new cluster, so under its old raft id it could help to create a second cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct Ledger {
     form: Form,
@@ -41,8 +41,8 @@ pub struct Ledger {
     /// an entry, this server does not bootstrap a new cluster (rule 1 of
     /// `src/docs/one-cluster.md`). Cleared when this server joins a cluster.
     heard: BTreeSet<ClusterId>,
-    /// Maps each server that proposed a cluster to the number of its latest aborted attempt. That
-    /// server's earlier attempts count as aborted too.
+    /// For each proposer, the round number of its latest aborted bootstrap attempt. That proposer's
+    /// earlier attempts count as aborted too.
     over: BTreeMap<RaftId, u64>,
 }
 
@@ -80,7 +80,8 @@ pub enum Seat {
     /// The bootstrap proposal was aborted after raft had started. Its raft state must be deleted
     /// before the server does anything else.
     Wiping(Proposal),
-    /// The server is in this cluster, which has committed its first entry. This state is final.
+    /// The server belongs to the given cluster, and that cluster has committed its first entry.
+    /// This state is final.
     Member(ClusterId),
 }
 
@@ -119,8 +120,8 @@ impl Ledger {
         &self.heard
     }
 
-    /// Returns the proposal for a new cluster that this server is currently taking part in, as
-    /// proposer or supporter.
+    /// Returns the proposal of the bootstrap attempt that this server is currently taking part in,
+    /// as proposer or supporter.
     pub const fn bound(&self) -> Option<&Proposal> {
         match &self.seat {
             Seat::Preparing(proposal)
@@ -229,8 +230,8 @@ impl Ledger {
     }
 
     /// Records that this server promises to support `proposal` (rule 7 of
-    /// `src/docs/one-cluster.md`). If the server supported an earlier proposal, that proposal must
-    /// already be aborted.
+    /// `src/docs/one-cluster.md`). Any earlier proposal that the server supported must already be
+    /// aborted.
     pub(super) fn with_promise(&self, proposal: &Proposal) -> Self {
         self.with_seat(Seat::Promised {
             proposal: proposal.clone(),

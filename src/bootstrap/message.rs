@@ -38,7 +38,7 @@ pub enum Standing {
     Promised(ClusterId),
     /// The server has started raft for this cluster, but knows of no committed entry yet.
     Founding(ClusterId),
-    /// The server is in this cluster, which has committed its first entry.
+    /// The server belongs to the given cluster, and that cluster has committed its first entry.
     InCluster(ClusterId),
     /// The server is in no cluster, but knows of this cluster and therefore never bootstraps.
     Heard(ClusterId),
@@ -88,9 +88,9 @@ pub enum Says {
     Yes {
         /// The cluster id of the accepted proposal.
         cluster: ClusterId,
-        /// How many servers the responder thinks may exist, counting `retry_join` addresses that it
-        /// has not reached. The proposer uses this total to work out how many servers must agree
-        /// (rule 5 of `src/docs/one-cluster.md`).
+        /// The responder's estimate of how many servers may exist, including `retry_join` addresses
+        /// that the responder has not reached. The proposer uses this total to work out how many
+        /// servers must agree (rule 5 of `src/docs/one-cluster.md`).
         electorate: u64,
     },
     /// The server declines a `Prepare`.

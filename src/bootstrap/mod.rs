@@ -8,9 +8,10 @@
 //! # The problem
 //!
 //! Some servers start with empty disks, a `bootstrap_expect` value and a partial view of each
-//! other. They must form exactly one cluster, even if messages are lost, duplicated or late, if
-//! servers crash at any point and may never return, and if a cluster already exists that some of
-//! them cannot see. Two clusters lose acknowledged writes; no cluster is an outage.
+//! other. They must form exactly one cluster. This must hold even if messages are lost, duplicated
+//! or late, if servers crash at any point and may never return, and if some of them cannot see a
+//! cluster that already exists. Forming two clusters loses acknowledged writes; forming none is an
+//! outage.
 //!
 //! # The protocol
 //!

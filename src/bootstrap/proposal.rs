@@ -1,7 +1,7 @@
 //! Defines a proposal to create a cluster: the new cluster's id and its initial voters.
 //!
 //! [Rules 6 and 9](crate::docs::one_cluster) say what a proposal contains, and how many voters must
-//! withdraw their support to abort it.
+//! withdraw their support before the proposal is aborted.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -40,8 +40,9 @@ pub struct Ballot {
     pub round: u64,
 }
 
-/// One attempt to create a cluster (rule 6 of `src/docs/one-cluster.md`). It is immutable, and is
-/// sent to all servers that are [free to bootstrap](super::Standing::Blank).
+/// One attempt to create a cluster. The proposal is immutable, and is sent to all servers that are
+/// [in no cluster or bootstrap attempt](super::Standing::Blank). See rule 6 of
+/// `src/docs/one-cluster.md`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
     /// The id of the new cluster, unique to this proposal.

@@ -17,8 +17,8 @@ use super::{Answer, Draft, Expectation, Ledger, No, Proposal, Safety, Says, Seat
 pub struct Tally {
     proposal: Proposal,
     asked: Vec<Server>,
-    /// Maps each server that agreed to the proposed cluster to its estimate of the total number of
-    /// servers.
+    /// The servers that agreed to the proposed cluster, each with its estimate of the total number
+    /// of servers.
     yes: BTreeMap<RaftId, u64>,
     no: BTreeMap<RaftId, No>,
 }
@@ -33,8 +33,8 @@ pub enum Verdict {
     /// raft.
     Found(Ledger),
     /// The proposal failed. The caller must sync `ledger` to disk, then announce the abort (`Over`)
-    /// to every server that received the proposal. It must back off with jitter before proposing
-    /// again.
+    /// to every server that received the proposal. Before proposing again, the caller must back off
+    /// with jitter.
     Abort {
         /// The bootstrap state to persist.
         ledger: Ledger,
@@ -65,8 +65,8 @@ pub enum Aborted {
     TooFew {
         /// Number of servers that consented, including the proposer.
         yes: u64,
-        /// The estimated total number of servers. Each server that agrees sends its own estimate,
-        /// and by default the highest is used.
+        /// The estimated total number of servers. Each agreeing server sends its own estimate, and
+        /// by default the highest is used.
         electorate: u64,
     },
     /// The bootstrap proposal timed out.
@@ -81,8 +81,8 @@ impl Tally {
     /// Starts an attempt to bootstrap `cluster`. Returns the new bootstrap state and an empty
     /// tally. The caller must sync that state to disk before it sends [`Message::Prepare`].
     ///
-    /// Returns `None` if this server has joined a cluster or another attempt since `draft` was
-    /// made. The caller must then call `decide` again.
+    /// Returns `None` if this server has joined a cluster or another bootstrap attempt in the time
+    /// since `draft` was made. The caller must then call `decide` again.
     ///
     /// [`Message::Prepare`]: super::Message::Prepare
     pub fn begin(view: &View, draft: Draft, cluster: ClusterId) -> Option<(Ledger, Self)> {
@@ -165,7 +165,7 @@ impl Tally {
     }
 
     /// Returns a reason to abort the proposal, if there is one: a cluster already exists, a
-    /// proposed voter declined, or too few servers are left that could agree (rules 1 and 8 of
+    /// proposed voter declined, or too few servers could still agree (rules 1 and 8 of
     /// `src/docs/one-cluster.md`).
     fn failure(&self, view: &View) -> Option<Aborted> {
         if let Some(cluster) = view.clusters().into_keys().next() {
@@ -208,8 +208,8 @@ impl Tally {
 
     /// Estimates the total number of servers, to work out how many must agree to the bootstrap.
     ///
-    /// Each server that agrees sends its own estimate, and the highest is used. Otherwise a
-    /// proposer that sees only two of five servers could mistake those two for a majority.
+    /// Each agreeing server sends its own estimate, and the highest is used. Otherwise a proposer
+    /// that sees only two of five servers could mistake those two for a majority.
     ///
     /// With [`Safety::Open`] or `-bootstrap`, only this server's count is used (rules 5 and 10 of
     /// `src/docs/one-cluster.md`).

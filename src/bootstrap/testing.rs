@@ -36,7 +36,8 @@ pub(super) fn proposal(proposer: u128, members: &[u128]) -> Proposal {
     }
 }
 
-/// A live server with `bootstrap_expect = 3` that has just reported being free to bootstrap.
+/// A live server with `bootstrap_expect = 3`. It has just reported being in no cluster or bootstrap
+/// attempt.
 pub(super) fn peer(n: u128) -> Peer {
     Peer {
         server: server(n),

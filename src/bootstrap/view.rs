@@ -26,7 +26,7 @@ pub struct View {
     /// agent's member list (rule 0 of `src/docs/one-cluster.md`).
     pub peers: BTreeMap<NodeId, Peer>,
     /// Addresses from `retry_join` that this server has not reached, including those it has not
-    /// tried yet (rule 5 of `src/docs/one-cluster.md`). Excludes this server's own addresses.
+    /// tried yet. Excludes this server's own addresses. See rule 5 of `src/docs/one-cluster.md`.
     pub unreached: BTreeSet<Address>,
     /// The `retry_join` entries that are not fully resolved yet. Each could still lead to an
     /// unknown server, so it counts as one unreached address (rule 5 of `src/docs/one-cluster.md`).
@@ -92,8 +92,8 @@ pub enum Contact {
 /// A server's bootstrap setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Expectation {
-    /// Neither `bootstrap_expect` nor `-bootstrap` is set. The server never proposes a cluster, and
-    /// waits for other servers to include it in theirs (rule 3 of `src/docs/one-cluster.md`).
+    /// Neither `bootstrap_expect` nor `-bootstrap` is set. The server never proposes a cluster. It
+    /// waits to be included in another server's cluster (rule 3 of `src/docs/one-cluster.md`).
     #[default]
     Nothing,
     /// `bootstrap_expect`: create a cluster of this many servers, including this server. The
@@ -131,9 +131,9 @@ pub enum Raft {
 }
 
 impl View {
-    /// Returns the clusters that this server knows to exist. The value is `true` if the evidence is
-    /// first-hand, meaning that it came from one of the cluster's own servers. Clusters saved in
-    /// the [`Ledger`] always count as first-hand.
+    /// Returns the clusters that this server knows to exist. A cluster maps to `true` if it is
+    /// known first-hand, meaning that one of its own servers reported it. Clusters saved in the
+    /// [`Ledger`] always count as first-hand.
     pub fn clusters(&self) -> BTreeMap<ClusterId, bool> {
         let mut known: BTreeMap<ClusterId, bool> = BTreeMap::new();
         for peer in self.peers.values() {
@@ -170,9 +170,9 @@ impl View {
         }
     }
 
-    /// Returns whether this server's bootstrap state was lost. The sign is that raft has data on
-    /// disk, although there is no record that raft ever started. Such a server could bootstrap or
-    /// vote twice.
+    /// Returns whether this server's bootstrap state was lost. The state counts as lost if raft has
+    /// data on disk, although there is no record that raft ever started. Such a server could
+    /// bootstrap or vote twice.
     pub fn is_lost(&self) -> bool {
         let may_have_raft = matches!(
             self.ledger.seat(),
@@ -198,8 +198,8 @@ impl View {
             .clone()
     }
 
-    /// Returns the other live servers that report being free to create a cluster
-    /// ([`Standing::Blank`]).
+    /// Returns the other live servers whose reported state is [`Standing::Blank`]: they know of no
+    /// cluster and are in no bootstrap attempt.
     pub fn blank(&self) -> impl Iterator<Item = &Peer> {
         self.alive()
             .filter(|peer| peer.standing() == Some(Standing::Blank))

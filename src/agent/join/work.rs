@@ -187,8 +187,8 @@ fn silent(report: &JoinReport) -> Vec<SocketAddr> {
         .collect()
 }
 
-/// Returns why a join failed, or `None` if it succeeded at any address. A specific error, such as a
-/// wrong gossip key, takes priority over an unreachable address.
+/// Returns why a join failed, or `None` if the join succeeded for at least one address. A specific
+/// error, such as a wrong gossip key, takes priority over an unreachable address.
 fn refusal(report: &JoinReport) -> Option<Reason> {
     if !report.contacted.is_empty() || !report.own.is_empty() {
         return None;

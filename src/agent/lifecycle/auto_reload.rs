@@ -1,7 +1,7 @@
 //! `auto_reload_config`: requests a reload when a configuration file or a certificate has changed.
 //!
-//! The files are polled. File system notifications would miss a symbolic link that is replaced
-//! further up the path, which is how Kubernetes updates mounted files.
+//! The files are polled, because file system notifications would miss the replacement of a symbolic
+//! link further up the path. Kubernetes updates mounted files by replacing such a link.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -38,8 +38,8 @@ async fn poll(settings: Arc<Settings>, mut loaded: Versions) {
         let Ok(current) = spawn_blocking(move || versions(&paths)).await else {
             return;
         };
-        // Reload only once the files have stopped changing between two polls. Otherwise a new
-        // certificate could be loaded before its key has been written.
+        // Reload only once two consecutive polls see the same files. Otherwise a new certificate
+        // could be loaded before its key has been written.
         if current == previous && current != loaded {
             // Ignore the result: a failed reload logs its own error, and is retried after the next
             // change.
@@ -64,7 +64,7 @@ fn versions(paths: &[PathBuf]) -> Versions {
             (file.ino(), file.size(), file.ctime(), file.ctime_nsec()),
         ))
     };
-    // Skip log files: each reload writes to the log, which would trigger another reload.
+    // Skip log files: each reload writes to the log, and that write would trigger another reload.
     let is_log = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
     paths
         .iter()

@@ -90,8 +90,9 @@ pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentEr
 
 /// Fails if this server is a cluster member but has lost its raft log.
 ///
-/// An empty log is not always a loss. The server may have joined its cluster and then stopped
-/// before raft wrote anything. A marker on disk identifies that case, which is accepted.
+/// An empty log does not always mean that data was lost. The server may have joined its cluster and
+/// then stopped before raft wrote anything. A marker on disk identifies that case, and the check
+/// then passes.
 async fn check_log(base: &Base, ledger_store: &LedgerStore, raft: &Raft) -> Result<(), AgentError> {
     if !raft.is_pristine().await? {
         return Ok(ledger_store.remove_empty_log_marker().await?);
@@ -115,8 +116,8 @@ async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
     match (ledger_store.ledger().cluster(), base.former) {
         (Some(cluster), _) => base.membership.enter(cluster).await?,
         (None, Some(former)) => {
-            // A client previously used this data directory. Record that its cluster exists, so that
-            // this server does not bootstrap a second cluster.
+            // A client previously used this data directory. Record that the client's cluster
+            // exists, so that this server does not bootstrap a second cluster.
             if let Some(heard) = ledger_store.ledger().with_heard(former) {
                 ledger_store.write(heard).await?;
             }

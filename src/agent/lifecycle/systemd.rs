@@ -19,8 +19,8 @@ use tracing::debug;
 use crate::agent::why::Why;
 use crate::host::lock;
 
-/// If systemd's socket is full, a notification is retried after this delay. A busy systemd resumes
-/// reading within a second, and a longer delay would hold up the agent's start.
+/// If systemd's socket is full, a notification is retried after this delay. Even when busy, systemd
+/// reads from the socket again within a second. A longer delay would hold up the agent's start.
 const RESEND_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of queued messages. Beyond this limit, the oldest are dropped.
 const QUEUE_MAX: usize = 32;

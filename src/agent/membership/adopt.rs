@@ -17,8 +17,8 @@ use crate::gossip::Gossip;
 /// id to disk failed, or if the servers announce different ids.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
-/// Makes this client adopt the cluster id that all live servers announce. The `retry_join` entries
-/// may lead to servers of two different clusters. The client then waits until only one cluster
+/// Makes this client adopt the cluster id that all live servers announce. If the `retry_join`
+/// entries lead to servers of two different clusters, the client waits until only one cluster
 /// remains.
 pub(crate) async fn run(
     gossip: Gossip,

@@ -21,8 +21,9 @@ use crate::why::Said;
 /// between join attempts.
 pub(crate) const FRESH: Duration = Duration::from_secs(90);
 
-/// If this agent refuses another agent's join just once, it reports the conflict for this long. The
-/// time is short because the report must clear within 10 s of an operator stopping the other agent.
+/// If this agent has refused another agent's join only once, the conflict is reported for this
+/// long. The time is short because the report must clear within 10 s after an operator stops the
+/// other agent.
 const REFUSED_AGENT_TTL: Duration = Duration::from_secs(10);
 
 /// After refusing another agent's join, this agent reports the conflict for at most this long. A
@@ -33,8 +34,8 @@ const REFUSED_AGENT_TTL_MAX: Duration = Duration::from_secs(40);
 /// seconds, so a persistent error recurs within this time.
 const TLS_FRESH: Duration = Duration::from_secs(20);
 
-/// How long a new agent may spend trying its own `retry_join` entries before it lets a cluster add
-/// it as a member. The entries come first because they may point to a different cluster.
+/// How long a new agent may spend trying its own `retry_join` entries. After that, a cluster may
+/// add the agent as a member. The entries come first because they may point to a different cluster.
 ///
 /// The value allows for TCP's SYN retransmissions after 1 s and 3 s. Without a limit, one slow
 /// entry could keep a new server from joining.
@@ -88,8 +89,8 @@ fn describe(conflict: &Conflict) -> Said {
         ConflictKind::NodeName => "name",
         _ => "datacenter",
     };
-    // If this agent is the one that was refused, do not advise stopping the other agent, which may
-    // be the legitimate member.
+    // If this agent is the one that was refused, do not advise stopping the other agent. The other
+    // agent may be the legitimate member.
     let who = match conflict.refused_by {
         None => format!("the agent at {}", conflict.theirs.addr),
         Some(_) => "one of the two".to_owned(),
@@ -101,8 +102,8 @@ fn describe(conflict: &Conflict) -> Said {
     }
 }
 
-/// Explains why this agent has not been able to join `cluster`, by returning a recent conflict such
-/// as a duplicate node name. Returns `None` if gossip already lists a member of `cluster`.
+/// Returns a recent conflict, such as a duplicate node name, to explain why this agent has not been
+/// able to join `cluster`. Returns `None` if gossip already lists a member of `cluster`.
 pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Said> {
     let members = gossip.members();
     let is_of_it = |member: &Member| member.says.cluster == Some(cluster);
@@ -121,15 +122,15 @@ pub(crate) fn ambiguity(gossip: &Gossip) -> Option<Said> {
     })
 }
 
-/// Waits until this agent has tried to join once through every source: `retry_join`, `start_join`
-/// and the addresses saved by its previous run. Gives up after `SOURCES_DEADLINE`.
+/// Waits until this agent has made one join attempt through every source: `retry_join`,
+/// `start_join` and the addresses saved by its previous run. Gives up after `SOURCES_DEADLINE`.
 pub(crate) async fn sources_tried(mut evidence: watch::Receiver<Evidence>) {
     let heard = evidence.wait_for(|evidence| evidence.is_first_round_over);
     let _done_or_timed_out = tokio::time::timeout(SOURCES_DEADLINE, heard).await;
 }
 
 /// Allows other agents to add this agent to their cluster. First waits until this agent has tried
-/// its own `retry_join` entries, which may point to a different cluster.
+/// its own `retry_join` entries, because those entries may point to a different cluster.
 pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
     sources_tried(evidence).await;
     gossip.open();

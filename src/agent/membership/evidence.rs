@@ -7,8 +7,9 @@ use std::net::SocketAddr;
 
 use crate::types::{Address, Member};
 
-/// Records which addresses the join sources resolved to, and which of those responded. Each address
-/// may be a server, so the bootstrap protocol checks this before it creates a cluster.
+/// Records which addresses the join sources resolved to, and which of those addresses responded.
+/// Each address may be a server, so the bootstrap protocol checks this record before creating a
+/// cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Evidence {
     /// The addresses that the join sources currently resolve to.

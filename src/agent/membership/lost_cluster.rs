@@ -18,8 +18,8 @@ use crate::datadir::DataDir;
 use crate::gossip::{Conflict, ConflictKind, Gossip};
 use crate::types::{ClusterId, Member};
 
-/// Logs a warning if all of this client's servers are down and it encounters an agent of a
-/// different cluster. Warns once per foreign cluster. Runs until gossip shuts down.
+/// Logs a warning if this client encounters an agent of a different cluster while all of the
+/// client's own servers are down. Warns once per foreign cluster. Runs until gossip shuts down.
 pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDir) {
     let (mut conflicts, mut members) = (gossip.conflicts(), gossip.watch());
     let mut warned_about = None;

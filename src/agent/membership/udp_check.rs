@@ -9,11 +9,11 @@ use tracing::warn;
 
 use crate::gossip::{Counters, Gossip};
 
-/// Interval between checks that UDP packets still arrive. Gossip pings a member every second, so
-/// each interval should see several replies.
+/// Interval at which the agent checks whether UDP packets still arrive. Gossip pings a member every
+/// second, so each interval should see several replies.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The agent logs a warning once this many checks in a row find that no UDP packet has arrived.
-/// Requiring several checks ignores brief packet loss.
+/// The agent logs a warning once this many consecutive checks find that no UDP packet has arrived.
+/// Several checks are required so that brief packet loss causes no warning.
 const WARN_AFTER_CHECKS: u32 = 2;
 
 /// Runs until the agent stops.

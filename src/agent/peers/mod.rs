@@ -68,7 +68,7 @@ impl Peers {
         (Arc::clone(&peers), Prober::new(peers, pool, asked))
     }
 
-    /// The time since startup, which the table uses for its timestamps.
+    /// The time since startup. The peer table uses this clock for its timestamps.
     pub(crate) fn now(&self) -> Duration {
         self.started.elapsed()
     }

@@ -33,8 +33,8 @@ const CLIENT_EVERY: Duration = Duration::from_secs(2);
 /// A client's probe interval while the cluster is not ready.
 const CLIENT_RETRY: Duration = Duration::from_millis(250);
 /// Maximum number of servers that a client asks each time it checks whether the cluster is ready.
-/// It tries further servers only if the first is unresponsive or has no leader. Three tries reach a
-/// live server even if two of five are down.
+/// The client tries further servers only if the first is unresponsive or has no leader. Three tries
+/// reach a live server even if two of five are down.
 const CLIENT_TRIES: usize = 3;
 /// Interval at which a client probes all servers and picks the server to send its requests to. Up
 /// to 50% jitter is added, as in Consul.
@@ -60,15 +60,15 @@ impl Prober {
         }
     }
 
-    /// Probes the other servers from a server agent, both periodically and when another task asks.
-    /// Runs until the agent stops.
+    /// Runs on a server agent until the agent stops. Probes the other servers, both periodically
+    /// and when another task asks.
     pub(crate) async fn run_server(self, raft: Raft, cluster: watch::Receiver<Option<ClusterId>>) {
         let peers = Arc::clone(&self.peers);
         tokio::join!(server_rounds(&peers, raft, cluster), self.send_batches());
     }
 
-    /// Probes the servers from a client agent, both periodically and when another task asks. Runs
-    /// until the agent stops.
+    /// Runs on a client agent until the agent stops. Probes the servers, both periodically and when
+    /// another task asks.
     pub(crate) async fn run_client(self, registered: watch::Receiver<bool>) {
         let peers = Arc::clone(&self.peers);
         tokio::join!(client_rounds(&peers, registered), self.send_batches());
@@ -161,7 +161,7 @@ async fn client_rounds(peers: &Peers, mut registered: watch::Receiver<bool>) {
     }
 }
 
-/// Asks the client's preferred server whether the cluster is ready, and returns `true` if it is. If
+/// Asks the client's preferred server whether the cluster is ready, and returns `true` if so. If
 /// that server is unresponsive or has no leader, a few other servers are asked too. The best answer
 /// is published to `peers.reason`.
 async fn ask_reason(peers: &Peers, servers: &[Probe]) -> bool {

@@ -86,9 +86,9 @@ impl Generations {
     }
 }
 
-/// Checks that a message comes from the process that gossip lists as `known`. Each restart gives an
-/// agent a higher generation number, so the sender's `generation` must normally equal the gossiped
-/// number.
+/// Checks that a message comes from the same process as the gossip member `known`. Each restart
+/// gives an agent a higher generation number, so the sender's `generation` must normally equal the
+/// gossiped number.
 ///
 /// A higher generation is also accepted if `known` has failed or left. The node has then restarted,
 /// and gossip may not have noticed yet.

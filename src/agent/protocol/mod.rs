@@ -2,7 +2,7 @@
 //! sent in the frames of the `rpc` module.
 //!
 //! New variants are added at the end, and existing ones never change. A new request also gets a row
-//! in [`call`], which ties it to its response.
+//! in [`call`]. That row ties the request to its response.
 
 pub(crate) mod call;
 pub(crate) mod generations;
@@ -47,8 +47,8 @@ pub(crate) enum Request {
         /// Answer from this server's own copy, without asking the leader.
         stale: bool,
     },
-    /// An unused form of `RemoveServer` that lacks the `through` field. No release sends it, but
-    /// removing the variant would renumber the following ones on the wire.
+    /// An unused variant, like `RemoveServer` but without the `through` field. No release sends it,
+    /// but removing it would renumber the following variants on the wire.
     RemovePeer(PeerName),
     /// Hands leadership to the server with this node id or raft id, or to any server.
     TransferLeader(Option<String>),
@@ -122,8 +122,8 @@ impl Request {
         )
     }
 
-    /// Returns a copy of the request that blocks for at most `wait`. A retry uses this to wait only
-    /// for the time that is left.
+    /// Copies the request, and limits the copy's blocking time to `wait`. A retry uses this to wait
+    /// only for the time that is left.
     pub(crate) fn within(&self, wait: Duration) -> Self {
         let mut request = self.clone();
         if let Self::Read(read) = &mut request {

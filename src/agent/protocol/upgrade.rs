@@ -79,8 +79,8 @@ pub(crate) fn has_older(members: &[Member]) -> bool {
     alive_servers(members).any(|(member, _)| !reads_all(&member.says))
 }
 
-/// Returns whether the agent that gossiped `says` is new enough to decode every raft command that
-/// this build can write.
+/// Returns whether an agent is new enough to decode every raft command that this build can write.
+/// `says` is that agent's gossip announcement.
 fn reads_all(says: &Announcement) -> bool {
     version(&says.build).is_some_and(|version| version >= READS_ALL_SINCE)
 }
@@ -111,7 +111,7 @@ fn outdated<'a>(members: &[Member], peers: &'a [PeerStatus]) -> Vec<&'a str> {
     outdated.map(|peer| peer.peer.name.as_str()).collect()
 }
 
-/// The metadata, such as the version, that the server with this raft id last gossiped.
+/// The latest gossiped metadata, such as the version, of the server with this raft id.
 fn last_announcement(members: &[Member], id: RaftId) -> Option<&Announcement> {
     members
         .iter()

@@ -151,9 +151,9 @@ impl Local {
     /// Checks whether `command` may be appended to the raft log. Returns `None` if so, and
     /// otherwise the response that rejects it.
     ///
-    /// A command is rejected if any server is too old to read it, or if it tries to lock a key
-    /// during the key's lock delay. The lock delay is a waiting period after the previous holder's
-    /// session ends.
+    /// A command is rejected in two cases: some server is too old to read it, or the command tries
+    /// to lock a key during the key's lock delay. The lock delay is a waiting period after the
+    /// previous holder's session ends.
     fn refusal(&self, command: &Command) -> Option<Response> {
         if !upgrade::is_new(command) {
             return None;

@@ -34,8 +34,8 @@ use local::Local;
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// Maximum backoff between two attempts.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// How long a client waits for the response to a read before it probes the server to see if it
-/// hangs. The wait doubles after each probe.
+/// How long a client waits for the response to a read before probing whether the server hangs. The
+/// wait doubles after each probe.
 ///
 /// Most reads finish within one second. This value also leaves more than half of `rpc_hold_timeout`
 /// for a retry on another server.
@@ -91,16 +91,16 @@ impl Router {
     /// attempt, once `rpc_hold_timeout` has expired.
     pub(crate) fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
         series::CLIENT_RPC.count();
-        // Avoid `async fn` here to save memory. Its future would hold a second copy of the request
-        // for the whole duration of a blocking query.
+        // This is not an `async fn`, in order to save memory. The future of an `async fn` would
+        // hold a second copy of the request for the whole duration of a blocking query.
         let Call { request, answer } = call;
         self.forward(request).map(move |response| {
             answer(response.inspect_err(|_| series::CLIENT_RPC_FAILED.count())?)
         })
     }
 
-    /// Routes a request like [`Self::ask`], but returns the raw response, so that it can be relayed
-    /// to the agent that sent the request.
+    /// Routes a request like [`Self::ask`] does, but returns the raw response. The response can
+    /// then be relayed to the agent that sent the request.
     pub(crate) async fn forward(&self, mut request: Request) -> Result<Response, NodeError> {
         let deadline = Instant::now() + self.hold + request.wait();
         let mut pause = PAUSE_MIN;

@@ -83,9 +83,8 @@ impl Snapshots {
     }
 }
 
-/// Sends a snapshot archive to `sender` chunk by chunk. Once the archive is exhausted, it sends
-/// empty chunks to mark the end. Returns when the receiver is dropped or has not read for
-/// `IDLE_MAX`.
+/// Sends a snapshot archive to `sender` chunk by chunk, then sends empty chunks to mark the end.
+/// Returns when the receiver is dropped or has not read for `IDLE_MAX`.
 async fn hand_out(
     mut archive: Result<Bytes, NodeError>,
     sender: mpsc::Sender<Result<Bytes, NodeError>>,

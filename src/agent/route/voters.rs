@@ -2,7 +2,8 @@
 //! `transfer-leader`, with Consul's error messages.
 //!
 //! Unlike in Consul, a removal is refused unless the remaining servers have a quorum (see
-//! [`may_go`](crate::autopilot::may_go)). Without a quorum, the operator could not undo it.
+//! [`may_go`](crate::autopilot::may_go)). Without a quorum, the operator could not undo the
+//! removal.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

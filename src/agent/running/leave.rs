@@ -1,8 +1,8 @@
 //! Graceful leave: how an agent permanently leaves its cluster, and when a server must refuse to
 //! leave.
 //!
-//! While the agent is leaving, `/v1/agent/why` shows its progress. When it is done, the caller of
-//! `leave` receives the list of all steps.
+//! While the agent is leaving, `/v1/agent/why` shows the progress. Once the agent has left, the
+//! caller of `leave` receives the list of all steps.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// short because retries are cheap, and a stalled voter recovers within seconds or not at all.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// When and why the last leadership transfer failed, if any did.
+/// The time and cause of the last failed leadership transfer, if any.
 type NotHandedOver = Option<(Instant, String)>;
 
 impl Parts {
@@ -129,9 +129,9 @@ impl Parts {
         }
     }
 
-    /// Picks the voter that should take over leadership. Only voters that respond and are not
-    /// leaving qualify, and the longest log wins. Returns `None` if no voter qualifies; leadership
-    /// may then go to any voter.
+    /// Picks the voter that should take over leadership. A voter qualifies only if it responds and
+    /// is not leaving. Among those, the voter with the longest log is chosen. Returns `None` if no
+    /// voter qualifies; leadership may then go to any voter.
     fn successor(&self, status: &Status) -> Option<RaftId> {
         let servers = servers(&self.gossip.members());
         let stays = |peer: &&Peer| {

@@ -81,7 +81,7 @@ impl Parts {
         code.to_owned()
     }
 
-    /// Joins the agents at an address that an operator gave. Returns how many were reached, not
+    /// Joins the agents at an operator-supplied address. Returns how many agents were reached, not
     /// counting this agent itself.
     pub(crate) async fn join_manually(&self, address: &str) -> Result<usize, NodeError> {
         let parsed: Address = address

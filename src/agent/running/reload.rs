@@ -1,7 +1,7 @@
 //! Reloads the settings without a restart, as far as possible.
 //!
-//! An invalid configuration changes nothing. Settings that need a restart are named in the log;
-//! Consul ignores them silently.
+//! An invalid configuration changes nothing. Settings that need a restart are named in the log,
+//! whereas Consul ignores them silently.
 
 use std::fmt;
 use std::sync::Arc;

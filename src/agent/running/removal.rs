@@ -28,8 +28,8 @@ pub(crate) async fn run(parts: Arc<Parts>) {
 }
 
 /// Shuts this server down after an operator removed it. The server first shows the removal in its
-/// API and records it on disk. It then leaves gossip, so that other members do not report it as
-/// failed.
+/// API and records the removal on disk. It then leaves gossip, so that other members do not report
+/// it as failed.
 async fn stop(parts: &Parts, verdict: Verdict) {
     let why = verdict.message(&parts.dir);
     parts.why.remove(as_said(&why)).await;

@@ -11,8 +11,8 @@ use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::types::Member;
 
-/// Gives raft the addresses that live servers announce by gossip. Repeats this whenever the raft
-/// configuration changes, because raft ignores addresses of servers that are not in it yet.
+/// Gives raft the gossiped addresses of live servers. Repeats this whenever the raft configuration
+/// changes, because raft ignores a server's address until the server is in the configuration.
 pub(crate) async fn run(
     mut members: watch::Receiver<Arc<[Member]>>,
     raft: Raft,

@@ -19,7 +19,7 @@ use crate::host::Host;
 use crate::raft::offline;
 use crate::types::RaftId;
 
-/// Name of the file in the data directory that records when this server was last running, in
+/// Name of a file in the data directory. The file records when this server was last running, in
 /// milliseconds since the Unix epoch.
 const RECORD: &str = "last-seen";
 
@@ -33,7 +33,7 @@ const NOTE_EVERY: Duration = Duration::from_hours(1);
 /// long time.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The system clock counts as having jumped if it diverges from the monotonic clock by this much.
-/// An hour of normal drift is less, and smaller jumps do not matter for
+/// Normal drift over an hour stays below this value, and smaller jumps do not matter for
 /// `server_rejoin_age_max`.
 const CLOCK_JUMP_MIN: Duration = Duration::from_mins(1);
 

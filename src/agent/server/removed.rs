@@ -12,7 +12,7 @@ use crate::telemetry::rfc3339;
 use crate::types::{ClusterId, RaftId, Reason};
 use crate::why::Said;
 
-/// Name of the file in the data directory that records that an operator removed this server.
+/// Name of a file in the data directory. The file records that an operator removed this server.
 pub(crate) const RECORD: &str = "removed";
 
 /// The stored record of a removal.
@@ -53,8 +53,8 @@ pub(crate) fn check(dir: &DataDir, raft_id: RaftId) -> Result<(), AgentError> {
     }
 }
 
-/// Converts the removal message to a readiness status, dropping the `removed: ` prefix that would
-/// repeat the reason code.
+/// Converts the removal message to a readiness status. Drops the `removed: ` prefix, because it
+/// would repeat the reason code.
 pub(crate) fn as_said(message: &str) -> Said {
     let line = message.strip_prefix("removed: ").unwrap_or(message);
     Said {

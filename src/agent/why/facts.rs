@@ -158,8 +158,8 @@ fn cut_off(inputs: &Inputs) -> Option<Said> {
     ))
 }
 
-/// Returns how many servers are still missing to reach `bootstrap_expect`. `others` is the number
-/// of servers present, not counting this server.
+/// Returns how many more servers are needed to reach `bootstrap_expect`. `others` is the number of
+/// servers present, not counting this server.
 fn lacking(inputs: &Inputs, others: usize) -> usize {
     let expect = inputs.bootstrap_expect.unwrap_or(0);
     let expect = usize::try_from(expect).unwrap_or(usize::MAX);

@@ -40,11 +40,11 @@ const POLL_INTERVAL_READY: Duration = Duration::from_secs(1);
 /// tolerates a busy machine, which can delay the evaluation by a second or two.
 const LIVE_WITHIN: Duration = Duration::from_secs(5);
 
-/// Rate limit for logging the readiness status when only its message has changed. A change of the
-/// reason code, such as from `ready` to `no-leader`, is logged immediately.
+/// Rate limit for logging the readiness status if its message has changed but its reason code has
+/// not. A change of the reason code, such as from `ready` to `no-leader`, is logged immediately.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
-/// The published readiness status, and when its reason code last changed.
+/// The published readiness status, and the time at which its reason code last changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Published {
     said: Said,
@@ -60,7 +60,8 @@ pub(crate) struct Why {
     shown: watch::Receiver<Published>,
     source_statuses: watch::Receiver<Vec<SourceStatus>>,
     heartbeat: watch::Receiver<Instant>,
-    /// The progress messages of a graceful leave or shutdown so far; `None` until one begins.
+    /// The progress messages so far of a graceful leave or shutdown; `None` until the leave or
+    /// shutdown begins.
     leaving: Arc<watch::Sender<Option<Vec<String>>>>,
     /// Set if this server was removed from its cluster.
     removed: Arc<watch::Sender<Option<Said>>>,
@@ -191,7 +192,7 @@ impl Why {
         self.shown.mark_unchanged();
     }
 
-    /// Returns when the readiness status (its code or its message) has changed since the last call.
+    /// Waits until the readiness status (its code or its message) has changed since the last call.
     pub(crate) async fn changed(&mut self) {
         if self.shown.changed().await.is_err() {
             std::future::pending::<()>().await;

@@ -108,8 +108,8 @@ impl BootstrapDriver {
     }
 }
 
-/// Returns how many servers must be present to create a cluster, according to the `bootstrap` and
-/// `bootstrap_expect` settings in `role`.
+/// Returns how many servers must be present before a cluster is created. The number follows from
+/// the `bootstrap` and `bootstrap_expect` settings in `role`.
 pub(crate) const fn expectation(role: &ServerRole) -> Expectation {
     match (role.bootstrap, role.expect) {
         (true, _) => Expectation::Alone,

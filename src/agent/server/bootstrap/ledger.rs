@@ -20,8 +20,8 @@ const EMPTY_LOG_MARKER: &str = "raft-unspoken";
 pub(crate) struct LedgerStore {
     dir: DataDir,
     ledger: Ledger,
-    /// When this server proposed or accepted the current bootstrap attempt. After a restart, this
-    /// is the time at which the process started.
+    /// The time at which this server proposed or accepted the current bootstrap attempt. After a
+    /// restart, this is the start time of the process.
     bound_since: Instant,
     speech: watch::Sender<Option<Speech>>,
 }
@@ -57,8 +57,8 @@ impl LedgerStore {
         self.speech.subscribe()
     }
 
-    /// Whether an aborted attempt to bootstrap a cluster left raft state behind, which must be
-    /// deleted before raft starts.
+    /// Whether an aborted bootstrap attempt left raft state behind. That state must be deleted
+    /// before raft starts.
     pub(crate) const fn is_wiping(&self) -> bool {
         matches!(self.ledger.seat(), Seat::Wiping(_))
     }

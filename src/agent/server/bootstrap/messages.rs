@@ -69,7 +69,7 @@ pub(super) fn leaderless(cluster: ClusterId, since: Duration) -> Said {
     }
 }
 
-/// Builds the status message for a cluster that has too few voters left to elect a leader.
+/// Builds the status message for a cluster whose remaining voters are too few to elect a leader.
 pub(super) fn quorum_lost(lost: &QuorumLost) -> Said {
     Said {
         reason: Reason::QuorumLost,

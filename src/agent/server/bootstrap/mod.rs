@@ -40,10 +40,11 @@ pub(crate) use ledger::{LedgerStore, RECORD};
 /// Timeout for a bootstrap request to another server. It allows for a hundred round trips within a
 /// datacenter and a busy disk.
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
-/// Interval at which the bootstrap loop reconsiders its next step if nothing wakes it earlier.
+/// Interval at which the bootstrap loop reconsiders its next step, unless the loop is woken
+/// earlier.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Maximum time that a server started with `-bootstrap` waits for its first join attempts. If they
-/// find no cluster, it creates its own.
+/// With `-bootstrap`, a server waits at most this long for its first join attempts. If the attempts
+/// find no cluster, the server creates its own.
 const SOURCES_DEADLINE: Duration = Duration::from_secs(10);
 /// Retry delay after a disk or raft error, to avoid flooding the log.
 const ERROR_PAUSE: Duration = Duration::from_secs(1);
@@ -138,8 +139,8 @@ impl BootstrapDriver {
         );
     }
 
-    /// Removes the marker file that says the raft log is still new, as soon as raft first writes to
-    /// disk. From then on, an empty log at startup means that data was lost.
+    /// Waits for raft's first write to disk, then removes the file that marks the raft log as new.
+    /// From then on, an empty log at startup means that data was lost.
     async fn clear_marker_on_first_write(&self) {
         self.deps.raft.has_spoken().await;
         if let Err(error) = self
@@ -317,8 +318,8 @@ impl BootstrapDriver {
         publish(&self.progress, progress::describe(view, decision));
     }
 
-    /// Publishes the status message of the bootstrap, which is one input to the agent's overall
-    /// readiness status.
+    /// Publishes the status message of the bootstrap. The message is one input to the agent's
+    /// overall readiness status.
     fn publish_status(&self, said: Said) {
         self.said.send_if_modified(|now| {
             if *now == said {

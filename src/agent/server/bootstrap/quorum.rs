@@ -1,4 +1,4 @@
-//! Reports whether enough voters are available to elect a leader. This starts once the server
+//! Reports whether enough voters are available to elect a leader. Reporting starts once the server
 //! belongs to a cluster.
 //!
 //! [`autopilot`](crate::autopilot) detects a lost quorum, and this module only reports it. Recovery
@@ -51,8 +51,8 @@ impl BootstrapDriver {
         let silent = self.deps.peers.table(|table, now| table.silent(now));
         match quorum_lost(&peers(status), &servers(&members), &silent) {
             Some(lost) => messages::quorum_lost(&lost),
-            // This server has no raft configuration yet. A leader started to add it, but was lost
-            // before sending the configuration.
+            // This server has no raft configuration yet. A leader started to add this server, but
+            // was lost before sending the configuration.
             None if status.peers.is_empty() => messages::joining(cluster, &members),
             None => messages::leaderless(cluster, GRACE_PERIOD),
         }

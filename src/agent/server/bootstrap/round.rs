@@ -114,7 +114,7 @@ impl BootstrapDriver {
         }
     }
 
-    /// Tells the other servers that this server aborted its bootstrap proposal, which frees them to
+    /// Tells the other servers that this server aborted its bootstrap proposal. They may then
     /// accept a different proposal. Delivery is best effort: a server that misses the message asks
     /// for the outcome later.
     async fn broadcast_abort(&self, tally: &Tally) {

@@ -32,8 +32,9 @@ use stale_nodes::StaleNodes;
 
 /// How often a leader checks the health of the servers.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Shorter polling interval that the leader uses while there are learners. No event signals that a
-/// learner has caught up or has been healthy long enough, so the leader must poll to promote it.
+/// Shorter polling interval that the leader uses while there are learners. The leader must poll in
+/// order to promote a learner, because it is not notified when the learner has caught up or has
+/// been healthy long enough.
 const LEARNER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A peer that responded to raft within this time (about ten heartbeats) counts as alive,
@@ -113,7 +114,7 @@ impl Reconciler {
         config
     }
 
-    /// Applies every change to the raft configuration that autopilot currently calls for.
+    /// Applies every raft configuration change that autopilot currently calls for.
     async fn reconcile(&self, cluster: ClusterId, stability: &mut Stability) {
         let config = self.config().await;
         // Each iteration changes one peer. Two iterations per member (add, then promote) cover all
@@ -163,8 +164,8 @@ impl Reconciler {
         Some(view)
     }
 
-    /// The servers in the member list that autopilot may consider. A server that fails the TLS
-    /// handshake is excluded, unless it is already a raft peer.
+    /// The servers that autopilot may consider, taken from the member list. A server that fails the
+    /// TLS handshake is excluded, unless it is already a raft peer.
     fn eligible_servers(&self, members: &[Member], status: &Status) -> Vec<Server> {
         let mut servers = servers(members);
         servers.retain(|server| {
@@ -182,8 +183,8 @@ impl Reconciler {
     /// because raft could not replicate to that server. Other failures, such as a timeout, are
     /// ignored.
     ///
-    /// A server with a bad certificate can still be a gossip member, because gossip checks only its
-    /// own encryption key.
+    /// A server with a bad certificate can still be a gossip member, because gossip checks only the
+    /// gossip encryption key.
     async fn may_add(&self, server: &Server) -> bool {
         if !self.tls.dials_tls() {
             return true;

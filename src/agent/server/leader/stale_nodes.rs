@@ -1,4 +1,4 @@
-//! Removes nodes from the catalogue that are no longer members of the cluster.
+//! Removes nodes from the catalogue once they are no longer members of the cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,9 +27,9 @@ pub(crate) struct StaleNodes {
 }
 
 impl StaleNodes {
-    /// Removes nodes that left the cluster from the catalogue. Also removes nodes that have been
-    /// missing from the member list for a while, which happens when gossip forgets a failed member
-    /// or an operator removes it.
+    /// Removes a node from the catalogue if it left the cluster, or has been missing from the
+    /// member list for a while. A node goes missing when gossip forgets a failed member or an
+    /// operator removes that member.
     pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
         if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
             return;
@@ -84,8 +84,8 @@ impl StaleNodes {
     }
 }
 
-/// Returns whether an agent runs on this catalogue node. Other nodes were registered through the
-/// API and never appear in gossip.
+/// Returns whether an agent runs on this catalogue node. Nodes without an agent were registered
+/// through the API and never appear in gossip.
 ///
 /// An agent's node normally has a `serfHealth` check. Version 0.1 did not write that check, so
 /// `consul-version` metadata counts too.

@@ -43,9 +43,9 @@ pub(super) fn make(dir: &Path, name: &str) -> Result<(), RecoverError> {
     sync(dir)
 }
 
-/// Gives all files that the recovery wrote, including temporary files, the same owner as the data
-/// directory. The recovery may run as root, and the agent's user account must still be able to read
-/// and replace them.
+/// Makes the data directory's owner the owner of all files that the recovery wrote, including
+/// temporary files. The recovery may run as root, and the agent's user account must still be able
+/// to read and replace those files.
 pub(super) fn restore_ownership(dir: &Path, name: &str) -> Result<(), RecoverError> {
     let here = fs::metadata(dir).map_err(RecoverError::file("stat", dir))?;
     let owner = (here.uid(), here.gid());

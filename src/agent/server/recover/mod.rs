@@ -93,8 +93,7 @@ pub fn apply(dir: &Path) -> Result<Done, BrokenOff> {
         error: Box::new(error),
         left: match (was_begun, record.exists()) {
             (true, _) => Left::Earlier,
-            // `begin` failed after it had already created the file that marks a recovery as
-            // started.
+            // `begin` failed, but had already created the marker file of an unfinished recovery.
             (false, true) => Left::Begun {
                 asking: vec![record],
             },
@@ -173,9 +172,10 @@ fn survey(dir: &DataDir, path: &Path) -> Result<Survey, RecoverError> {
     let raft_id = load_raft_id(dir, path)?;
     let ledger = load_ledger(dir)?;
     let stored = offline::look(path, raft_id).map_err(RecoverError::Raft)?;
-    // Check whether the cluster was ever formed. `ledger` normally records this, but a crash right
-    // after raft's first commit can leave it outdated. So check the raft log too. Any entry past
-    // index 0 counts, because a leader wrote it and may have acknowledged it to a client.
+    // Check whether the cluster was ever formed. `ledger` normally records this, but can be
+    // outdated if the server crashed right after raft's first commit. So check the raft log too.
+    // Any entry past index 0 counts, because a leader wrote the entry and may have acknowledged it
+    // to a client.
     let has_been_led = stored.last.is_some_and(|(index, _term)| index > 0);
     let cluster_exists = ledger.cluster().is_some() || stored.committed.is_some() || has_been_led;
     let cluster = ledger

@@ -14,8 +14,8 @@ use crate::datadir::DataDir;
 use crate::raft::offline::{self, StoredPeer, Upto};
 use crate::types::{ClusterId, RaftId};
 
-/// Name of the file in the data directory that holds the plan of a recovery. It exists only while
-/// the recovery is unfinished.
+/// Name of a file in the data directory. The file holds the plan of a recovery, and exists only
+/// while the recovery is unfinished.
 const RECORD: &str = "recovery";
 
 /// A step of a recovery.
@@ -51,7 +51,7 @@ impl Step {
     ];
 }
 
-/// The plan of a recovery, which is written to disk before anything else.
+/// The plan of a recovery. The plan is written to disk before anything else.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Intent {
     pub(super) from: ClusterId,
@@ -183,8 +183,8 @@ impl Recovery {
             Step::File if intent.is_from_file => peers_json::remove(path),
             Step::File => Ok(()),
             Step::Close => {
-                // Clear any record of this server's removal: by recovering it, the operator has
-                // made it a member again.
+                // Clear any record of this server's removal: by recovering the server, the operator
+                // has made it a member again.
                 let forgotten = self.dir.remove(removed::RECORD);
                 let closed = forgotten.and_then(|()| self.dir.remove(RECORD));
                 closed.map_err(RecoverError::DataDir)

@@ -1,5 +1,5 @@
-//! Recovers a cluster from Consul's `raft/peers.json`. An operator writes this file on every
-//! surviving server, and it replaces the raft configuration at the next start.
+//! Recovers a cluster using Consul's `raft/peers.json`. An operator writes this file on every
+//! surviving server. At the next start, the file's contents replace the raft configuration.
 //!
 //! A server creates `raft/peers.info` at its first start. If `peers.info` is missing, the server is
 //! new, and `peers.json` is deleted without being applied, as in Consul.
@@ -225,8 +225,8 @@ fn configuration(entries: Vec<Entry>, stored: &Stored) -> Result<Vec<StoredPeer>
     Ok(peers)
 }
 
-/// Looks up an `id` from `peers.json` in the stored raft configuration. It may be a raft id, or a
-/// node id that matches exactly one server.
+/// Finds the server in the stored raft configuration for an `id` from `peers.json`. The `id` may be
+/// a raft id, or a node id that matches exactly one server.
 ///
 /// Unknown ids are rejected, because a typo would create a voter that never responds. New servers
 /// need not be listed: they join automatically once there is a leader.
