@@ -61,8 +61,8 @@ impl FileChange {
         Self::of(CHECKS, &check.id, Some(&encode_check(check, definition)))
     }
 
-    /// Builds the file write that persists a TTL check's latest state. It skips fsync, because the
-    /// file is rewritten at every renewal.
+    /// Builds the `FileChange` that persists a TTL check's latest state. The write skips fsync,
+    /// because the file is rewritten each time the TTL is renewed.
     pub(super) fn state(id: &str, status: Health, output: &str, expires_ms: u64) -> Self {
         let content = json!({
             "CheckID": id,

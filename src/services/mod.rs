@@ -99,7 +99,7 @@ pub struct Counts {
 }
 
 impl Services {
-    /// Creates the registry of local services and checks for `node`. It starts out empty.
+    /// Creates an empty registry of local services and checks for `node`.
     pub fn new(rules: Rules, node: NodeInfo, keeper: Arc<dyn Keeper>) -> Self {
         Self(Arc::new(Shared {
             table: Mutex::new(Table::new(rules, node)),
@@ -116,8 +116,8 @@ impl Services {
         }))
     }
 
-    /// Replaces the settings that all checks share, including their TLS client settings. Each check
-    /// uses the new settings from its next run.
+    /// Replaces the settings that all checks share, including their TLS client settings. The new
+    /// settings take effect at each check's next run.
     pub fn configure(&self, rules: Rules, tls: Caller) {
         lock(&self.0.table).rules = rules;
         self.0.connector.store(Arc::new(run::Connector::new(tls)));

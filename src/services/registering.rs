@@ -47,7 +47,7 @@ type Done = Result<(), ServicesError>;
 
 impl Services {
     /// Registers a service and its checks, replacing any service with the same id. The service may
-    /// already have checks that `definition` does not list. They are removed only if
+    /// already have checks that `definition` does not list. Those checks are removed only if
     /// `replaces_checks` is set.
     ///
     /// # Errors
@@ -84,7 +84,7 @@ impl Services {
     /// Registers a check.
     ///
     /// # Errors
-    /// As [`Self::register`], or its service doesn't exist.
+    /// The same errors as [`Self::register`]. Also fails if the check's service doesn't exist.
     pub async fn register_check(&self, check: CheckDefinition) -> Done {
         self.may_run(&check, Origin::Api)?;
         let _in_order = self.0.persist_lock.lock().await;
@@ -102,8 +102,8 @@ impl Services {
     /// Deregisters a service and its checks.
     ///
     /// # Errors
-    /// The service doesn't exist, or its files cannot be removed, in which case it reappears after
-    /// a restart.
+    /// The service doesn't exist, or its files cannot be removed. In the second case, the service
+    /// reappears after a restart.
     pub async fn deregister(&self, id: &str) -> Done {
         let _in_order = self.0.persist_lock.lock().await;
         let checks = self.change(|table, at| table.remove_service(id, at));
@@ -220,8 +220,8 @@ impl Services {
 
     /// Persists `files`, then applies `change` to the in-memory table unless the write failed.
     ///
-    /// Dropping the future does not stop the write, which completes in the background. So `change`
-    /// is also applied on drop, to keep memory consistent with the disk.
+    /// If the future is dropped, the write still completes in the background. So `change` is also
+    /// applied on drop, to keep memory consistent with the disk.
     async fn store_and_apply(
         &self,
         files: Vec<FileChange>,

@@ -53,7 +53,7 @@ impl Services {
                 if !old_checks.remove(&check.id) {
                     // This check may also have been registered over the API. The configuration
                     // takes precedence, so delete the definition that the API saved. Keep the saved
-                    // TTL state, which `restore` reads later.
+                    // TTL state, because `restore` reads it later.
                     let [definition, _state] = FileChange::no_check(&check.id);
                     overridden.push(definition);
                 }
@@ -72,8 +72,9 @@ impl Services {
                 table.remove_service(id, at);
             }
         });
-        // Delete the saved API registrations that configuration files now override. A failure is
-        // harmless, because they are overridden again at the next start. `persist` logs the error.
+        // Delete any saved API registration that is now overridden by a configuration file. A
+        // failed delete is harmless, because the registration is overridden again at the next
+        // start. `persist` logs the error.
         drop(self.persist(overridden).await);
     }
 
@@ -101,7 +102,8 @@ impl Services {
     }
 
     /// Reloads the services and checks that were registered over the API before the agent
-    /// restarted. If a configuration file defines the same id, the file takes precedence.
+    /// restarted. If a configuration file defines one of their ids, the configuration file takes
+    /// precedence.
     pub async fn restore(&self) {
         let _in_order = self.0.persist_lock.lock().await;
         let mut outdated = Vec::new();
@@ -164,7 +166,7 @@ impl Services {
         true
     }
 
-    /// The latest reported state of a TTL check, if it hasn't expired.
+    /// The latest reported state of a TTL check, unless that state has expired.
     fn last_ttl_state(&self, id: &str, states: &[Value]) -> Option<(Health, String)> {
         let text = |state: &Value, field: &str| {
             let value = state.get(field).and_then(Value::as_str);

@@ -17,20 +17,20 @@ use super::difference::{Batch, Mark};
 use super::table::Table;
 use crate::state::{Applied, Command, NodeInfo, NodeItems};
 
-/// The base interval of anti-entropy, which compares all local services and checks with the
-/// catalogue. Random jitter can make the actual wait up to twice as long.
+/// The base interval between anti-entropy runs. Each run compares all local services and checks
+/// with the catalogue. Random jitter can make the actual wait up to twice as long.
 const COMPARE_EVERY: Duration = Duration::from_mins(1);
 
 /// Each agent periodically compares its services with the catalogue. In clusters with more agents
 /// than this, the interval between comparisons grows, as in Consul.
 const SCALE_THRESHOLD: usize = 128;
 
-/// How long to wait before retrying a failed sync with the catalogue. A short delay is enough:
-/// servers wait a while before they fail a request, which already spaces out the retries.
+/// How long to wait before retrying a failed sync with the catalogue. A short delay is enough.
+/// Servers wait a while before they fail a request, so the retries are already spaced out.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// Backoff after the catalogue rejected a write. It is long because a retry can only succeed after
-/// the catalogue changes or an operator intervenes.
+/// Backoff after the catalogue rejected a write. The backoff is long because a retry can only
+/// succeed after the catalogue changes or an operator intervenes.
 const REJECTED_BACKOFF: Duration = Duration::from_secs(15);
 
 /// The result of reading a node from the catalogue, as `(raft index, node)`. The node is `None` if
@@ -59,15 +59,16 @@ pub trait Catalogue: Send + Sync + 'static {
     /// Writes a change.
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>>;
 
-    /// Supports clusters in which a server still runs Quorate 0.1, which cannot store services. In
-    /// such a cluster, registers only this agent's node, using the command that 0.1 understands.
+    /// A fallback for clusters in which a server still runs Quorate 0.1. That release cannot store
+    /// services, so this method registers only this agent's node, using the command that 0.1
+    /// understands.
     ///
     /// Returns `true` if this fallback was used. Otherwise does nothing and returns `false`.
     fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>>;
 }
 
 /// The progress of the background task that writes local changes to the catalogue.
-/// [`Services::synced`] watches this value to learn when its changes have been written.
+/// [`Services::synced`] watches this value to learn when the pending changes have been written.
 #[derive(Debug, Clone)]
 pub(super) struct Progress {
     /// The sequence number of the latest completed sync request, whether or not it succeeded.
@@ -182,8 +183,8 @@ impl Services {
         }
     }
 
-    /// Fails every request to sync with the catalogue immediately. This runs while the agent knows
-    /// no servers, so that callers do not block. Never returns.
+    /// Immediately fails every request to sync with the catalogue, so that callers do not block.
+    /// This runs while the agent knows no servers. Never returns.
     async fn fail_requests(&self) {
         let mut sync_requests = self.0.sync_requests.subscribe();
         loop {
@@ -215,7 +216,7 @@ impl Services {
     }
 
     /// Syncs once: writes the unsynced services and checks to the catalogue. If a full comparison
-    /// with the catalogue is due, runs that first.
+    /// with the catalogue is due, runs the comparison first.
     async fn round(&self, catalogue: &dyn Catalogue, state: &mut SyncState) -> Result<(), String> {
         let waited = state.waits_for_upgrade;
         state.waits_for_upgrade = catalogue.enter_as_before().await?;
@@ -279,8 +280,8 @@ impl Services {
     }
 }
 
-/// A guard that releases all callers waiting for a catalogue sync when the sync task ends.
-/// Otherwise they would wait forever.
+/// A guard held by the sync task. When the task ends, the guard releases all callers that are
+/// waiting for a catalogue sync. Otherwise they would wait forever.
 struct IdleOnDrop<'a>(&'a Services);
 
 impl Drop for IdleOnDrop<'_> {

@@ -18,7 +18,7 @@ use crate::types::{Check, Health, Service};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
     /// How long to defer the catalogue write when a check's output changes but its state doesn't.
-    /// Zero writes immediately.
+    /// If this is zero, the write happens immediately.
     pub output_defer: Duration,
     /// Maximum number of bytes of output to store per check.
     pub output_max: usize,
@@ -100,13 +100,13 @@ pub(super) struct Table {
     /// The checks that still have to be removed from the catalogue. Maps each check id to its
     /// service id.
     pub(super) gone_checks: BTreeMap<String, String>,
-    /// When to wake up for the next timed action, such as a TTL expiry. It may be earlier than
-    /// needed.
+    /// The time at which to wake up for the next timed action, such as a TTL expiry. This time may
+    /// be earlier than needed.
     pub(super) next_deadline: Option<Instant>,
     /// The version of the set of checks. Changes when a check is added, redefined or removed.
     pub(super) checks_version: u64,
-    /// Describes the last write that the catalogue rejected. It is cleared whenever the agent
-    /// compares all of its services and checks with the catalogue.
+    /// Describes the last write that the catalogue rejected. This field is cleared whenever the
+    /// agent compares all of its services and checks with the catalogue.
     pub(super) refused: Option<String>,
     last: u64,
 }

@@ -79,7 +79,7 @@ pub(super) fn node(name: &str) -> NodeInfo {
     }
 }
 
-/// Creates a `Services` for node `name` that runs no checks and syncs with no catalogue.
+/// Creates a `Services` for node `name`. The result does not run checks or sync with a catalogue.
 pub(crate) fn idle(name: &str) -> Services {
     Services::new(RULES, node(name), Arc::new(MemoryKeeper::default()))
 }

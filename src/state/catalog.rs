@@ -46,10 +46,10 @@ pub(super) struct Catalog {
 /// Extra attributes of a node, stored separately from its [`NodeRecord`](super::NodeRecord).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct NodeDetails {
-    /// The node's host name, if it was registered with one instead of an IP address.
+    /// The node's host name, if the node was registered with a host name instead of an IP address.
     pub(super) host: Option<String>,
-    /// The node's addresses by tag, such as `lan` and `wan`. If the map is empty, they are derived
-    /// from the node's main address.
+    /// The node's addresses, keyed by a tag such as `lan` or `wan`. If the map is empty, the tagged
+    /// addresses are derived from the node's main address.
     pub(super) tagged_addresses: BTreeMap<String, String>,
     pub(super) locality: Option<Locality>,
 }
@@ -78,8 +78,8 @@ impl Catalog {
         true
     }
 
-    /// Wakes the blocking queries that a change to node `name` affects. This includes queries for
-    /// the node's services and checks, because their results embed node data.
+    /// Wakes the blocking queries that are affected by a change to node `name`. This includes
+    /// queries for the node's services and checks, because their results embed node data.
     pub(super) fn node_changed(&mut self, index: u64, name: &str, changes: &mut Changes) {
         let node = &lower(name);
         let old = self.names.insert(node.clone(), Key::from(name));
@@ -145,7 +145,8 @@ impl Catalog {
         self.service_changed(index, &name, changes);
     }
 
-    /// Removes an instance, if it exists, and its checks. Returns the ids of the removed checks.
+    /// Removes an instance and its checks, if the instance exists. Returns the ids of the removed
+    /// checks.
     pub(super) fn remove_service(
         &mut self,
         index: u64,
@@ -239,8 +240,8 @@ impl Catalog {
         true
     }
 
-    /// Wakes the blocking queries that a change to a check affects. This includes queries for the
-    /// check's service. A node-level check affects every service on its node.
+    /// Wakes the blocking queries that are affected by a change to a check. This includes queries
+    /// for the check's service. A node-level check affects every service on its node.
     fn check_changed(&mut self, index: u64, node: &Key, service_id: &str, changes: &mut Changes) {
         self.checks_index = index;
         self.by_node.set(index, node);
@@ -339,7 +340,7 @@ impl Catalog {
         Some(row.check.status)
     }
 
-    /// The checks of `node`, or of all nodes if it is `None`, sorted by node and id.
+    /// The checks of `node`, or of all nodes if `node` is `None`. They are sorted by node and id.
     pub(super) fn checks(&self, node: Option<&Key>) -> Vec<CheckEntry> {
         let from = node.map_or(Bound::Unbounded, |node| {
             Bound::Included((node.clone(), Key::from("")))

@@ -47,7 +47,7 @@ pub(crate) struct Changes {
     /// The parts of the state that changed, unordered and possibly with duplicates.
     pub(crate) topics: Vec<Topic>,
     /// The keys that were unlocked because their session ended. Each key is paired with its lock
-    /// delay, during which no session may lock it again.
+    /// delay. No session may lock the key again during that delay.
     pub(crate) lock_delays: Vec<(Key, Duration)>,
     /// Whether the whole state was replaced.
     pub(crate) is_restored: bool,

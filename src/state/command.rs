@@ -27,8 +27,8 @@ pub enum Command {
         value: Bytes,
         /// An opaque number that clients store with the value.
         flags: u64,
-        /// If set, write only if the key has this modify index. 0 requires that the key does not
-        /// exist.
+        /// If set, write only if the key has this modify index. A value of 0 means that the key
+        /// must not exist.
         cas: Option<u64>,
     },
     /// Deletes a key.
@@ -56,8 +56,8 @@ pub enum Command {
     SetAutopilot {
         /// The complete settings.
         config: AutopilotConfig,
-        /// If set, write only if the settings have this modify index. 0 requires that no settings
-        /// are stored yet.
+        /// If set, write only if the settings have this modify index. A value of 0 means that the
+        /// settings must not exist yet.
         cas: Option<u64>,
     },
     /// Registers nodes with their services and checks. Each registration succeeds or fails as a

@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::EventId;
 
-/// Maximum number of stored events. A Consul agent keeps the same number.
+/// Maximum number of stored events. A Consul agent has the same limit.
 const EVENTS_MAX: usize = 256;
 
 /// A message that a user broadcasts to all agents. Each agent uses the `*_filter` fields to decide
-/// whether it is a recipient. Each filter is a regular expression. An empty filter matches
-/// everything.
+/// whether the message is meant for it. Each filter is a regular expression. An empty filter
+/// matches everything.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserEvent {
     /// The event's id.

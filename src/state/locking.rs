@@ -13,7 +13,7 @@ use crate::types::{Health, Session, SessionBehavior, SessionId};
 pub(super) type KeyWrite<'a> = (&'a str, (&'a Bytes, u64));
 
 impl State {
-    /// Creates a session. A session is tied to a node and to health checks. It is refused if the
+    /// Creates a session. A session is tied to a node and to health checks. Creation fails if the
     /// node or a check is not registered, or if a check is critical.
     pub(super) fn begin_session(
         &mut self,

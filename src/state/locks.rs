@@ -21,8 +21,8 @@ pub(super) struct Locks {
 pub(super) struct Lock {
     /// The session that holds the lock, if any.
     pub(super) session: Option<SessionId>,
-    /// How many times the lock has been acquired. A client that sees this number change knows that
-    /// it has lost the lock.
+    /// How many times the lock has been acquired. If this number changes, the client that held the
+    /// lock knows that it has lost it.
     pub(super) count: u64,
 }
 

@@ -74,13 +74,13 @@ pub struct State {
 }
 
 impl State {
-    /// Applies the command committed at `index`, which must be higher than the index of every
+    /// Applies the command committed at `index`. That index must be higher than the index of every
     /// earlier command. The result is deterministic, so all servers reach the same state.
     pub fn apply(&mut self, index: u64, command: &Command) -> Applied {
         self.apply_noting(index, command, &mut Changes::default())
     }
 
-    /// Like `apply`, and records what changed in `changes`.
+    /// Like `apply`, but also records in `changes` what the command modified.
     pub(crate) fn apply_noting(
         &mut self,
         index: u64,
@@ -215,8 +215,8 @@ impl State {
 
     /// Attaches the list of removed servers to a deserialized `State`.
     ///
-    /// Snapshots store the list in a separate section. An empty list does not change the snapshot
-    /// format from that of older releases.
+    /// Snapshots store the list in a separate section. As long as the list is empty, snapshots keep
+    /// the format of older releases.
     #[must_use]
     pub fn with_removals(self, removals: Removals) -> Self {
         Self { removals, ..self }

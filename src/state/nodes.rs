@@ -1,8 +1,8 @@
 //! The nodes of the catalogue.
 //!
 //! Node ids and names are unique, and names ignore case. If a new node reuses an id or a name, it
-//! replaces the old node. An attempt to take a healthy node's name never gets this far, because
-//! gossip and `State::set_node` refuse it.
+//! replaces the old node. An attempt to take a healthy node's name never reaches this module,
+//! because gossip and `State::set_node` refuse the attempt.
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};

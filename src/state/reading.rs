@@ -68,7 +68,7 @@ impl State {
         node
     }
 
-    /// The instances of `service`, or of all services if it is `None`.
+    /// The instances of `service`, or of all services if `service` is `None`.
     pub(super) fn instances(&self, service: Option<&str>) -> Vec<Instance> {
         let service = service.map(lower);
         let instance_keys: Vec<(&Key, &Key)> = if let Some(name) = &service {
@@ -193,8 +193,8 @@ impl State {
         }
     }
 
-    /// Counts keys, nodes, service instances and services, labelled with Consul's metric names.
-    /// Takes time linear in the number of service instances.
+    /// Counts keys, nodes, service instances and services. Each count is labelled with its metric
+    /// name in Consul. Takes time linear in the number of service instances.
     pub(crate) fn counts(&self) -> [(&'static str, usize); 4] {
         let mut names: Vec<_> = self
             .tables

@@ -1,5 +1,5 @@
-//! The servers that an operator removed permanently, by raft id. They cannot rejoin with their old
-//! data directory.
+//! The servers that an operator removed permanently, keyed by raft id. They cannot rejoin with
+//! their old data directory.
 //!
 //! Each data directory has its own raft id, so a server that returns with an empty directory counts
 //! as a new server.
@@ -22,7 +22,7 @@ pub(super) const REMOVALS_MAX: usize = 1_024;
 pub struct Removal {
     /// The removed raft node.
     pub raft_id: RaftId,
-    /// The agent that the operator asked to remove the server, if known.
+    /// The agent that received the operator's request to remove the server, if known.
     pub through: Option<NodeName>,
     /// When the server was removed, in milliseconds since the Unix epoch. The time comes from the
     /// leader's clock, and is only used for display.

@@ -69,8 +69,8 @@ struct Upload {
 }
 
 impl State {
-    /// Serializes the state for a backup. Omits the list of removed servers, which is specific to
-    /// this cluster.
+    /// Serializes the state for a backup. Omits the list of removed servers, because that list is
+    /// specific to this cluster.
     pub(crate) fn export(&self) -> Result<Vec<u8>, ExportError> {
         let mut tables = self.tables.clone();
         tables.restores.upload = None;
@@ -90,8 +90,8 @@ impl State {
         Ok(state)
     }
 
-    /// Returns the index of the most recent write. Only data that a restore from backup replaces is
-    /// considered, so user events do not count.
+    /// Returns the index of the most recent write. Considers only the data that would be replaced
+    /// by restoring a backup, so user events do not count.
     pub(crate) fn last_index(&self) -> u64 {
         let tables = [
             Query::Instances { service: None },
@@ -113,8 +113,8 @@ impl State {
     /// Returns the lowest index that `query` may report.
     ///
     /// Restoring a backup can change any result, so queries report at least the index of the last
-    /// restore. The exception is a read of an existing key. It must report the key's own modify
-    /// index, because clients use that index for compare-and-set.
+    /// restore. The exception is a read of an existing key. Such a read must report the key's own
+    /// modify index, because clients use that index for compare-and-set.
     pub(super) fn index_floor(&self, query: &Query) -> u64 {
         match (self.tables.restores.index, query) {
             (0, _) => 1,

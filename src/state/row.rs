@@ -1,11 +1,11 @@
 //! A key with its value and indexes, packed into one allocation.
 //!
 //! Rows live in a copy-on-write B-tree. Its leaves are often half empty, and every write copies a
-//! leaf. A row is therefore a single pointer, which keeps the leaves small.
+//! leaf. To keep the leaves small, a row is a single pointer.
 //!
-//! The drawback is that the tree's inner nodes also point to rows, which they use to guide
-//! searches. Such a pointer keeps the old row in memory after its key is overwritten. This wastes
-//! at most one row per leaf.
+//! The drawback is that the tree's inner nodes also point to rows, in order to guide searches. Such
+//! a pointer keeps the old row in memory after its key is overwritten. This wastes at most one row
+//! per leaf.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -68,10 +68,11 @@ impl Row {
         str::from_utf8(self.key_bytes()).unwrap_or_default()
     }
 
-    /// The key as raw bytes. Skips UTF-8 validation, which would dominate the cost of a lookup.
+    /// The key as raw bytes. Skips the UTF-8 check, because that check would dominate the cost of a
+    /// lookup.
     pub(super) fn key_bytes(&self) -> &[u8] {
         match &*self.0 {
-            // Postcard writes a length below 128 as one byte.
+            // Postcard uses a single byte for any length below 128.
             [length @ ..128, rest @ ..] => rest.get(..usize::from(*length)).unwrap_or_default(),
             long => postcard::from_bytes(long).unwrap_or_default(),
         }

@@ -35,7 +35,7 @@ impl Tombstones {
     }
 
     /// Records that all keys under `prefix` were deleted. A single tombstone for `prefix` replaces
-    /// the tombstones under it.
+    /// all tombstones under that prefix.
     ///
     /// For example, deleting `a/` leaves no trace of `a/b/`. A query for `a/b/` then reports the
     /// index of the last change to any key, as in Consul.

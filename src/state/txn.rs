@@ -251,8 +251,8 @@ impl State {
         }
     }
 
-    /// Builds the result of a write to `key`. It omits the value, because the client already has
-    /// it.
+    /// Builds the result of a write to `key`. The result omits the key's value, because the client
+    /// already has that value.
     fn without_value(&self, key: &str) -> Vec<TxnResult> {
         let entry = self.kv.get(key).map(|mut entry| {
             entry.value = Bytes::new();

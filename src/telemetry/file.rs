@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// The file name used when the configured path is a directory, as in Consul.
 const FILE_NAME: &str = "consul.log";
 
-/// When a log file is rotated, and how many old files are kept.
+/// Settings for when to rotate a log file, and how many old files to keep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rotation {
     /// Rotate after this many bytes; 0 for no limit.
@@ -68,7 +68,7 @@ impl LogFile {
         Ok(opened)
     }
 
-    /// Writes a line, and rotates the file first if that is due.
+    /// Writes a line. If a rotation is due, rotates the file first.
     pub(super) fn write_line(&mut self, line: &[u8]) -> io::Result<()> {
         let age = self.since.elapsed().unwrap_or_default();
         let is_full = self.rotation.max_bytes > 0 && self.bytes >= self.rotation.max_bytes;

@@ -23,8 +23,8 @@ use crate::host::lock;
 /// Maximum number of log lines buffered per client of `/v1/agent/monitor`, as in Consul.
 const QUEUE: usize = 512;
 
-/// Maximum number of clients of `/v1/agent/monitor`. It is low because every log line is formatted
-/// once per client.
+/// Maximum number of clients of `/v1/agent/monitor`. The limit is low because every log line is
+/// formatted once per client.
 const READERS_MAX: usize = 32;
 
 /// The clients that are streaming the log. The list is global, because the process has one log.
@@ -122,7 +122,7 @@ where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
     let (filter, handle) = reload::Layer::<Targets, S>::new(Targets::new());
-    // Ignore the result of `reload`, which fails only if the `tracing` subscriber has been dropped.
+    // Ignore the result, because `reload` fails only if the `tracing` subscriber has been dropped.
     FILTER.get_or_init(|| Mutex::new(Box::new(move |targets| drop(handle.reload(targets)))));
     MonitorLayer.with_filter(filter)
 }

@@ -120,7 +120,7 @@ fn interval_now() -> u64 {
     START.elapsed().as_secs() / INTERVAL.as_secs()
 }
 
-/// Metrics are aggregated in ten-second intervals. Returns the time left in the current interval.
+/// Returns the time left in the current ten-second interval over which metrics are aggregated.
 pub(crate) fn until_next_interval() -> Duration {
     let end = Duration::from_secs((interval_now() + 1) * INTERVAL.as_secs());
     end.saturating_sub(START.elapsed())
@@ -169,8 +169,8 @@ impl Values {
         (summary.count > 0).then_some(summary)
     }
 
-    /// Returns a percentile of the samples from the current and previous ten-second intervals. Only
-    /// the newest `LATEST` samples count. Returns NaN if there are no samples.
+    /// Returns a percentile of the samples from the current and previous ten-second intervals. Uses
+    /// at most `LATEST` samples, taking the newest. Returns NaN if there are no samples.
     pub(crate) fn percentile(&self, percent: usize) -> f64 {
         let recent = self.current.count.saturating_add(self.previous.count);
         let (newer, older) = self.latest.split_at(self.total_count % LATEST);

@@ -90,7 +90,7 @@ impl Syslog {
         }
     }
 
-    /// Sends a line. On failure retries once on a new socket, because the daemon may have
+    /// Sends a line. If that fails, retries once on a new socket, because the daemon may have
     /// restarted.
     pub(super) fn send(&mut self, level: Level, line: &[u8]) {
         let message = self.message(level, &String::from_utf8_lossy(line));
@@ -109,8 +109,8 @@ impl Syslog {
         }
     }
 
-    /// Formats a log line as a syslog message. Syslog records the time and level itself, so they
-    /// are stripped from lines in the text format.
+    /// Formats a log line as a syslog message. If the line is in the text format, strips its time
+    /// and level, because syslog records both itself.
     fn message(&self, level: Level, line: &str) -> String {
         let severity = match level {
             Level::Error => 3,

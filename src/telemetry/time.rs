@@ -15,7 +15,7 @@ pub(super) enum Precision {
     Micros,
 }
 
-/// Writes a time as RFC 3339 in UTC. A clock before 1970 shows as 1970.
+/// Writes a time as RFC 3339 in UTC. A time before 1970 is written as 1970.
 pub(super) fn write_time(
     out: &mut impl Write,
     time: SystemTime,
@@ -68,8 +68,8 @@ const fn date(days: u64) -> (u64, u64, u64) {
     let leap_days = day_of_era / 1_460 + day_of_era / 146_096 - day_of_era / 36_524;
     let year_of_era = (day_of_era - leap_days) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    // Starting in March, month lengths repeat in groups of five (31, 30, 31, 30, 31), which add up
-    // to 153 days.
+    // Starting in March, month lengths repeat in groups of five (31, 30, 31, 30, 31). Each group
+    // has 153 days.
     let month_from_march = (5 * day_of_year + 2) / 153;
     let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
     let (month, carry) = if month_from_march < 10 {

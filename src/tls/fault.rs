@@ -7,8 +7,8 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error};
 
-/// The error code for TLS failures. When an agent rejects an RPC because of TLS, its message starts
-/// with this code.
+/// The error code for TLS failures. When an agent rejects an RPC because of TLS, the error message
+/// starts with this code.
 const CODE: &str = "tls-mismatch";
 
 /// Why a connection failed because of TLS.
@@ -64,14 +64,15 @@ impl Fault {
         inner.downcast_ref::<Error>().map(Self::of)
     }
 
-    /// Parses the `reason` that a peer gave for rejecting an RPC. Returns `None` unless it is a TLS
-    /// failure formatted by [`Self::as_refusal`].
+    /// Parses the `reason` that a peer gave for rejecting an RPC. Returns `None` unless `reason` is
+    /// a TLS failure formatted by [`Self::as_refusal`].
     pub fn of_refusal(reason: &str) -> Option<Self> {
         let message = reason.strip_prefix(CODE)?.trim_start_matches(": ");
         Some(Self::Ours(message.to_owned()))
     }
 
-    /// Formats the fault as an RPC rejection, which the peer parses with [`Self::of_refusal`].
+    /// Formats the fault as an RPC rejection message. The peer parses the message with
+    /// [`Self::of_refusal`].
     pub fn as_refusal(&self) -> String {
         format!("{CODE}: {self}")
     }
@@ -107,8 +108,8 @@ fn of_alert(alert: AlertDescription) -> Fault {
         AlertDescription::CertificateRequired => {
             "a certificate is required; set cert_file and key_file in this agent's tls block"
         }
-        // `DecryptError` also means an untrusted CA. The peer sends it if its CA and ours have the
-        // same name but different keys.
+        // `DecryptError` also means an untrusted CA. The peer sends this alert if its CA and ours
+        // have the same name but different keys.
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
             "it is signed by a CA that the other agent does not trust"
         }

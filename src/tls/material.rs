@@ -34,8 +34,8 @@ pub(super) struct Material {
     pub(super) client: Option<Arc<ClientConfig>>,
     /// The name that a server's certificate must be valid for.
     pub(super) server_name: Option<ServerName<'static>>,
-    /// If true, a peer that connects to this agent may act as a Raft server only if its certificate
-    /// is valid for `server_name`.
+    /// If true, a peer that connects to this agent may act as a Raft server only if the peer's
+    /// certificate is valid for `server_name`.
     pub(super) verifies_peer_name: bool,
 }
 

@@ -21,8 +21,8 @@ pub const TLS_FIRST_BYTE: u8 = 0x16;
 const ALERT_FIRST_BYTE: u8 = 0x15;
 /// An unencrypted fatal `handshake_failure` alert, which is sent to plaintext peers.
 const ALERT: [u8; 7] = [ALERT_FIRST_BYTE, 3, 3, 0, 2, 2, 40];
-/// How long a rejected connection stays open, so that the peer can read why it was rejected. Allows
-/// for a few intercontinental round trips.
+/// How long a rejected connection stays open, so that the peer can read the reason for the
+/// rejection. This is enough for a few intercontinental round trips.
 const LINGER: Duration = Duration::from_secs(1);
 /// Maximum number of bytes to read and discard before closing a rejected connection. This is enough
 /// for any handshake, including its certificates.

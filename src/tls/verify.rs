@@ -12,7 +12,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 /// Selects which server certificates to accept. Every variant still verifies the handshake
-/// signature, which proves that the server holds the certificate's key.
+/// signature, to confirm that the server holds the certificate's key.
 #[derive(Debug)]
 pub(super) enum Verifier {
     /// Accepts any certificate. Used when the user has turned verification off.
@@ -20,7 +20,7 @@ pub(super) enum Verifier {
     /// Accepts any valid certificate signed by one of these CAs, without checking its host name.
     /// This corresponds to Consul's `verify_outgoing` without `verify_server_hostname`.
     AnyName(Arc<RootCertStore>),
-    /// Accepts a certificate that a trusted CA signed, or that exactly matches an entry of
+    /// Accepts a certificate if a trusted CA signed it, or if it exactly matches an entry of
     /// `listed`. The exact match supports a common setup: the agent has a self-signed certificate,
     /// and clients use that certificate as their CA file.
     SignedOrListed {

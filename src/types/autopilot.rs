@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The settings of autopilot, which promotes healthy servers to voters and removes dead servers.
-/// The names and defaults match Consul's.
+/// The autopilot settings, with the same names and defaults as in Consul. Autopilot promotes
+/// healthy servers to voters and removes dead servers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AutopilotConfig {
     /// Whether to remove a dead server from the raft configuration once it has been replaced or is

@@ -1,8 +1,8 @@
 //! Services and health checks as stored in the catalogue.
 //!
 //! Some fields, such as a proxy's settings, hold arbitrary JSON that the agent never interprets.
-//! The JSON is stored as a string, because postcard, the encoding of the raft log and RPCs, does
-//! not support untyped values.
+//! The JSON is stored as a string, because the raft log and RPCs are encoded with postcard, and
+//! postcard does not support untyped values.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,7 +25,7 @@ pub struct Service {
     pub address: String,
     /// Port, 0 if it has none.
     pub port: u16,
-    /// Path of a unix socket, if it listens on one.
+    /// The path of the unix socket that the instance listens on, if any.
     pub socket_path: String,
     /// Service metadata.
     pub meta: BTreeMap<String, String>,
@@ -103,11 +103,11 @@ pub struct Check {
     pub timeout: String,
     /// The port on which a proxy exposes the check; 0 if there is none.
     pub exposed_port: u16,
-    /// The check's definition as JSON, if it was registered with one; else empty.
+    /// The check's definition as JSON. Empty if the check was registered without a definition.
     pub definition: String,
 }
 
-/// The result of a check, ordered from best to worst.
+/// The result of a check. The variants are ordered from best to worst.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

@@ -1,14 +1,14 @@
 //! Reads and writes durations the way Consul's clients write them.
 //!
-//! The parser itself lives in the providers crate, which needs it for the durations in
+//! The parser itself lives in the providers crate, because that crate parses the durations in
 //! `provider=...` strings.
 
 use std::time::Duration;
 
 pub use quorate_providers::parse_duration as parse_unsigned;
 
-/// Parses a duration from an API request, treating negative values as zero; `None` if it is
-/// invalid.
+/// Parses a duration from an API request. A negative duration counts as zero. Returns `None` if the
+/// text is invalid.
 pub(crate) fn parse(text: &str) -> Option<Duration> {
     match text.strip_prefix('-') {
         Some(rest) => parse_unsigned(rest).ok().map(|_| Duration::ZERO),
@@ -16,7 +16,7 @@ pub(crate) fn parse(text: &str) -> Option<Duration> {
     }
 }
 
-/// Formats a duration as Go does, such as `1h1m1s`, or `15.25ms` if it is under a second.
+/// Formats a duration as Go does, such as `1h1m1s`. A duration under a second looks like `15.25ms`.
 pub(crate) fn format(time: Duration) -> String {
     let fraction = |whole: u128, digits: usize, unit: &str| {
         let text = format!("{whole:0width$}", width = digits + 1);

@@ -29,8 +29,8 @@ pub struct LooseError {
 #[derive(Debug, Clone, Default)]
 pub struct Loose {
     fields: Map<String, Value>,
-    /// The path to this object, such as `Check.`, including the trailing dot. Error messages put it
-    /// before field names. It is empty for the top-level object.
+    /// The path to this object, such as `Check.`, including the trailing dot. Error messages put
+    /// the path before field names. The top-level object has an empty path.
     within: String,
 }
 

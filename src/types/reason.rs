@@ -1,4 +1,4 @@
-//! The list of all reason codes, which say whether an agent is ready and, if not, why.
+//! The list of all reason codes. A code says whether an agent is ready and, if not, why.
 //!
 //! Codes are stable, because operators, scripts, tests and metric labels rely on them. Their
 //! descriptions may change, and are never parsed. The manual page "What the codes mean" is

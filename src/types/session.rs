@@ -1,5 +1,5 @@
-//! Sessions. A client uses a session to hold locks on keys. The session ends if its node or one of
-//! its health checks fails.
+//! Sessions. A client uses a session to hold locks on keys. The session ends if its node fails, or
+//! if one of the session's health checks fails.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ pub struct Session {
     pub name: String,
     /// The node that the session depends on.
     pub node: String,
-    /// If a failure ends the session, the keys that it had locked cannot be locked again for this
-    /// long.
+    /// If a failure ends the session, the keys that the session held cannot be locked again for
+    /// this long.
     pub lock_delay: Duration,
     /// What happens to the locked keys when the session ends.
     pub behavior: SessionBehavior,

@@ -31,8 +31,8 @@ const BY_PRIORITY: [Reason; 10] = [
 const WAITS: [Reason; 2] = [Reason::WaitingForServers, Reason::WaitingUnknownPeers];
 
 /// If one `retry_join` entry has failed while another is still on its first attempt, the agent
-/// waits this long before it reports the failure. Most entries answer within this time. The wait is
-/// short because the agent aims to explain any problem to the operator within 10 s.
+/// waits this long before it reports the failure. Most entries produce a result within this time.
+/// The wait is short because the agent aims to explain any problem to the operator within 10 s.
 const FIRST_ATTEMPT_GRACE: Duration = Duration::from_secs(2);
 
 /// Returns the reason that best explains why the agent is or is not ready.
@@ -125,7 +125,7 @@ fn in_cluster(facts: &Facts) -> Option<Said> {
     let other_key = join_refused.find(|refusal| refusal.reason == Reason::KeyMismatch);
     // Voters with a different gossip encryption key look dead, although they are running. If they
     // form a majority, report the key mismatch. Reporting a lost quorum would wrongly advise the
-    // operator to recover without them.
+    // operator to recover the cluster without those voters.
     if let Some(refusal) = other_key
         .clone()
         .filter(|_| majority_has_another_key(facts))
@@ -193,7 +193,8 @@ fn bound(facts: &Facts) -> Option<Said> {
     )
 }
 
-/// Yields a readiness status for each agent that refused this agent's `retry_join` attempt.
+/// Yields one readiness status for each refusal that this agent received while joining through
+/// `retry_join`.
 fn refused_by_source(facts: &Facts) -> impl Iterator<Item = Said> {
     let refused = facts.sources.iter().flat_map(|source| &source.refused);
     refused.map(|refusal| Said {
@@ -204,8 +205,9 @@ fn refused_by_source(facts: &Facts) -> impl Iterator<Item = Said> {
 }
 
 fn join_refused(facts: &Facts) -> Option<Said> {
-    // Do not report a refused join on a client that already knows a server. Such a client repeats
-    // the server's readiness status, which is more useful to the operator.
+    // If this agent is a client and already knows a server, do not report a refused join. The
+    // client reports the server's readiness status instead, because that is more useful to the
+    // operator.
     if !facts.is_server && !facts.servers.is_empty() {
         return None;
     }
@@ -231,8 +233,9 @@ fn join_refused(facts: &Facts) -> Option<Said> {
     Some(words::with_note(refused_agent.clone(), &waits.line))
 }
 
-/// Returns whether this server has refused at least as many agents as it still needs to reach
-/// `bootstrap_expect`. If so, the refused agents may be the missing servers.
+/// Returns whether the number of agents that this server has refused is at least the number of
+/// servers still needed for `bootstrap_expect`. If so, the refused agents may be the missing
+/// servers.
 fn refused_would_suffice(facts: &Facts) -> bool {
     facts.lacking > 0 && facts.strangers.len() >= facts.lacking
 }

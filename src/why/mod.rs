@@ -24,10 +24,10 @@
 //! 6. **The leader that added this server cannot reach its port**; then **what only the bootstrap
 //!    rules know**: a stuck bootstrap attempt, raft data with no record of its cluster, a cluster
 //!    to join, conflicting settings, a bootstrap in progress.
-//! 7. **A join is refused** because of the gossip key, cluster, datacenter or name, which is more
+//! 7. **A join is refused** because of the gossip key, cluster, datacenter or name. This is more
 //!    informative than "a server is missing". Agents that this agent refused are the reason only if
 //!    they could be the missing servers; otherwise they are mentioned in a note.
-//! 8. **Why no agent was found**, while this one is alone or waits only for join sources. The most
+//! 8. **Why no agent was found**, if this agent is alone or waits only for join sources. The most
 //!    actionable failure comes first. A source's first lookup gets two seconds to finish. After
 //!    that, it is reported as slow, along with the other sources' failures. Unreachable addresses
 //!    are left to rule 10 if the bootstrap is waiting for them.
@@ -76,7 +76,7 @@ impl Said {
     }
 }
 
-/// A snapshot of the agent's state, from which `decide` works out why it is or is not ready.
+/// A snapshot of the agent's state. `decide` uses it to work out why the agent is or is not ready.
 #[expect(
     clippy::struct_excessive_bools,
     reason = "each is a fact of its own, and any of them may hold with any other"
@@ -85,7 +85,7 @@ impl Said {
 pub struct Facts {
     /// Whether this agent is a server rather than a client.
     pub is_server: bool,
-    /// This agent's progress in leaving the cluster, one line per step; `None` if it is not
+    /// This agent's progress in leaving the cluster, one line per step; `None` if the agent is not
     /// leaving.
     pub leaving: Option<Vec<String>>,
     /// Set if this agent was permanently removed from its cluster.
@@ -94,11 +94,11 @@ pub struct Facts {
     pub cluster: Option<ClusterId>,
     /// Whether this agent is the only live member in its gossip member list.
     pub is_alone: bool,
-    /// Whether this agent is a server that knows a leader.
+    /// Whether this agent is a server and knows of a leader.
     pub is_led: bool,
-    /// Whether this agent has caught up with the cluster. Its node must be in the catalogue. It
-    /// must also have applied all log entries that were already committed when it learned of the
-    /// leader.
+    /// Whether this agent has caught up with the cluster. Its node must be in the catalogue. The
+    /// agent must also have applied all log entries that were already committed when it learned of
+    /// the leader.
     pub is_current: bool,
     /// Set if another agent has refused this agent. Holds the reason for the latest refusal.
     pub refusal: Option<Said>,
@@ -125,8 +125,8 @@ pub struct Facts {
     /// alive according to gossip, so they probably cannot reach the port.
     pub not_calling: Vec<String>,
     /// Set if the leader cannot reach this server's RPC port. This is inferred when other servers
-    /// report a leader that has this server in its raft configuration, yet nothing arrives from
-    /// that leader.
+    /// report a leader, and that leader's raft configuration includes this server, yet nothing
+    /// arrives from the leader.
     pub cut_off: Option<Said>,
     /// Set if this server hears from the leader but cannot reach the leader's RPC port.
     pub leader_unreached: Option<Said>,
@@ -136,7 +136,7 @@ pub struct Facts {
     /// a text with its address and gossip status.
     pub gone: Vec<(String, String)>,
     /// The readiness status that this client last fetched from a server, or an error if no server
-    /// answered. It is `None` until the first request finishes, and is unused on servers.
+    /// answered. This field is `None` until the first request finishes, and is unused on servers.
     pub told: Option<Result<Told, String>>,
     /// The status of each join source.
     pub sources: Vec<Source>,
@@ -193,7 +193,7 @@ pub struct Source {
     pub busy_for: Option<Duration>,
     /// Why the last attempt to join through this `retry_join` entry failed, if it did.
     pub failure: Option<Reason>,
-    /// The full text of the last error. Empty if there was no error, or if it adds nothing to
+    /// The full text of the last error. Empty if there was no error, or if the text adds nothing to
     /// `failure`.
     pub error: String,
     /// The agents that rejected this agent during its last attempt to join through this
@@ -270,8 +270,8 @@ pub enum Doing {
     Joining,
     /// The source waits for its next attempt.
     Waiting,
-    /// This `retry_join` entry is idle. Either it has already led to other agents, or it is not
-    /// needed at the moment.
+    /// This `retry_join` entry is idle. Either other agents have already been found through it, or
+    /// it is not needed at the moment.
     Resting,
     /// The agent has stopped trying this `retry_join` entry. The entry stays unused until the agent
     /// restarts or joins through another entry.

@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::{Said, Source, Told, Voter};
 use crate::types::{ClusterId, Reason, short_list};
 
-/// The wait times that a message about a slow `retry_join` entry can show, longest first. The
-/// actual time is rounded down, so 13 s appears as "no answer for 10 s or more". The list stops at
-/// 20 s, and lookups time out after 30 s.
+/// The elapsed times that can appear in a message about a slow `retry_join` entry, longest first.
+/// The actual time is rounded down, so 13 s appears as "no answer for 10 s or more". The list stops
+/// at 20 s, and lookups time out after 30 s.
 const SILENT_STEPS: [Duration; 4] = [
     Duration::from_secs(20),
     Duration::from_secs(10),
@@ -31,8 +31,8 @@ pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     }
 }
 
-/// Appends a note about slow `retry_join` entries to the message, such as "no answer for 10 s or
-/// more from ...". The time is rounded down so that the message rarely changes.
+/// Appends a note about slow `retry_join` entries to the message. The note looks like "no answer
+/// for 10 s or more from ...". The time is rounded down so that the message rarely changes.
 pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
     let step_of = |source: &Source| {
         let busy = source.busy_for?;

@@ -46,8 +46,8 @@ async fn ask(http: &HttpProbe, tls: &Connector, max: usize) -> Result<Outcome, S
 }
 
 /// Builds the request of an HTTP check. If the check sets a TLS server name, that name replaces the
-/// URL's host, so that SNI and certificate verification use it. The connection still goes to the
-/// original host's addresses.
+/// URL's host, and is therefore used for SNI and certificate verification. The connection still
+/// goes to the original host's addresses.
 async fn request(
     http: &HttpProbe,
     method: &str,
@@ -64,7 +64,7 @@ async fn request(
         builder = builder.redirect(Policy::none());
     }
     let host = url.host_str().unwrap_or_default().to_owned();
-    // As in Consul: requests to the same machine don't go through a proxy.
+    // As in Consul, requests to the local machine don't go through a proxy.
     if is_loopback(&host) {
         builder = builder.no_proxy();
     }

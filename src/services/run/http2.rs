@@ -11,7 +11,7 @@ use super::tls::{Connector, Stream};
 use crate::definition::ProbeTls;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// The largest payload of a frame that a peer may send by default.
+/// The largest frame payload that a peer may send by default.
 const PAYLOAD_MAX: usize = 16_384;
 
 const DATA: u8 = 0;
@@ -117,7 +117,7 @@ async fn send(
     sending.await.map_err(|error| error.to_string())
 }
 
-/// Reads the next frame. Settings and pings from the peer are answered.
+/// Reads the next frame. Acknowledges any `SETTINGS` or `PING` request from the peer.
 async fn next(from: &mut Stream) -> Result<Frame, String> {
     let mut head = [0; 9];
     let read = from.read_exact(&mut head).await;
@@ -139,7 +139,7 @@ async fn next(from: &mut Stream) -> Result<Frame, String> {
         _ => {}
     }
     // If the peer sent a ping of its own, callers could mistake that frame for the reply to our
-    // ping. Report it as a `SETTINGS` frame, which callers ignore.
+    // ping. Report the peer's ping as a `SETTINGS` frame, because callers ignore those.
     let kind = if kind == PING && !is_answer {
         SETTINGS
     } else {

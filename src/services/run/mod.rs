@@ -38,15 +38,16 @@ const FIRST_RUN_DELAY_MAX: Duration = Duration::from_secs(1);
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(10);
 /// Default timeout of script checks, as in Consul.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(30);
-/// Default time that a UDP check waits for a "port unreachable" error. The check passes if none
-/// arrives.
+/// Default time that a UDP check waits for a "port unreachable" error. The check passes if no such
+/// error arrives.
 const UDP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum number of connections that health checks may have open at once. The value is a rough
-/// choice: more than a typical agent has checks, and far below the file descriptor limit.
+/// choice: above the number of checks on a typical agent, and far below the file descriptor limit.
 const SOCKETS_MAX: usize = 256;
 /// Maximum number of check scripts that run at the same time. After the agent stalls, all checks
-/// may be due at once, which could overload the machine. The value is a rough choice.
+/// may be due at once, and running them all could overload the machine. The value is a rough
+/// choice.
 const PROGRAMS_MAX: usize = 32;
 
 /// The result of a run.
@@ -77,8 +78,8 @@ struct Resources {
     catalogue: Arc<dyn Catalogue>,
 }
 
-/// Returns how many bytes of a check's output to keep. This is the lower of the agent-wide limit,
-/// `of_agent`, and the check's limit, `own`. If `own` is 0, only the agent-wide limit applies.
+/// Returns how many bytes of a check's output to keep. This is the lower of the agent-wide limit
+/// (`of_agent`) and the check's limit (`own`). If `own` is 0, only the agent-wide limit applies.
 pub(super) fn output_max(of_agent: usize, own: usize) -> usize {
     if own == 0 {
         of_agent
@@ -214,7 +215,7 @@ impl Services {
     /// Returns the checks that need a background task.
     ///
     /// The map is keyed by a number that identifies one version of one check's definition.
-    /// Redefining a check changes the number, which tells the caller to restart the check's task.
+    /// Redefining a check changes the number, so the caller knows to restart the check's task.
     fn runs(&self) -> HashMap<u64, Arc<CheckDefinition>> {
         self.read(|table| {
             let rows = table.checks.values().filter_map(|row| {

@@ -39,7 +39,7 @@ pub(super) async fn run(args: &[String], time_limit: Duration, max: usize) -> Ou
     Outcome { health, output }
 }
 
-/// Prepares a program to run in its own process group, with its output captured.
+/// Builds a command that runs a program in its own process group and captures its output.
 pub(super) fn command(program: &str, args: &[String]) -> Command {
     let mut command = Command::new(program);
     command.args(args).process_group(0).kill_on_drop(true);

@@ -58,8 +58,8 @@ pub(super) async fn tcp(address: &str, with: Option<&ProbeTls>, tls: &Connector)
 }
 
 /// Runs a UDP check by sending an empty datagram. The check is critical if the operating system
-/// reports that no process listens on the port. It passes if there is no response, because many
-/// services ignore empty datagrams.
+/// reports that no process listens on the port. The check passes if there is no response, because
+/// many services ignore empty datagrams.
 pub(super) async fn udp(address: &str, time_limit: Duration) -> Outcome {
     let probe = async {
         // Give the DNS lookup at least `SOCKET_TIMEOUT`. A UDP check's own timeout is usually too

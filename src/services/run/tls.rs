@@ -31,8 +31,8 @@ impl Connector {
         }
     }
 
-    /// Returns the rustls configuration for a health check. It is built on first use and then
-    /// cached.
+    /// Returns the rustls configuration for a health check. The configuration is built on first use
+    /// and then cached.
     ///
     /// # Errors
     /// A certificate or key that cannot be used.
@@ -53,7 +53,7 @@ impl Connector {
         Ok(place.get_or_init(|| config).clone())
     }
 
-    /// Does the TLS handshake on a connection of a TCP or HTTP/2 check.
+    /// Performs the TLS handshake on a connection that a TCP or HTTP/2 check has opened.
     pub(super) async fn secure(
         &self,
         stream: TcpStream,
