@@ -1,8 +1,8 @@
 //! Declarations of the keys that a provider accepts in `provider=... key=value`. They drive
 //! parsing, documentation and the redaction of secrets.
 //!
-//! This module does no I/O. Each provider declares its keys as data, which [`crate::Query`]
-//! validates against.
+//! This module does no I/O. Each provider declares its keys as data, and [`crate::Query`] validates
+//! its input against those declarations.
 
 pub(crate) use strsim::levenshtein as distance;
 
@@ -23,7 +23,7 @@ pub struct Key {
     pub need: Need,
     /// Whether the value is never shown.
     pub secret: bool,
-    /// The environment variable that is used if the query does not have the key.
+    /// The environment variable to read if the `provider=...` string omits this key.
     pub variable: Option<&'static str>,
     /// The allowed values; empty if any value is allowed.
     pub choices: &'static [&'static str],
@@ -83,7 +83,7 @@ impl Key {
         }
     }
 
-    /// Adds an environment variable that is used if the query does not have the key.
+    /// Sets the environment variable to read if the `provider=...` string omits this key.
     #[must_use]
     pub const fn variable(mut self, name: &'static str) -> Self {
         self.variable = Some(name);
@@ -115,7 +115,7 @@ impl Key {
 }
 
 /// Checks that every word in the comma-separated `list` is in `known`. `all` is an optional
-/// wildcard word, which is valid only on its own.
+/// wildcard. The wildcard is valid only as the sole word of the list.
 pub(crate) fn check_words(list: &str, known: &[&str], all: Option<&str>) -> Result<(), String> {
     let mut words = list.split(',').map(str::trim);
     let wrong = words.find(|word| !known.contains(word));
@@ -144,13 +144,12 @@ const SUGGESTIONS_MAX: usize = 3;
 /// Returns "did you mean" suggestions for the misspelt name `wrong`, best first. If nothing is
 /// similar, returns all of `valid` in its original order.
 pub(crate) fn nearest(wrong: &str, valid: &[&'static str]) -> Vec<&'static str> {
-    // Allow one edit per three letters, or two edits if that is more: `tag_nmae` matches
-    // `tag_name`. Always allow fewer edits than `wrong` has letters, so that `os` does not match
-    // `dns`.
+    // Allow one edit per three letters, but at least two edits: `tag_nmae` matches `tag_name`. Then
+    // cap the number of edits below the length of `wrong`, so that `os` does not match `dns`.
     let letters = wrong.chars().count();
     let distance_max = (letters / 3).max(2).min(letters.saturating_sub(1));
-    // Also suggest a valid name that `wrong` starts with, if `_` follows it. For example, suggest
-    // `addr` if the user wrote `addr_type`.
+    // If `wrong` starts with a valid name followed by `_`, suggest that name too. For example,
+    // suggest `addr` if the user wrote `addr_type`.
     let is_longer = |name: &str| {
         let rest = wrong.strip_prefix(name);
         rest.is_some_and(|rest| rest.starts_with('_'))

@@ -231,9 +231,9 @@ pub fn read_pairs(text: &str) -> Result<Pairs, GrammarError> {
     redaction::read(text, &tables(PROVIDERS))
 }
 
-/// Returns `true` if the value of `key` must be redacted. If `provider` defines the key, uses that
-/// definition. Any other key is secret if some provider marks it as secret, or if its name suggests
-/// a secret.
+/// Returns `true` if the value of `key` must be redacted. If `provider` defines the key, that
+/// definition decides. Any other key is secret if some provider marks it as secret, or if the key's
+/// name suggests a secret.
 pub fn is_secret(provider: &str, key: &str) -> bool {
     redaction::is_secret(provider, key, &tables(PROVIDERS))
 }
@@ -263,11 +263,12 @@ pub fn pace(query: &Query) -> Pace {
     find(query.provider(), PROVIDERS).map_or_else(Pace::default, |provider| provider.pace(query))
 }
 
-/// Prepares any string for logging: replaces possible secrets with `****`, and puts it on one line.
+/// Prepares any string for logging: replaces possible secrets with `****`, and puts the result on
+/// one line.
 ///
 /// In a `provider=...` string, even an invalid one, only known key names and non-secret values stay
-/// visible. Any other string, such as an address, is hidden after a `=` or after a word like
-/// `token`. In URLs, `user:password` and the query string are always hidden.
+/// visible. In any other string, such as an address, the text after a `=` or after a word like
+/// `token` is hidden. In URLs, `user:password` and the query string are always hidden.
 pub fn redact(text: &str) -> String {
     redact_as(text, grammar::MASK)
 }

@@ -2,8 +2,9 @@
 //! Prometheus target group, an object or a plain string.
 //!
 //! This module does no I/O. Target groups are specified at
-//! <https://prometheus.io/docs/prometheus/latest/http_sd/>, read 2026. One invalid entry makes the
-//! whole list invalid. Errors are sentence fragments, which the caller prefixes with "the list".
+//! <https://prometheus.io/docs/prometheus/latest/http_sd/> (accessed in 2026). One invalid entry
+//! makes the whole list invalid. Errors are sentence fragments; the caller puts the words "the
+//! list" in front.
 
 use std::collections::BTreeMap;
 

@@ -29,14 +29,15 @@ pub(crate) const RESOLVER: Key = Key::optional(
 pub(crate) const TYPE: Key =
     Key::optional("type", "`A`, `AAAA` or `A+AAAA` (default)").choices(&["A", "AAAA", "A+AAAA"]);
 
-/// The option `min_records=`: a lookup that finds fewer DNS records counts as incomplete.
+/// The option `min_records=`. A lookup is incomplete if it finds fewer DNS records than this
+/// minimum.
 pub(crate) const MIN_RECORDS: Key = Key::optional(
     "min_records",
     "the result is incomplete with fewer records than this; 0 accepts an empty result",
 )
 .checked(check_count);
 
-/// Looks up the DNS records of one type, at the name server given by `resolver=` if that is set.
+/// Looks up the DNS records of one type. If `resolver=` is set, asks that name server.
 pub(crate) async fn ask(
     lookup: Lookup<'_>,
     name: &str,
@@ -59,7 +60,7 @@ pub(crate) async fn addresses(lookup: Lookup<'_>, name: &str) -> Known {
     lookup.io.dns().known(name, kinds, server).await
 }
 
-/// All addresses of a host name. An IP address is returned as it is.
+/// Returns all addresses of a host name. If `host` is already an IP address, returns it unchanged.
 pub(crate) async fn lookup(host: &str, io: &Io, limits: &Limits) -> Result<Answer, ResolveError> {
     let known = match host.parse::<IpAddr>() {
         Ok(ip) => Known {

@@ -59,10 +59,10 @@ pub const LOGIN_KEYS: &[Key] = &[
     ),
 ];
 
-/// Maximum size of a PEM file. All root certificates of a system take 220 KiB.
+/// Maximum size of a PEM file. For comparison, a system's root certificates total 220 KiB.
 const PEM_BYTES_MAX: usize = 4 << 20;
 
-/// Checks a base URL, which has only scheme, host, port and path.
+/// Checks that `text` is a base URL: nothing but scheme, host, port and path.
 pub(crate) fn check_url(text: &str) -> Result<(), String> {
     let plain = |url: &Url| {
         let is_web = matches!(url.scheme(), "https" | "http");
@@ -106,7 +106,8 @@ pub(crate) fn parse_base(lookup: Lookup<'_>, text: &str) -> Result<Url, ResolveE
     Ok(url)
 }
 
-/// Reads the proxy and the certificates from the query, or else from the environment.
+/// Reads the proxy and certificate settings from the `provider=...` string, or else from the
+/// environment.
 pub(crate) async fn route(lookup: Lookup<'_>) -> Result<Route, ResolveError> {
     // `value` also falls back to the vendor's environment variable, if the provider defines one.
     let given = |key| lookup.value(key);

@@ -38,7 +38,7 @@ pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
             Err(wrong())
         };
     }
-    // A final dot means that the name is fully qualified, and must be kept.
+    // Keep a final dot: it means that the name is fully qualified.
     if is_name(host.strip_suffix('.').unwrap_or(host)) {
         Ok((Host::Name(host.to_owned()), port))
     } else {

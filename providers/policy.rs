@@ -33,8 +33,8 @@ pub struct AddressPolicy {
     /// The address kinds, such as private IPv4, most preferred first. If empty, every address is
     /// used.
     order: Vec<AddressKind>,
-    /// The query key that chose the address kinds, such as `addr`. Messages name it when an
-    /// instance has no matching address. `None` if the provider's default applies.
+    /// The option, such as `addr`, that chose the address kinds. When an instance has no matching
+    /// address, the message names this option. `None` if the provider's default applies.
     order_key: Option<&'static str>,
     network: Option<Network>,
     port: Option<u16>,
@@ -120,8 +120,8 @@ impl AddressPolicy {
     }
 
     /// Excludes an instance that has no suitable address, and explains why. If the API reported an
-    /// invalid address such as 0.0.0.0, returns `Fate::Unreachable`, which also marks the lookup as
-    /// incomplete.
+    /// invalid address such as 0.0.0.0, returns `Fate::Unreachable`. That result also marks the
+    /// lookup as incomplete.
     fn without_address(&self, instance: &Instance) -> Fate {
         let mut hosts = instance.addresses.iter().map(|address| &address.host);
         if let Some(host) = hosts.find(|host| is_unusable(host)) {

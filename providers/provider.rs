@@ -46,7 +46,7 @@ pub trait Provider: fmt::Debug + Send + Sync {
     }
 
     /// The directories to watch, because a change in them may change the query's result. Empty if
-    /// the result does not come from files. A path may be relative, and may not exist yet.
+    /// the result does not come from files. A path may be relative, and need not exist yet.
     #[expect(unused_variables, reason = "most read no files")]
     fn folders(&self, query: &Query) -> Vec<PathBuf> {
         Vec::new()
@@ -86,7 +86,7 @@ pub enum Cost {
     Nothing,
     /// The lookup sends DNS queries, whose answers have a TTL.
     Names,
-    /// The lookup calls an API, which may have a quota, or runs a program.
+    /// The lookup runs a program or calls an API. The API may have a quota.
     Calls,
 }
 
@@ -130,7 +130,8 @@ pub struct Lookup<'a> {
     pub limits: &'a Limits,
 }
 
-/// Maximum size of a file with a secret. A workload identity token has 2 KiB.
+/// Maximum size of a file that holds a secret. For comparison, a workload identity token takes 2
+/// KiB.
 const SECRET_BYTES_MAX: usize = 64 << 10;
 
 impl Lookup<'_> {
@@ -149,9 +150,9 @@ impl Lookup<'_> {
         })
     }
 
-    /// Returns the secret for `key`, such as `token`. Looks in the query first, then in the file
-    /// named by `<key>_file`, then in the key's environment variable. Trims white space around a
-    /// file's content.
+    /// Returns the secret for a `key` such as `token`. Looks in the `provider=...` string first,
+    /// then in the file named by `<key>_file`, then in the key's environment variable. Trims white
+    /// space around a file's content.
     ///
     /// # Errors
     /// [`Kind::Credentials`] if the file cannot be read, is empty, or is longer than 64 KiB.
@@ -181,8 +182,8 @@ impl Lookup<'_> {
         Err(error.with("cause", &format!("no `{key}`, `{key}_file`{variable}")))
     }
 
-    /// Reads a secret from the file at `path`. `key` is the option that named the file, such as
-    /// `token_file`. It appears in error messages.
+    /// Reads a secret from the file at `path`. `key` is the option, such as `token_file`, that
+    /// named the file. Error messages mention `key`.
     pub(crate) async fn secret_file(&self, key: &str, path: &str) -> Result<Secret, ResolveError> {
         let error = || {
             let error = self.error(Kind::Credentials, "read the file of a secret");

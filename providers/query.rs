@@ -1,8 +1,8 @@
 //! Parses a `provider=... key=value` string, and checks it against the keys that the provider
 //! declares.
 //!
-//! This module does no I/O. Unknown keys are errors. go-discover ignores them, with the result that
-//! a misspelt `tag_key` selects every machine of the account.
+//! This module does no I/O. Unknown keys are errors. go-discover ignores them instead, so in
+//! go-discover a misspelt `tag_key` selects every machine of the account.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -66,8 +66,8 @@ pub enum QueryError {
         provider: &'static str,
         /// The key.
         key: &'static str,
-        /// What is wrong with the value. It is printed after the key's name, and never contains a
-        /// secret.
+        /// What is wrong with the value. This message is printed after the key's name, and never
+        /// contains a secret.
         why: String,
     },
 }
@@ -120,7 +120,7 @@ impl Query {
         self.provider
     }
 
-    /// The value of a key; `None` if it is absent or empty.
+    /// The value of a key; `None` if the key is absent or its value is empty.
     pub fn value(&self, key: &str) -> Option<&str> {
         let value = self.values.get(key).map(String::as_str);
         value.filter(|value| !value.is_empty())

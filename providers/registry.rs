@@ -1,4 +1,4 @@
-//! A registry of providers, which lets other crates add their own to the built-in ones.
+//! A registry that lets other crates add their own providers to the built-in set.
 
 use crate::grammar::MASK;
 use crate::provider::{Limits, Lookup, Pace, Provider};
@@ -35,7 +35,7 @@ impl Registry {
         }
     }
 
-    /// Adds a provider. It replaces one with the same name.
+    /// Adds a provider, replacing any existing provider with the same name.
     #[must_use]
     pub fn with(mut self, provider: &'static dyn Provider) -> Self {
         self.providers

@@ -8,8 +8,8 @@ use tokio::time::timeout;
 use crate::provider::{Lookup, Provider};
 use crate::{AddressPolicy, Answer, Fate, Gap, Kind, ResolveError, Seen};
 
-/// Runs a provider's lookup within the time limit, and chooses the addresses to join from the
-/// instances that it found.
+/// Runs a provider's lookup within the time limit. From the instances found, chooses the addresses
+/// to join.
 pub(crate) async fn run(
     provider: &dyn Provider,
     lookup: Lookup<'_>,

@@ -27,8 +27,8 @@ impl fmt::Display for TextError {
 
 impl std::error::Error for TextError {}
 
-/// Decodes UTF-8, or UTF-16 with a byte-order mark. In the result, every line ends with `\n`, and
-/// there is no byte-order mark.
+/// Decodes UTF-8 or UTF-16 text. UTF-16 requires a byte-order mark. In the result, every line ends
+/// with `\n`, and there is no byte-order mark.
 ///
 /// # Errors
 /// The encoding is another one, or the text is damaged.

@@ -11,7 +11,7 @@ const MONTHS: [&str; 12] = [
 
 /// A time in UTC, such as `2026-12-18T17:30:00Z` (RFC 3339). The first ten characters are the date.
 pub(crate) fn rfc3339(time: SystemTime) -> String {
-    // Let `httpdate` do the calendar arithmetic, then rearrange the parts of its output, such as
+    // Let `httpdate` do the calendar arithmetic, then rearrange its output. That output looks like
     // `Fri, 18 Dec 2026 17:30:00 GMT`.
     let text = httpdate::fmt_http_date(time);
     let mut words = text.split(' ').skip(1);
@@ -37,8 +37,8 @@ const UNITS: &[(&str, u128)] = &[
 /// enough that the arithmetic cannot overflow.
 const DIGITS_MAX: usize = 20;
 
-/// Parses a duration in the format of Go's `time.ParseDuration`, such as `5s` or `1h30m`. Only `0`
-/// needs no unit. Negative durations are errors.
+/// Parses a duration in the format of Go's `time.ParseDuration`, such as `5s` or `1h30m`. A unit is
+/// required, except for a plain `0`. Negative durations are errors.
 ///
 /// # Errors
 /// A message that says what is wrong, and how to write a duration.

@@ -1,11 +1,12 @@
 //! Kubernetes: pods, the endpoints of a Service, or DNS names within the cluster.
 //!
-//! APIs `v1` and `discovery.k8s.io/v1`, <https://kubernetes.io/docs/reference/kubernetes-api/>,
-//! read 2026, over REST. Credentials: a kubeconfig, or the pod's service account. Permission:
-//! `list` on `pods` or `endpointslices` in the namespace. Rate limits: status 429 with
-//! `Retry-After`. Addresses: those of the pods, or of their nodes with `host_network`. A pod with
-//! IPv4 and IPv6 has one address of each, and the first one is used unless `addr` says otherwise.
-//! The sources `ordinal` and `service_dns` do not use the API.
+//! Uses the REST APIs `v1` and `discovery.k8s.io/v1`,
+//! <https://kubernetes.io/docs/reference/kubernetes-api/> (accessed in 2026). Credentials: a
+//! kubeconfig, or the pod's service account. Permission: `list` on `pods` or `endpointslices` in
+//! the namespace. Rate limits: status 429 with `Retry-After`. Addresses: those of the pods, or
+//! those of their nodes if `host_network` is set. A dual-stack pod has one address of each IP
+//! family; the address listed first is used unless `addr` says otherwise. The sources `ordinal` and
+//! `service_dns` do not use the API.
 
 mod keys;
 mod kubeconfig;

@@ -1,9 +1,9 @@
 //! Finds pods by DNS names within the cluster, without the API and without permissions.
 //!
-//! Format: <https://kubernetes.io/docs/concepts/services-networking/dns-pod-service/>, read 2026.
-//! The name of a headless Service resolves to its ready pods, or to all its pods with
-//! `publishNotReadyAddresses`; its named ports are SRV records. The names of a `StatefulSet`'s pods
-//! are known before the pods run.
+//! Format: <https://kubernetes.io/docs/concepts/services-networking/dns-pod-service/> (accessed in
+//! 2026). The name of a headless Service resolves to its ready pods, or to all its pods if
+//! `publishNotReadyAddresses` is set. The Service's named ports are SRV records. The names of a
+//! `StatefulSet`'s pods are known before the pods run.
 
 use std::net::IpAddr;
 
@@ -38,8 +38,8 @@ pub(super) async fn ordinals(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), 
     Ok(())
 }
 
-/// Resolves a Service's DNS name and adds the addresses to `seen`. With `port_name`, queries SRV
-/// records instead, which also give each pod's name and port.
+/// Resolves a Service's DNS name and adds the addresses to `seen`. If `port_name` is set, looks up
+/// SRV records instead. Those records also give each pod's name and port.
 pub(super) async fn service(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let namespace = namespace(lookup).await?;
     let domain = keys::domain(lookup.query);
@@ -93,7 +93,7 @@ async fn addresses(lookup: Lookup<'_>, name: &str) -> Result<Vec<IpAddr>, Resolv
         }
     }
     match last {
-        // Report a missing name as an error, not as an empty result: it may be created later.
+        // The name may be created later, so report its absence as an error, not as an empty result.
         Some(error) if found.is_empty() => Err(failed(name, error)),
         _ => Ok(found),
     }

@@ -1,9 +1,9 @@
-//! Runs the program in a kubeconfig's `exec` section, which issues credentials.
+//! Obtains credentials by running the program named in a kubeconfig's `exec` section.
 //!
 //! Protocol: <https://kubernetes.io/docs/reference/access-authn-authz/authentication/>, section
-//! client-go credential plugins, read 2026. As with kubectl, the program gets this process's
-//! environment, because vendors' programs find their profile there. It cannot ask the user for
-//! input. The credentials are used for one lookup and not stored.
+//! "client-go credential plugins" (accessed in 2026). As with kubectl, the program gets this
+//! process's environment, because vendors' programs find their profile there. The program cannot
+//! ask the user for input. The credentials are used for one lookup and not stored.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use super::kubeconfig::{Cluster, Plugin};
 use super::login::{Login, failed};
 use crate::{Command, Identity, Lookup, ResolveError, Secret};
 
-/// Timeout for the credential plugin. The lookup's timeout applies instead if it is shorter.
+/// Timeout for the credential plugin. If the lookup has a shorter timeout, that timeout applies.
 const DEADLINE: Duration = Duration::from_secs(15);
 
 /// Maximum size of the program's output. A token and a certificate are about 10 KiB.
@@ -42,7 +42,8 @@ struct Status {
     client_key_data: Option<String>,
 }
 
-/// Runs a kubeconfig's credential plugin, and stores the credentials that it prints in `login`.
+/// Runs a kubeconfig's credential plugin, and fills `login` with the credentials that the plugin
+/// prints.
 pub(super) async fn run(
     lookup: Lookup<'_>,
     plugin: &Plugin,
@@ -97,7 +98,8 @@ pub(super) async fn run(
 const CONFIG: &str = "client.authentication.k8s.io/exec";
 
 /// Builds the cluster connection details that are passed to a credential plugin. Some plugins need
-/// them to call the Kubernetes API. Root certificates are included inline, not as a file path.
+/// these details when they call the Kubernetes API. Root certificates are included inline, not as a
+/// file path.
 fn cluster_info(cluster: &Cluster, roots_pem: Option<&[u8]>) -> Value {
     let mut extensions = cluster.extensions.iter().flatten();
     let config = extensions.find(|one| one.name == CONFIG);

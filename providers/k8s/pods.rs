@@ -182,7 +182,8 @@ impl Status {
 }
 
 impl Spec {
-    /// The pod's DNS name in the cluster. Only pods with a host name and a subdomain have one.
+    /// The pod's DNS name in the cluster. `None` unless the pod has both a host name and a
+    /// subdomain.
     fn dns_name(&self, namespace: &str, domain: &str) -> Option<Address> {
         let is_set = |text: &&String| !text.is_empty();
         let hostname = self.hostname.as_ref().filter(is_set)?;

@@ -1,11 +1,11 @@
 //! Merges the `EndpointSlices` of a Service into one instance per pod.
 //!
 //! This module does no I/O. Format:
-//! <https://kubernetes.io/docs/concepts/services-networking/endpoint-slices/>, read 2026. A slice
-//! has up to 1,000 endpoints of one address family, so a Service has several slices. While an
-//! endpoint is moved, it may be in two of them. A missing condition means true for `ready` and
-//! false for `terminating`. Only the first address of an endpoint is used, as the documentation
-//! says.
+//! <https://kubernetes.io/docs/concepts/services-networking/endpoint-slices/> (accessed in 2026). A
+//! slice has up to 1,000 endpoints of one address family, so a Service has several slices. An
+//! endpoint that is being moved may appear in two slices. If missing, the condition `ready`
+//! defaults to true, and `terminating` to false. Only the first address of an endpoint is used, as
+//! the documentation says.
 
 use std::collections::HashMap;
 
@@ -120,7 +120,7 @@ fn merge(known: &mut Instance, found: Instance, wanted: &Wanted) {
 
 impl Slice {
     /// Looks up the port number for the option `port_name=`. If this slice has no such port,
-    /// returns a message that explains why its endpoints are skipped.
+    /// returns a message that explains why the slice's endpoints are skipped.
     fn port(&self, wanted: &Wanted) -> Result<Option<u16>, String> {
         let Some(name) = wanted.port_name.as_ref().filter(|_| !wanted.has_port) else {
             return Ok(None);

@@ -29,7 +29,7 @@ pub(super) const KEYS: &[Key] = &[
     ),
 ];
 
-/// The states of a Linode (linodego 1.61, `instances.go`, read 2026).
+/// The states of a Linode (from `instances.go` in linodego 1.61, accessed in 2026).
 const STATES: &[&str] = &[
     "booting",
     "cloning",
@@ -71,7 +71,7 @@ pub(super) fn lacks_private(query: &Query, linode: &Instance) -> bool {
     false
 }
 
-/// Returns why a Linode in this state is excluded, or `None` if it matches.
+/// Returns why a Linode with this `status` is excluded, or `None` if that status is wanted.
 pub(super) fn exclusion_reason(query: &Query, status: &str) -> Option<String> {
     let list = query.value("status").unwrap_or("running");
     let is_wanted = list.split(',').any(|wanted| wanted.trim() == status);

@@ -1,11 +1,11 @@
 //! Linodes with a tag.
 //!
-//! API v4, <https://techdocs.akamai.com/linode-api/reference/get-linode-instances>, and the
-//! vendor's client linodego, both read 2026. Authentication: a token. Pagination: 500 Linodes per
-//! page, by number. Rate limits: status 429 with `Retry-After`. The API filters by tag and region,
-//! which are sent in a header. A Linode has public IPv4 and IPv6 addresses, and optionally a
-//! private IPv4 address that can be reached within its region. VPC addresses need a separate
-//! request, which is sent only when necessary.
+//! Follows API v4, <https://techdocs.akamai.com/linode-api/reference/get-linode-instances>, and the
+//! vendor's client linodego (both accessed in 2026). Authentication: a token. Pagination: numbered
+//! pages of 500 Linodes. Rate limits: status 429 with `Retry-After`. The API filters by tag and
+//! region; the filters are sent in a header. A Linode has public IPv4 and IPv6 addresses, and
+//! optionally a private IPv4 address that can be reached within its region. VPC addresses take a
+//! separate request, so they are fetched only when necessary.
 
 mod keys;
 mod reply;
@@ -92,9 +92,8 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// Returns `true` if VPC addresses must be fetched, which takes an extra request. They are needed
-/// if the user asked for a VPC or a specific network, or if a Linode lacks a required private
-/// address.
+/// Returns `true` if an extra request must fetch the VPC addresses. Those addresses are needed if
+/// the user asked for a VPC or a specific network, or if a Linode lacks a required private address.
 fn needs_vpc(query: &Query, found: &[Instance]) -> bool {
     let is_without =
         |linode: &Instance| linode.dropped.is_none() && keys::lacks_private(query, linode);

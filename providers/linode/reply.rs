@@ -65,8 +65,8 @@ pub(super) fn filter(query: &Query) -> String {
 }
 
 impl Linode {
-    /// Converts this Linode to an [`Instance`]. Marks it as excluded unless `status=` allows its
-    /// state. The default is `running`.
+    /// Converts this Linode to an [`Instance`]. Marks it as excluded unless the option `status=`
+    /// allows the Linode's state. That option defaults to `running`.
     pub(super) fn instance(self, query: &Query) -> Instance {
         let dropped = keys::exclusion_reason(query, &self.status);
         let v6 = self.ipv6.as_deref().and_then(|text| text.split('/').next());

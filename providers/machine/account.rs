@@ -1,5 +1,5 @@
-//! Finds the region and access key for cloud APIs that need both. If the query does not give them,
-//! they are read from this machine's metadata service.
+//! Finds the region and access key for cloud APIs that need both. Values missing from the
+//! `provider=...` string are read from this machine's metadata service.
 
 use serde::Deserialize;
 
@@ -42,8 +42,9 @@ const fn roles(cloud: Cloud) -> &'static str {
 }
 
 impl Account {
-    /// Reads `region`, `access_key_id`, `access_key_secret` and `security_token` from the query. A
-    /// missing region or access key is fetched from this machine's metadata service.
+    /// Reads `region`, `access_key_id`, `access_key_secret` and `security_token` from the
+    /// `provider=...` string. A missing region or access key is fetched from this machine's
+    /// metadata service.
     pub(crate) async fn find(rest: &Rest<'_>, cloud: Cloud) -> Result<Self, ResolveError> {
         let mut pair = pair(rest).await?;
         if pair.is_none()

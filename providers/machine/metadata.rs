@@ -2,8 +2,8 @@
 //!
 //! Requests bypass any proxy, because only the machine itself can reach the service. If the service
 //! offers session tokens, the client always uses one. If the service identifies itself in a
-//! response header, the client checks that header. Addresses, headers and tokens follow the
-//! vendors' own clients, read 2026.
+//! response header, the client checks that header. Addresses, headers and tokens match those of the
+//! vendors' own clients as of 2026.
 
 use std::time::Duration;
 
@@ -24,8 +24,8 @@ const TEXT_BYTES_MAX: usize = 512;
 /// Timeout for one metadata request, including retries.
 ///
 /// The service either responds within milliseconds or is unreachable, so waiting longer does not
-/// help. For example, a low IP hop limit keeps its responses from reaching containers. After a
-/// timeout, the agent soon repeats the lookup.
+/// help. For example, the service is unreachable from containers if its responses have a low IP hop
+/// limit. After a timeout, the agent soon repeats the lookup.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The lifetime to request for a metadata session token, in seconds. The token outlasts any lookup.

@@ -20,9 +20,9 @@ pub(crate) use signs::recognise;
 
 use crate::{Kind, Lookup, ResolveError, Rest};
 
-/// Returns a client for the metadata service if this machine runs in `cloud`. Providers use it to
-/// fill in defaults such as the region. Outside `cloud`, returns `None`, and the user must
-/// configure those values.
+/// Returns a client for the metadata service if this machine runs in `cloud`. Providers use the
+/// client to fill in defaults such as the region. Outside `cloud`, returns `None`, and the user
+/// must configure those values.
 pub(crate) async fn inside<'a>(
     rest: &Rest<'a>,
     cloud: Cloud,

@@ -1,9 +1,9 @@
 //! Detects the cloud by matching rules against the machine's [`Facts`].
 //!
 //! This module does no I/O. The rules come from cloud-init (`tools/ds-identify`), systemd
-//! (`hwdb.d/40-imds.hwdb`) and the vendors' own tools, all read 2026. A rule matches a whole
-//! firmware string if the exact string is known. A substring match would place a "Google Search
-//! Appliance" in Google's cloud.
+//! (`hwdb.d/40-imds.hwdb`) and the vendors' own tools, all accessed in 2026. If the exact firmware
+//! string is known, the rule compares the whole string, because a substring match would place a
+//! "Google Search Appliance" in Google's cloud.
 //!
 //! A VM nested inside a cloud VM has its own firmware strings, so no cloud is detected. That is
 //! intended, because the metadata service would describe the outer VM.
@@ -141,8 +141,9 @@ impl Sign {
         })
     }
 
-    /// Returns the text that the rule looks for, quoted for display. Messages show this instead of
-    /// the matched value, which could be a kernel command line containing secrets.
+    /// Returns the text that the rule looks for, quoted for display. Messages show this text
+    /// instead of the machine's actual value, because that value could be a kernel command line
+    /// containing secrets.
     pub(crate) fn value(self) -> String {
         match self {
             Self::Present(_) => String::new(),

@@ -46,10 +46,10 @@ const KEYS: &[Key] = &[
 
 const OPERATION: &str = "query the local network";
 
-/// Interval between queries, the minimum that RFC 6762, section 5.2 allows.
+/// Interval between queries. This is the minimum allowed (RFC 6762, section 5.2).
 const ROUND: Duration = Duration::from_secs(1);
 
-/// Once the lookup has found an instance, it ends after this many one-second rounds with no new
+/// After an instance has been found, the lookup ends once this many one-second rounds bring no new
 /// records. The wait leaves time for responders that delay their reply by half a second.
 const QUIET_ROUNDS: u32 = 2;
 
@@ -131,7 +131,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         quiet = if records.len() > before { 0 } else { quiet + 1 };
     }
     if records.is_empty() {
-        // No host responded, which does not prove that the service has no instances. Return an
+        // No host responded. Silence does not prove that the service has no instances, so return an
         // error rather than an empty list.
         let error = error(Kind::Answer).with("service", &text);
         return Err(error.with("reply", "no host on the local network responded"));

@@ -13,8 +13,8 @@ use hickory_proto::rr::{DNSClass, Name, RData, RecordType};
 use super::OPERATION;
 use crate::{Address, Instance};
 
-/// The DNS class for our questions: `IN`, plus the top bit, which asks for a unicast response (RFC
-/// 6762, section 5.4).
+/// The DNS class for our questions: `IN` with the top bit set. That bit asks for a unicast response
+/// (RFC 6762, section 5.4).
 const CLASS: u16 = 0x8001;
 
 /// Maximum number of follow-up questions in one multicast DNS query. They ask for the ports and

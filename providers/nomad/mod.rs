@@ -1,8 +1,9 @@
 //! The instances of a service in Nomad's own service registry.
 //!
-//! Nomad's HTTP API, <https://developer.hashicorp.com/nomad/api-docs/services>, read 2026: services
-//! with `provider = "nomad"`, by name, in one namespace. By default, the agent on this machine is
-//! queried. Its response has the address and port that the job advertises.
+//! Uses Nomad's HTTP API, <https://developer.hashicorp.com/nomad/api-docs/services> (accessed in
+//! 2026). Services registered with `provider = "nomad"` are looked up by name, in one namespace. By
+//! default, the Nomad agent on this machine is queried. The response has the address and port that
+//! the job advertises.
 
 #[cfg(test)]
 mod tests;

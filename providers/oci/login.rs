@@ -36,7 +36,7 @@ struct Realm {
 }
 
 /// Creates an Oracle Cloud API client that signs its requests. Also returns the id of the
-/// compartment (Oracle's resource group) to search for instances.
+/// compartment (Oracle's resource group) in which to look for instances.
 pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), ResolveError> {
     let rest = Rest::open(lookup, &format!("https://iaas.{DOMAIN}")).await?;
     let missing = |cause: &str| rest.error(Kind::Credentials, LOG_IN).with("cause", cause);
@@ -93,7 +93,7 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), Resol
 }
 
 /// Reads the selected profile from the configuration file; `None` if no file is configured and the
-/// default one does not exist.
+/// default file does not exist.
 async fn profile(lookup: Lookup<'_>) -> Result<Option<BTreeMap<String, String>>, ResolveError> {
     let given = lookup.value("config_file");
     let path = expand_home(lookup, given.as_deref().unwrap_or("~/.oci/config"));
@@ -117,7 +117,8 @@ async fn profile(lookup: Lookup<'_>) -> Result<Option<BTreeMap<String, String>>,
         .ok_or_else(|| failed().with("no section", wanted))
 }
 
-/// Parses the section `wanted` of an INI file. Keys that it lacks are inherited from `[DEFAULT]`.
+/// Parses the section named `wanted` in an INI file. The section inherits any missing keys from
+/// `[DEFAULT]`.
 fn section(text: &str, wanted: &str) -> Option<BTreeMap<String, String>> {
     let mut sections: BTreeMap<&str, BTreeMap<String, String>> = BTreeMap::new();
     let mut current = "";

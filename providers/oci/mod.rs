@@ -1,11 +1,11 @@
 //! Oracle Cloud instances with a tag.
 //!
-//! Core Services API 20160918,
-//! <https://docs.oracle.com/en-us/iaas/api/#/en/iaas/20160918/Instance/ListInstances>, read 2026.
-//! Requests are signed with an RSA key: a user's key, from the configuration file of Oracle's
-//! tools, or the instance's own key. The list of instances has no addresses. A second list maps
-//! instances to network interfaces, and each interface is then fetched separately. Pagination: 100
-//! entries per page, by a header.
+//! Uses Core Services API 20160918,
+//! <https://docs.oracle.com/en-us/iaas/api/#/en/iaas/20160918/Instance/ListInstances> (accessed in
+//! 2026). Requests are signed with an RSA key: either the instance's own key, or a user's key from
+//! the configuration file of Oracle's tools. The list of instances has no addresses. A second list
+//! maps instances to network interfaces, and each interface is then fetched separately. Pagination:
+//! by a header, with 100 entries per page.
 
 mod login;
 mod principal;

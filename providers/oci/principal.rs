@@ -1,8 +1,8 @@
 //! Instance principal authentication: exchanges the instance's certificate for a token.
 //!
-//! This follows Oracle's client for Go (`common/auth/federation_client.go`, read 2026) with one
-//! difference: that client creates a new key for each session, and here the certificate's own key
-//! is used. Oracle replaces the certificate several times a day.
+//! This follows Oracle's client for Go (`common/auth/federation_client.go`, accessed in 2026), with
+//! one difference: that client creates a new key for each session, while this module uses the
+//! certificate's own key. Oracle replaces the certificate several times a day.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;

@@ -104,8 +104,8 @@ impl Attachment {
 }
 
 impl Vnic {
-    /// Returns this network interface's addresses. If it is not the machine's primary interface,
-    /// they are used only when `network=` selects them.
+    /// Returns this network interface's addresses. Unless this is the machine's primary interface,
+    /// the addresses are used only when `network=` selects them.
     pub(super) fn addresses(self) -> impl Iterator<Item = Address> {
         let private = self.private_ip.map(Address::private);
         let public = self.public_ip.map(Address::public);

@@ -1,5 +1,6 @@
-//! Oracle's request signature version 1: RSA with SHA-256 over some headers,
-//! <https://docs.oracle.com/en-us/iaas/Content/API/Concepts/signingrequests.htm>, read 2026.
+//! Oracle's request signature version 1: RSA with SHA-256 over some headers. See
+//! <https://docs.oracle.com/en-us/iaas/Content/API/Concepts/signingrequests.htm> (accessed in
+//! 2026).
 
 use std::fmt;
 use std::time::SystemTime;

@@ -81,8 +81,8 @@ pub(super) async fn compute(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError
     Ok(rest.at(&url)?.with_header("x-auth-token", &token))
 }
 
-/// Builds the `identity` object of a login request. Also returns the password or other secret in
-/// that object, so that the caller can redact it from errors.
+/// Builds the `identity` object of a login request. That object contains a password or other
+/// secret. Also returns the secret separately, so that the caller can redact it from errors.
 async fn identity(rest: &Rest<'_>) -> Result<(Value, Secret), ResolveError> {
     let lookup = rest.lookup();
     if let Some(id) = lookup.value("application_credential_id") {
@@ -113,8 +113,8 @@ async fn identity(rest: &Rest<'_>) -> Result<(Value, Secret), ResolveError> {
     Ok((json!({"methods": ["token"], "token": token}), secret))
 }
 
-/// Builds the `scope` object of a login request, which selects the project. Returns `None` for an
-/// application credential, because it is already tied to one project.
+/// Builds the `scope` object that selects the project in a login request. Returns `None` for an
+/// application credential, because such a credential is already tied to one project.
 async fn scope(rest: &Rest<'_>) -> Result<Option<Value>, ResolveError> {
     let lookup = rest.lookup();
     if lookup.value("application_credential_id").is_some() {
@@ -154,8 +154,8 @@ fn domain(lookup: Lookup<'_>, variable: &str) -> Value {
     }
 }
 
-/// Finds the compute service in the catalogue that came with the login token. Returns the service's
-/// public URL and its region.
+/// Finds the compute service in the token's service catalogue. Returns the compute service's public
+/// URL and region.
 fn endpoint(
     rest: &Rest<'_>,
     token: Token,

@@ -1,11 +1,12 @@
 //! `OpenStack` servers with a given metadata entry, in one project. This includes OVH Public Cloud.
 //!
-//! Identity API v3, <https://docs.openstack.org/api-ref/identity/v3/>, and Compute API v2.1,
-//! <https://docs.openstack.org/api-ref/compute/>, both read 2026. A password, a token or an
-//! application credential is exchanged for a token and the list of services. Pagination: 1,000
-//! servers per page, by the last server's id. The API cannot filter by metadata, so every server of
-//! the project is read. go-discover calls a metadata entry a tag. The URL of the identity service
-//! must be configured, because the machine's metadata do not contain it.
+//! Uses Identity API v3, <https://docs.openstack.org/api-ref/identity/v3/>, and Compute API v2.1,
+//! <https://docs.openstack.org/api-ref/compute/> (both accessed in 2026). Logging in takes a
+//! password, a token or an application credential, and returns a new token and the list of
+//! services. Pagination: 1,000 servers per page, continuing after the last server's id. The API
+//! cannot filter by metadata, so every server of the project is read. go-discover's term for a
+//! metadata entry is "tag". The URL of the identity service must be configured, because the
+//! machine's metadata do not contain it.
 
 mod keys;
 mod login;

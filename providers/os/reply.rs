@@ -52,8 +52,8 @@ struct Port {
 }
 
 impl Page {
-    /// Returns the cursor for the next page, which is the id of this page's last server. Returns
-    /// `None` on the last page.
+    /// Returns the id of this page's last server, as the cursor for the next page. Returns `None`
+    /// on the last page.
     pub(super) fn next(&self) -> Option<String> {
         let mut links = self.servers_links.iter().flatten();
         let is_next = links.any(|link| link.rel == "next");

@@ -1,9 +1,9 @@
 //! Finds tagged virtual machines and containers in a Proxmox cluster.
 //!
-//! Proxmox VE's API, <https://pve.proxmox.com/pve-docs/api-viewer/>, read 2026: one list of all
-//! guests, and one call for the addresses of each. A virtual machine's addresses come from its
-//! guest agent, and a container's from the Proxmox host. Authentication: an API token. Guests that
-//! the token may not read are silently omitted from the list.
+//! Uses Proxmox VE's API, <https://pve.proxmox.com/pve-docs/api-viewer/> (accessed in 2026). One
+//! call lists all guests, and one more call per guest fetches its addresses. A virtual machine's
+//! addresses come from its guest agent, and a container's from the Proxmox host. Authentication: an
+//! API token. If the token has no permission to read a guest, the list silently omits that guest.
 
 mod reply;
 #[cfg(test)]
@@ -47,8 +47,8 @@ const ADDRESSES: &str = "list addresses of a guest";
 /// The port of the API.
 const PORT: u16 = 8006;
 
-/// Maximum number of concurrent API requests. By default, a Proxmox host serves three requests at a
-/// time and queues the rest.
+/// Maximum number of concurrent API requests. By default, a Proxmox host serves only three requests
+/// at a time. Sending more is safe, because the host queues the rest.
 const CONCURRENCY: usize = 8;
 
 #[derive(Debug)]

@@ -99,7 +99,7 @@ pub(crate) fn picture(text: &str, error: &QueryError, all: &[Table]) -> Option<P
     Some(Picture::new(text, at, &masks))
 }
 
-/// The byte offset in the config string that `error` refers to, usually the start of a key or
+/// Locates `error` in the config string. Returns a byte offset, usually the start of a key or
 /// value.
 fn position(pairs: &[Pair], error: &QueryError, redactor: Redactor<'_>) -> Option<usize> {
     let pair = |name: &str| pairs.iter().find(|pair| pair.key == name);

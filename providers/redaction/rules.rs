@@ -75,8 +75,8 @@ impl Redactor<'_> {
     }
 
     /// Returns `true` if the option `name` holds a secret. If the selected provider defines the
-    /// option, uses that definition. Any other option is secret if some provider marks it as
-    /// secret, or if its name suggests a secret.
+    /// option, that definition decides. Any other option is secret if some provider marks it as
+    /// secret, or if the option's name suggests a secret.
     pub(super) fn is_secret(&self, name: &str) -> bool {
         match self.own_keys().find(|key| key.name == name) {
             Some(key) => key.secret,
@@ -144,9 +144,9 @@ impl Redactor<'_> {
             let is_public = self.accepts(key) && !self.is_secret(key);
             let parts = self.value_masks(key, value);
             follows_mask = !is_public || !parts.is_empty();
-            // `parts` locates the secrets in the unescaped value. If the original text has escape
-            // sequences, those offsets do not apply to it, so a secret is hidden by redacting the
-            // whole value.
+            // `parts` holds the offsets of the secrets in the unescaped value. If the original text
+            // has escape sequences, those offsets do not match that text. In that case, hide a
+            // secret by redacting the whole value.
             let raw = text
                 .get(value_at.clone())
                 .filter(|raw| is_public && !raw.contains('\\'));
@@ -186,7 +186,7 @@ impl Redactor<'_> {
         replaced(value, &merged(self.value_masks(name, value)), MASK)
     }
 
-    /// Redacts the secret parts of `value` wherever the error message `why` quotes them.
+    /// Redacts the error message `why` wherever it quotes a secret part of `value`.
     pub(super) fn redact_message(&self, name: &str, value: &str, why: &str) -> String {
         if self.is_secret(name) && !value.is_empty() {
             return why.replace(value, MASK);

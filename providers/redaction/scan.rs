@@ -1,7 +1,7 @@
 //! Scans free text for possible secrets: the credentials and query values of URLs, and whatever
 //! follows a word such as `token=`.
 //!
-//! This module does no I/O. If the text is ambiguous, it errs on the side of hiding more.
+//! This module does no I/O. If the text is ambiguous, the scan errs on the side of hiding more.
 
 use std::ops::Range;
 
@@ -16,8 +16,8 @@ pub(super) struct Urls {
 }
 
 impl Urls {
-    /// Finds the URLs in `text` by their `://`. If there is none, treats all of `text` as a URL
-    /// without a scheme, such as `user:password@host`.
+    /// Finds the URLs in `text` by searching for `://`. If `://` does not occur, treats all of
+    /// `text` as a URL without a scheme, such as `user:password@host`.
     pub(super) fn of(text: &str) -> Self {
         let mut urls = Self::default();
         let mut from = 0;

@@ -19,8 +19,8 @@ const ATTEMPTS_MAX: u32 = 6;
 /// Initial backoff, doubled with each attempt. The actual delay is a random 50 to 100 % of it.
 const BACKOFF_INITIAL: Duration = Duration::from_millis(250);
 
-/// Cap on the exponential backoff. It is low because the lookup timeout is short. A delay that the
-/// API requests may be longer.
+/// Cap on the exponential backoff. The cap is low because the lookup timeout is short. If the API
+/// asks for a delay, that delay may exceed the cap.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 /// Maximum jitter before the first retry of a throttled call. It doubles with each attempt. The
@@ -66,8 +66,9 @@ pub(super) async fn with_retries(call: &Call<'_>) -> Result<Reply, ResolveError>
 }
 
 impl TransientFailure {
-    /// Returns the delay before the next attempt, which is never shorter than the API requested.
-    /// `left` is the time until the deadline, and `chance` is a random number from 0 to 1.
+    /// Returns the delay before the next attempt. If the API requested a delay, the result is at
+    /// least that long. `left` is the time until the deadline, and `chance` is a random number from
+    /// 0 to 1.
     fn pause(&self, attempt: u32, left: Duration, chance: f64) -> Duration {
         let chance = chance.clamp(0.0, 1.0);
         let own = doubled(BACKOFF_INITIAL, attempt).min(BACKOFF_MAX);
@@ -171,8 +172,8 @@ fn failed(call: &Call<'_>, error: HttpError) -> (ResolveError, bool) {
         HttpError::Connect { .. } | HttpError::Broken { .. } => (Kind::Unavailable, true),
         HttpError::Cut { .. } => (Kind::Answer, true),
         HttpError::TooLarge { .. } => (Kind::Answer, false),
-        // The TLS or proxy settings are unusable. Avoid `Kind::Query`, which would stop all further
-        // lookups: an operator can fix a certificate file while the agent runs.
+        // The TLS or proxy settings are unusable. An operator can fix a certificate file while the
+        // agent runs, so avoid `Kind::Query`: that kind would stop all further lookups.
         HttpError::Route { .. } => (Kind::Unavailable, false),
         HttpError::Shut => (Kind::Internal, false),
     };

@@ -122,8 +122,8 @@ impl<'r> Call<'r> {
 
     /// Sends the call, and parses the response as JSON.
     ///
-    /// Do not put `#[serde(default)]` on the field of `T` that holds the results. An unrelated JSON
-    /// object would then parse as an empty list instead of failing.
+    /// Do not put `#[serde(default)]` on `T`'s field for the results. With that attribute, an
+    /// unrelated JSON object would parse as an empty list instead of failing.
     ///
     /// # Errors
     /// Like [`Call::send`], and [`Kind::Answer`] for an empty body, a web page, or JSON with an
@@ -180,8 +180,8 @@ impl<'r> Call<'r> {
         }
     }
 
-    /// Sends the call, retrying transient failures. Any other response is returned as it is, even
-    /// if it has an error status.
+    /// Sends the call, and retries after transient failures. A response that is not a transient
+    /// failure is returned as it is, even if it has an error status.
     ///
     /// # Errors
     /// [`Kind::Unavailable`], [`Kind::Throttled`] or [`Kind::Timeout`] if all attempts within the

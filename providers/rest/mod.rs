@@ -71,8 +71,8 @@ impl fmt::Debug for Rest<'_> {
 impl<'a> Rest<'a> {
     /// Creates an API client. Call this once per lookup.
     ///
-    /// `endpoint` is the default base URL, which the user can override with `endpoint=`. Proxy and
-    /// TLS settings come from the query ([`crate::HTTP_KEYS`]) and the environment.
+    /// `endpoint` is the default base URL; the user can override it with `endpoint=`. Proxy and TLS
+    /// settings come from the `provider=...` string ([`crate::HTTP_KEYS`]) and the environment.
     ///
     /// # Errors
     /// [`Kind::Credentials`] for a file that cannot be read, [`Kind::Query`] for an invalid
@@ -172,8 +172,8 @@ impl<'a> Rest<'a> {
         self
     }
 
-    /// Adds the query's bearer token or basic authentication to every request. Call this if the
-    /// provider accepts [`crate::LOGIN_KEYS`].
+    /// Authenticates every request with the bearer token or basic credentials from the
+    /// `provider=...` string. Call this if the provider accepts [`crate::LOGIN_KEYS`].
     ///
     /// # Errors
     /// [`Kind::Credentials`] for a file that cannot be read, [`Kind::Query`] for a user without
@@ -220,7 +220,7 @@ impl<'a> Rest<'a> {
         self.call(Method::GET, operation, path)
     }
 
-    /// Starts a POST request. It may be retried, so it must not have side effects.
+    /// Starts a POST request. The request must be free of side effects, because it may be retried.
     pub fn post(&self, operation: &'static str, path: &str) -> Call<'_> {
         self.call(Method::POST, operation, path)
     }

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::{Call, Rest};
 use crate::{Kind, ResolveError};
 
-/// Pagination state of one list. It remembers the cursors seen so far to detect loops.
+/// Pagination state of one list. To detect loops, it remembers the cursors seen so far.
 #[derive(Debug)]
 pub struct Pages<'r> {
     rest: &'r Rest<'r>,

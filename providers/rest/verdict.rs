@@ -49,8 +49,9 @@ const MILLIS: [&str; 3] = ["retry-after-ms", "x-ms-retry-after-ms", "x-amz-retry
 /// the JSON pointer to that delay, which is in seconds.
 const INTERVAL: &str = "/error/interval";
 
-/// The retry delay that a response requests. A vendor header in milliseconds takes precedence over
-/// `Retry-After`, which holds seconds or a date (RFC 9110, section 10.2.3).
+/// The retry delay requested by a response. `Retry-After` holds seconds or a date (RFC 9110,
+/// section 10.2.3). If the vendor's own header gives a delay in milliseconds, that header takes
+/// precedence.
 pub(super) fn pause(reply: &Reply, now: SystemTime) -> Option<Duration> {
     let millis = |name: &&str| reply.header(name)?.trim().parse().ok();
     if let Some(millis) = MILLIS.iter().find_map(millis) {
@@ -143,7 +144,7 @@ fn message(body: &[u8]) -> Option<String> {
     texts.find(|text| !text.is_empty()).map(str::to_owned)
 }
 
-/// The first line of a response in plain text.
+/// The first line of a `text/plain` response.
 fn plain(reply: &Reply) -> Option<String> {
     let kind = reply.header("content-type").unwrap_or_default();
     if !kind.starts_with("text/plain") {

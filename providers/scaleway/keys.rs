@@ -29,8 +29,8 @@ pub(super) const KEYS: &[Key] = &[
 /// The default zone of go-discover.
 pub(super) const DEFAULT_ZONE: &str = "fr-par-1";
 
-/// The known regions, each with its number of zones (scaleway-sdk-go, `scw/locality.go`, read
-/// 2026). Zones added since then can be selected with `zone=`.
+/// The known regions, each with its number of zones (from `scw/locality.go` in scaleway-sdk-go,
+/// accessed in 2026). Zones added since then can be selected with `zone=`.
 const REGIONS: [(&str, u8); 4] = [("fr-par", 3), ("it-mil", 1), ("nl-ams", 3), ("pl-waw", 3)];
 
 /// The legacy region names that go-discover uses, and the single zone that each stands for.

@@ -1,11 +1,12 @@
 //! Scaleway instances with a tag.
 //!
-//! Instance API v1, <https://www.scaleway.com/en/developers/api/instances/>, and IPAM API v1,
-//! <https://www.scaleway.com/en/developers/api/ipam/>, with the vendor's client, all read 2026.
-//! Authentication: a secret key in a header. Pagination: 100 entries per page, by number. Instances
-//! are listed by zone. An instance lists its private network interfaces without their addresses.
-//! These are fetched from the region's IP address management (IPAM) API when needed. The API hosts
-//! that go-discover uses no longer exist.
+//! Sources, all accessed in 2026: Instance API v1,
+//! <https://www.scaleway.com/en/developers/api/instances/>, IPAM API v1,
+//! <https://www.scaleway.com/en/developers/api/ipam/>, and the vendor's client. Authentication: a
+//! secret key in a header. Pagination: numbered pages of 100 entries. Instances are listed by zone.
+//! An instance lists its private network interfaces, but not their addresses. The addresses are
+//! fetched from the region's IP address management (IPAM) API when needed. go-discover uses API
+//! hosts that no longer exist.
 
 mod keys;
 mod reply;
@@ -130,7 +131,7 @@ async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveE
             let region = reply::region_of(&own.zone);
             let mut zones = keys::zones(None, Some(&region)).unwrap_or_default();
             // This machine may be in a zone that our built-in list lacks. A legacy name such as
-            // `par1` is not a new zone. It is recognised by being equal to its region's name.
+            // `par1` is not a new zone. With such a name, the zone equals the region.
             let is_new_zone = own.zone != region && !zones.contains(&own.zone);
             if is_new_zone || !keys::is_known(&region) {
                 gap(&region);

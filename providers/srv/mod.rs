@@ -1,7 +1,7 @@
 //! Services in DNS: records of type SRV (RFC 2782) with their ports.
 //!
-//! The query gives the DNS name either whole, as `name`, or in go-discover's three parts:
-//! `service`, `proto` and `domain`. Each record's target host is resolved to IPv4 and IPv6
+//! The `provider=...` string gives the DNS name either whole, as `name`, or in go-discover's three
+//! parts: `service`, `proto` and `domain`. Each record's target host is resolved to IPv4 and IPv6
 //! addresses, unless `targets=names` is set. If only some targets can be resolved, the result is
 //! marked as incomplete.
 //!
@@ -193,7 +193,8 @@ async fn known(lookup: Lookup<'_>, host: &str) -> Result<Known, ResolveError> {
 }
 
 /// Parses the target host of an SRV record. Targets are fully qualified, so this appends a dot to
-/// skip the DNS search domains. Also accepts an IP address, although RFC 2782 forbids that.
+/// skip the DNS search domains. Also accepts an IP address as the target, although RFC 2782
+/// requires a name.
 fn parse_target(lookup: Lookup<'_>, host: &str) -> Result<Host, ResolveError> {
     match place::parse(host) {
         Ok((Host::Ip(ip), None)) => Ok(Host::Ip(ip)),

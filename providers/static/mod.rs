@@ -1,4 +1,4 @@
-//! Addresses and names that are written in the query itself.
+//! Addresses and names that are listed directly in the `provider=...` string.
 //!
 //! `provider=static addrs=10.0.0.1,10.0.0.2:8301,consul.example` always returns the same list.
 //! `network=` and `addr=` choose among the addresses. Names are not resolved here; the agent that

@@ -12,13 +12,13 @@ pub(crate) fn parts(answer: &Answer) -> Vec<&str> {
     answer.gaps.iter().map(|gap| gap.part.as_str()).collect()
 }
 
-/// The parts of a lookup that failed, such as one zone, each with its error kind.
+/// A lookup's partial failures: the name of each failed part, such as a zone, and its error kind.
 pub(crate) fn gaps(answer: &Answer) -> Vec<(&str, Kind)> {
     let gaps = answer.gaps.iter();
     gaps.map(|gap| (&*gap.part, gap.error.kind())).collect()
 }
 
-/// Whether the lookup used the instance with this name or excluded it, and why.
+/// Whether the lookup included the named instance in its result, and if not, why.
 pub(crate) fn fate(answer: &Answer, name: &str) -> Fate {
     let mut all = answer.seen.iter();
     let found = all.find(|(one, _)| one.name.as_deref() == Some(name));

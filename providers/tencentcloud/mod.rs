@@ -1,8 +1,9 @@
 //! Tencent Cloud CVM instances with a tag.
 //!
-//! CVM API 2017-03-12, `DescribeInstances`, <https://www.tencentcloud.com/document/api/213/33258>,
-//! read 2026. Requests are signed with TC3-HMAC-SHA256. Pagination: 100 instances per page, by
-//! offset. Rate limit: 40 requests a second. Errors have status 200. Lighthouse instances have a
+//! Uses `DescribeInstances` of CVM API 2017-03-12,
+//! <https://www.tencentcloud.com/document/api/213/33258> (accessed in 2026). Requests are signed
+//! with TC3-HMAC-SHA256. Pagination: by offset, with 100 instances per page. Rate limit: 40
+//! requests a second. Even error responses have HTTP status 200. Lighthouse instances have a
 //! separate API and are not supported.
 
 mod reply;

@@ -1,9 +1,9 @@
 //! `UpCloud` servers with a label, or in a server group.
 //!
-//! Uses API 1.3, as in the vendor's client upcloud-go-api, read 2026. Requests are authenticated
-//! with a token. One call lists all servers that the account may see. Fetching the addresses takes
-//! one more call per server. An address is public, in a private network, or in the "utility"
-//! network that spans all zones.
+//! Uses API 1.3, following the vendor's client upcloud-go-api as of 2026. Requests are
+//! authenticated with a token. One call lists all servers that the account may see. Fetching the
+//! addresses takes one more call per server. An address is either public, or in a private network,
+//! or in the "utility" network that spans all zones.
 
 mod reply;
 #[cfg(test)]
@@ -40,8 +40,8 @@ const ENDPOINT: &str = "https://api.upcloud.com";
 
 const OPERATION: &str = "list servers";
 
-/// Maximum number of concurrent API requests. Each server takes one request, so this is enough to
-/// fetch all servers of a typical cluster at once.
+/// Maximum number of concurrent API requests. Fetching a server needs one request, so all servers
+/// of a typical cluster can be fetched at once.
 const CONCURRENCY: usize = 8;
 
 #[derive(Debug)]

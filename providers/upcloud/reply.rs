@@ -107,9 +107,9 @@ impl Server {
 }
 
 impl Details {
-    /// Returns the server's addresses, except floating IPs. An address in `UpCloud`'s built-in
-    /// "utility" network is a fallback. It is used only if the server has no private network or
-    /// `network=` selects it.
+    /// Returns the server's addresses, except floating IPs. `UpCloud`'s built-in "utility" network
+    /// is a fallback. An address there is used only if the server has no private network, or if
+    /// `network=` selects that address.
     pub(super) fn addresses(self) -> Vec<Address> {
         let interfaces = self.server.networking.interfaces.interface;
         let has_private = interfaces.iter().any(|one| one.kind == "private");

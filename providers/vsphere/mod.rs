@@ -1,10 +1,10 @@
 //! vSphere virtual machines with a tag.
 //!
 //! Uses the vSphere Automation API of vCenter 7.0 Update 2 and later,
-//! <https://developer.broadcom.com/xapis/vsphere-automation-api/latest/>, read 2026. Each lookup
-//! logs in with a user name and password, and logs out at the end. The API lists only the ids of
-//! categories and tags, so finding one by name means fetching each candidate. A machine's addresses
-//! come from `VMware` Tools and take one more call.
+//! <https://developer.broadcom.com/xapis/vsphere-automation-api/latest/> (accessed in 2026). Each
+//! lookup logs in with a user name and password, and logs out at the end. The API lists categories
+//! and tags only by id, so a search by name has to fetch each candidate. A machine's addresses come
+//! from `VMware` Tools, and fetching them takes one more call.
 
 mod keys;
 mod reply;

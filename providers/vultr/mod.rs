@@ -1,9 +1,9 @@
 //! Vultr instances with a tag.
 //!
-//! API v2, <https://www.vultr.com/api/#tag/instances/operation/list-instances>, and the vendor's
-//! client govultr, read 2026. Authentication: a token, which may be limited to certain IP
-//! addresses. Rate limit: 30 requests a second. Pagination: 500 instances per page, by cursor.
-//! Addresses: a public IPv4, and a private one in a VPC.
+//! Follows API v2, <https://www.vultr.com/api/#tag/instances/operation/list-instances>, and the
+//! vendor's client govultr (accessed in 2026). Authentication: a token, which may be limited to
+//! certain IP addresses. Rate limit: 30 requests a second. Pagination: by cursor, with 500
+//! instances per page. Addresses: a public IPv4, and a private one in a VPC.
 
 mod reply;
 #[cfg(test)]

@@ -126,8 +126,8 @@ impl Watch {
     /// Caches each query's last complete answer in `folder`. After a restart, the watch reports the
     /// cached answer at once, marked as old.
     ///
-    /// Each query has one file, with mode 0600 and at most 4 MiB. The file holds the redacted query
-    /// and each host's address, port, id, zone and name, but no tags. It is ignored if it is
+    /// Each query has one file of at most 4 MiB, with mode 0600. The file holds the redacted query
+    /// and each host's address, port, id, zone and name, but no tags. A file is ignored if it is
     /// damaged or belongs to another query.
     #[must_use]
     pub fn with_cache(mut self, folder: impl Into<PathBuf>) -> Self {

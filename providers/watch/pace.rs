@@ -16,8 +16,8 @@ pub(super) const REFRESH_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_FIRST: Duration = Duration::from_secs(1);
 
 /// The initial backoff after a lookup that returned only some of its results. A retry is less
-/// urgent than after a total failure, because some addresses are enough to join the cluster. The
-/// API is also likely to be overloaded.
+/// urgent than after a total failure, because a partial list of addresses is enough to join the
+/// cluster. The API is also likely to be overloaded.
 const BACKOFF_PARTIAL: Duration = Duration::from_secs(10);
 
 /// The minimum width of the jitter range for an API's `Retry-After` delay. Jitter keeps clients
@@ -34,8 +34,8 @@ pub(super) struct Bounds {
 }
 
 /// Returns the delay until the next lookup, or `None` if the query has failed permanently.
-/// `failures` counts consecutive failed or partial lookups, including the one that produced
-/// `outcome`.
+/// `failures` is the number of lookups in a row that failed or were partial, including the lookup
+/// that produced `outcome`.
 pub(super) fn delay(
     outcome: Result<&Answer, &ResolveError>,
     failures: u32,

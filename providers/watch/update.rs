@@ -20,8 +20,8 @@ pub struct Update {
     /// All known addresses, sorted. An address is removed only when a fully successful lookup no
     /// longer finds it.
     pub contacts: Vec<Contact>,
-    /// The parts of the last lookup that failed, such as one zone. While there are any, no contacts
-    /// are removed.
+    /// The partial failures in the latest lookup, such as one unreadable zone. While there are such
+    /// failures, nothing is removed from `contacts`.
     pub gaps: Vec<Gap>,
     /// Contacts with a new host or port.
     pub added: Vec<Contact>,
@@ -35,7 +35,8 @@ pub struct Update {
     pub next: Option<SystemTime>,
     /// Why the last answer could not be written to the disk cache.
     pub cache_error: Option<CacheError>,
-    /// Whether the contacts come from the disk cache, because no lookup has succeeded yet.
+    /// Whether `contacts` was loaded from the disk cache. Becomes `false` as soon as a lookup
+    /// succeeds.
     pub is_cached: bool,
 }
 

@@ -1,7 +1,7 @@
 //! Publishes this agent's network coordinate in the catalogue.
 //!
 //! A coordinate estimates round-trip times to other agents, and changes a little with every gossip
-//! probe. The agent writes its coordinate only if it is far enough from the catalogue's copy. If
+//! probe. The coordinate is written only if it has moved far enough from the catalogue's copy. If
 //! the coordinate keeps moving, as on an overloaded host, the agent writes less and less often.
 
 use std::sync::Arc;
@@ -30,13 +30,13 @@ const INTERVAL: Duration = Duration::from_secs(15);
 /// minutes.
 const INTERVAL_MAX: Duration = Duration::from_mins(4);
 
-/// Scales the jitter before an agent checks whether to republish its network coordinate. The
-/// maximum jitter is this value times the number of members. A cluster of any size thus averages at
-/// most eight checks per second.
+/// Scales the random delay that precedes each check for whether to republish the network
+/// coordinate. The maximum delay is this value times the number of members. A cluster of any size
+/// thus averages at most eight checks per second.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(250);
 
 /// The agent republishes its network coordinate only after the coordinate has moved this far, in
-/// seconds of round-trip time. The value is above the jitter of a local network, and below the
+/// seconds of round-trip time. This threshold is above the jitter of a local network, and below the
 /// round trip between two availability zones.
 const MOVE_MIN: f64 = 0.000_25;
 

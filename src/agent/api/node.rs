@@ -146,7 +146,7 @@ impl Node for AgentNode {
             services
                 .take_files(&definitions.services, &definitions.checks)
                 .await;
-            // A failed catalogue write is already logged and will be retried.
+            // Ignore a failed catalogue write: it has already been logged and will be retried.
             drop(services.synced().await);
             Ok(())
         }

@@ -37,8 +37,8 @@ pub(crate) struct ServerPort {
 impl ServerPort {
     /// Decodes a request and returns the future that handles it.
     ///
-    /// Each request type has its own boxed future, which is smaller than one future for all types.
-    /// Size matters because blocking queries stay in memory for minutes.
+    /// Each request type has its own boxed future, because a single future for all types would be
+    /// larger. Size matters because blocking queries stay in memory for minutes.
     fn start(&self, caller: &Caller, payload: &[u8]) -> Result<Reply<'_>, Refusal> {
         let envelope: Envelope = protocol::decode(payload).map_err(malformed)?;
         let party = &caller.remote.party;

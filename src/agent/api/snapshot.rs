@@ -12,8 +12,8 @@ use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::http::{Consistency, NodeError, SnapshotDownload};
 
-/// Timeout for fetching one chunk. It is long because the first chunk is ready only after the whole
-/// state has been compressed.
+/// Timeout for fetching one chunk. The timeout is long because the first chunk is ready only after
+/// the whole state has been compressed.
 const CHUNK_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Asks a server to take a snapshot.

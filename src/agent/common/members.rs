@@ -8,12 +8,12 @@ pub(crate) fn alive(members: &[Member]) -> impl Iterator<Item = &Member> {
     all.filter(|member| member.status == MemberStatus::Alive)
 }
 
-/// The servers that are alive, including this agent if it is one.
+/// The live servers, including this agent if it is a server.
 pub(crate) fn alive_servers(members: &[Member]) -> impl Iterator<Item = (&Member, &ServerRole)> {
     alive(members).filter_map(|member| Some((member, member.says.server()?)))
 }
 
-/// The servers that are alive, without this agent.
+/// The live servers other than this agent.
 pub(crate) fn other_servers(members: &[Member], own: NodeId) -> impl Iterator<Item = &Member> {
     alive(members)
         .filter(move |member| member.says.node_id != own && member.says.server().is_some())

@@ -69,8 +69,8 @@ impl JoinDriver {
         self.check_leader();
     }
 
-    /// Returns how many other servers must be alive. If fewer are, the agent starts joining again.
-    /// A server needs all other voters, and a client needs one server.
+    /// Returns how many other servers must be alive. Below this number, the agent starts joining
+    /// again. A server needs all other voters, and a client needs one server.
     fn servers_min(&self) -> usize {
         match &self.raft {
             Some(raft) => raft.status().voters().count().saturating_sub(1),
@@ -78,8 +78,8 @@ impl JoinDriver {
         }
     }
 
-    /// Returns when the agent will stop waiting for a leader and search for other agents again.
-    /// Returns `None` while a leader is known.
+    /// Returns the time at which the agent will stop waiting for a leader and search for other
+    /// agents again. Returns `None` while a leader is known.
     pub(super) fn leader_due(&self) -> Option<Instant> {
         self.leaderless.map(|since| since + LEADERLESS)
     }

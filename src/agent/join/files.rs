@@ -16,8 +16,8 @@ use tokio::time::{Instant, sleep};
 use super::lookup::{HostList, Lookup};
 use crate::join::SourceId;
 
-/// Minimum interval between two reads of a file of join addresses. It is short so that an edit
-/// takes effect quickly. Reading a typical file takes only about 0.1 ms.
+/// Minimum interval between two reads of a file of join addresses. The interval is short so that an
+/// edit takes effect quickly. Reading a typical file takes only about 0.1 ms.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Slows down the polling of large address files. The delay before the next read is at least the

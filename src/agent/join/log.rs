@@ -21,8 +21,8 @@ pub(super) fn start(sources: &Sources) {
 /// logged as a warning. Failed retries are logged at debug level.
 pub(super) fn notice(sources: &Sources, tracker: &StatusTracker, notice: Notice) {
     let name = |source| sources.name(source);
-    // Omit an empty error from the log line. It is empty if a `retry_join` entry found only this
-    // agent's own address.
+    // Omit an empty error from the log line. The error is empty if a `retry_join` entry found only
+    // this agent's own address.
     let detail = |source| Some(tracker.error(source)).filter(|error| !error.is_empty());
     match notice {
         Notice::Resolved {

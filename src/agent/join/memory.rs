@@ -17,15 +17,15 @@ use crate::agent::common::members::other_servers;
 use crate::datadir::Home;
 use crate::types::{Member, NodeId};
 
-/// Minimum interval between writes of the member addresses to disk. It batches the changes caused
-/// by many agents starting together. A change to a server is written at once.
+/// Minimum interval between disk writes of the member addresses. The delay batches the changes when
+/// many agents start together. A change that concerns a server skips the delay.
 const WRITE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Tracks which member addresses are on disk and when the next write is due.
 #[derive(Debug, Default)]
 pub(super) struct StoredAddresses {
     stored: Addresses,
-    /// When the last write was attempted, whether or not it succeeded.
+    /// The time of the last write attempt, successful or not.
     tried_at: Option<Instant>,
     /// The addresses of the write in progress.
     next: Addresses,

@@ -81,7 +81,7 @@ struct Detail {
     error: Option<String>,
     /// Addresses that responded and refused the join.
     refused: Option<Vec<Refused>>,
-    /// The summary of a successful lookup for the status report.
+    /// A successful lookup, summarised for the status report.
     listing: Option<Listing>,
     /// The hosts and ports that the source listed, before names were resolved.
     hosts: Option<HostList>,
@@ -111,7 +111,7 @@ pub(crate) struct JoinDriver {
     /// The address sources, such as `retry_join` entries, that have led to a successful join. Only
     /// each source's first success is logged.
     joined: BTreeSet<SourceId>,
-    /// When the current period without a known leader began.
+    /// The time since which no leader has been known.
     leaderless: Option<Instant>,
     was_alone: bool,
     servers_before: usize,

@@ -17,8 +17,8 @@ use crate::host::Host;
 use crate::join::{Event, Token, Window};
 
 /// While the agent waits to retry a join, it probes unreachable addresses at this interval. The
-/// interval is short, because the goal is to be ready within 2 s after an outage ends. It is random
-/// so that agents do not all connect at once.
+/// interval is random so that agents do not all connect at once. It is short because the agent
+/// should be ready within 2 s after an outage ends.
 const PROBE_INTERVAL: Window = Window {
     from: Duration::from_millis(500),
     to: Duration::from_millis(1_500),

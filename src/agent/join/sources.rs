@@ -1,6 +1,6 @@
-//! The places where an agent looks for addresses to join, called join sources. Each `retry_join` or
-//! `start_join` entry is one source. The member addresses saved by the previous run form another. A
-//! source's id is its index in the list.
+//! Join sources: the places where an agent looks for addresses to join. Each `retry_join` or
+//! `start_join` entry is one source. Another source holds the member addresses saved by the
+//! previous run. A source's id is its index in the list of sources.
 
 use std::net::SocketAddr;
 
@@ -20,7 +20,7 @@ use crate::types::Address;
 pub(crate) enum Entry {
     /// Addresses of members from the last run.
     Remembered(Vec<SocketAddr>),
-    /// One value of `retry_join` or `start_join`, which are treated alike.
+    /// One value of `retry_join` or `start_join`. The two settings are treated alike.
     Retry(Source),
 }
 
@@ -111,8 +111,8 @@ impl Sources {
     /// treats each address as a potential server.
     ///
     /// Addresses saved by the agent's previous run are left out, because they could make the
-    /// bootstrap wait for peers that no longer exist. A server that already has a cluster loses
-    /// nothing, because it will not bootstrap again.
+    /// bootstrap wait for peers that no longer exist. Leaving them out is harmless if this server
+    /// already has a cluster, because it will not bootstrap again.
     pub(super) fn evidence(&self, engine: &Engine) -> Evidence {
         let mut evidence = Evidence {
             is_first_round_over: engine.sources().iter().all(join::Source::was_tried),

@@ -81,7 +81,7 @@ impl fmt::Display for Left {
     }
 }
 
-/// Formats the error, the state left on disk and advice for the operator on one line.
+/// Formats one line with the error, the state left on disk, and advice for the operator.
 impl fmt::Display for BrokenOff {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}; {}", chain(&*self.error), self.left)

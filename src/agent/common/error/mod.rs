@@ -19,8 +19,8 @@ use crate::tls::TlsError;
 pub enum End {
     /// The agent left the cluster, as an operator asked.
     Left,
-    /// The agent must be restarted, because this server took part in a failed cluster bootstrap.
-    /// Use the same configuration. On restart, the agent deletes the leftover raft state and
+    /// The agent must be restarted with the same configuration, because this server took part in a
+    /// failed cluster bootstrap. On restart, the agent deletes the leftover raft state, and then
     /// belongs to no cluster.
     Restart,
     /// A part of the agent failed; the text says which part and why.
@@ -43,8 +43,8 @@ pub enum AgentError {
     /// A certificate, a key or a TLS setting cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// This server is a cluster member, but its raft log is gone. It has forgotten its votes and
-    /// entries. If it started with its old raft id, it could vote twice in one term, and
+    /// This server is a cluster member, but its raft log is gone, so the server has forgotten its
+    /// votes and entries. If it started with its old raft id, it could vote twice in one term, and
     /// acknowledged writes could be lost.
     #[error(
         "the data directory {} belongs to a member of a cluster, but its raft log is gone; remove \

@@ -1,5 +1,5 @@
-//! Resolves the entries of `retry_join` to addresses: provider strings, DNS names and plain
-//! addresses.
+//! Resolves the entries of `retry_join` to addresses. An entry is a provider string, a DNS name or
+//! a plain address.
 
 mod rate_limit;
 
@@ -26,7 +26,7 @@ use crate::host::lock;
 /// Maximum number of concurrent DNS lookups, low enough for the name server of a small network.
 const NAMES_AT_ONCE: usize = 16;
 /// Timeout for resolving one DNS name, so that a slow name leaves time to join the other addresses.
-/// It is slightly longer than two queries to an unresponsive name server take.
+/// The timeout is just long enough for two queries to an unresponsive name server.
 const NAME_DEADLINE: Duration = Duration::from_secs(12);
 
 /// The hosts and ports found through one source, such as a `retry_join` entry, before DNS
@@ -61,7 +61,7 @@ pub(crate) struct Listed {
     pub(crate) addresses: Vec<SocketAddr>,
     /// Whether every part of the lookup succeeded.
     pub(crate) is_complete: bool,
-    /// The parts of the lookup that failed, such as one DNS name.
+    /// The lookup's partial failures, such as one DNS name that did not resolve.
     pub(crate) gaps: Vec<Gap>,
     /// How long the result stays valid, if the source provides a TTL.
     pub(crate) fresh_for: Option<Duration>,
@@ -165,8 +165,8 @@ impl Lookup {
         }
     }
 
-    /// Lifts the rate limit for lookups that failed because a cloud API rejected the credentials.
-    /// They can then be retried immediately.
+    /// Lifts the rate limit for lookups whose credentials were rejected by a cloud API. Those
+    /// lookups can then be retried immediately.
     pub(crate) fn clear_auth_errors(&self) {
         self.rate_limiter.clear_auth_errors();
     }

@@ -2,9 +2,9 @@
 //! result from a cache.
 //!
 //! Many events trigger a lookup: a backoff expires, the leader is lost, or an unreachable address
-//! comes back. These lookups could exhaust the API's quota, which all agents share with other
-//! programs. So each provider defines a minimum interval between requests. Joining addresses that
-//! are already known is not limited.
+//! comes back. All agents share the API's quota with other programs, and these lookups could
+//! exhaust it. So each provider defines a minimum interval between requests. The limit does not
+//! apply when the agent joins addresses that it already knows.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -35,8 +35,8 @@ struct Cached {
 }
 
 impl RateLimiter {
-    /// Returns the previous result of `query` while the query is rate limited. Returns `None` once
-    /// a new request is allowed. A cached error includes the remaining time to wait.
+    /// If `query` is still rate limited, returns its previous result. Returns `None` once a new
+    /// request is allowed. A cached error includes the remaining time to wait.
     pub(crate) fn cached(&self, query: &Query) -> Option<Outcome> {
         let now = Instant::now();
         let mut cache = lock(&self.cache);
@@ -46,8 +46,8 @@ impl RateLimiter {
         Some(one.outcome.clone().map_err(|error| error.with_pause(left)))
     }
 
-    /// Caches a lookup's result until the rate limit allows another request, and returns the
-    /// result. If it is an error, attaches the time to wait.
+    /// Caches a lookup's result until the rate limit allows another request. Returns the same
+    /// result, but adds the time to wait if the result is an error.
     pub(crate) fn keep(&self, query: &Query, agents: usize, outcome: Outcome) -> Outcome {
         let pause = pause(query, agents, &outcome);
         if pause.is_zero() {
@@ -77,7 +77,7 @@ impl RateLimiter {
 }
 
 /// Minimum delay before the next request. This is the provider's interval, scaled by the number of
-/// agents that share the quota. If the API asked for a longer delay, that is used instead.
+/// agents that share the quota. If the API asked for a longer delay, the longer delay applies.
 fn pause(query: &Query, agents: usize, outcome: &Outcome) -> Duration {
     let times = u32::try_from(agents.div_ceil(AGENTS)).unwrap_or(u32::MAX);
     let own = quorate_providers::pace(query).interval;
