@@ -18,7 +18,8 @@ pub(super) enum Backend {
         /// The lock file. The lock is held as long as this file is open. `None` if the directory
         /// was opened for inspection and has no lock file.
         _lock: Option<File>,
-        /// Serializes writes, because two writes of the same file would share a temporary file.
+        /// Allows only one write at a time, because two writes of the same file would share a
+        /// temporary file.
         writing: Mutex<()>,
     },
     /// A store, such as a simulated disk.

@@ -84,7 +84,7 @@ impl DataDir {
     /// # Errors
     ///
     /// [`DataDirError::Locked`] if another process holds the lock; [`DataDirError::NotADirectory`]
-    /// and [`DataDirError::Io`] if it cannot be created or written.
+    /// and [`DataDirError::Io`] if the directory cannot be created or written.
     pub fn open(dir: &Path) -> Result<Self, DataDirError> {
         disk::create(dir)?;
         Ok(Self::on_disk(dir, Some(disk::lock(dir)?)))

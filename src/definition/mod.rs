@@ -1,5 +1,5 @@
-//! Parses and validates definitions of services, checks and watches from API requests and
-//! configuration files, and fills in defaults.
+//! Parses and validates definitions of services, checks and watches, and fills in defaults. The
+//! definitions come from API requests and configuration files.
 //!
 //! Pure functions. Fields, defaults and error messages are the same as Consul's. Field names may be
 //! written in any case and with or without underscores: `ServiceID`, `service_id`. An unknown field
@@ -21,7 +21,7 @@ pub use watch::{Handler, Question, Seen, WatchDefinition, Watched};
 
 use crate::types::{Loose, LooseError};
 
-/// Why a definition is rejected. Messages match Consul's where it has an equivalent error.
+/// Why a definition is rejected. Where Consul has an equivalent error, the messages match.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DefinitionError {
     /// A field has a value of the wrong type, or is unknown.

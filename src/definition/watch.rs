@@ -41,8 +41,8 @@ pub struct Watched {
     pub datacenter: String,
 }
 
-/// The API request that a watch polls. The caller adds `?index`, which makes the request wait until
-/// the data changes.
+/// The API request that a watch polls. The caller adds `?index` to make the request wait until the
+/// data changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Question {
     /// The endpoint.
@@ -137,8 +137,8 @@ impl Seen {
         self.index
     }
 
-    /// Compares an API response with the previous response, and remembers it for the next call.
-    /// Returns the JSON to pass to the watch's handler, or `None` if nothing changed.
+    /// Compares an API response with the previous response, and remembers the new response for the
+    /// next call. Returns the JSON to pass to the watch's handler, or `None` if nothing changed.
     pub fn news(&mut self, watched: &Watched, index: u64, answer: Value) -> Option<Value> {
         if self.answer.is_some() && index == self.index {
             return None;
@@ -163,7 +163,8 @@ impl Seen {
 }
 
 /// Returns the user events that the watch has not delivered yet. `known` identifies the last
-/// delivered event (see `index_of`). If that event is no longer in `events`, returns them all.
+/// delivered event (see `index_of`). If that event is no longer in `events`, returns all of
+/// `events`.
 fn since(known: u64, events: Value) -> Value {
     let Value::Array(events) = events else {
         return events;

@@ -60,7 +60,7 @@ impl Datagrams {
     }
 
     /// Receives a datagram into `buffer`, dropping any bytes that do not fit. Returns the number of
-    /// bytes received, and the addresses to send the response to and from.
+    /// bytes received, and the source and destination addresses for the response.
     ///
     /// # Errors
     /// The operating system's error.

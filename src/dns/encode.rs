@@ -15,8 +15,8 @@ use crate::config::DnsConfig;
 const UDP_BYTES: u16 = 512;
 /// Maximum UDP payload: 65,535 bytes minus the largest IP header and the UDP header.
 const UDP_BYTES_MAX: u16 = 65_535 - 68;
-/// Upper bound for the `udp_answer_limit` setting, as in Consul. It limits the answer records in a
-/// UDP response to a client without EDNS.
+/// Upper bound for the `udp_answer_limit` setting, as in Consul. That setting limits the number of
+/// answer records in a UDP response if the client does not use EDNS.
 const UDP_ANSWERS_MAX: usize = 8;
 /// The size of the smallest record, in bytes. That is an A record: compressed name, type, class,
 /// TTL, data length and IPv4 address.
@@ -125,7 +125,7 @@ fn encode(
         encoder.set_name_encoding(NameEncoding::Uncompressed);
     }
     message.emit(&mut encoder)?;
-    // The encoder drops records that don't fit, and sets the TC bit when it did.
+    // The encoder drops records that don't fit, and sets the TC (truncated) bit if it dropped any.
     let is_whole = bytes.get(2).is_some_and(|flags| flags & IS_TRUNCATED == 0);
     Ok(Some(bytes).filter(|_| is_whole))
 }

@@ -42,8 +42,8 @@ pub(super) struct Records {
     pub(super) answers: Vec<Record>,
     pub(super) authorities: Vec<Record>,
     pub(super) additionals: Vec<Record>,
-    /// Host names that these records point to. The caller must resolve them and add their addresses
-    /// to the response.
+    /// Host names that these records point to. The caller must resolve the names and add the
+    /// resulting addresses to the response.
     pub(super) hosts: Vec<Name>,
 }
 
@@ -112,9 +112,9 @@ pub(super) fn of_service(instances: &[&Instance], question: &Question<'_>) -> Re
 
 /// Builds one A or AAAA record for each distinct IP address among the service instances.
 ///
-/// An instance may have a host name instead of an IP address. Such an instance is used only if
-/// there are no address records, because it needs a CNAME, and DNS forbids other records next to a
-/// CNAME.
+/// An instance may have a host name instead of an IP address. Such an instance needs a CNAME, and
+/// DNS forbids other records next to a CNAME. The instance is therefore used only if there are no
+/// address records.
 fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
     let mut records = Records::default();
     let mut seen = HashSet::new();
@@ -139,8 +139,8 @@ fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
     records
 }
 
-/// Builds one SRV record for each distinct node, address and port. Also adds address records for
-/// the SRV targets.
+/// Builds one SRV record for each distinct combination of node, address and port. Also adds address
+/// records for the SRV targets.
 fn targets(instances: &[&Instance], question: &Question<'_>) -> Records {
     let mut records = Records::default();
     let (mut seen, mut named) = (HashSet::new(), HashSet::new());

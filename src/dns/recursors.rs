@@ -16,8 +16,8 @@ use super::{Transport, tcp};
 use crate::config::{DnsConfig, RecursorStrategy};
 use crate::host::descriptor_share;
 
-/// Maximum number of concurrent queries to upstream DNS servers. Further queries wait. The value is
-/// an estimate, and should be reached only if an upstream server hangs.
+/// Maximum number of concurrent queries to upstream DNS servers. Further queries wait. This limit
+/// is an estimate, and should be reached only if an upstream server hangs.
 ///
 /// Each query needs a socket, so the limit is also capped at 1/12 of the process's file descriptor
 /// limit.
@@ -55,7 +55,7 @@ impl Recursors {
     }
 
     /// Forwards a query to each upstream DNS server in turn, until a server answers NOERROR or
-    /// NXDOMAIN. Returns that response with the query's original message ID.
+    /// NXDOMAIN. Returns that server's response, after restoring the query's original message ID.
     pub(super) async fn ask(&self, question: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let _slot = self.slots.acquire().await.ok()?;
         let mut order = self.addrs.clone();
@@ -73,8 +73,8 @@ impl Recursors {
         None
     }
 
-    /// Resolves a host name through the upstream DNS servers. Returns its address records and any
-    /// CNAME records that lead to them, or an empty list if nothing is found.
+    /// Resolves a host name through the upstream DNS servers. Returns the host's address records
+    /// and any CNAME records that lead to them. The list is empty if nothing is found.
     pub(super) async fn addresses(&self, host: &Name, kind: RecordType) -> Vec<Record> {
         if self.is_empty() {
             return Vec::new();
@@ -96,8 +96,8 @@ fn is_usable(answer: &[u8]) -> bool {
     matches!(code, Some(NO_ERROR | NO_SUCH_NAME))
 }
 
-/// Sends a query to one upstream DNS server, under a new random message ID. The client chose the
-/// original ID, and could use it to forge the upstream server's response.
+/// Sends a query to one upstream DNS server, under a new random message ID. The original ID is not
+/// reused, because the client knows it and could forge the upstream server's response.
 async fn exchange(to: SocketAddr, question: &[u8], transport: Transport) -> io::Result<Vec<u8>> {
     let own = with_id(question, rand::random());
     let answer = match transport {
@@ -145,7 +145,7 @@ fn with_id(message: &[u8], number: [u8; 2]) -> Vec<u8> {
 }
 
 /// Whether `answer` is the response to `question`. An error response may omit the question section,
-/// because the name server may have failed to parse it.
+/// because the name server may have failed to parse the question.
 fn is_answer(question: &[u8], answer: &[u8]) -> bool {
     let is_same = match (question_section(question), question_section(answer)) {
         (Some(question), Some(answer)) => question.eq_ignore_ascii_case(answer),

@@ -49,7 +49,7 @@ impl Responder {
         }
     }
 
-    /// The response to a message, or `None` if it must not be answered.
+    /// The response to a message, or `None` if the message must not be answered.
     pub(super) async fn respond(&self, packet: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let request = match request::read(packet) {
             Ok(request) => request,
@@ -91,17 +91,18 @@ impl Responder {
         }
     }
 
-    /// Finds the zone that contains `name`, and returns it with the labels in front of the zone's
-    /// domain. For example, `web.service.consul` has the labels `web` and `service` in the zone
-    /// `consul`. If both `domain` and `alt_domain` match, the longer domain wins.
+    /// Finds the zone that contains `name`. Returns the zone, and the labels that precede the
+    /// zone's domain in `name`. For example, `web.service.consul` has the labels `web` and
+    /// `service` in the zone `consul`. If both `domain` and `alt_domain` match, the longer domain
+    /// wins.
     pub(super) fn zone(&self, name: &Name) -> Option<(&Zone, Vec<String>)> {
         let zones = self.zones.iter();
         let around = zones.filter_map(|zone| Some((zone, zone.labels(name)?)));
         around.min_by_key(|(_, labels)| labels.len())
     }
 
-    /// Builds the response from a lookup result. Negative responses include the SOA record, which
-    /// determines how long they may be cached (RFC 2308).
+    /// Builds the response from a lookup result. A negative response includes the SOA record,
+    /// because that record determines how long the response may be cached (RFC 2308).
     fn compose(&self, request: &Message, found: Result<Records, ResponseCode>) -> Message {
         let mut answer = request::answer(request);
         answer.metadata.authoritative = true;

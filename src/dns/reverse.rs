@@ -1,7 +1,7 @@
 //! Maps IP addresses back to DNS names, to answer PTR queries.
 //!
 //! The catalogue has no index by address, so a lookup reads the whole catalogue. Concurrent lookups
-//! are batched: one read serves all queries that were waiting when it began.
+//! are batched: a single read answers all queries that were waiting when the read began.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

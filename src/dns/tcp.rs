@@ -16,14 +16,15 @@ use super::responder::Responder;
 use super::{QUERY_BYTES_MAX, Transport};
 use crate::host::{Refused, descriptor_share, propagate_panic};
 
-/// Maximum number of open TCP connections. Further connections are closed. The value is an
-/// estimate: most DNS clients use UDP, so few connections are needed. If 1/12 of the process's file
-/// descriptor limit is lower, that applies instead.
+/// Maximum number of open TCP connections. Further connections are closed. The maximum is an
+/// estimate: most DNS clients use UDP, so few connections are needed. The number of connections is
+/// also capped at 1/12 of the process's file descriptor limit.
 const CONNECTIONS_MAX: usize = 500;
 /// The timeout for an idle connection, and for writing a response. The value is an estimate. DNS
 /// clients send their query immediately and reconnect when needed, so they should not need longer.
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
-/// Backoff after a failed accept, which usually means that file descriptors have run out.
+/// Backoff after a failed `accept`. Such a failure usually means that file descriptors have run
+/// out.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Accepts and serves connections. Never returns.

@@ -21,8 +21,8 @@ use crate::host::{Refused, propagate_panic};
 /// Maximum number of queries that may wait on a cluster server or an upstream DNS server. Further
 /// queries get SERVFAIL, so that the client retries elsewhere.
 ///
-/// The value is estimated to be far more than one second of traffic. It should be reached only if
-/// no server responds.
+/// The limit is estimated to be far more than the number of queries in one second. It should be
+/// reached only if no server responds.
 const WAITING_MAX: usize = 1_024;
 /// Backoff after a failed receive, so that a persistent error doesn't cause a busy loop.
 const RECEIVE_BACKOFF: Duration = Duration::from_millis(100);

@@ -8,7 +8,7 @@ use hickory_proto::rr::{Name, RData, Record};
 use crate::config::Soa;
 use crate::types::Datacenter;
 
-/// A DNS domain that the agent serves, such as `consul`. It stores suffixes such as
+/// A DNS domain that the agent serves, such as `consul`. The zone stores suffixes such as
 /// `node.dc1.consul` in parsed form, because a single response may need them for many names.
 #[derive(Debug, Clone)]
 pub(super) struct Zone {

@@ -1,8 +1,8 @@
 //! Golden-file tests that pin the bytes of wire and disk formats.
 //!
-//! postcard identifies fields and variants by position. Reordering them would silently break stored
-//! data, and messages between different versions. To catch that, the files in `tests/formats` hold
-//! an encoded sample of every variant.
+//! postcard identifies fields and variants by position. Reordering them would silently break both
+//! stored data and messages between different versions. To catch that, the files in `tests/formats`
+//! hold an encoded sample of every variant.
 //!
 //! Run `UPDATE=1 cargo test --lib pinned` to add samples for new variants. That command never
 //! changes an existing line. Sample values are derived from field names, so a harmless rename also

@@ -14,9 +14,9 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-/// Enums that appear inside many serialized types. Only their first variant is sampled there, so
-/// that the golden files do not all repeat every variant. When such an enum is sampled on its own,
-/// all variants are covered.
+/// Enums that appear inside many serialized types. Inside another type, only the enum's first
+/// variant is sampled, so that the golden files do not all repeat every variant. When such an enum
+/// is sampled on its own, all variants are covered.
 const PINNED_ALONE: [&str; 4] = ["Command", "Health", "IpAddr", "SocketAddr"];
 
 /// Selects which variant to generate for each enum inside a sample value. The key is the enum's
@@ -30,8 +30,8 @@ struct Search {
     queue: VecDeque<(String, Choices)>,
 }
 
-/// Generates sample values of `T` that cover the variants of the enums inside it. Each key is the
-/// path of the variant that the sample covers.
+/// Generates enough sample values of `T` to cover the variants of the enums inside `T`. Each key is
+/// the path of the variant that the sample covers.
 pub(crate) fn samples<T: DeserializeOwned>() -> BTreeMap<String, T> {
     let search = RefCell::new(Search::default());
     let mut next = Some((".".to_owned(), Choices::new()));

@@ -15,9 +15,9 @@ pub(crate) enum Call {
     ExchangeWith(SocketAddr, NodeId),
     /// Tests whether a suspected member is alive by exchanging member lists with it.
     CheckSuspect(Identity),
-    /// Checks whether a member still answers at the address that this agent saved before its last
-    /// restart. Used when the member shows up at a different address, before that address is
-    /// accepted.
+    /// Checks whether a member still answers at its old address. This agent saved that address
+    /// before restarting. The check runs when the member shows up at a new address, before the new
+    /// address is accepted.
     CheckOldAddress(SocketAddr, NodeId),
 }
 
@@ -30,18 +30,18 @@ pub(crate) enum Partner {
     Own,
 }
 
-/// Agents that this agent should exchange member lists with, the next time its periodic work runs.
-/// Each field holds one agent, and a newer agent replaces it. A flood of datagrams therefore cannot
-/// cause a flood of connections.
+/// The peers to exchange member lists with, the next time this agent's periodic work runs. Each
+/// field holds only the most recently recorded peer. A flood of datagrams therefore cannot cause a
+/// flood of connections.
 #[derive(Debug, Default)]
 pub(crate) struct FollowUps {
     /// An agent that sent us a datagram but is not in our member list. We must have missed the
     /// gossip about its joining.
     pub(crate) unknown: Option<SocketAddr>,
-    /// An agent that belongs to another cluster, or that has this agent's node id. Exchanging
-    /// member lists with it lets both agents report the conflict.
+    /// A peer that belongs to another cluster, or that uses the same node id as this agent.
+    /// Exchanging member lists with the peer lets both sides report the conflict.
     pub(crate) conflicting: Option<SocketAddr>,
-    /// A member with the same name as this agent. Exchanging member lists with it lets both agents
-    /// report the duplicate name.
+    /// A member with the same name as this agent. Exchanging member lists with that member lets
+    /// both sides report the duplicate name.
     pub(crate) same_name: Option<(SocketAddr, NodeId)>,
 }

@@ -59,17 +59,17 @@ pub struct Tuning {
     /// How long to wait for a probe's ack before asking other members to probe the same target.
     /// Must be shorter than `probe_period`. Default 500 ms (memberlist's `ProbeTimeout`).
     pub probe_timeout: Duration,
-    /// How long to wait before declaring a suspected member failed, if its host is unreachable. The
-    /// wait is extended in clusters of 128 or more members, and while this agent is overloaded.
+    /// How long to wait before a suspected member is declared failed, if its host is unreachable.
+    /// The wait is extended in clusters of 128 or more members, and while this agent is overloaded.
     ///
     /// The default is 2 s, half of memberlist's timeout. That is enough because the suspect also
     /// gets extra pings and a TCP check.
     pub suspicion: Duration,
     /// The timeout for checking over TCP whether a member is alive. Default 1 s.
     pub confirmation: Duration,
-    /// How long to wait before declaring a member failed, if it accepts connections but does not
-    /// respond. The default of 7 s tolerates a 5 s stall. Even with the time needed to first
-    /// suspect the member, a hang is detected within 10 s.
+    /// How long to wait before a member is declared failed, if it accepts connections but does not
+    /// respond. The default of 7 s tolerates a 5 s stall. A hang is still detected within 10 s,
+    /// including the time before the member is first suspected.
     pub hung: Duration,
     /// How often the whole member list is exchanged with a random member. Above 32 members, the
     /// interval grows with the logarithm of the cluster size. Default 30 s (memberlist's

@@ -119,13 +119,13 @@ pub enum RefusedBy {
     Third,
 }
 
-/// A conflict between two agents that caused one of them to be refused.
+/// A conflict between two agents. One of them was refused because of the conflict.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conflict {
     /// What the two agents disagree about.
     pub kind: ConflictKind,
-    /// The existing member that the refused agent conflicts with. This may be the agent that
-    /// detected the conflict, or any other member.
+    /// The existing member with which the refused agent conflicts. This member may be the agent
+    /// that detected the conflict, or any other member.
     pub ours: Party,
     /// The agent that was refused.
     pub theirs: Party,
@@ -139,8 +139,8 @@ pub struct Conflict {
 }
 
 impl Conflict {
-    /// Swaps `ours` and `theirs`. A peer that refuses this agent describes the conflict from the
-    /// peer's side, and this converts it to our side.
+    /// Swaps `ours` and `theirs`. When a peer refuses this agent, the peer describes the conflict
+    /// from its own side. Swapping converts that description to our side.
     pub(crate) fn swap_sides(self) -> Self {
         Self {
             kind: self.kind,

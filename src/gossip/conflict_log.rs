@@ -10,8 +10,8 @@ use super::conflict::{Conflict, RefusedBy};
 /// Maximum number of conflicts kept. The least recently seen conflict is evicted first.
 const REMEMBERED_MAX: usize = 16;
 
-/// The interval at which subscribers are told about a conflict that keeps recurring. This keeps the
-/// agent's reported status current.
+/// While a conflict keeps recurring, subscribers are notified at this interval. The notifications
+/// keep the agent's reported status current.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An entry in the conflict log. Records when a conflict occurred, and how many times.
@@ -75,15 +75,15 @@ impl ConflictLog {
         conflict
     }
 
-    /// Returns whether the log already identifies the other agent in `conflict` by more than its
-    /// address.
+    /// Returns whether the log already has the node id of the other agent in `conflict`, and not
+    /// just that agent's address.
     pub(crate) fn is_named(&self, conflict: &Conflict) -> bool {
         let mut same = self.seen.iter().filter(|s| s.conflict.is_same(conflict));
         same.any(|s| s.conflict.is_named())
     }
 
-    /// Returns the logged conflicts if subscribers are due an update. An update is due immediately
-    /// after a new conflict, and otherwise at most once a second.
+    /// Returns the logged conflicts if it is time to update subscribers. An update is due
+    /// immediately after a new conflict, and otherwise at most once a second.
     pub(crate) fn publish(&mut self, now: Instant) -> Option<Vec<SeenConflict>> {
         let is_soon = self
             .published

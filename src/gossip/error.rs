@@ -97,7 +97,7 @@ pub enum GossipError {
         /// The address.
         addr: SocketAddr,
     },
-    /// This agent requires encryption, and the other one does not encrypt.
+    /// This agent requires encryption, but the other agent does not encrypt.
     #[error("{addr} does not encrypt gossip, but this agent requires it; set `encrypt` there")]
     KeyAbsentThere {
         /// The address.

@@ -67,7 +67,7 @@ struct Tasks {
     running: Mutex<Vec<JoinHandle<()>>>,
 }
 
-/// Signals on drop that a task has exited, even if it panicked.
+/// Signals on drop that a task has exited, even if the task panicked.
 struct EndGuard(Arc<watch::Sender<bool>>);
 
 impl Drop for EndGuard {
@@ -149,7 +149,8 @@ impl Gossip {
         report
     }
 
-    /// Starts accepting incoming joins. From now on, any peer may add this agent to its cluster.
+    /// Starts accepting incoming joins. From now on, any peer may add this agent to that peer's
+    /// cluster.
     ///
     /// Call this once the agent has tried its own join addresses, such as those in `retry_join`.
     /// Member lists that peers sent earlier were set aside. Those lists are merged now, unless the
@@ -224,8 +225,8 @@ impl Gossip {
         }
     }
 
-    /// Marks the failed member with this name as left, cluster-wide. With `prune`, a failed or left
-    /// member is removed from all member lists. A live member is not affected.
+    /// Changes the status of the named member from failed to left, cluster-wide. With `prune`, a
+    /// member with either status is removed from all member lists. A live member is not affected.
     ///
     /// # Errors
     /// No member has this name.
@@ -237,8 +238,8 @@ impl Gossip {
         Err(GossipError::UnknownName { name })
     }
 
-    /// Uses these keys from the next message on. An agent that was started without a key stays
-    /// unencrypted.
+    /// Switches to `keys`, starting with the next message. An agent that was started without a key
+    /// stays unencrypted.
     pub fn renew_keys(&self, keys: Keys) {
         self.driver.step(|machine, _| machine.renew_keys(keys));
     }
@@ -251,8 +252,8 @@ impl Gossip {
     /// Reads the gossip keys of every live member. Then applies `change` to each member, provided
     /// that the change is valid for all members.
     ///
-    /// If a member fails midway or the future is cancelled, only some members may have the change.
-    /// Call this method again to complete it.
+    /// If a member fails midway or the future is cancelled, the change may have reached only some
+    /// members. Call this method again to complete the change.
     pub async fn keyring(&self, change: Option<KeyChange>) -> Vec<MemberKeys> {
         keyring::operate(&self.driver, change).await
     }

@@ -14,8 +14,8 @@ use crate::types::{Announcement, NodeId};
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 pub(crate) struct Life {
-    /// Distinguishes runs of the same agent. It is based on the process's start time, and increases
-    /// with each restart.
+    /// Distinguishes runs of the same agent. The number is based on the process's start time, and
+    /// increases with each restart.
     pub(crate) generation: u64,
     /// How many times the process has rejoined after being declared down.
     pub(crate) renewal: u32,
@@ -64,8 +64,8 @@ impl foca::Identity for Identity {
         self.node_id
     }
 
-    /// Decides between two identities with the same node id. The process that started or rejoined
-    /// later wins.
+    /// Decides between two identities with the same node id. The winner is the process that started
+    /// or rejoined more recently.
     ///
     /// If a data directory is copied, two processes can share both the node id and the counters in
     /// `life`. The higher address breaks that tie, so that all members pick the same process.

@@ -42,7 +42,8 @@ pub struct Key {
     random: SystemRandom,
 }
 
-/// The first bytes of a key's SHA-256 digest, which identify it in logs without revealing it.
+/// Identifies a key in logs without revealing the key. Consists of the first bytes of the key's
+/// SHA-256 digest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Fingerprint([u8; FINGERPRINT_BYTES]);
 

@@ -1,8 +1,8 @@
 //! Decides which gossip keys to use: those in the configuration, or those set by `quorate keyring`.
 //!
-//! The more recently changed keys win (ADR 22). The keyring file records fingerprints of the
-//! configured keys. If the configuration no longer matches those fingerprints, it was edited after
-//! the file was written.
+//! The set of keys that changed last takes precedence. To tell which set that is, the keyring file
+//! records fingerprints of the configured keys. If those fingerprints no longer match, the
+//! configuration was edited after the keyring file was written (ADR 22).
 
 use std::fmt;
 
@@ -59,8 +59,8 @@ impl Keyring {
 
     /// Applies the configured keys at startup or reload, and returns the keys to use.
     pub(crate) fn configure(&mut self, keys: Option<Keys>) -> Result<Option<Keys>, String> {
-        // Consul users often remove `encrypt` once a keyring file exists, so keep using the stored
-        // keys instead of turning encryption off.
+        // Consul users often remove the `encrypt` setting once a keyring file exists. Therefore,
+        // keep using the stored keys instead of turning encryption off.
         let Some(keys) = keys else {
             return Ok(self.managed.clone());
         };
@@ -88,8 +88,8 @@ impl Keyring {
     /// `managed` holds the keys that were set with `quorate keyring`. Discarding those keys during
     /// a key rotation could cut this agent off from its peers.
     ///
-    /// The edit must either make an installed key primary or remove keys, but not both. Returns
-    /// `None` for any other edit.
+    /// The edit must either promote an installed key to primary or remove keys, but not both.
+    /// Returns `None` for any other edit.
     fn merged(&self, managed: &Keys, keys: &Keys, configured: &[Fingerprint]) -> Option<Keys> {
         if configured.get(1..) == self.configured.get(1..) {
             return managed.changed(&KeyChange::Use(keys.own().clone())).ok();

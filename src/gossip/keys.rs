@@ -38,8 +38,8 @@ pub enum KeyChange {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Decrypted {
     pub(crate) text: Vec<u8>,
-    /// The secondary key that decrypted the message. `None` if the primary key decrypted it, or if
-    /// it was not encrypted.
+    /// The secondary key that decrypted the message. `None` if the primary key was used, or if the
+    /// message was not encrypted.
     pub(crate) by: Option<Fingerprint>,
 }
 

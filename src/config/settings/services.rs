@@ -127,7 +127,7 @@ fn script_checks(it: &Reader<'_>) -> ScriptChecks {
     }
 }
 
-/// Uses a check's ID as its name if it has no name. Consul allows unnamed checks in configuration
+/// If a check has no name, uses its ID as the name. Consul allows unnamed checks in configuration
 /// files, but not in the API.
 fn default_name_to_id(check: &mut Value) {
     let Ok(mut fields) = Loose::new(check.clone()) else {

@@ -18,12 +18,12 @@ pub enum Kind {
     Text,
     /// A duration as text with a unit, such as `30s` or `1h30m`.
     Duration,
-    /// A list. If several files or flags set it, their lists are concatenated. A single value
-    /// counts as a list of one. The elements are strings, except that `services`, `checks` and
-    /// `watches` hold blocks.
+    /// A list. If several files or flags provide the setting, their lists are concatenated. A
+    /// single value counts as a one-element list. The elements are strings, except that `services`,
+    /// `checks` and `watches` hold blocks.
     List,
-    /// A map of strings. If several files or flags set it, their entries are merged. A flag takes
-    /// an entry as `name:value`.
+    /// A map of strings. If several files or flags set the map, their entries are merged. A flag
+    /// takes an entry as `name:value`.
     Map,
 }
 
@@ -121,8 +121,8 @@ pub struct Setting {
     pub(crate) verdict: Verdict,
     /// Deprecated top-level names for this setting. They still work, but cause a warning.
     pub(crate) former: &'static [&'static str],
-    /// Values of an unsupported setting that cause no warning or error, because they ask for what
-    /// Quorate does anyway. An example is `false` for `acl.enabled`. An entry written as `=key`
+    /// For an unsupported setting, the values that cause no warning or error. These values ask for
+    /// what Quorate does anyway, such as `false` for `acl.enabled`. An entry written as `=key`
     /// stands for the current value of the setting `key`.
     pub(crate) harmless: &'static [&'static str],
     /// The name of a boolean setting that switches this feature on. If that switch is false, this
@@ -136,14 +136,14 @@ pub struct Setting {
     /// Whether the value may contain nested blocks. If true, a list setting such as `services`
     /// takes blocks as its elements, and a setting that is not a list accepts any value.
     ///
-    /// This is a flag because a new [`Kind`] variant would break exhaustive matches in other
-    /// crates.
+    /// This is a boolean rather than a [`Kind`] variant, because a new variant would break
+    /// exhaustive matches in other crates.
     pub(crate) is_nested: bool,
     /// Formats the setting's value for display, with secrets masked. This field is `None` if the
     /// setting has no effect.
     pub(crate) show: Option<Show>,
     /// Returns whether the setting differs between two configurations. Comparing the displayed
-    /// values is not enough, because they mask secrets.
+    /// values is not enough, because secrets are masked for display.
     pub(crate) differs: fn(&Config, &Config) -> bool,
     /// Parses and checks the value, and stores it in the configuration.
     pub(super) store: fn(&mut Reader<'_>),

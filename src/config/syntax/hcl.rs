@@ -22,8 +22,8 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
-    /// Parses entries up to the closing brace of the block that begins at `opened`. At the top
-    /// level, parses to the end of the input.
+    /// Parses the entries of a block, up to its closing brace. The block begins at `opened`. At the
+    /// top level, parses to the end of the input.
     fn entries(
         &mut self,
         depth: usize,
@@ -89,7 +89,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Parses a value. `depth` is its nesting level, if it is a block or list.
+    /// Parses a value. If the value is a block or list, `depth` is its nesting level.
     fn value(&mut self, depth: usize) -> Result<Tree, SyntaxError> {
         let pos = self.cursor.pos();
         match self.cursor.peek() {

@@ -1,14 +1,14 @@
 //! A strict parser for JSON (RFC 8259): no comments, no trailing commas, one object and nothing
 //! after it.
 //!
-//! Error messages need the line number of each value, and `serde_json` does not provide it. Tests
-//! check that this parser agrees with `serde_json`.
+//! `serde_json` is not used here, because it does not report the line number of each value. Error
+//! messages need those numbers. Tests check that this parser agrees with `serde_json`.
 
 use super::cursor::{Cursor, fail_at};
 use super::{Entry, Format, Position, SyntaxError, Tree, check_depth, number, quoted};
 
-/// Parses a JSON document. An HCL file may also contain JSON. In that case `format` is `Hcl`, and
-/// trailing commas are allowed, as in Consul.
+/// Parses a JSON document. A file that is read as HCL may be written in JSON too. In that case
+/// `format` is `Hcl`, and trailing commas are allowed, as in Consul.
 pub(super) fn parse(text: &str, format: Format) -> Result<Vec<Entry>, SyntaxError> {
     let mut cursor = Cursor::new(text);
     skip_whitespace(&mut cursor);
@@ -28,7 +28,7 @@ fn skip_whitespace(cursor: &mut Cursor<'_>) {
     cursor.take_while(|c| matches!(c, ' ' | '\t' | '\r' | '\n'));
 }
 
-/// Parses entries until the closing brace. The opening one was read already.
+/// Parses entries until the closing brace. The opening brace was read already.
 fn object(
     cursor: &mut Cursor<'_>,
     depth: usize,

@@ -34,8 +34,8 @@ impl Position {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SyntaxError {
     pub pos: Position,
-    /// The error message. The input may contain secrets, so the message quotes at most one
-    /// character of it.
+    /// The error message. It quotes at most one character of the input, because the input may
+    /// contain secrets.
     pub why: String,
 }
 

@@ -24,8 +24,7 @@ pub(super) fn parse_hcl(text: &str) -> Option<Tree> {
     parse_float(text)
 }
 
-/// Parses a number of JSON (RFC 8259, section 6). Numbers that do not fit into 64 bits become
-/// floats.
+/// Parses a JSON number (RFC 8259, section 6). Numbers that do not fit into 64 bits become floats.
 pub(super) fn parse_json(text: &str) -> Option<Tree> {
     let digits = text.strip_prefix('-').unwrap_or(text);
     let whole = digits.split(['.', 'e', 'E']).next()?;

@@ -131,7 +131,7 @@ pub(super) fn parse_json(cursor: &mut Cursor<'_>) -> Result<String, SyntaxError>
     }
 }
 
-/// Parses an escape of JSON. Characters outside the basic plane take two `\u` escapes.
+/// Parses a JSON escape sequence. Characters outside Unicode's basic plane take two `\u` escapes.
 fn json_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxError> {
     const NO_PAIR: &str = "the escape is half of a surrogate pair";
     if cursor.eat("/") {

@@ -1,4 +1,5 @@
-//! Parses TOML 1.0 with the `toml` crate, and converts its byte offsets to lines and columns.
+//! Parses TOML 1.0 with the `toml` crate, and converts the crate's byte offsets to lines and
+//! columns.
 
 use std::fmt;
 

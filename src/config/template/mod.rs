@@ -3,8 +3,8 @@
 //!
 //! Pipelines and `range` are supported. Variables, `if` and `with` are not.
 //!
-//! This module does no I/O: the caller passes in the network interfaces. Error messages are worded
-//! to follow the prefix "KEY = VALUE ".
+//! This module does no I/O: the caller passes in the network interfaces. Each error message is
+//! worded to complete a sentence that starts with "KEY = VALUE ".
 
 mod functions;
 mod interface;

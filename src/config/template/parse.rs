@@ -111,7 +111,8 @@ fn pipeline(text: &str) -> Result<Pipeline, String> {
     }
 }
 
-/// Parses commands until the end or a closing parenthesis, which is not consumed.
+/// Parses commands up to a closing parenthesis or the end of the input. The parenthesis is not
+/// consumed.
 fn commands(chars: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Pipeline, String> {
     if depth > DEPTH_MAX {
         return Err("has a template that nests too deep".to_owned());

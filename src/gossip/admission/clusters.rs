@@ -11,12 +11,12 @@ use crate::gossip::wire::Record;
 use crate::types::ClusterId;
 
 /// How long a new agent remembers a cluster after the last contact with it. An idle agent retries
-/// its `retry_join` entries every five minutes. This is twice as long, so the cluster is not
-/// forgotten as soon as one attempt fails.
+/// its `retry_join` entries every five minutes. The cluster is remembered twice as long, so it is
+/// not forgotten as soon as one attempt fails.
 const REMEMBERED_FOR: Duration = Duration::from_mins(10);
 
-/// The clusters that this agent has met before belonging to a cluster itself. Maps each cluster id
-/// to one member of that cluster and the time of the last contact.
+/// The clusters that this agent has met before belonging to a cluster itself. The key is the
+/// cluster id. The value holds one member of that cluster and the time of the last contact.
 #[derive(Debug, Default)]
 pub(super) struct MetClusters(BTreeMap<ClusterId, (Record, Instant)>);
 

@@ -1,13 +1,13 @@
 //! Decides whether to merge, defer or refuse membership data received from other agents.
 //!
 //! A member can conflict with this agent or with a known member, for example by having the same
-//! name. If the sender of a member list conflicts, the whole exchange fails on both sides. If any
-//! other member in the list conflicts, only that member is skipped.
+//! name. If the conflicting member is the sender of a member list, the whole exchange fails on both
+//! sides. If it is any other member in the list, only that member is skipped.
 //!
-//! An agent is *ambiguous* if it belongs to no cluster yet but has contacted two. Such an agent
-//! sends no datagrams, because they would leak new agents from one cluster into the other. When it
-//! sends a member list, it includes one member of each cluster. Each cluster then sees a foreign
-//! member and refuses the agent.
+//! An agent is *ambiguous* if it belongs to no cluster yet but has contacted two clusters. Such an
+//! agent sends no datagrams, because datagrams would leak new agents from one cluster into the
+//! other. Any member list that it sends includes one member of each cluster. Each cluster then sees
+//! a foreign member and refuses the agent.
 
 mod clusters;
 mod deferred;
@@ -23,12 +23,12 @@ use super::table::{List, Table, Update, rules};
 use super::wire::{MemberList, News, Record};
 use crate::types::{Announcement, ClusterId, NodeId, Role};
 
-/// Maximum number of clusters that an agent remembers meeting before it belongs to one. A small
-/// limit is enough, because an agent that has met two clusters already refuses to join either.
+/// Maximum number of clusters that an agent remembers while it has no cluster of its own. A small
+/// limit is enough: as soon as an agent has met two clusters, it refuses to join either.
 const CLUSTERS_MAX: usize = 4;
 
-/// Keeps a new agent from joining the wrong cluster. Records which clusters the agent has met, and
-/// sets aside member lists that arrive before the agent has tried its own join addresses.
+/// Keeps a new agent from joining the wrong cluster. Records which clusters the agent has met. If a
+/// member list arrives before the agent has tried its own join addresses, the list is set aside.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
     /// Received member lists that are being held back. This is `Some` while the agent waits for the
@@ -61,8 +61,8 @@ impl Admission {
     /// later and returns `None`.
     ///
     /// While this agent is still trying its own `retry_join` entries, it sets aside lists from
-    /// existing clusters. A list is never set aside if its sender has this agent's node id, because
-    /// both agents need to learn of that conflict.
+    /// existing clusters. A list is never set aside if its sender uses the same node id as this
+    /// agent, because both agents need to learn of that conflict.
     pub(crate) fn defer(&mut self, list: &List, theirs: MemberList) -> Option<MemberList> {
         let is_early = self.is_deferring(list)
             && theirs.from.says.node_id != list.own().node_id
@@ -125,7 +125,7 @@ impl Admission {
 
     /// Builds the member list to send to a peer.
     ///
-    /// A new agent that has found two clusters must join neither. Its list then holds just one
+    /// If a new agent has found two clusters, it must not join either. Its list then holds just one
     /// member of each cluster, so that both clusters see a foreign member and refuse the agent.
     pub(crate) fn outgoing(&self, table: &Table) -> Option<MemberList> {
         let own = table.list.own().node_id;
@@ -248,7 +248,7 @@ fn prune_if_in_other_cluster(table: &mut Table, conflict: &Conflict) {
 }
 
 /// Builds a member `Record` for an agent that is known only from a conflict. The record serves to
-/// remember that agent's cluster. Some of its fields are placeholders, so it is never added to the
+/// remember that agent's cluster. Some fields are placeholders, so the record is never added to the
 /// member table.
 fn as_record(party: &Party) -> Option<Record> {
     let says = Announcement {

@@ -25,8 +25,9 @@ pub(crate) type Foca = foca::Foca<Identity, Codec, StdRng, NewsHandler>;
 /// `GossipNodes` and `IndirectChecks`).
 const FAN_OUT: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 
-/// Minimum number of times a membership update is gossiped. SWIM's formula gives only two
-/// transmissions in a cluster of three, so one lost datagram could make a member miss the update.
+/// Minimum number of times a membership update is gossiped. In a cluster of three, SWIM's formula
+/// alone would give only two transmissions, so one lost datagram could make a member miss the
+/// update.
 const TRANSMISSIONS_MIN: u8 = 10;
 
 /// Each doubling of the cluster size adds this many transmissions of every membership update. A
@@ -46,9 +47,9 @@ pub(crate) fn new(identity: Identity, tuning: &Tuning, rng: StdRng, table: &Shar
     Foca::with_custom_broadcast(identity, config(tuning, 1), rng, codec, NewsHandler)
 }
 
-/// Builds foca's configuration for a cluster of `members` agents. Larger clusters get a longer
-/// suspicion timeout, and gossip each update more times. Both grow logarithmically, as in
-/// memberlist (`SuspicionMult`, `RetransmitMult`).
+/// Builds foca's configuration for a cluster of `members` agents. The suspicion timeout grows
+/// logarithmically with the cluster size, and so does the number of times each update is gossiped.
+/// This follows memberlist (`SuspicionMult`, `RetransmitMult`).
 pub(crate) fn config(tuning: &Tuning, members: usize) -> Config {
     let digits = doublings(members);
     let transmissions =
@@ -154,8 +155,8 @@ impl foca::Codec<Identity> for Codec {
             .map_err(CodecError::Postcard)?;
         let mut table = self.table.lock();
         if !table.list.contains(&header.src) {
-            // Ask an unknown sender for its member list, but only if the datagram names our node id
-            // as its recipient. Otherwise it may be meant for an agent that used to have our
+            // Ask an unknown sender for its member list, but only if the datagram is addressed to
+            // our node id. Otherwise the datagram may be meant for an agent that used to have our
             // address, and responding could pull us into the wrong cluster.
             if header.dst.node_id == table.list.own().node_id {
                 table.pending.unknown_sender = Some(header.src.addr);
@@ -257,9 +258,9 @@ pub(crate) fn encode_ping(
 /// Parses the [`News`] items piggybacked on a payload, skipping items of an unknown kind. Returns
 /// nothing if the payload is malformed or addressed to another node.
 ///
-/// Call this before passing the payload to foca. foca rejects unknown senders, and the item that
-/// introduces a new sender may be in this same payload. That is common when many agents join at
-/// once.
+/// Call this before passing the payload to foca, because foca rejects unknown senders. The item
+/// that introduces a new sender may be in this same payload. That is common when many agents join
+/// at once.
 pub(crate) fn read_news(payload: &[u8], own: NodeId) -> Vec<News> {
     items(payload, own).flat_map(parse_news).collect()
 }

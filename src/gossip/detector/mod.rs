@@ -1,6 +1,6 @@
 //! Detects failed members, using the `foca` crate's implementation of SWIM.
 //!
-//! Three submodules extend SWIM. `ring` has each agent also probe its successor in node id order.
+//! Three submodules extend SWIM. `ring` makes each agent also probe its successor in node id order.
 //! `suspicion` checks suspected members over TCP. `health` extends timeouts while this agent is
 //! overloaded.
 //!
@@ -150,9 +150,8 @@ impl Detector {
         true
     }
 
-    /// Returns the datagram payloads that are ready to send. Call this after each event. It also
-    /// starts a gossip round if one is due, and sets the timers requested by foca, the SWIM
-    /// library.
+    /// Returns the datagram payloads that are ready to send. Also starts a gossip round if a round
+    /// is due, and sets the timers requested by foca, the SWIM library. Call this after each event.
     pub(crate) fn flush(
         &mut self,
         now: Instant,
@@ -164,8 +163,8 @@ impl Detector {
         self.swim.gossip_if_due(now);
         for (after, timer) in std::mem::take(&mut self.swim.output.timers) {
             match timer {
-                // foca would declare the suspect down after a fixed timeout. Start a `Suspicion`
-                // instead, which also checks the suspect over TCP.
+                // foca would declare the suspect down after a fixed timeout. Instead, start a
+                // `Suspicion`, so that the suspect is also checked over TCP.
                 Timer::ChangeSuspectToDown {
                     member_id,
                     incarnation,

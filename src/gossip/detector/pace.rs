@@ -14,7 +14,7 @@ const SHORT: Duration = Duration::from_millis(20);
 const LONG: Duration = Duration::from_millis(200);
 
 /// Number of gossip rounds that use the `SHORT` interval after a new update. Four rounds are enough
-/// to cover a small cluster: each round reaches three members, and they forward the update
+/// to cover a small cluster: each round reaches three members, and those members forward the update
 /// immediately.
 const QUICK_ROUNDS: u8 = 4;
 

@@ -9,9 +9,9 @@ use crate::gossip::identity::Identity;
 use crate::gossip::table::List;
 use crate::types::NodeId;
 
-/// The minimum number of other live members for ring probing, in which each agent pings the next
-/// member in node id order. In a smaller cluster, SWIM's random probes reach each member often
-/// enough.
+/// Ring probing requires at least this many other live members. In ring probing, each agent pings
+/// the next member in node id order. In a smaller cluster, SWIM's random probes reach each member
+/// often enough.
 const OTHERS_MIN: usize = 3;
 
 /// Tracks an unanswered ping to this agent's successor, the next live member in node id order.
@@ -50,7 +50,7 @@ impl RingProbe {
         }
     }
 
-    /// Returns the member being probed if it has not responded and is due a second ping.
+    /// Returns the probed member if it has not responded and a second ping is due.
     pub(super) fn take_retry(&mut self, now: Instant) -> Option<Identity> {
         self.retry.take_if(|at| now >= *at).and(self.awaited)
     }

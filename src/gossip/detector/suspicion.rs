@@ -1,5 +1,5 @@
-//! Decides whether a member that missed a probe has really failed. Until then, the member is a
-//! *suspect*.
+//! Decides whether a member that missed a probe has really failed. Until that is decided, the
+//! member is a *suspect*.
 //!
 //! This agent pings the suspect repeatedly. Every ping says "you are suspected", so a live member
 //! can object as soon as any ping arrives. Lost datagrams alone do not prove a failure, so the
@@ -22,8 +22,8 @@ use crate::gossip::identity::Identity;
 /// unanswered is only 1 in 4,000.
 pub(super) const PING_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The delay between a suspected member refusing a TCP connection and being declared failed. The
-/// member may be alive with only its TCP port blocked, so the delay leaves time for two more UDP
+/// How long to wait before declaring a suspect failed, once it has refused a TCP connection. The
+/// suspect may be alive with only its TCP port blocked, so the delay leaves time for two more UDP
 /// pings.
 const REFUSED_GRACE: Duration = Duration::from_millis(400);
 
@@ -43,7 +43,7 @@ pub(crate) enum Check {
 
 impl Check {
     /// Decides whether `suspect` is alive. `ended` is the result of trying to exchange member lists
-    /// with it over TCP.
+    /// with the suspect over TCP.
     pub(crate) fn of(suspect: &Identity, ended: &Result<Partner, GossipError>) -> Self {
         match ended {
             Ok(Partner::Other(node_id)) if *node_id == suspect.node_id => Self::Answered,
@@ -71,7 +71,8 @@ impl Check {
     }
 }
 
-/// Tracks a member that missed one of this agent's probes, until it responds or is declared failed.
+/// Tracks a member that missed one of this agent's probes, until the member responds or is declared
+/// failed.
 #[derive(Debug)]
 pub(super) struct Suspicion {
     /// The suspected member, with the SWIM incarnation number that it had when it became suspect.
@@ -104,7 +105,7 @@ impl Suspicion {
     }
 
     /// Returns whether the suspected member can be declared failed without another check. That is
-    /// the case if its TCP port is closed, and its deadline for responding over UDP has passed.
+    /// the case if the member's TCP port is closed and the deadline for a UDP response has passed.
     pub(super) fn is_confirmed(&self, now: Instant) -> bool {
         self.is_refused && now >= self.deadline
     }

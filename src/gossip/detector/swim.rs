@@ -92,8 +92,8 @@ impl Swim {
         log(self.foca.announce(member, &mut self.output));
     }
 
-    /// Rejoins the cluster under a new SWIM identity. Earlier gossip about this agent leaving
-    /// refers to the old identity, so it no longer has any effect.
+    /// Rejoins the cluster under a new SWIM identity. Earlier gossip about this agent's departure
+    /// refers to the old identity, so that gossip no longer has any effect.
     pub(crate) fn rejoin(&mut self) {
         if let Some(identity) = self.foca.identity().renew() {
             self.output.rejoined = Some(identity);
@@ -115,8 +115,8 @@ impl Swim {
         self.copy_states();
     }
 
-    /// Copies the state of every member from foca to the member table. This also picks up the
-    /// `Suspect` state, which foca does not report through notifications.
+    /// Copies the state of every member from foca to the member table. Copying also picks up the
+    /// `Suspect` state, for which foca sends no notification.
     pub(crate) fn copy_states(&self) {
         let mut table = self.table.lock();
         for member in self.foca.iter_membership_state() {
@@ -133,11 +133,11 @@ impl Swim {
         }
     }
 
-    /// Gossips what this agent knows about a member: the member's description of itself, and any
-    /// notice that it is leaving.
+    /// Gossips what this agent knows about a member: the member's description of itself, and its
+    /// leave notice, if any.
     ///
-    /// The description of a member that is down is not sent. Agents that have already removed the
-    /// member would take it as a sign of life, and add the member back.
+    /// If the member is down, its description is not sent. Agents that have already removed the
+    /// member would take the description as a sign of life, and add the member back.
     pub(crate) fn broadcast_member(&mut self, node_id: NodeId) {
         let Some(entry) = self.table.lock().list.get(node_id).cloned() else {
             return;

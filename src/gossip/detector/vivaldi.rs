@@ -1,6 +1,7 @@
 //! Computes network coordinates with the Vivaldi algorithm (Dabek et al., 2004). Each measurement
 //! moves this agent's position, until distances between agents predict their round-trip times. The
-//! parameters match Consul's gossip library, Serf, so Consul API clients can use the coordinates.
+//! parameters match those of Serf (Consul's gossip library), so Consul API clients can use the
+//! coordinates.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -45,7 +46,8 @@ impl Vivaldi {
         Self { own: ORIGIN, rng }
     }
 
-    /// Updates this agent's position from a round-trip time, in seconds, to a member at `other`.
+    /// Updates this agent's position. `rtt` is the round-trip time to a member, in seconds, and
+    /// `other` is that member's position.
     pub(super) fn update(&mut self, other: &Position, rtt: f64) {
         let (own, rtt) = (&mut self.own, rtt.max(EPSILON));
         let excess = rtt - distance(own, other);

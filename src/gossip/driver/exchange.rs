@@ -22,8 +22,8 @@ use crate::types::NodeId;
 /// Joins the agent at `addr` by exchanging member lists with it.
 ///
 /// Unlike [`exchange`], this never sets the received list aside during startup. The operator chose
-/// `addr`, directly or through a setting such as `retry_join`, so it is taken to lead to the right
-/// cluster.
+/// `addr`, directly or through a setting such as `retry_join`, so the address is assumed to belong
+/// to the right cluster.
 pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, GossipError> {
     let answer = request(driver, addr, driver.tuning.join_deadline, Machine::list).await;
     finish(driver, addr, |machine, now| {
@@ -31,8 +31,8 @@ pub(crate) async fn join(driver: &Driver, addr: SocketAddr) -> Result<Partner, G
     })
 }
 
-/// Exchanges member lists with the agent at `addr` (a push/pull). If `wanted` is set, that agent
-/// must have this node id.
+/// Exchanges member lists with the agent at `addr` (a push/pull). If `wanted` is set, it must match
+/// that agent's node id.
 pub(crate) async fn exchange(
     driver: &Driver,
     addr: SocketAddr,
@@ -56,8 +56,8 @@ fn finish(
     })
 }
 
-/// Sends a request and returns the response. `make` builds the request after connecting, so that
-/// its content is current.
+/// Sends a request and returns the response. `make` builds the request once the connection is open,
+/// so that the request is up to date.
 pub(super) async fn request(
     driver: &Driver,
     addr: SocketAddr,
@@ -104,8 +104,8 @@ pub(super) async fn write(
     message: &Message,
 ) -> Result<(), StreamError> {
     let cluster = match message.list() {
-        // The cluster id in the message header must match the id in the member list. Copy it from
-        // the list, because this agent may have joined a cluster since the list was built.
+        // The cluster id in the message header must match the id in the member list. Copy the id
+        // from the list, because this agent may have joined a cluster after the list was built.
         Some(list) => list.from.says.cluster,
         None => driver.step(|machine, _| machine.own().cluster),
     };

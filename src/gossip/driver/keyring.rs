@@ -2,8 +2,8 @@
 //! over TCP.
 //!
 //! A change takes two phases. First, the agent reads every member's keyring and checks that the
-//! change is valid for all of them. Only then does it apply the change. This keeps a key from
-//! becoming primary while a live member lacks that key.
+//! change is valid for all members. Only then does the agent apply the change. The check keeps a
+//! key from becoming primary while a live member lacks that key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,8 +22,8 @@ use crate::types::{Announcement, MemberStatus};
 /// members takes a third of a second.
 const CALLS_AT_ONCE: usize = 64;
 
-/// The timeout for sending a keyring request to one member and getting its response. It allows for
-/// a lost packet and a slow disk.
+/// The timeout for sending a keyring request to one member and getting its response. The timeout
+/// allows for a lost packet and a slow disk.
 const DEADLINE: Duration = Duration::from_secs(5);
 
 /// The result of a keyring operation on one member.

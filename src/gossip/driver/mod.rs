@@ -1,7 +1,8 @@
 //! The sockets and tasks that drive the state machine.
 //!
-//! A mutex guards the gossip state machine. It is held while one event is handled, and never across
-//! an `await`. Updated member lists are published while it is held, so readers see them in order.
+//! A mutex guards the gossip state machine. The mutex is held while one event is handled, and never
+//! across an `await`. Updated member lists are published under the mutex, so readers see them in
+//! order.
 
 mod bind;
 mod datagrams;

@@ -33,7 +33,8 @@ pub(super) struct Slots {
     silent: Mutex<BTreeMap<u64, Option<AbortHandle>>>,
 }
 
-/// Counts an accepted connection as waiting for its message header, until this value is dropped.
+/// A guard for an accepted connection. Until the guard is dropped, the connection counts as waiting
+/// for its message header.
 #[derive(Debug)]
 pub(crate) struct Slot {
     slots: Arc<Slots>,

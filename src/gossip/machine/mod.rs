@@ -1,8 +1,8 @@
 //! The gossip state machine, which ties together the member table, admission and the failure
 //! detector.
 //!
-//! The machine takes datagrams, peers' member lists and the current time. It produces datagrams,
-//! requests to exchange member lists, and member list updates.
+//! The inputs are datagrams, peers' member lists and the current time. The outputs are datagrams,
+//! member list updates, and requests for member list exchanges.
 //!
 //! Each method is one atomic step, so the code that bootstraps a cluster never sees a partly merged
 //! list. The machine uses no tasks, sockets or clocks, so tests can run many instances in virtual
@@ -48,13 +48,13 @@ use crate::types::{Announcement, ClusterId, Member};
 const LEAVE_WAIT: Duration = Duration::from_millis(80);
 
 /// A leaving agent waits for the news of its departure to spread. Each doubling of the cluster size
-/// adds this much, one gossip round, to the wait.
+/// extends the wait by this duration (one gossip round).
 const LEAVE_WAIT_PER_DOUBLING: Duration = Duration::from_millis(20);
 
 /// What the caller of `begin_leave` must do before it calls `finish_leave`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LeavePlan {
-    /// A member to tell over TCP that this agent is leaving, in case all datagrams are lost.
+    /// The member to notify over TCP of this agent's departure, in case all datagrams are lost.
     pub(crate) notify: Option<SocketAddr>,
     /// How long to wait for gossip to spread the news that this agent is leaving. Zero if there are
     /// no other live members.
@@ -130,8 +130,8 @@ impl Machine {
         result
     }
 
-    /// Carries out the actions that changes to the member table have queued, such as gossiping
-    /// about a new member. Returns whether this may have queued further actions.
+    /// Carries out the actions that were queued when the member table changed, such as gossiping
+    /// about a new member. Returns whether doing so may have queued further actions.
     fn run_pending(&mut self, now: Instant) -> bool {
         let mut table = self.table.lock();
         let pending = table.take_pending();
@@ -277,7 +277,7 @@ impl Machine {
 
     /// Starts merging the member lists that other agents send.
     ///
-    /// Lists that arrived during startup were set aside. This merges them too, unless this agent
+    /// Lists that arrived during startup were set aside. They are now merged too, unless this agent
     /// has already found a cluster through its own join addresses.
     pub(crate) fn open(&mut self, now: Instant) {
         self.push_pull(now, |mut it| it.merge_deferred());
