@@ -154,7 +154,7 @@ const ROWS: [Row; 33] = [
     ),
 ];
 
-/// The description of the provider that a `provider=...` string names; `None` if not in this build.
+/// Describes the provider named in a `provider=...` string; `None` if this build lacks it.
 fn about(string: &str) -> Option<&'static About> {
     let name = string.split(' ').next()?.strip_prefix("provider=")?;
     find(name, PROVIDERS).map(super::provider::Provider::about)

@@ -1,7 +1,7 @@
 //! Why a lookup failed, and whether to try again.
 //!
 //! This module does no I/O. All providers share one error type. Callers act on
-//! [`ResolveError::retry`]; the other details are for operators. None of them may contain a secret.
+//! [`ResolveError::retry`]; the other details are for operators. No detail may contain a secret.
 
 use std::error::Error;
 use std::fmt;
@@ -13,8 +13,8 @@ use crate::grammar::is_plain;
 /// Maximum number of characters copied from an API's message into an error: about three lines.
 const DETAIL_CHARS_MAX: usize = 300;
 
-/// The upper limit on a retry delay requested by an API. Without it, one response could stall an
-/// agent for a day. The limit is above the 20 minutes that Azure requests.
+/// Caps the retry delay that an API can request. Without the cap, one response could stall an agent
+/// for a day. The cap is above the 20 minutes that Azure requests.
 const PAUSE_MAX: Duration = Duration::from_mins(30);
 
 /// The key for the HTTP status in `ResolveError::context`. The entry exists only if the API
@@ -25,7 +25,7 @@ pub(crate) const STATUS: &str = "status";
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Kind {
-    /// The query is wrong. Only a person can correct it.
+    /// The `provider=...` string is wrong. Only a person can correct it.
     Query,
     /// There are no credentials, or the API does not accept them.
     Credentials,
@@ -41,7 +41,8 @@ pub enum Kind {
     Answer,
     /// A bug in this crate.
     Internal,
-    /// The query names a group, cluster or project that does not exist. It may be created later.
+    /// The `provider=...` string names a group, cluster or project that does not exist but may be
+    /// created later.
     Absent,
 }
 

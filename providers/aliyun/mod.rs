@@ -2,10 +2,11 @@
 //!
 //! ECS API 2014-05-26, `DescribeInstances`,
 //! <https://www.alibabacloud.com/help/en/ecs/developer-reference/api-ecs-2014-05-26-describeinstances>,
-//! read 2026. Requests are signed with ACS3-HMAC-SHA256. Pagination: 100 instances per page, by
-//! token. If the credentials lack the permission, the API returns an empty list without an error,
-//! so an empty result is followed by a dry run that checks the permission. Addresses: one private
-//! address, in a VPC or in the old classic network, and optionally a public or an elastic one.
+//! accessed in 2026. Requests are signed with ACS3-HMAC-SHA256. Pagination: 100 instances per page,
+//! by token. If the credentials lack permission for this call, the API returns an empty list
+//! without an error. An empty result is therefore followed by a dry run that checks the permission.
+//! Each instance has one private address, in a VPC or in the old classic network, and optionally a
+//! public or elastic address.
 
 mod reply;
 mod sign;
@@ -52,7 +53,7 @@ const OPERATION: &str = "DescribeInstances";
 /// Page size, the maximum that the API allows.
 const PAGE: &str = "100";
 
-/// The prefix of tags that the vendor itself adds. The API cannot filter by them.
+/// The prefix that marks tags added by the vendor itself. The API cannot filter by these tags.
 const SYSTEM_TAG_PREFIX: &str = "acs:";
 
 #[derive(Debug)]
@@ -85,8 +86,8 @@ impl Provider for Aliyun {
 }
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    // Start with a placeholder host. The real one contains the region, which may first have to be
-    // read from this machine's metadata.
+    // Start with a placeholder host. The real host name contains the region, and the region may
+    // first have to be read from this machine's metadata.
     let rest = Rest::open(lookup, "https://ecs.aliyuncs.com").await?;
     let account = Account::find(&rest, Cloud::Alibaba).await?;
     let host = format!("https://ecs.{}.aliyuncs.com", account.region);
@@ -128,8 +129,8 @@ fn list<'r>(rest: &'r Rest<'_>, region: &str, [key, value]: [&str; 2]) -> Call<'
     }
 }
 
-/// Sends `list` as a dry run, to check that the credentials may list instances. The API reports
-/// success with a special error code.
+/// Sends `list` as a dry run, to check that the credentials have permission to list instances. The
+/// API reports a successful dry run as an error with a special code.
 async fn check_permission(list: &Call<'_>) -> Result<(), ResolveError> {
     let call = list.clone().query("DryRun", "true");
     let reply = call.exchange().await?;

@@ -81,7 +81,7 @@ fn code(reply: &Reply) -> String {
     failure.map_or_else(|_no_error| String::new(), |failure| failure.code)
 }
 
-/// Classifies a response by its error code, because the HTTP status is too general.
+/// Classifies a response by the error code in its body, because the HTTP status is too general.
 pub(super) fn judge(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
     let code = code(reply);

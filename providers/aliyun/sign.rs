@@ -68,7 +68,7 @@ fn canonical(url: &Url) -> String {
 
 /// A string that is unique for each request.
 fn nonce() -> String {
-    // Get random numbers from `RandomState`, which has a different random seed for each instance.
+    // Get random numbers from `RandomState`: each `RandomState::new()` has a different random seed.
     let part = || RandomState::new().hash_one(0_u8);
     format!("{:016x}{:016x}", part(), part())
 }

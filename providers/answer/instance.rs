@@ -246,8 +246,8 @@ impl Seen {
         self.gaps.push(Gap { part, error });
     }
 
-    /// Limits how long the results stay valid, for example to a DNS record's TTL. If called several
-    /// times, the shortest time wins.
+    /// Limits how long the results stay valid, for example to a DNS record's TTL. After several
+    /// calls, the shortest duration applies.
     pub fn fresh_for(&mut self, time: Duration) {
         self.fresh_for = self.fresh_for.into_iter().chain([time]).min();
     }

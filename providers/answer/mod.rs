@@ -2,9 +2,9 @@
 //! that could not be read ("gaps").
 //!
 //! This module does no I/O. An answer with gaps is partial. If nothing could be read, the lookup
-//! fails instead. An agent may join the addresses of a partial answer. It must consider the gaps
-//! before it bootstraps a new cluster, because an unread page or zone may list the servers of an
-//! existing cluster.
+//! fails instead. An agent may join a cluster through the addresses in a partial answer. But the
+//! agent must consider the gaps before it bootstraps a new cluster, because an unread page or zone
+//! may list the servers of an existing cluster.
 
 mod empty;
 mod instance;
@@ -90,7 +90,7 @@ pub struct Gap {
     pub error: ResolveError,
 }
 
-/// Whether a lookup used an instance's addresses, or why it did not.
+/// Whether an instance's addresses are in a lookup's answer, and if not, why.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fate {
     /// These addresses are in the answer.
@@ -109,7 +109,8 @@ pub struct Answer {
     pub contacts: Vec<Contact>,
     /// What the lookup could not read, such as a page or zone; empty if the answer is complete.
     pub gaps: Vec<Gap>,
-    /// Every instance that was found, in the provider's order, and whether it was used or excluded.
+    /// Every instance that was found, in the provider's order, and whether it was included in the
+    /// answer or excluded.
     pub seen: Vec<(Instance, Fate)>,
     /// How long the answer stays valid, such as the smallest TTL of its DNS records. Repeating the
     /// lookup sooner gives the same answer. `None` if unknown; zero if it may change at any time.
@@ -122,7 +123,7 @@ impl Answer {
         self.gaps.is_empty()
     }
 
-    /// Sorts the contacts, and removes duplicates of host and port.
+    /// Sorts `contacts`, and keeps one entry for each combination of host and port.
     pub(crate) fn sort_and_dedup(&mut self) {
         self.contacts.sort_unstable();
         self.contacts

@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::instance::shown;
 
-/// A log of where a lookup searched and what it decided, used to explain its result or failure to
-/// the user. Pass a new one to [`Io::with_notes`](crate::Io::with_notes) for each lookup. Clones
+/// A log of where a lookup searched and what it decided. It explains the lookup's result or failure
+/// to the user. Pass a new log to [`Io::with_notes`](crate::Io::with_notes) for each lookup. Clones
 /// share their content.
 #[derive(Debug, Clone, Default)]
 pub struct Notes(Arc<Mutex<Lines>>);
@@ -17,7 +17,7 @@ struct Lines {
 }
 
 impl Notes {
-    /// Returns the default regions or projects that the provider searched because the query named
+    /// Returns the regions or projects that the provider searched by default, when the query named
     /// none. An example is `region eu-west-1 (from the instance)`.
     pub fn places(&self) -> Vec<String> {
         self.lines().places.clone()

@@ -38,7 +38,7 @@ pub(super) struct ThisMachine {
 /// How to find the other members of this machine's instance group, such as an Auto Scaling group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) enum Group {
-    /// Pass this machine's id to the provider, which finds the group that contains it.
+    /// Pass this machine's id to the provider. The provider then finds the machine's group.
     #[default]
     ById,
     /// List the group's members by running a query with these `key=value` pairs.
@@ -231,8 +231,8 @@ pub(super) fn group_of_google(manager: &str) -> Option<Pairs> {
     ])
 }
 
-/// Reads the metadata of a cloud that serves it as one JSON document. `word` is the query's tag in
-/// the form `key:value`.
+/// Reads this machine's metadata, in clouds where the metadata is one JSON document. `word` is the
+/// query's tag in the form `key:value`.
 async fn json(
     metadata: &Metadata<'_>,
     cloud: Cloud,

@@ -6,8 +6,8 @@ use super::NAME;
 use super::own::{Group, ThisMachine, file};
 use crate::{Kind, Lookup, ResolveError};
 
-/// Identifies this pod and decides how to find its peers. A `StatefulSet` pod resolves the DNS name
-/// of its Service, which needs no permission. Any other pod queries the API.
+/// Identifies this pod and decides how to find its peers. A `StatefulSet` pod resolves its
+/// Service's DNS name, because a DNS lookup needs no permission. Any other pod queries the API.
 pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<ThisMachine, ResolveError> {
     let hosts = file(lookup, "/etc/hosts").await.unwrap_or_default();
     let variables = lookup.io.environment();

@@ -89,8 +89,8 @@ impl Account {
         self.current.lock().await.credentials.clone()
     }
 
-    /// Loads new credentials after the API rejected `refused`, at most once per lookup. Returns
-    /// `None` if the credentials are unchanged.
+    /// Reloads the credentials, at most once per lookup. `refused` holds the credentials that the
+    /// API rejected. Returns `None` if the reloaded credentials are the same.
     ///
     /// # Errors
     /// If they cannot be loaded.

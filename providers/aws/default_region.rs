@@ -1,8 +1,8 @@
 //! Finds the region to search if the query sets none. As in go-discover, it is the region that this
 //! machine runs in.
 //!
-//! ECS task and instance metadata take precedence over environment variables and profiles, which
-//! are often set to a different region for command-line tools.
+//! ECS task and instance metadata take precedence, because environment variables and profiles are
+//! often set to a different region for command-line tools.
 
 use std::time::Duration;
 
@@ -18,16 +18,17 @@ use super::failure::HOP_LIMIT_HINT;
 use super::transport::Transport;
 use super::{NAME, task};
 
-/// Timeout for reading the region from the EC2 metadata service. This normally takes milliseconds,
-/// but takes two seconds if the initial `IMDSv2` token request times out (see [`super::chain`]).
+/// Timeout for reading the region from the EC2 metadata service. The read normally takes
+/// milliseconds, but takes two seconds if the initial `IMDSv2` token request times out (see
+/// [`super::chain`]).
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The environment variables from which AWS tools read the region, in order of precedence.
 const VARIABLES: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 
-/// Environment variables that mark an EKS pod with an IAM role. Such a pod takes its region from
-/// the environment, where EKS puts it. It avoids the EC2 metadata service, which many clusters
-/// block.
+/// Environment variables that identify an EKS pod that has an IAM role. Such a pod takes its region
+/// from the environment, where EKS puts it. The pod avoids the EC2 metadata service, which many
+/// clusters block.
 const POD: [&str; 2] = [
     "AWS_WEB_IDENTITY_TOKEN_FILE",
     "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",

@@ -1,8 +1,8 @@
 //! Converts Amazon's error codes and the SDK's errors.
 //!
 //! Codes: <https://docs.aws.amazon.com/AWSEC2/latest/APIReference/errors-overview.html> and
-//! <https://docs.aws.amazon.com/AmazonECS/latest/APIReference/CommonErrors.html>, read 2026. The
-//! SDK's own error is not kept as the source, because its text may contain whole requests and
+//! <https://docs.aws.amazon.com/AmazonECS/latest/APIReference/CommonErrors.html>, accessed in 2026.
+//! The SDK's own error is not kept as the source, because its text may contain whole requests and
 //! responses.
 
 use std::error::Error;

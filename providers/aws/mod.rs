@@ -3,8 +3,8 @@
 //! APIs: EC2 `DescribeInstances`, version 2016-11-15, through Amazon's SDK
 //! (<https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html>), one call
 //! per page of 1,000, filtered by one tag and the state `running`; ECS by REST (see the module
-//! `ecs`). The keys, their defaults and the results are those of go-discover. Several regions,
-//! assuming a role, and proxy and certificate settings are additions.
+//! `ecs`). The keys, their defaults and the results are those of go-discover. This provider adds
+//! multi-region lookups, role assumption, and proxy and certificate settings.
 //!
 //! - Region: the query's, or else that of the ECS task or the instance, as in go-discover; outside
 //!   of Amazon's cloud that of a variable or the profile.

@@ -1,7 +1,8 @@
 //! Searches all regions at the same time.
 //!
 //! If a region fails, the result is marked as incomplete with a [`crate::Gap`]. The pages read
-//! before the failure are kept, except after a malformed response, which discards the whole region.
+//! before the failure are normally kept. After a malformed response, all of the region's pages are
+//! discarded.
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;

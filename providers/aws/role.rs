@@ -1,8 +1,8 @@
 //! Assumes a role with `sts:AssumeRole`.
 //!
-//! API: <https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRole.html>, read 2026. The
-//! call goes to the first region of the query, because the global endpoint is far away for most
-//! users.
+//! API: <https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRole.html>, accessed in
+//! 2026. The call goes to the first region of the query, because the global endpoint is far away
+//! for most users.
 
 use aws_config::{Region, SdkConfig};
 use aws_sdk_ec2::config::retry::RetryConfig;

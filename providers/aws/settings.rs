@@ -1,8 +1,8 @@
 //! Parses and validates the settings of a `provider=aws` query.
 //!
 //! This module does no I/O. go-discover silently uses defaults for an unknown `addr_type` or
-//! `service` and for an incomplete access key. Here they are errors, because the answer would not
-//! be what the user asked for.
+//! `service` and for an incomplete access key. Here these cases are errors, because the answer
+//! would not be what the user asked for.
 
 use std::net::IpAddr;
 

@@ -1,8 +1,8 @@
-//! The region of the ECS task in which this program runs, found as in go-discover.
+//! Finds the region of this program's ECS task, in the same way as go-discover.
 //!
 //! API:
 //! <https://docs.aws.amazon.com/AmazonECS/latest/developerguide/task-metadata-endpoint-v4.html>,
-//! read 2026: `GET $ECS_CONTAINER_METADATA_URI_V4/task` returns the task's ARN.
+//! accessed in 2026. `GET $ECS_CONTAINER_METADATA_URI_V4/task` returns the task's ARN.
 
 use serde::Deserialize;
 

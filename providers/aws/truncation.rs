@@ -1,8 +1,8 @@
 //! Rejects incomplete responses before the SDK parses them.
 //!
-//! The SDK's XML parser accepts a document that ends too early (`aws-smithy-xml` 0.64, `Document`
-//! does not check whether it is complete). So a response that does not end with its closing tag is
-//! refused.
+//! The SDK's XML parser accepts a document that ends too early (in `aws-smithy-xml` 0.64,
+//! `Document` does not check for completeness). So this module refuses any response that does not
+//! end with its closing tag.
 
 use aws_sdk_ec2::config::interceptors::AfterDeserializationInterceptorContextRef;
 use aws_sdk_ec2::config::{ConfigBag, Intercept, RuntimeComponents};

@@ -4,8 +4,9 @@
 //! Protocols:
 //! <https://learn.microsoft.com/entra/identity/managed-identities-azure-resources/how-to-use-vm-token>,
 //! <https://learn.microsoft.com/azure/app-service/overview-managed-identity> and
-//! <https://learn.microsoft.com/azure/azure-arc/servers/managed-identity-authentication>, read
-//! 2026. The platform is detected from the same environment variables as in Microsoft's libraries.
+//! <https://learn.microsoft.com/azure/azure-arc/servers/managed-identity-authentication>, accessed
+//! in 2026. The platform is detected from the same environment variables as in Microsoft's
+//! libraries.
 
 use std::path::Path;
 
@@ -62,7 +63,7 @@ pub(super) async fn token(
     let service = service(rest).await?;
     let resource = format!("{}/", cloud.manager);
     let token = match request(rest, &service, &resource, client).await {
-        // Retry without the client id, as go-discover would ignore it. The id may not name a
+        // Retry without the client id, because go-discover would ignore it. The id might not name a
         // managed identity at all: the user may have set an application's id but no secret.
         Err(error) if error.kind() == Kind::Credentials && client.is_some() => {
             request(rest, &service, &resource, None).await

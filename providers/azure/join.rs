@@ -74,8 +74,8 @@ fn nic_has_tag(nic: &Nic, wanted: &Wanted) -> bool {
 pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<(), ResolveError> {
     let is_of_set = matches!(settings.wanted, Wanted::Set { .. });
     let mut groups: BTreeMap<String, Vec<Nic>> = BTreeMap::new();
-    // Also include machines that have no known network interface. The exception is a tag search
-    // within one resource group, where `machines` also holds machines from outside that group.
+    // Also include machines that have no known network interface. Skip this for a tag search within
+    // one resource group, because `machines` then also holds machines from outside that group.
     if is_of_set || settings.group.is_none() {
         let ids = found.machines.keys().cloned();
         groups.extend(ids.map(|id| (id, Vec::new())));

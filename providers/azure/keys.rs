@@ -72,7 +72,7 @@ const STATES: &[&str] = &[
     "unknown",
 ];
 
-/// Maximum length of a name, which is Azure's limit for resource groups.
+/// Maximum length of a name. This is Azure's limit for resource group names.
 const NAME_CHARS_MAX: usize = 90;
 
 /// An Azure cloud, such as the public or US Government one, with its API and login URLs
@@ -119,7 +119,7 @@ impl Settings {
         })
     }
 
-    /// Whether the query filters by power state, which can cost an extra API call.
+    /// Whether the query filters by power state. Fetching power states can cost an extra API call.
     pub(super) const fn wants_power(&self) -> bool {
         !self.states.is_empty()
     }

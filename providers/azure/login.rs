@@ -2,9 +2,9 @@
 //! identity.
 //!
 //! Protocol:
-//! <https://learn.microsoft.com/entra/identity-platform/v2-oauth2-client-creds-grant-flow>, read
-//! 2026. The `ARM_` variables are go-discover's, and the `AZURE_` ones Microsoft's. As in
-//! go-discover, an incomplete set of tenant, client and secret is ignored.
+//! <https://learn.microsoft.com/entra/identity-platform/v2-oauth2-client-creds-grant-flow>,
+//! accessed in 2026. The `ARM_` variables are go-discover's, and the `AZURE_` variables are
+//! Microsoft's. As in go-discover, an incomplete set of tenant, client and secret is ignored.
 
 use std::path::Path;
 

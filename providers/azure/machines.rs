@@ -148,8 +148,8 @@ pub(super) async fn of_set(
     }
     let nics = format!("{path}/networkInterfaces");
     let nics = nics::list(session, &nics, nics::SET_VERSION, seen).await?;
-    // If the scale set lists any network interfaces, it is in uniform orchestration mode. Flexible
-    // scale sets list none.
+    // If the scale set lists any network interfaces, it is in uniform orchestration mode. A scale
+    // set in flexible mode lists none.
     let has_nics = !nics.is_empty();
     let mut found = Found::new(nics, format!("{path}/publicipaddresses"));
     let error = match of_uniform(&session.share(2), subscription, group, set).await {

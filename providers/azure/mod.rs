@@ -2,9 +2,9 @@
 //!
 //! APIs: Resource Manager, `Microsoft.Compute` 2024-07-01 through Microsoft's generated crate
 //! (<https://learn.microsoft.com/rest/api/compute/virtual-machines/list-all>). Network interfaces
-//! by REST, because that crate does not have them: `Microsoft.Network` 2024-03-01
+//! are read by REST, because that crate does not cover them: `Microsoft.Network` 2024-03-01
 //! (<https://learn.microsoft.com/rest/api/virtualnetwork/network-interfaces/list-all>) and, for
-//! uniform scale sets, 2018-10-01. All read 2026. The keys are go-discover's.
+//! uniform scale sets, 2018-10-01. All links were accessed in 2026. The keys are go-discover's.
 //!
 //! - Credentials: a client secret in the query or in `ARM_...` and `AZURE_...` variables, a
 //!   workload identity's token file, or the machine's managed identity.

@@ -1,5 +1,5 @@
-//! The authenticated client that sends every Resource Manager request of a lookup, including those
-//! built by the Azure SDK.
+//! The authenticated client for all Resource Manager requests in a lookup, including requests built
+//! by the Azure SDK.
 //!
 //! The client owns a clone of the lookup's [`Io`](crate::Io), because the SDK requires a `'static`
 //! transport. All requests share one token, which is renewed once if it is rejected.
@@ -154,8 +154,8 @@ impl Session {
     }
 }
 
-/// Classifies a response. Status 404 with one of Azure's codes means that a subscription, resource
-/// group or scale set does not exist.
+/// Classifies a response. If the status is 404 and the body has an Azure error code, then a
+/// subscription, resource group or scale set does not exist.
 fn judge(reply: &Reply) -> Option<Kind> {
     match judge_status(reply) {
         Some(Kind::Answer) if reply.status == 404 && code(&reply.body).is_some() => {

@@ -1,7 +1,8 @@
 //! Determines the subscriptions to search: from the query, else from `ARM_SUBSCRIPTION_ID`, else
 //! from this machine's metadata.
 //!
-//! API: <https://learn.microsoft.com/azure/virtual-machines/instance-metadata-service>, read 2026.
+//! API: <https://learn.microsoft.com/azure/virtual-machines/instance-metadata-service>, accessed in
+//! 2026.
 
 use crate::{Kind, Lookup, ResolveError, Rest};
 

@@ -68,8 +68,9 @@ pub(super) async fn pages<P: Page>(
     Ok(())
 }
 
-/// Converts an Azure SDK error to a `ResolveError`. A failed request already contains one, which is
-/// unwrapped. Any other error means that the SDK could not parse the response.
+/// Converts an Azure SDK error to a `ResolveError`. If the request failed, the SDK error wraps a
+/// `ResolveError`, and this function returns that inner error. Any other error means that the SDK
+/// could not parse the response.
 fn failure(operation: &'static str, error: Error) -> ResolveError {
     error
         .into_downcast::<ResolveError>()
@@ -115,7 +116,7 @@ impl Transport {
         let rest = self.session.rest().await?;
         let mut url = request.url().clone();
         // If a custom endpoint has a path, as in `https://host/prefix/`, the SDK drops that path.
-        // Put it back unless the URL already has it, as next-page links do.
+        // Restore the path if the URL lacks it. Next-page links already include it.
         let before = rest.base().path();
         if !url.path().starts_with(before) {
             let path = format!("{before}{}", url.path().trim_start_matches('/'));

@@ -101,8 +101,8 @@ impl Subject<'_> {
     }
 }
 
-/// Runs the conformance suite on a provider, and returns every rule that it breaks. If `sample` has
-/// no query, one is generated from the provider's declared keys.
+/// Runs the conformance suite, and returns every rule that the provider breaks. If `sample` has no
+/// query, a query is generated from the provider's declared keys.
 ///
 /// # Panics
 /// If called outside of a Tokio runtime with time.

@@ -6,8 +6,8 @@ use super::server::{Behavior, FakeServer, LIMITS};
 use super::{Bad, Fault, Subject};
 use crate::{Kind, Limits};
 
-/// A host that the suite inserts into fake responses to stand for an untrusted server. The provider
-/// under test must never send a request there.
+/// A host name that stands for an untrusted server. The suite inserts it into fake responses. The
+/// provider under test must never send a request there.
 pub(super) const ELSEWHERE: &str = "elsewhere.example";
 
 /// Runs the checks that need sample responses of a successful lookup.
@@ -54,7 +54,7 @@ async fn transient_errors(subject: &Subject<'_>) -> Option<Fault> {
     }
 }
 
-/// Checks that faulty pagination, such as endless pages, fails the lookup within the page limit.
+/// Checks that a lookup with faulty pagination, such as endless pages, fails within the page limit.
 async fn refused(subject: &Subject<'_>, part: Behavior, rule: &'static str) -> Option<Fault> {
     let server = FakeServer::new(subject.sample, part);
     let outcome = subject.ask(&subject.text, &server, LIMITS).await;
@@ -65,7 +65,7 @@ async fn refused(subject: &Subject<'_>, part: Behavior, rule: &'static str) -> O
     }
 }
 
-/// Rewrites every link in `page` to another host, and checks that the provider follows none.
+/// Points every link in `page` at another host, and checks that the provider follows none of them.
 async fn elsewhere(subject: &Subject<'_>, page: &str) -> Option<Fault> {
     let rule = "a link to another host is not followed";
     let mut parts = page.split("://");

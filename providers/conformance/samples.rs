@@ -1,6 +1,7 @@
 //! Conformance test data for each provider in this crate: a query and successful API responses.
 //!
-//! For a provider that is not listed here, the suite generates a query from its declared keys.
+//! If a provider is not listed here, the suite generates a query from that provider's declared
+//! keys.
 
 use std::path::Path;
 

@@ -1,9 +1,9 @@
 //! The keys of `provider=consul`, and checks of their combinations.
 //!
 //! The provider reads the same environment variables as Consul's command line:
-//! <https://developer.hashicorp.com/consul/commands#environment-variables>, read 2026. It ignores
-//! `CONSUL_HTTP_SSL_VERIFY` (certificates are always checked), `CONSUL_HTTP_AUTH`, `CONSUL_CAPATH`
-//! and `CONSUL_TLS_SERVER_NAME`.
+//! <https://developer.hashicorp.com/consul/commands#environment-variables>, accessed in 2026.
+//! However, it ignores `CONSUL_HTTP_SSL_VERIFY` (certificates are always checked),
+//! `CONSUL_HTTP_AUTH`, `CONSUL_CAPATH` and `CONSUL_TLS_SERVER_NAME`.
 
 use crate::keys::go_bool;
 use crate::options::{NO_PROXY, PROXY, check_url};

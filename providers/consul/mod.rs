@@ -1,9 +1,9 @@
-//! Addresses from the catalogue of a Consul agent, which may belong to another cluster.
+//! Addresses from the catalogue of a Consul agent. That agent may belong to another cluster.
 //!
-//! API: <https://developer.hashicorp.com/consul/api-docs>, v1, read 2026. The provider reads
+//! API: <https://developer.hashicorp.com/consul/api-docs>, v1, accessed in 2026. The provider reads
 //! `health/service/:name`, `catalog/service/:name`, `catalog/nodes` or `status/peers`. None of
-//! these is paginated. It authenticates with `X-Consul-Token`. Consul responds with status 429 if
-//! an operator's rate limit is exceeded.
+//! these is paginated. The provider authenticates with `X-Consul-Token`. Consul responds with
+//! status 429 if an operator's rate limit is exceeded.
 //!
 //! The result is marked as incomplete if Consul has no leader, or if ACLs hid entries because the
 //! token is missing or lacks permissions.
@@ -72,7 +72,7 @@ impl Provider for Consul {
     }
 }
 
-/// Reads each requested service. A service that cannot be read marks the result as incomplete.
+/// Reads each requested service. If a service cannot be read, the result is marked as incomplete.
 async fn services(rest: &Rest<'_>, is_health: bool, seen: &mut Seen) -> Result<(), ResolveError> {
     let names: Vec<&str> = rest.lookup().query.items("service").collect();
     let deadline = rest.lookup().limits.deadline;
@@ -178,7 +178,8 @@ fn add(
     Ok(())
 }
 
-/// Marks the result as incomplete if ACLs may have filtered it or the cluster has no leader.
+/// Marks the result as incomplete if the cluster has no leader, or if ACLs may have filtered the
+/// result.
 fn record_gaps(
     rest: &Rest<'_>,
     operation: &'static str,

@@ -33,7 +33,7 @@ pub(super) const KEYS: &[Key] = &[
     ),
 ];
 
-/// The states that a droplet can be in (API reference, Droplets, read 2026).
+/// The states that a droplet can be in (API documentation, Droplets, accessed in 2026).
 const STATES: &[&str] = &["active", "archive", "new", "off"];
 
 /// The region and status that a droplet must have to match. The API itself filters by tag.

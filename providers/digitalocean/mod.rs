@@ -1,6 +1,6 @@
 //! `DigitalOcean` droplets with a tag.
 //!
-//! API v2, <https://docs.digitalocean.com/reference/api/reference/droplets/>, read 2026.
+//! API v2, <https://docs.digitalocean.com/reference/api/reference/droplets/>, accessed in 2026.
 //! Authentication: a token with `droplet:read`, and `tag:read` if a tag is given. Rate limits:
 //! 5,000 requests an hour and 250 a minute, then status 429 with `Retry-After`. Pagination: 200
 //! droplets per page, with a link to the next page. Addresses: private IPv4 in the droplet's VPC,

@@ -1,6 +1,6 @@
 //! Finds the autoscale pool that a droplet belongs to. The API does not report a droplet's pool, so
 //! this module lists the members of each pool. Response fields follow godo, the vendor's Go client,
-//! read 2026.
+//! accessed in 2026.
 
 use serde::Deserialize;
 
@@ -34,8 +34,8 @@ impl<T> Page<T> {
     }
 }
 
-/// Finds the autoscale pool that contains the droplet given by `group_of=`, and returns its
-/// members' ids. Returns `None` if `group_of` is not set.
+/// Finds the autoscale pool that contains the droplet given by `group_of=`, and returns the ids of
+/// the pool's members. Returns `None` if `group_of` is not set.
 pub(super) async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
     let Some(id) = rest.lookup().value(group::KEY) else {
         return Ok(None);

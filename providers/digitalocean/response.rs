@@ -1,4 +1,4 @@
-//! Response types for a page of droplets, and its conversion to instances.
+//! Response types for a page of droplets, and the conversion of droplets to instances.
 //!
 //! This module does no I/O. A droplet may lack its region or its networks while it is being created
 //! or moved.

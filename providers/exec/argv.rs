@@ -1,9 +1,9 @@
 //! Splits a command line into arguments. Quoting works as in a shell; nothing is expanded.
 //!
-//! This module does no I/O. Rules: POSIX, Shell Command Language, section 2.2, read 2026. Nothing
-//! is special between single quotes. Between double quotes, a backslash escapes `"`, `\`, `$` and a
-//! backquote; elsewhere it escapes any character. Variables, patterns and operators have no
-//! meaning.
+//! This module does no I/O. Rules: POSIX, Shell Command Language, section 2.2, accessed in 2026.
+//! Nothing is special between single quotes. Between double quotes, a backslash escapes `"`, `\`,
+//! `$` and a backquote; outside quotes it escapes any character. Variables, patterns and operators
+//! have no meaning.
 
 /// Splits a command line into the program and its arguments. An error is a phrase that the caller
 /// prints after the name of the invalid query key.

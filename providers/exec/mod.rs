@@ -1,16 +1,16 @@
 //! `provider=exec`: runs a program and reads addresses from its output.
 //!
-//! The protocol is that of <https://github.com/hashicorp/go-netaddrs>, read 2026. On success, the
-//! program prints addresses separated by white space and exits with code 0. On failure, it prints
-//! the reason on standard error and exits with another code. This provider also supports quotes in
-//! the command, ports, JSON output, and an exit code for incomplete results.
+//! The protocol is that of <https://github.com/hashicorp/go-netaddrs>, accessed in 2026. On
+//! success, the program prints addresses separated by white space and exits with code 0. On
+//! failure, it prints the reason on standard error and exits with another code. This provider also
+//! supports ports, JSON output, quotes in the command, and an exit code for incomplete results.
 //!
 //! The output is rejected if it is empty or contains any invalid word. To report no addresses, the
 //! program prints `[]`.
 //!
-//! The command is not passed to a shell. To keep secrets from the program, it inherits only `PATH`,
+//! The command is not passed to a shell. To protect secrets, the program inherits only `PATH`,
 //! `HOME`, `LANG` and the variables listed in the `environment` key. Errors quote the last line of
-//! its standard error, so it must not print secrets there.
+//! the program's standard error, so the program must not print secrets there.
 
 mod argv;
 mod printed;
@@ -131,8 +131,8 @@ fn command(lookup: Lookup<'_>) -> Result<Command, ResolveError> {
     let mut environment: BTreeMap<String, String> = passed.collect();
     let path = || PATH.to_owned();
     environment.entry("PATH".to_owned()).or_insert_with(path);
-    // Limit the program to 90% of the lookup's timeout. If the program hangs, the user then gets an
-    // error that names it instead of a generic lookup timeout.
+    // Limit the program to 90% of the lookup's timeout. If the program hangs, the error then names
+    // the program and is not just a generic lookup timeout.
     let own = lookup.limits.deadline.mul_f64(0.9);
     Ok(Command {
         argv,

@@ -1,8 +1,8 @@
 //! Exoscale instances with a label, or in an instance pool.
 //!
-//! API v2, as in the vendor's client egoscale, read 2026. Each zone has its own host. Requests are
-//! signed with EXO2-HMAC-SHA256. Lists are not paginated. Addresses: public ones in the list of
-//! instances, private ones in the leases of each managed private network.
+//! API v2, as in the vendor's client egoscale, accessed in 2026. Each zone has its own host.
+//! Requests are signed with EXO2-HMAC-SHA256. Lists are not paginated. Public addresses come from
+//! the list of instances, and private addresses from the leases of each managed private network.
 
 mod reply;
 mod sign;
@@ -109,7 +109,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// Creates a client for the zone's API that signs its requests.
+/// Creates a client that sends signed requests to the zone's API.
 async fn open(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
     let rest = Rest::open(lookup, "https://api.exoscale.com").await?;
     let key = lookup.value("api_key").ok_or_else(|| {

@@ -55,7 +55,7 @@ pub(super) fn instances(
     list::instances(list, call)
 }
 
-/// Parses one host with an optional port per line. `#` begins a comment.
+/// Parses one host per line, each with an optional port. `#` begins a comment.
 fn lines(text: &str, call: &'static str) -> Result<Vec<Instance>, String> {
     let mut found = Vec::new();
     for (line, number) in text.lines().zip(1_u32..) {

@@ -1,12 +1,12 @@
 //! Lists in files: Prometheus' `file_sd` format in JSON or YAML, or one host per line.
 //!
 //! Format:
-//! <https://prometheus.io/docs/prometheus/latest/configuration/configuration/#file_sd_config>, read
-//! 2026. If one of several files cannot be read or is invalid, the result is marked as incomplete;
-//! if it is the only file, the lookup fails. An empty file counts as invalid, because another
-//! program may be writing it. An empty list is `[]` or a comment. Every host gets the tags `file`
-//! and `file_modified`, in seconds since 1970. [`Provider::folders`] names the directories to watch
-//! for changes.
+//! <https://prometheus.io/docs/prometheus/latest/configuration/configuration/#file_sd_config>,
+//! accessed in 2026. If one of several files cannot be read or is invalid, the result is marked as
+//! incomplete; if it is the only file, the lookup fails. An empty file counts as invalid, because
+//! another program may be writing it. To list no hosts, write `[]` or a comment. Every host gets
+//! the tags `file` and `file_modified` (seconds since 1970). [`Provider::folders`] names the
+//! directories to watch for changes.
 
 mod format;
 #[cfg(test)]
@@ -94,7 +94,7 @@ impl Provider for FileList {
     }
 }
 
-/// Reads each file that matches `pattern`. An unreadable file marks the result as incomplete.
+/// Reads each file that matches `pattern`. If a file is unreadable, marks the result as incomplete.
 async fn read_files(lookup: Lookup<'_>, pattern: &str, seen: &mut Seen) {
     for path in matching(lookup, pattern, seen).await {
         if let Err(error) = read_file(lookup, &path, seen).await {

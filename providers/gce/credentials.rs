@@ -1,7 +1,8 @@
 //! Finds credentials, and gets a token with them.
 //!
-//! The order is that of Google's libraries (<https://google.aip.dev/auth/4110>, read 2026). Files
-//! are read through [`Io`](crate::Io), so that tests never pick up the machine's real credentials.
+//! The search order is that of Google's libraries (<https://google.aip.dev/auth/4110>, accessed in
+//! 2026). Files are read through [`Io`](crate::Io), so that tests never pick up the machine's real
+//! credentials.
 
 use std::path::Path;
 

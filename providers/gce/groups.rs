@@ -1,9 +1,9 @@
 //! The instances of a managed instance group.
 //!
 //! API:
-//! <https://cloud.google.com/compute/docs/reference/rest/v1/instanceGroupManagers/listManagedInstances>,
-//! and the same for regions, read 2026. The group's list has no addresses, so they are read from
-//! the list of instances.
+//! <https://cloud.google.com/compute/docs/reference/rest/v1/instanceGroupManagers/listManagedInstances>
+//! and its regional equivalent, accessed in 2026. The list of group members has no addresses, so
+//! addresses are read from the list of instances.
 
 use std::collections::HashSet;
 

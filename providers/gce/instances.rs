@@ -70,8 +70,8 @@ struct Access {
 /// provider first tries to list all zones' instances at once. A region has three or four zones.
 const ZONES_MAX: usize = 10;
 
-/// Limits listing instances across all zones to 70% of the remaining time. In very large projects
-/// that listing times out, and the other 30% is used to query each zone separately.
+/// The all-zones instance listing may take 70% of the remaining time. In very large projects that
+/// listing times out, and the other 30% is used to query each zone separately.
 const TIMEOUT_TENTHS: u32 = 7;
 
 /// Adds the matching instances.
@@ -130,7 +130,7 @@ async fn read_aggregated(
     .await
 }
 
-/// Converts the API's description to an [`Instance`]. `call` names the operation that returned it.
+/// Converts `machine` to an [`Instance`]. `call` names the API operation that returned `machine`.
 pub(super) fn instance(
     call: &'static str,
     machine: Machine,

@@ -49,8 +49,8 @@ pub(super) const KEYS: &[Key] = &[
     .checked(|text| anchored(text).map(drop)),
 ];
 
-/// The states of an instance
-/// (<https://cloud.google.com/compute/docs/instances/instance-lifecycle>, read 2026).
+/// The states of an instance (<https://cloud.google.com/compute/docs/instances/instance-lifecycle>,
+/// accessed in 2026).
 const STATES: &[&str] = &[
     "PENDING",
     "PROVISIONING",
@@ -110,8 +110,8 @@ impl Settings {
         })
     }
 
-    /// Returns the network tag that the query requires, if it is missing from `tags`. The
-    /// comparison ignores case, because GCE tags are always lowercase.
+    /// Returns the required network tag if `tags` does not contain it. The comparison ignores case,
+    /// because GCE tags are always lowercase.
     ///
     /// The API already filters by tag, but its filter may also match substrings.
     pub(super) fn lacks_tag(&self, tags: &[String]) -> Option<&str> {

@@ -1,4 +1,4 @@
-//! Reads paginated lists, including aggregated lists, which span all zones and regions.
+//! Reads paginated lists, including the aggregated lists that span all zones and regions.
 //!
 //! If a zone or region cannot be read, the response has a warning, and the list continues
 //! (`returnPartialSuccess`). Each such warning is recorded as a [`crate::Gap`], a missing part of
@@ -81,7 +81,8 @@ impl Warning {
     }
 }
 
-/// Fetches every page of a list and passes it to `each`, which returns the next page's token.
+/// Fetches a list page by page. The callback `each` receives a page and returns the next page's
+/// token.
 pub(super) async fn pages<P: DeserializeOwned>(
     session: &Session<'_>,
     operation: &'static str,

@@ -1,6 +1,6 @@
 //! Reads this machine's project id and service account token from the GCE metadata server.
 //!
-//! Protocol: <https://cloud.google.com/compute/docs/metadata/querying-metadata>, read 2026.
+//! Protocol: <https://cloud.google.com/compute/docs/metadata/querying-metadata>, accessed in 2026.
 //! Requests do not use a proxy. A response is accepted only with Google's identifying header,
 //! because captive portals respond to requests for every host.
 

@@ -1,10 +1,11 @@
 //! Google Compute Engine instances, by network tag, label, filter or managed instance group.
 //!
 //! API: Compute Engine v1, `instances.aggregatedList`
-//! (<https://cloud.google.com/compute/docs/reference/rest/v1/instances/aggregatedList>, read 2026).
-//! One call per page of 500 covers all zones; with `zone_pattern` and few matching zones, these are
-//! read one by one. The API filters, and returns only the requested fields, because the metadata of
-//! an instance may take half a mebibyte. Keys and filters are go-discover's.
+//! (<https://cloud.google.com/compute/docs/reference/rest/v1/instances/aggregatedList>, accessed in
+//! 2026). One call per page of 500 covers all zones. If `zone_pattern` matches only a few zones,
+//! those zones are read one by one. The API does the filtering. Only selected fields are requested,
+//! because the metadata of an instance may take half a mebibyte. Keys and filters are
+//! go-discover's.
 //!
 //! - Credentials: `credentials_file` or `GOOGLE_APPLICATION_CREDENTIALS`, `gcloud`'s credentials
 //!   file, or the metadata server. Google's library handles the files; this crate asks the metadata

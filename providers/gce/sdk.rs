@@ -3,8 +3,8 @@
 //!
 //! The library spawns a background task to refresh each token, and propagates that task's panics.
 //! Each call therefore runs on a temporary tokio runtime, and dropping the runtime stops the task.
-//! The library also needs a process-wide rustls crypto provider. This module installs one unless
-//! the process already has.
+//! The library also needs a process-wide rustls crypto provider. This module installs a crypto
+//! provider if the process has none.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ const OPERATION: &str = "get an access token";
 /// Fetches an access token. `json` is the content of a credentials file.
 pub(super) async fn token(json: Value, deadline: Duration) -> Result<Secret, ResolveError> {
     // Install the process-wide crypto provider that Google's auth library needs. An error only
-    // means that a provider is already installed.
+    // means that a crypto provider is already installed.
     drop(rustls::crypto::ring::default_provider().install_default());
     let work = tokio::task::spawn_blocking(move || fetch_blocking(json, deadline));
     work.await.unwrap_or_else(|_panicked| {

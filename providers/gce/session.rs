@@ -96,8 +96,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Returns a token to use after the API rejected `refused`. A session renews its token only
-    /// once. Returns `None` if `refused` is already the renewed token.
+    /// Returns a replacement for `refused`, the token that the API rejected. A session renews its
+    /// token only once, so this returns `None` if `refused` is already the renewed token.
     async fn renewed(&self, refused: &Secret) -> Result<Option<Secret>, ResolveError> {
         let mut token = self.token.lock().await;
         if token.text.reveal() != refused.reveal() {
@@ -130,7 +130,8 @@ struct Detail {
 }
 
 /// Classifies a response. The API uses status 403 for an exceeded quota, and 400 for a wrong filter
-/// (<https://cloud.google.com/compute/docs/troubleshooting/troubleshooting-api-errors>, read 2026).
+/// (<https://cloud.google.com/compute/docs/troubleshooting/troubleshooting-api-errors>, accessed in
+/// 2026).
 fn judge(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
     let failure: Option<Failure> = serde_json::from_slice(&reply.body).ok();

@@ -2,7 +2,7 @@
 //! zones, or when the aggregated list of all zones times out.
 //!
 //! API: <https://cloud.google.com/compute/docs/reference/rest/v1/zones/list> and
-//! <https://cloud.google.com/compute/docs/reference/rest/v1/instances/list>, read 2026.
+//! <https://cloud.google.com/compute/docs/reference/rest/v1/instances/list>, accessed in 2026.
 
 use futures_util::{StreamExt as _, stream};
 use serde::Deserialize;

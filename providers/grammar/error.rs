@@ -183,8 +183,8 @@ impl GrammarError {
         }
     }
 
-    /// Returns the byte offset of the error in the config string. If the string ends too early,
-    /// this is its length.
+    /// Returns the byte offset of the error in the config string. If the string ends too early, the
+    /// offset is the string's length.
     ///
     /// The offset points at the start of the offending text. That may be a key (without `=`,
     /// repeated, or over the limit on keys), a stray `=`, or the token found instead of a value. In

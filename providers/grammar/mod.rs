@@ -4,8 +4,9 @@
 //! providers. The rules and errors follow go-discover (`config.go` at commit 010b5c1), so that
 //! users can reuse their existing strings.
 //!
-//! There are three differences. Escape sequences must decode to valid UTF-8. Everything that this
-//! module writes can be parsed again. The string's length and its number of keys are limited.
+//! There are three differences from go-discover. Escape sequences must decode to valid UTF-8.
+//! Everything that this module writes can be parsed again. The string's length and its number of
+//! keys are limited.
 
 #[cfg(test)]
 mod cases;

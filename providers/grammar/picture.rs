@@ -101,7 +101,8 @@ fn width(c: char) -> usize {
     c.width().unwrap_or(1)
 }
 
-/// Whether a character is safe to print unchanged, unlike a line break or a bidirectional control.
+/// Whether a character is safe to print unchanged. For example, line breaks and bidirectional
+/// controls are not.
 pub fn is_plain(c: char) -> bool {
     visible(c) == c
 }

@@ -1,8 +1,8 @@
 //! The servers of a project in Hetzner Cloud.
 //!
-//! Until July 2026 the field with a server's location was `datacenter.location`, and since then it
-//! is `location`; both are read. `public_net.ipv6` has only the server's network and not its
-//! address, so it is not used.
+//! A server's location moved from the field `datacenter.location` to `location` in July 2026; both
+//! fields are read. `public_net.ipv6` is not used, because it holds only the server's network and
+//! not the server's address.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

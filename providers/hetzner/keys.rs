@@ -39,7 +39,7 @@ pub(super) const KEYS: &[Key] = &[
     .checked(|list| check_words(list, STATES, None)),
 ];
 
-/// The states that a cloud server can be in (API reference, Servers, read 2026).
+/// The states that a cloud server can be in (API documentation, Servers, accessed in 2026).
 const STATES: &[&str] = &[
     "deleting",
     "initializing",

@@ -1,11 +1,11 @@
 //! Servers of Hetzner Cloud by label, and Hetzner's dedicated servers by name.
 //!
-//! Cloud API v1, <https://docs.hetzner.cloud/reference/cloud>, read 2026. Authentication: a
+//! Cloud API v1, <https://docs.hetzner.cloud/reference/cloud>, accessed in 2026. Authentication: a
 //! project's token with the permission "Read". Rate limit: 3,600 requests an hour, then status 429.
 //! Pagination: 50 servers per page, by number. Addresses: one IPv4 in each private network, and a
 //! public IPv4 if the server has one.
 //!
-//! Robot web service, <https://robot.hetzner.com/doc/webservice/en.html>, read 2026.
+//! Robot web service, <https://robot.hetzner.com/doc/webservice/en.html>, accessed in 2026.
 //! Authentication: user and password of the web service. Rate limit: 200 requests an hour.
 //! Addresses: public ones only.
 

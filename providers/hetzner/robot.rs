@@ -76,7 +76,8 @@ pub(super) async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), Reso
     Ok(())
 }
 
-/// Classifies a response. The service reports throttling with status 403, so check the error code.
+/// Classifies a response. The service reports throttling with status 403, so check the error code
+/// in the body.
 fn judge(reply: &Reply) -> Option<Kind> {
     match code(reply).as_deref() {
         Some("RATE_LIMIT_EXCEEDED") => Some(Kind::Throttled),

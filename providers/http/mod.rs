@@ -1,6 +1,6 @@
 //! A list from a web server: Prometheus' `http_sd` format, or plain JSON.
 //!
-//! Format: <https://prometheus.io/docs/prometheus/latest/http_sd/>, read 2026: an array of
+//! Format: <https://prometheus.io/docs/prometheus/latest/http_sd/>, accessed in 2026: an array of
 //! `{"targets": ["host:port"], "labels": {"name": "value"}}`. Plain JSON is an array of strings, or
 //! of objects with `address` and optionally `port`, `id`, `name`, `zone` and `tags`. An empty array
 //! is a valid empty result; any other format is an error. Secrets belong in headers: logs show the

@@ -1,8 +1,8 @@
 //! IBM Cloud VPC instances with a tag, or in an instance group.
 //!
 //! VPC API, version 2025-08-26, with one host for each region. An API key, or the trusted profile
-//! of the instance, is exchanged for a token. Pagination: 100 entries per page, by link. The
-//! instance list has no tags, so they are looked up with the Global Search API v3. Address: the
+//! of the instance, is exchanged for a token. Pagination: 100 entries per page, by link. Tags are
+//! looked up with the Global Search API v3, because the instance list omits them. Address: the
 //! private IPv4 of the primary interface.
 
 mod reply;
@@ -152,8 +152,8 @@ async fn list<T: DeserializeOwned>(
     call.all(reply::Page::split).await
 }
 
-/// Finds the instance group that contains the instance given by `group_of=`, and returns its
-/// members' ids. Returns `None` if `group_of` is not set.
+/// Finds the instance group that contains the instance given by `group_of=`, and returns the ids of
+/// the group's members. Returns `None` if `group_of` is not set.
 async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
     let Some(id) = rest.lookup().value(group::KEY) else {
         return Ok(None);

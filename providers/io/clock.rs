@@ -50,8 +50,8 @@ impl Clock for SystemClock {
     }
 }
 
-/// A simulated clock for tests. Sleeping advances it by the requested time instead of waiting, and
-/// nothing else moves it. Clones share the same time.
+/// A simulated clock for tests. A call to `sleep` advances the clock by the requested time instead
+/// of waiting. Nothing else moves the clock. Clones share the same time.
 #[derive(Debug, Clone, Default)]
 pub struct FakeClock {
     millis: Arc<AtomicU64>,

@@ -84,7 +84,7 @@ pub enum ExecError {
 
 /// Runs programs.
 pub trait Exec: fmt::Debug + Send + Sync {
-    /// Runs a program to its end. Dropping the future kills it and all its children.
+    /// Runs a program to its end. Dropping the future kills the program and all its children.
     fn run(&self, command: Command) -> BoxFuture<'_, Result<Output, ExecError>>;
 }
 
@@ -115,8 +115,8 @@ impl Drop for Group {
     }
 }
 
-/// Fails if any user could change the program, because the file or its directory is world-writable.
-/// A world-writable directory is accepted if it has the sticky bit.
+/// Fails if the program's file or directory is world-writable, because every user could then change
+/// the program. A world-writable directory is accepted if it has the sticky bit.
 async fn check_permissions(program: &Path) -> Result<(), ExecError> {
     /// Mode bit: others may write.
     const WRITABLE: u32 = 0o002;

@@ -1,8 +1,8 @@
 //! Multicast DNS queries to all machines on the local network.
 //!
 //! Each query is sent from a new ephemeral port, and responders reply directly to that port (RFC
-//! 6762, sections 5.1 and 6.7). This avoids joining a multicast group, and sharing port 5353 with a
-//! local mDNS daemon.
+//! 6762, sections 5.1 and 6.7). So there is no need to join a multicast group or to share port 5353
+//! with a local mDNS daemon.
 
 use std::fmt;
 use std::io;

@@ -23,7 +23,7 @@ use super::tls::{self, Mode};
 const CLIENTS_MAX: usize = 16;
 
 /// How long an HTTP client is reused before it is rebuilt. Rebuilding reloads the system's root
-/// certificates, which picks up newly installed CAs. Five minutes is long enough for one client to
+/// certificates and so picks up newly installed CAs. Five minutes is long enough for one client to
 /// fetch every page of a lookup.
 const CLIENT_LIFETIME: Duration = Duration::from_mins(5);
 

@@ -16,8 +16,8 @@ use super::http::{HttpError, Request, Route};
 /// How a connection uses TLS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Mode {
-    /// The request uses no TLS. This mode skips loading the system's root certificates, which is
-    /// slow.
+    /// The request uses no TLS. This mode skips the slow step of loading the system's root
+    /// certificates.
     Plain,
     /// Each certificate must be valid for the host to which the connection is made.
     Standard,

@@ -86,7 +86,7 @@ pub(super) struct Wanted {
     /// selects a different address.
     pub(super) all_families: bool,
     pub(super) port_name: Option<String>,
-    /// Whether the query sets `port`, which overrides the ports that a pod declares.
+    /// Whether the query sets `port`. That key overrides the ports that a pod declares.
     pub(super) has_port: bool,
     pub(super) domain: String,
 }
@@ -115,7 +115,8 @@ pub(super) fn domain(query: &Query) -> &str {
     query.value("cluster_domain").unwrap_or("cluster.local")
 }
 
-/// Rejects a query that lacks a required key, or has a key that its other settings make useless.
+/// Rejects a query if a required key is missing, or if a key has no effect given the other
+/// settings.
 pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let source = query.value("source").unwrap_or("pods");
     let (needed, useless) = rules(source);

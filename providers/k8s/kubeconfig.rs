@@ -1,10 +1,10 @@
 //! Reads a kubeconfig: the address of the API, and the credentials.
 //!
 //! This module does no I/O. Format:
-//! <https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/>, read 2026. Unsupported
-//! settings are ignored, except those that change the user or the trusted certificates: these are
-//! errors. Error messages may name a context, cluster or user, but never quote values, which may be
-//! secret.
+//! <https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/>, accessed in 2026. An
+//! unsupported setting is an error if it changes the user or the trusted certificates, and is
+//! ignored otherwise. Error messages may name a context, cluster or user, but never quote values,
+//! which may be secret.
 
 use std::path::Path;
 
@@ -116,7 +116,7 @@ pub(super) struct Variable {
 }
 
 /// Converts YAML numbers to strings, so that `token: 12345` deserialises as a string. Skips
-/// `extensions`, the only part of a kubeconfig that can contain real numbers.
+/// `extensions`, the only part of a kubeconfig that can have numeric fields.
 fn numbers_to_strings(value: Value) -> Value {
     match value {
         Value::Number(number) => Value::String(number.to_string()),
@@ -169,8 +169,8 @@ impl File {
             resolve_paths(&mut user.token_file);
             resolve_paths(&mut user.client_certificate);
             resolve_paths(&mut user.client_key);
-            // Resolve a credential plugin's command against the kubeconfig's directory only if it
-            // contains a slash. A bare name is looked up in `PATH`.
+            // Resolve a credential plugin's command against the kubeconfig's directory only if the
+            // command contains a slash. A bare name is looked up in `PATH`.
             let plugin = user.exec.as_mut();
             if let Some(plugin) = plugin.filter(|plugin| plugin.command.contains('/')) {
                 plugin.command = directory.join(&plugin.command).display().to_string();

@@ -1,9 +1,9 @@
 //! Reads a paginated list from the Kubernetes API.
 //!
 //! Paging: <https://kubernetes.io/docs/reference/using-api/api-concepts/>, section "Retrieving
-//! large results sets in chunks", read 2026. A `continue` token expires after about five minutes;
-//! then the API answers 410. In that case the whole list is read again, once. The response with
-//! status 410 has a new token, but continuing with it would mix two states of the cluster.
+//! large results sets in chunks", accessed in 2026. A `continue` token expires after about five
+//! minutes; then the API answers 410. In that case the whole list is read again, once. The response
+//! with status 410 has a new token, but continuing with it would mix two states of the cluster.
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

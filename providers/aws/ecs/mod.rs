@@ -1,9 +1,9 @@
 //! Finds ECS tasks as go-discover does: in one or all clusters, by family, then by tag.
 //!
 //! API: <https://docs.aws.amazon.com/AmazonECS/latest/APIReference/Welcome.html>, version
-//! 2014-11-13, read 2026. `ListClusters` and `ListTasks` return a hundred ARNs per page, and
-//! `DescribeTasks` the details of up to a hundred tasks, including their tags. If a cluster cannot
-//! be read, the result is marked as incomplete with a [`crate::Gap`].
+//! 2014-11-13, accessed in 2026. `ListClusters` and `ListTasks` return a hundred ARNs per page.
+//! `DescribeTasks` returns the details of up to a hundred tasks, including their tags. If a cluster
+//! cannot be read, the result is marked as incomplete with a [`crate::Gap`].
 
 mod api;
 mod tasks;
@@ -69,7 +69,7 @@ pub(super) async fn read(search: RegionSearch<'_>, seen: &mut Seen) -> Result<()
         if error.kind() == Kind::Credentials {
             return Err(error);
         }
-        // Skip an ECS cluster that was deleted since the clusters were listed.
+        // Skip an ECS cluster that was deleted after the clusters were listed.
         if is_absent(&error) {
             continue;
         }
@@ -103,8 +103,8 @@ async fn cluster(
     Ok(())
 }
 
-/// Whether the error means that the ECS cluster does not exist in the region that was asked. It may
-/// still exist in another region.
+/// Whether the error means that the ECS cluster does not exist in the queried region. The cluster
+/// may still exist in another region.
 pub(super) fn is_absent(error: &ResolveError) -> bool {
     let mut facts = error.context().iter();
     facts.any(|(name, fact)| *name == "code" && fact == "ClusterNotFoundException")

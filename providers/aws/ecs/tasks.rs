@@ -18,7 +18,7 @@ pub(super) const OPERATION: &str = "DescribeTasks";
 /// The `desiredStatus` that an ECS task must have to be included in the result.
 pub(super) const RUNNING: &str = "RUNNING";
 
-/// The states before `RUNNING`, in which a task may have no address yet.
+/// The states before `RUNNING`. A task in one of these states may have no address yet.
 const STARTING: [&str; 3] = ["PROVISIONING", "PENDING", "ACTIVATING"];
 
 /// The reason shown to the user when a running ECS task is excluded for having no address.

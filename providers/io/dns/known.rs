@@ -1,4 +1,4 @@
-//! The result of resolving a name, which may be partial.
+//! The possibly partial result of resolving a name.
 //!
 //! This module does no I/O. IPv4 and IPv6 addresses come from separate queries. If only one query
 //! fails, the result holds both its error and the other query's addresses.

@@ -186,7 +186,7 @@ pub trait Dns: fmt::Debug + Send + Sync {
 /// How long the addresses of [`FakeDns`] are valid.
 const FAKE_TTL: Duration = Duration::from_mins(1);
 
-/// A resolver with fixed answers. Other names do not exist.
+/// A resolver with fixed answers. It reports any unlisted name as nonexistent.
 #[derive(Debug, Clone, Default)]
 pub struct FakeDns {
     names: BTreeMap<String, Vec<IpAddr>>,

@@ -119,7 +119,7 @@ async fn ask_servers(
 /// order starts at a random server.
 fn server_order(settings: &Settings) -> impl Iterator<Item = SocketAddr> {
     let count = u64::try_from(settings.servers.len().max(1)).unwrap_or(1);
-    // Get a random number from `RandomState`, which has a different random seed for each instance.
+    // Get a random number from `RandomState`: each `RandomState::new()` has a different seed.
     let chance = || RandomState::new().hash_one(0_u8) % count;
     let first = if settings.options.rotate { chance() } else { 0 };
     let first = usize::try_from(first).unwrap_or_default();
