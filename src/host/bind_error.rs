@@ -29,8 +29,8 @@ fn own_addresses() -> String {
     addrs.join(", ")
 }
 
-/// Describes the process that listens on `port`. Returns `None` if it cannot be found, for example
-/// because it belongs to another user.
+/// Describes the process that listens on `port`. Returns `None` if the process cannot be found, for
+/// example because it belongs to another user.
 fn holder(port: u16) -> Option<String> {
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"];
     let tables = tables.map(|path| fs::read_to_string(path).unwrap_or_default());

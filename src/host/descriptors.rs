@@ -1,5 +1,5 @@
-//! Divides the process's file descriptor limit among its listeners. A server must never run out of
-//! descriptors, because failing to open a raft file is fatal.
+//! Divides the process's file descriptor limit among the agent's listeners. A server must never run
+//! out of descriptors, because failing to open a raft file is fatal.
 
 use std::time::Duration;
 
@@ -20,8 +20,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Raises the soft limit on open files to the hard limit, as Go's runtime does. If that fails, the
 /// limit is unchanged.
 ///
-/// The soft limit usually defaults to 1,024. Only programs that call `select` need it to be that
-/// low.
+/// The soft limit usually defaults to 1,024. Such a low limit is needed only by programs that call
+/// `select`.
 pub fn raise_descriptor_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {

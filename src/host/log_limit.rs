@@ -1,4 +1,4 @@
-//! Keeps an event that repeats, such as a refused peer, from flooding the log.
+//! Prevents log floods caused by a repeating event, such as the refusal of a peer.
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -4,8 +4,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::task::JoinError;
 
-/// Locks a mutex even if another thread panicked while holding it. Use it only for data that a
-/// panic cannot leave half updated.
+/// Locks a mutex even if another thread panicked while holding it. Use this function only if a
+/// panic cannot leave the data half updated.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

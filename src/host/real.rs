@@ -61,7 +61,7 @@ impl Host for Real {
     }
 }
 
-/// Disables Nagle's algorithm, which would add 40 ms to small request-response exchanges.
+/// Disables Nagle's algorithm. If left on, it would add 40 ms to small request-response exchanges.
 fn without_nagle(stream: TcpStream) -> io::Result<Stream> {
     stream.set_nodelay(true)?;
     Ok(Box::new(stream))

@@ -1,4 +1,4 @@
-//! Opens files without the risk of blocking on a special file, such as a FIFO.
+//! Opens files without the risk that a special file, such as a FIFO, makes the call block.
 
 use std::fs::File;
 use std::io;

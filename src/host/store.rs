@@ -28,7 +28,8 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// A disk error.
     fn remove(&self, file: &str) -> io::Result<()>;
 
-    /// Adds an entry to the journal. It is durable only once a later [`Store::sync`] is done.
+    /// Adds an entry to the journal. The entry is not durable until a later [`Store::sync`]
+    /// completes.
     ///
     /// # Errors
     /// A disk error.

@@ -13,7 +13,7 @@ use crate::types::duration;
 use crate::types::{AutopilotConfig, MemberStatus};
 
 /// A duration that is written in Go's notation, such as `"10s"`. Deserialisation also accepts a
-/// number of nanoseconds, which is how Go encodes durations in JSON.
+/// number of nanoseconds, because Go encodes durations that way in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct GoDuration(pub Duration);
 
@@ -59,9 +59,9 @@ impl<'de> Deserialize<'de> for GoDuration {
 pub struct AutopilotConfigJson {
     /// Remove dead servers.
     pub cleanup_dead_servers: bool,
-    /// A server whose last contact with the leader is older than this is unhealthy.
+    /// A server is unhealthy if its last contact with the leader is older than this.
     pub last_contact_threshold: GoDuration,
-    /// A server that trails the leader by more log entries than this is unhealthy.
+    /// A server is unhealthy if it trails the leader by more than this many log entries.
     pub max_trailing_logs: u64,
     /// Autopilot does not remove a dead server if fewer than this many servers would remain.
     pub min_quorum: u64,
@@ -102,7 +102,7 @@ impl AutopilotConfigJson {
     }
 }
 
-/// Maximum number of characters of an unknown JSON key to quote in an error message.
+/// An error message quotes at most this many characters of an unknown JSON key.
 const KEY_SHOWN_MAX: usize = 40;
 
 impl AutopilotConfigJson {
@@ -125,7 +125,7 @@ impl AutopilotConfigJson {
                 ));
             };
             if value.is_null() {
-                // Treat null like an omitted setting, which gets its default.
+                // Treat null like an omitted setting: both get the default.
                 continue;
             }
             if taken.insert((*own).clone(), value).is_some() {

@@ -46,8 +46,8 @@ pub(super) struct Cache {
     entries: Mutex<HashMap<String, Entry>>,
 }
 
-/// A cache entry's latest query result. If refreshes are failing, the `Instant` is when they began
-/// to fail.
+/// A cache entry's latest query result. If refreshes are failing, the `Instant` is the time at
+/// which they began to fail.
 type Latest = (Found, Option<Instant>);
 
 #[derive(Debug)]

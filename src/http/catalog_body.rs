@@ -215,8 +215,8 @@ pub(super) fn session(mut body: Loose, own: &str, id: SessionId) -> Result<Sessi
     })
 }
 
-/// Returns the ids of the node checks that a session depends on. They come from `NodeChecks` and
-/// the legacy field `Checks`.
+/// Returns the ids of the node-level checks that a session depends on. The ids come from
+/// `NodeChecks` and the legacy field `Checks`.
 ///
 /// By default, a session also depends on `serfHealth`, the gossip liveness check. A client opts out
 /// by sending `NodeChecks`, or by sending an empty `Checks` list.

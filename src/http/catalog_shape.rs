@@ -75,7 +75,7 @@ pub(super) struct NodeServiceJson {
     modify_index: u64,
 }
 
-/// An instance of a service and its node in one object.
+/// One object that holds both a service instance and its node.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct ServiceNodeJson {
@@ -256,8 +256,7 @@ impl ServiceNodeJson {
 }
 
 impl CheckJson {
-    /// Replaces an empty `ServiceTags` list with null, which is the format used in transaction
-    /// results.
+    /// Replaces an empty `ServiceTags` list with null, to match the format of transaction results.
     pub(super) fn in_txn(mut self) -> Self {
         self.service_tags = self.service_tags.filter(|tags| !tags.is_empty());
         self

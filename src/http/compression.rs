@@ -14,8 +14,8 @@ use flate2::write::GzEncoder;
 /// anyway.
 const BYTES_MIN: u64 = 1_400;
 
-/// Bodies up to this size are compressed on the async task, which should take about a millisecond.
-/// Larger bodies are compressed on the blocking thread pool.
+/// Bodies up to this size are compressed on the async task. Compressing such a body should take
+/// about a millisecond. Larger bodies are compressed on the blocking thread pool.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// Whether a client accepts gzip.

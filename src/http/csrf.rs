@@ -2,8 +2,8 @@
 //!
 //! A web page can make the browser send requests to any address that the user's machine can reach,
 //! such as an agent on loopback. The page cannot read the response, but a write would still take
-//! effect. Browsers identify a request's origin in headers; other clients do not, and are
-//! unaffected.
+//! effect. Browsers send headers that identify a request's origin. Other clients do not, so this
+//! protection does not affect them.
 
 use axum::http::{HeaderMap, Method, header};
 
@@ -21,8 +21,8 @@ const REQUESTED_WITH: &str = "x-requested-with";
 ///
 /// A different port on the same host counts as a different origin.
 ///
-/// If a proxy rewrites `Host`, even requests from the built-in web UI look cross-origin. They are
-/// accepted because the UI sends `X-Requested-With`.
+/// If a proxy rewrites `Host`, even requests from the built-in web UI look cross-origin. Those
+/// requests are still accepted, because the UI sends `X-Requested-With`.
 pub(super) fn reject_cross_origin(method: &Method, headers: &HeaderMap) -> Result<(), Refusal> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let is_same_origin = match text(SITE) {

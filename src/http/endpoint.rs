@@ -1,5 +1,5 @@
-//! Routes requests to their handlers, and does the work that all endpoints share. It checks the
-//! method, the query parameters and the datacenter, and adds the common response headers.
+//! Routes requests to their handlers, and does the work that all endpoints share: checking the
+//! method, the query parameters and the datacenter, and adding the common response headers.
 //!
 //! Some of Consul's query parameters are not implemented. A request that uses one is rejected,
 //! because ignoring the parameter would give a wrong response. Parameters that Consul ignores are
@@ -49,8 +49,8 @@ pub(super) struct Shared {
     /// The agent.
     pub(super) node: Arc<dyn Node>,
     /// A copy of this agent's gossip metadata, taken at startup. Use it only for the node name and
-    /// datacenter, which never change. It avoids calling [`Node::own`], which is slow because it
-    /// serialises every setting.
+    /// datacenter, because those two never change. The copy avoids calls to [`Node::own`], a slow
+    /// method that serialises every setting.
     pub(super) own: Announcement,
     /// Held while a `?filter` is evaluated, so that concurrent filters cannot occupy every CPU.
     pub(super) filtering: Mutex<()>,
@@ -215,7 +215,7 @@ fn serve(
         Err(refusal) => ready(Err(refusal)).boxed(),
     };
     let refuse = move |refusal: Refusal| {
-        // Log the path without the query string, which may contain a secret `?token`.
+        // Log only the path, because the query string may contain a secret `?token`.
         debug!(%method, path, error = %refusal, "http request refused");
         refusal.into_response()
     };

@@ -12,7 +12,8 @@ use super::v1::{
 };
 use super::v1::{agent_checks, agent_services};
 
-/// An endpoint's handler. It runs after the method, access rules and parameters have been checked.
+/// An endpoint's handler. Before it runs, the HTTP method, access rules and parameters are
+/// checked.
 pub(super) trait Handler {
     fn call(&self, context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult>;
 }

@@ -12,7 +12,7 @@ use tracing::debug;
 use crate::host::Stream;
 use crate::tls::{TLS_FIRST_BYTE, Tls, linger};
 
-/// The response to a plaintext request on a TLS port. It matches Go's HTTP server.
+/// The response to a plaintext request on a TLS port. Go's HTTP server sends the same response.
 const PLAINTEXT_REJECTION: &[u8] =
     b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
 
@@ -93,7 +93,7 @@ impl Listener {
 
 impl Connection {
     /// Tries to write a short message without blocking, and ignores errors. This is meant for a
-    /// newly accepted connection, whose send buffer is still empty.
+    /// newly accepted connection, because its send buffer is still empty.
     pub(super) fn try_send(&self, message: &[u8]) {
         drop(match self {
             Self::Tcp(stream) => stream.try_write(message),

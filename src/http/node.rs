@@ -22,7 +22,7 @@ use crate::types::{
 };
 use crate::why::{Details, Report, ServerWord};
 
-/// The end of the error message that an agent returns when it is asked to join itself.
+/// When an agent is asked to join itself, its error message ends with this text.
 pub(crate) const OWN_ADDRESS: &str =
     "is this agent's own address; specify the address of another agent";
 
@@ -123,7 +123,7 @@ pub struct AutopilotServer {
     pub address: SocketAddr,
     /// The server's gossip status; `None` if it is not in the member list.
     pub status: Option<MemberStatus>,
-    /// The server's Quorate version; empty if it is not in the gossip member list.
+    /// The server's Quorate version; empty if the server is not in the gossip member list.
     pub build: String,
     /// Whether it is the leader.
     pub is_leader: bool,
@@ -177,10 +177,10 @@ pub struct Abandoned {
 pub struct SavedSnapshot {
     /// The raft index of the last change in the snapshot.
     pub index: u64,
-    /// Whether the server knew who the leader was when it took the snapshot.
+    /// Whether the server knew of a leader at the time of the snapshot.
     pub known_leader: bool,
-    /// How long the server had gone without hearing from the leader when it took the snapshot, in
-    /// milliseconds. Zero if the server was the leader.
+    /// The time since the server last heard from the leader, in milliseconds, as of the snapshot.
+    /// Zero if the server was the leader.
     pub last_contact_ms: u64,
 }
 
@@ -203,13 +203,13 @@ pub struct Own {
     pub stats: Stats,
 }
 
-/// The operations that the HTTP API needs from the agent. If a request needs the leader, the
-/// implementation forwards it, and waits for an election if there is no leader.
+/// The operations that the HTTP API needs from the agent. The implementation forwards any request
+/// that needs the leader. If there is no leader, it waits for an election.
 pub trait Node: Send + Sync + 'static {
     /// Describes this agent.
     fn own(&self) -> Own;
 
-    /// All members that gossip knows, including this agent.
+    /// All members known through gossip, including this agent.
     fn members(&self) -> Vec<Member>;
 
     /// The address of the leader's server port.
@@ -299,7 +299,7 @@ pub trait Node: Send + Sync + 'static {
         Some(Coordinate::initial())
     }
 
-    /// The services and checks of this agent; `None` if it does not support them.
+    /// The services and checks of this agent; `None` if the agent supports neither.
     fn services(&self) -> Option<&Services> {
         None
     }

@@ -12,7 +12,7 @@ pub(super) struct SuccessJson {
     pub(super) success: bool,
 }
 
-/// The response of `/v1/operator/bootstrap/abandon`, which Consul does not have.
+/// The response of `/v1/operator/bootstrap/abandon`. Consul does not have this endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct AbandonedJson {

@@ -20,7 +20,7 @@ use crate::services::ServicesError;
 use crate::types::LooseError;
 
 /// The content type of text responses. They may contain user data, so they must not be served as
-/// HTML, where a browser would run scripts.
+/// HTML: a browser would run any scripts in that data.
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain");
 /// The content type that Consul uses for JSON.
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -80,7 +80,7 @@ impl Refusal {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, text)
     }
 
-    /// 400: the request uses a feature of Consul that is not supported.
+    /// 400: the request uses a Consul feature that Quorate does not support.
     pub(super) fn unsupported(name: &str, why: &str) -> Self {
         let text = format!("Unsupported query parameter: {name:?} - {why}");
         Self {
@@ -258,7 +258,7 @@ impl Reply {
         Ok(Self::with_body(JSON, body))
     }
 
-    /// 200 with a body that is sent as it is produced.
+    /// 200 with a body that is streamed while it is being produced.
     pub(super) fn stream(content_type: &'static str, body: Body) -> Self {
         Self {
             stream: Some(body),
@@ -314,7 +314,7 @@ impl Reply {
         }
     }
 
-    /// Adds `X-Cache`, and `Age` on a cache hit.
+    /// Adds the `X-Cache` header. On a cache hit, also adds `Age`.
     pub(super) fn with_cache(mut self, is_hit: bool, age: Duration) -> Self {
         let state = if is_hit { "HIT" } else { "MISS" };
         self.headers.push((
@@ -343,8 +343,8 @@ impl Reply {
 
     /// Adds the headers that tell the client how fresh a read is.
     ///
-    /// `X-Consul-Index` is never 0. Clients send it back as `?index` to wait for a change, and
-    /// `?index=0` returns immediately, so they would busy-loop.
+    /// `X-Consul-Index` is never 0. Clients send the value back as `?index` to wait for a change. A
+    /// request with `?index=0` returns immediately, so a 0 would make clients busy-loop.
     pub(super) fn with_freshness(mut self, found: &Found, asked: Consistency) -> Self {
         let effective = match asked {
             Consistency::Default => "leader",

@@ -125,7 +125,8 @@ impl Params {
         self.value(name).is_some()
     }
 
-    /// Returns whether `?recurse` is set, which extends the request to all keys under a prefix.
+    /// Returns whether `?recurse` is set. That parameter extends the request to all keys under a
+    /// prefix.
     ///
     /// Unlike Consul, Quorate treats `?recurse=false` and `?recurse=0` as off. Consul ignores the
     /// value, so a DELETE with `?recurse=false` would remove the whole subtree.
@@ -134,8 +135,8 @@ impl Params {
         value.is_some_and(|value| !matches!(value, "false" | "0"))
     }
 
-    /// Returns how out of date the result of a stale read may be, from `?max_stale` or the
-    /// configured default. `None` means no limit.
+    /// Returns the maximum staleness allowed for a stale read. The limit comes from `?max_stale` or
+    /// the configured default. `None` means no limit.
     pub(super) fn max_stale(&self) -> Result<Option<Duration>, Refusal> {
         if let Some(age) = self.default_max_stale() {
             return Ok(Some(age));
@@ -232,10 +233,11 @@ pub(super) struct ApiRequest {
     /// A random number in `0.0..1.0`, used for the jitter of a blocking query.
     pub(super) random: f64,
     /// The `Accept` header, copied into its own allocation. The original `HeaderValue` points into
-    /// hyper's read buffer. Holding on to it would force hyper to allocate a second 8 KiB buffer.
+    /// hyper's read buffer. Holding on to the original would force hyper to allocate a second 8 KiB
+    /// buffer.
     pub(super) accept: Option<Box<str>>,
-    /// The request body. The mutex only makes the request `Sync`, so that it can be borrowed across
-    /// an `await`; it is never contended.
+    /// The request body. The mutex is never contended. Its only purpose is to make the request
+    /// `Sync`, so that the request can be borrowed across an `await`.
     body: Mutex<Body>,
 }
 

@@ -1,5 +1,5 @@
-//! Enforces the HTTP API settings that block paths, restrict writes to certain client networks, and
-//! add response headers.
+//! Enforces three kinds of HTTP API settings: blocked paths, the client networks that may write,
+//! and extra response headers.
 
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, Method, Response};

@@ -1,8 +1,8 @@
 //! The HTTP server, which accepts connections and serves the API until shutdown.
 //!
 //! The server limits the number of connections, both in total and per client address. Request
-//! headers have a size limit and a timeout; `request` enforces the limits for bodies. Graceful
-//! shutdown has a timeout too.
+//! headers have a size limit and a timeout; the `request` module enforces the limits for bodies.
+//! Graceful shutdown has a timeout too.
 //!
 //! Only HTTP/1 is supported, because an idle HTTP/2 connection would never time out.
 
@@ -47,14 +47,14 @@ const HEAD_BYTES_MAX: usize = 64 * 1024;
 /// client does not send a request on a connection that the server has just closed.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(100);
 
-/// How long in-flight requests may keep running at shutdown. This is enough for a write to finish,
-/// and ends before a service manager such as systemd would kill the agent.
+/// How long in-flight requests may keep running at shutdown. This is long enough for a write to
+/// finish, but short enough that a service manager such as systemd does not kill the agent first.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Backoff after `accept` fails, which usually means that file descriptors are exhausted.
+/// Backoff after `accept` fails. Such a failure usually means that file descriptors are exhausted.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Consul's response to a client with too many connections.
+/// The response that Consul sends when a client has too many connections.
 const TOO_MANY: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nConnection: close\r\n\
     Content-Type: text/plain\r\nContent-Length: 38\r\n\r\ntoo many connections from this address";
 
@@ -177,7 +177,7 @@ impl Api {
         }
     }
 
-    /// Serves one connection, after the handshake if it uses TLS.
+    /// Serves one connection. If the connection uses TLS, performs the handshake first.
     async fn serve_connection(self, connection: Connection, tls: Option<Tls>, origin: Origin) {
         let stream = match tls {
             None => Some(connection.into_stream()),
@@ -193,9 +193,9 @@ impl Api {
         }
     }
 
-    /// Checks a new connection against the per-client connection limit. Returns the permits to hold
-    /// while serving it, or `None` if the client has too many connections. Unix socket clients have
-    /// no IP address and are exempt.
+    /// Checks a new connection against the per-client connection limit. Returns the permits that
+    /// must be held while the connection is served, or `None` if the client has too many
+    /// connections. Unix socket clients have no IP address and are exempt.
     fn admit(
         &self,
         slot: OwnedSemaphorePermit,
@@ -276,7 +276,8 @@ impl Clients {
     }
 }
 
-/// Counts one connection against its client's limit until dropped.
+/// A permit for one connection. It counts against the client's connection limit until it is
+/// dropped.
 #[derive(Debug)]
 struct ClientPermit {
     clients: Arc<Clients>,

@@ -1,4 +1,4 @@
-//! JSON types for `/v1/agent/why` and `/v1/operator/why`, which Consul does not have.
+//! JSON types for `/v1/agent/why` and `/v1/operator/why`. Consul has neither endpoint.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -19,7 +19,8 @@ pub struct WhyJson {
     pub meaning: String,
     /// What the operator can do.
     pub advice: String,
-    /// The node names, addresses or `retry_join` entries that are missing or prevent readiness.
+    /// The node names, addresses or `retry_join` entries that are missing or that prevent
+    /// readiness.
     pub missing: Vec<String>,
     /// When `code` last changed (RFC 3339, UTC).
     pub since: String,
@@ -82,7 +83,7 @@ pub struct FoundingJson {
     pub silent: Vec<String>,
     /// The server that leads the bootstrap attempt, or will lead it; null if there is none.
     pub proposer: Option<String>,
-    /// The id that the cluster gets if the bootstrap succeeds; null if none is proposed yet.
+    /// The id that the cluster gets if the bootstrap succeeds; null if no id has been proposed yet.
     pub cluster: Option<String>,
 }
 
@@ -168,14 +169,16 @@ pub struct ServerWhyJson {
     pub id: String,
     /// The address of its server port.
     pub address: String,
-    /// The code for why the server is or is not ready; empty if it did not respond.
+    /// The reason code that says why the server is or is not ready; empty if the server did not
+    /// respond.
     pub code: String,
     /// One line that explains why the server is or is not ready, with specific names and counts.
     /// Empty if the server did not respond.
     pub line: String,
-    /// The node names, addresses or `retry_join` entries that are missing or prevent readiness.
+    /// The node names, addresses or `retry_join` entries that are missing or that prevent
+    /// readiness.
     pub missing: Vec<String>,
-    /// Why the server did not respond; empty if it did.
+    /// The reason that the server did not respond; empty if it responded.
     pub error: String,
 }
 

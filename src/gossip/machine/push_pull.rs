@@ -14,8 +14,8 @@ use crate::gossip::identity::Identity;
 use crate::gossip::table::Table;
 use crate::gossip::wire::{MemberList, Message};
 
-/// The result of exchanging member lists with a peer. `Ok` identifies the peer. `Err` says why its
-/// list was not merged.
+/// The result of exchanging member lists with a peer. `Ok` identifies the peer. `Err` says why the
+/// peer's list was not merged.
 pub(crate) type Outcome = Result<Partner, GossipError>;
 
 /// Handles one step of a push/pull, an exchange of member lists over TCP. It borrows the parts of
@@ -46,8 +46,8 @@ impl PushPull<'_> {
             .admission
             .defer(list, theirs)
             .ok_or(Message::Deferred)?;
-        // Record which cluster the peer belongs to. Skip this if this agent has already found a
-        // different cluster, because recording a second cluster would stop it from joining either.
+        // Record which cluster the peer belongs to, unless this agent has already found a different
+        // cluster. Recording a second cluster would stop this agent from joining either.
         if list.cluster().is_none() || list.cluster() == cluster {
             self.admission.meet(self.now, list, &theirs.from);
         }

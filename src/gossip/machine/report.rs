@@ -1,4 +1,4 @@
-//! Counts rejected messages and failures, and logs those that an operator can act on.
+//! Counts failures and rejected messages, and logs those that an operator can act on.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -20,8 +20,8 @@ use crate::gossip::wire::Mismatch;
 use crate::host::{LogLimiter, Refusal};
 use crate::types::{NodeId, NodeName, Reason};
 
-/// If a member misses a UDP probe but answers over TCP this many times in a minute, the agent warns
-/// that UDP may be blocked.
+/// The agent warns that UDP may be blocked if one member misses this many UDP probes in a minute
+/// but answers over TCP each time.
 ///
 /// Ordinary packet loss does not trigger the warning: a 10% loss rate causes only about three such
 /// misses a minute.
@@ -85,7 +85,7 @@ impl Report {
     /// Reports a datagram from another cluster, and schedules a member list exchange to learn the
     /// sender's name.
     ///
-    /// If this agent has no cluster id yet, it skips the exchange. The exchange would tell it of a
+    /// If this agent has no cluster id yet, it skips the exchange. The exchange would reveal a
     /// second cluster, and an agent that knows of two clusters joins neither.
     pub(super) fn other_cluster(&mut self, now: Instant, table: &mut Table, from: SocketAddr) {
         let mut ours = Party::from(&**table.list.own());

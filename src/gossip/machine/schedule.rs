@@ -15,7 +15,7 @@ use crate::gossip::identity::Identity;
 use crate::gossip::table::{Entry, List};
 use crate::types::MemberStatus;
 
-/// How long after a member fails the agent keeps making frequent reconnection attempts, one per
+/// For this long after a member's failure, the agent makes frequent reconnection attempts, one per
 /// second. The goal is to recover within 10 s once a network partition ends.
 const RECENT_FAILURE: Duration = Duration::from_mins(5);
 
@@ -86,8 +86,8 @@ impl Schedule {
             .choose(&mut self.rng)
     }
 
-    /// Requests a member list exchange with a random live member, if one is due. The interval grows
-    /// with `size`, the number of members.
+    /// If a member list exchange is due, requests one with a random live member. The interval
+    /// between exchanges grows with `size`, the number of members.
     pub(super) fn push_pull(&mut self, now: Instant, list: &List, size: usize) -> Option<Call> {
         if now < self.next_push_pull {
             return None;

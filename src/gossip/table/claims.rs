@@ -22,11 +22,12 @@ use crate::types::{Announcement, ClusterId, NodeId};
 /// counts from the most recent such announcement.
 ///
 /// This leaves enough time to detect that the process at the old address is hung (`Tuning::hung`).
-/// With a much longer time, the new process could be admitted long after it has stopped.
+/// With a much longer time, the new process could be admitted even though it exited long ago.
 const CLAIM_TTL: Duration = Duration::from_secs(10);
 
 /// Maximum time to wait for a probe of a member's old address before admitting the member at a new
-/// address. This is three times the probe's own timeout, because the probe may be queued first.
+/// address. This is three times the probe's own timeout, because the probe may have to wait in a
+/// queue.
 const OLD_ADDRESS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Tracks members that appear to have changed address. The new address is not accepted until the

@@ -44,7 +44,7 @@ impl Entry {
         }
     }
 
-    /// Creates the entry for a member that a peer's member list reports as down.
+    /// Creates the entry for a member that is down according to a peer's member list.
     pub(super) fn of_down(record: &Record, now: Instant) -> Self {
         let mut entry = Self::new(record.says.clone(), record.renewal);
         entry.observe(record.renewal, 0, record.state, now);
@@ -53,9 +53,9 @@ impl Entry {
         entry
     }
 
-    /// Returns a copy of this entry with the updated announcement `says`. The member must not have
-    /// restarted in between. The gossip address in `says` is ignored, because a running process
-    /// cannot change its address.
+    /// Returns a copy of this entry with `says` as its announcement. The member must not have
+    /// restarted between the two announcements. The gossip address in `says` is ignored, because a
+    /// running process cannot change its address.
     pub(super) fn with(&self, mut says: Announcement) -> Self {
         says.gossip_addr = self.says.gossip_addr;
         let says = Arc::new(says);

@@ -39,7 +39,8 @@ impl List {
     }
 
     /// Returns the id of the cluster whose members may be added to this list. This is normally the
-    /// agent's own cluster id. If the agent has no id yet, the other members' id is used.
+    /// agent's own cluster id. If the agent has no cluster id yet, the other members' cluster id is
+    /// used.
     pub(crate) const fn cluster(&self) -> Option<ClusterId> {
         self.cluster
     }
@@ -96,8 +97,8 @@ impl List {
             .filter_map(|(_, node_id)| self.get(*node_id))
     }
 
-    /// Returns whether `entry` is a client agent that is down and whose name has been taken by a
-    /// newer member.
+    /// Returns whether `entry` is a client agent that is down and has lost its name to a newer
+    /// member.
     ///
     /// A client without a persistent disk gets a new node id at each start, but to users it is
     /// still the same node. A server never counts as replaced, because raft may still list it as a

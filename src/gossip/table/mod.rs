@@ -40,8 +40,8 @@ pub(crate) enum Update {
     Old,
 }
 
-/// Work that results from changes to the member table, such as broadcasts to send. The gossip state
-/// machine carries it out later.
+/// Work, such as sending broadcasts, that results from changes to the member table. The gossip
+/// state machine carries out this work later.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     /// Updates for the failure detector.
@@ -75,8 +75,8 @@ impl SharedTable {
     }
 }
 
-/// Applies gossip updates to the member list. Also stores announcements that cannot be applied yet,
-/// and follow-up work such as broadcasts.
+/// Applies gossip updates to the member list. Also stores follow-up work, such as broadcasts, and
+/// any announcements that cannot be applied yet.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) list: List,
@@ -217,7 +217,7 @@ impl Table {
         Ok(Update::New)
     }
 
-    /// Adds a new member, or replaces the entry of a member that has restarted.
+    /// Adds a new member, or replaces a member's entry after that member has restarted.
     fn add_process(&mut self, record: Record) {
         // An agent that restarts with a wiped data directory keeps its name and address, but gets a
         // new node id. Mark its old entry as down now, rather than wait seconds for the failure
@@ -244,7 +244,7 @@ impl Table {
             .push(foca::Member::new(identity, 0, record.state));
     }
 
-    /// Returns whether to pass the gossiped state `member` on to the failure detector. Another
+    /// Returns whether the failure detector should receive `member`, a gossiped state. Another
     /// member's state is passed on if it has changed. This agent's own state is passed on only if
     /// it is suspect or down, so that the detector can refute it.
     fn is_news_to_detector(&self, member: &foca::Member<Identity>) -> bool {
@@ -311,9 +311,9 @@ impl Table {
         }
     }
 
-    /// Stops waiting for a member to answer at the address that it had before this agent restarted.
-    /// Call this when the probe of that address ends. If the member was not found there, it can now
-    /// be admitted at its new address.
+    /// Stops waiting for a member to answer at its old address, the one saved before this agent
+    /// restarted. Call this when the probe of that address ends. If the member was not found there,
+    /// it can now be admitted at its new address.
     pub(crate) fn forget_old_address(&mut self, node_id: NodeId) {
         self.claims.forget_old_address(node_id);
         if self.list.get(node_id).is_none() {

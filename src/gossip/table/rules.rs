@@ -1,7 +1,7 @@
 //! The checks that a member must pass to be added to the member list.
 //!
 //! Conflicts are handled per member. Consul instead refuses a peer's whole member list if two
-//! members conflict, so a single duplicate keeps all new members out.
+//! members conflict. In Consul, a single duplicate therefore keeps all new members out.
 
 use std::collections::BTreeSet;
 
@@ -52,8 +52,8 @@ pub(crate) fn admit_partner(list: &List, says: &Announcement) -> Verdict {
 /// Refuses a peer that has no cluster id but is in contact with another cluster. Such a peer would
 /// link the two clusters, and new agents could end up in the wrong cluster.
 ///
-/// `others` is the peer's member list. Its live members must not belong to a cluster other than
-/// this agent's, or to two different clusters.
+/// `others` is the peer's member list. No live member in that list may belong to a cluster other
+/// than this agent's, and no two live members may belong to different clusters.
 pub(crate) fn admit_list(list: &List, partner: &Announcement, others: &[Record]) -> Verdict {
     if partner.cluster.is_some() {
         return Ok(());

@@ -66,15 +66,14 @@ impl Encryption {
         self.keys().filter(|_| self.verify_outgoing).map(Keys::own)
     }
 
-    /// Returns the keys for decrypting an incoming message, or `None` if decryption does not apply.
-    /// That is the case if this agent has no keys, or if the message is plaintext and
-    /// `verify_incoming` is off.
+    /// Returns the keys for decrypting an incoming message. Returns `None` if this agent has no
+    /// keys, or if the message is plaintext and `verify_incoming` is off.
     pub(crate) fn keys_for(&self, is_encrypted: bool) -> Option<&Keys> {
         self.keys().filter(|_| is_encrypted || self.verify_incoming)
     }
 
-    /// Adds the header to a payload, and encrypts the payload if enabled. Returns `None` if the
-    /// operating system fails to provide a random nonce.
+    /// Adds the header to a payload, and encrypts the payload if encryption is enabled. Returns
+    /// `None` if the operating system fails to provide a random nonce.
     pub(crate) fn wrap(&self, cluster: Option<ClusterId>, payload: &[u8]) -> Option<Vec<u8>> {
         let mode = if self.key().is_some() {
             MODE_ENCRYPTED

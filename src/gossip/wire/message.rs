@@ -13,8 +13,8 @@ use crate::types::{ClusterId, NodeId};
 /// that has been benchmarked.
 const RECORDS_MAX: usize = 20_000;
 
-/// Maximum size in bytes of a response that lists a member's gossip encryption keys. This fits nine
-/// keys, or an error message with a file name.
+/// Maximum size in bytes of a response that lists a member's gossip encryption keys. This is enough
+/// for nine keys, or for an error message with a file name.
 const KEYS_BYTES_MAX: usize = 8 * 1_024;
 
 const KIND_LIST: u8 = 1;
@@ -32,7 +32,7 @@ const KIND_KEYS: u8 = 9;
 /// attacker from replaying a captured request.
 pub(crate) type KeyringVersion = (u64, u64);
 
-/// A change to the keyring, or `None` to read it.
+/// A change to the keyring, or `None` to read the keyring.
 pub(crate) type KeyringRequest = Option<(KeyChange, KeyringVersion)>;
 
 /// A member's response to a keyring request: its resulting keys and their version, or an error
@@ -88,8 +88,8 @@ pub(crate) enum Message {
 }
 
 impl Message {
-    /// Addresses a `List` request to `member`, so that no other agent will merge the list. Returns
-    /// the message unchanged if it is not a `List` or if `member` is `None`.
+    /// Makes `member` the recipient of a `List` request, so that no other agent will merge the
+    /// list. Returns the message unchanged if it is not a `List` or if `member` is `None`.
     pub(crate) fn to(self, member: Option<NodeId>) -> Self {
         match (self, member) {
             (Self::List(list), Some(node_id)) => Self::ListFor(node_id, list),

@@ -1,4 +1,4 @@
-//! The wire format of a network coordinate, which is piggybacked on probe acks.
+//! The wire format of a network coordinate. Coordinates are piggybacked on probe acks.
 //!
 //! A coordinate is framed like a [`News`](super::News) broadcast, but starts with a byte that no
 //! `News` starts with. Quorate 0.1 does not understand coordinates, and skips them because of that

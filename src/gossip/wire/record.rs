@@ -11,7 +11,7 @@ use crate::gossip::identity::{Identity, Life};
 use crate::types::{Announcement, NodeId};
 
 /// Maximum encoded size of one member's record, in bytes. A record must fit in an encrypted
-/// datagram alongside the header of foca (the SWIM library), which takes up to 220 bytes.
+/// datagram alongside the header of foca, the SWIM library. That header takes up to 220 bytes.
 const RECORD_BYTES_MAX: usize = 1_100;
 
 /// Maximum length in bytes of the program version in an announcement. This is several times the
@@ -72,8 +72,8 @@ pub(crate) enum News {
     Intent(Intent),
 }
 
-/// One entry of the member list that agents exchange over TCP. It holds everything that the sender
-/// knows about that member.
+/// One entry in a member list, as exchanged between agents over TCP. The entry holds everything
+/// that the sender knows about one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// The member's latest announcement.

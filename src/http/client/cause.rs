@@ -53,7 +53,7 @@ pub enum ClientError {
         why: String,
     },
     /// The agent accepts connections but does not answer anything, for example because its process
-    /// is stopped.
+    /// is suspended.
     #[error(
         "{verb} \"{url}\": the agent at {addr} accepts connections but has \
          not responded for {seconds} s: check whether its process is hung or stopped \

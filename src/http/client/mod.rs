@@ -39,8 +39,8 @@ const RESPONSE_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// ([`ClientError::Silent`]).
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The overall timeout of a request. It must allow for the slowest request, a graceful leave, which
-/// takes up to 30 s. The client detects a hung agent much sooner by probing it separately.
+/// The overall timeout of a request. It must allow for the slowest request: a graceful leave takes
+/// up to 30 s. Separate probes let the client detect a hung agent much sooner.
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A credential, such as an ACL token, that is sent with each request. `Debug` output redacts it.
@@ -313,8 +313,8 @@ impl Client {
             path: rest.to_owned(),
         };
         let mut url = Url::parse(&format!("{}{path}", self.base)).map_err(|_not_a_url| wrong())?;
-        // The URL parser resolves `.` and `..` segments, which would send the request to a
-        // different KV key. Fail if parsing changed the path.
+        // The URL parser resolves `.` and `..` segments. The resolved path would name a different
+        // KV key, so fail if parsing changed the path.
         if !url.path().ends_with(&path) {
             return Err(wrong());
         }
@@ -357,7 +357,7 @@ impl Client {
         Ok((status, got))
     }
 
-    /// Sends a request, and returns once the response headers have arrived. The timeout `within`
+    /// Sends a request, and returns once the response headers have arrived. The `within` timeout
     /// keeps running while the caller reads the body.
     async fn begin(
         &self,

@@ -1,4 +1,4 @@
-//! A TLS configuration for HTTP clients that only use plain HTTP.
+//! A TLS configuration for clients that only use plain HTTP. The HTTP library requires one anyway.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use rustls::{ClientConfig, RootCertStore};
 /// configuration.
 ///
 /// # Errors
-/// If this build lacks the necessary cryptography, which no input can cause.
+/// This build lacks the necessary cryptography. No input can cause this error.
 pub fn plain_http() -> Result<ClientConfig, rustls::Error> {
     let ring = Arc::new(rustls::crypto::ring::default_provider());
     let builder =

@@ -7,8 +7,8 @@ use reqwest::{Method, Response, StatusCode};
 
 use super::{Client, ClientError, innermost, read, status_error};
 
-/// A timeout that in practice never expires. In reqwest, a request can replace the client's timeout
-/// but cannot disable it.
+/// A timeout that in practice never expires. It is needed because reqwest lets a request replace
+/// the client's timeout, but not disable it.
 const TEN_YEARS: Duration = Duration::from_hours(10 * 365 * 24);
 
 /// The streamed body of a successful (200) response.

@@ -27,8 +27,8 @@ use crate::types::{
 };
 use crate::why::{Details, Report, Said, ServerWord};
 
-/// A fake agent for tests. It acts as server `s1` in a cluster of three servers and one client,
-/// `web1`.
+/// A fake agent for tests. It acts as server `s1` in a cluster of three servers and one client. The
+/// client is named `web1`.
 #[derive(Debug)]
 pub(crate) struct FakeNode {
     /// Every member; the first is this agent.
@@ -148,7 +148,7 @@ impl FakeNode {
         applied
     }
 
-    /// Makes every request that can fail return this error.
+    /// Makes every fallible request return `error`.
     pub(crate) fn fail(&self, error: NodeError) {
         *self.failure.lock().unwrap() = Some(error);
     }

@@ -5,8 +5,8 @@ use serde_json::Value;
 use super::{Expression, FilterError, Match, Test};
 use crate::types::parse_switch;
 
-/// Fields that a service's JSON omits when they are empty. A filter treats these fields as null if
-/// they are absent. Other unknown fields normally cause an error.
+/// Fields that are omitted from a service's JSON when empty. A filter treats these fields as null
+/// if they are absent. Other unknown fields normally cause an error.
 const OMITTED: [&str; 9] = [
     "DestinationServiceName",
     "Native",
@@ -41,7 +41,7 @@ impl Expression {
 }
 
 impl Match {
-    /// Follows the field path `self.selector[depth..]` into `value`, and tests the value at the end
+    /// Looks up the field path `self.selector[depth..]` in `value`, and tests the field at the end
     /// of the path. If the path leads through a list, one matching element is enough.
     fn matches(&self, value: &Value, depth: usize) -> Result<bool, FilterError> {
         let Some(name) = self.selector.get(depth) else {

@@ -114,7 +114,7 @@ impl Filter {
     /// Whether an object matches.
     ///
     /// # Errors
-    /// The object has no such field, or the operator cannot be applied to it.
+    /// The filter names a field that the object lacks, or an operator does not suit its field.
     pub(super) fn matches(&self, object: &Value) -> Result<bool, FilterError> {
         self.0.matches(object)
     }

@@ -104,7 +104,7 @@ impl Parser {
         })
     }
 
-    /// Parses a selector, such as `a.b[0]`, whose first token has already been consumed.
+    /// Parses a selector such as `a.b[0]`. The selector's first token has already been consumed.
     fn selector(&mut self, first: Option<Token>) -> Result<Vec<String>, FilterError> {
         let text = text_of(first)?;
         let mut names: Vec<String> = text.split('.').map(str::to_owned).collect();

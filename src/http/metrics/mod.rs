@@ -12,7 +12,7 @@ use crate::telemetry::series::{self, Series, Values};
 use crate::types::Reason;
 use crate::why::Report;
 
-/// The sections of the `quorate info` output whose numeric values are exported as gauges.
+/// The numeric values in these sections of the `quorate info` output are exported as gauges.
 const GROUPS: [&str; 3] = ["autopilot", "raft", "serf_lan"];
 
 /// A snapshot of the agent's metrics, without those that the configuration filters out.

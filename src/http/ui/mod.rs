@@ -42,7 +42,7 @@ const SCRIPT: &[&str] = &[
     include_str!("start.js"),
 ];
 
-/// The response body for requests to the web UI while it is disabled.
+/// The response body that is sent instead of the web UI while the UI is disabled.
 const OFF: &str = "The web UI is disabled. Enable it with `-ui`, or with \
     `ui_config { enabled = true }` in a configuration file, and restart the agent.";
 

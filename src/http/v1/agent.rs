@@ -68,8 +68,9 @@ pub(in crate::http) async fn join(context: Context, request: ApiRequest) -> Hand
 /// Makes this agent leave the cluster. With `?force`, it leaves even if the remaining servers would
 /// lose quorum.
 ///
-/// The response body is empty, as in Consul. With `?stages`, it lists the steps taken, one per
-/// line. The work runs in a separate task, so it completes even if the client disconnects.
+/// By default the response body is empty, as in Consul. With `?stages`, the body lists the steps
+/// taken, one per line. The work runs in a separate task, so it completes even if the client
+/// disconnects.
 pub(in crate::http) async fn leave(context: Context, request: ApiRequest) -> HandlerResult {
     let force = request.params.has("force");
     let leaving = tokio::spawn(async move { context.node.leave(force).await });
@@ -82,7 +83,8 @@ pub(in crate::http) async fn leave(context: Context, request: ApiRequest) -> Han
     })
 }
 
-/// Marks the failed member named in the URL path as left, or forgets it with `?prune`.
+/// Marks a failed member as left, or forgets the member if `?prune` is set. The URL path names the
+/// member.
 pub(in crate::http) async fn force_leave(context: Context, request: ApiRequest) -> HandlerResult {
     let prune = request.params.has("prune");
     context.node.force_leave(&request.rest, prune).await?;

@@ -42,17 +42,17 @@ pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -
     Ok(reply_after_sync(services).await)
 }
 
-/// Sets the check named in the URL path to passing.
+/// Sets a check's status to `passing`. The URL path names the check.
 pub(in crate::http) async fn pass(context: Context, request: ApiRequest) -> HandlerResult {
     note(context, request, Health::Passing).await
 }
 
-/// Sets the check named in the URL path to warning.
+/// Sets a check's status to `warning`. The URL path names the check.
 pub(in crate::http) async fn warn(context: Context, request: ApiRequest) -> HandlerResult {
     note(context, request, Health::Warning).await
 }
 
-/// Sets the check named in the URL path to critical.
+/// Sets a check's status to `critical`. The URL path names the check.
 pub(in crate::http) async fn fail(context: Context, request: ApiRequest) -> HandlerResult {
     note(context, request, Health::Critical).await
 }
@@ -62,7 +62,7 @@ async fn note(context: Context, request: ApiRequest, status: Health) -> HandlerR
     update_ttl(&context, &request.rest, status, note).await
 }
 
-/// Sets the check named in the URL path to the health state given in the request body.
+/// Sets a check to the health state given in the request body. The URL path names the check.
 pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> HandlerResult {
     let id = request.rest.clone();
     let mut body = request.into_object().await?;
@@ -74,8 +74,8 @@ pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> Ha
     update_ttl(&context, &id, status, &output).await
 }
 
-/// Sets the status of a TTL check. If the update must reach the cluster's catalogue immediately, as
-/// a change of status must, the reply waits for that write.
+/// Sets the status of a TTL check. Some updates, such as a change of status, must reach the
+/// cluster's catalogue immediately. For those, the reply waits for the catalogue write.
 async fn update_ttl(context: &Context, id: &str, status: Health, text: &str) -> HandlerResult {
     let services = context.services()?;
     if services.update_ttl(id, status, text).await? {

@@ -104,7 +104,7 @@ async fn maintain(context: &Context, service: Option<&str>, params: &Params) -> 
 }
 
 /// Replies once this agent's services and checks have been written to the catalogue. If the write
-/// fails, the client still gets a success response, because the agent retries later.
+/// fails, the HTTP client still gets a success response, because the agent retries later.
 pub(super) async fn reply_after_sync(services: &Services) -> Reply {
     if let Err(error) = services.synced().await {
         error!(target: "agent.http", %error, "failed to sync changes");

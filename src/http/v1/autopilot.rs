@@ -51,7 +51,7 @@ async fn change(context: Context, request: ApiRequest) -> HandlerResult {
 }
 
 /// Returns the health of all servers. The HTTP status is 200 if all are healthy and otherwise 429,
-/// so that a load balancer can act on it.
+/// so that a load balancer can act on the status.
 pub(in crate::http) async fn health(context: Context, request: ApiRequest) -> HandlerResult {
     let health = HealthJson::from(context.node.autopilot().await?);
     let reply = Reply::json(&request.params, &health)?;
@@ -62,7 +62,7 @@ pub(in crate::http) async fn health(context: Context, request: ApiRequest) -> Ha
     }
 }
 
-/// Returns the health of each server, and says which servers are the leader and the voters.
+/// Returns the health of each server, and identifies the leader and the voters.
 pub(in crate::http) async fn state(context: Context, request: ApiRequest) -> HandlerResult {
     let report = context.node.autopilot().await?;
     Reply::json(&request.params, &AutopilotStateJson::from(report))

@@ -173,7 +173,8 @@ pub(in crate::http) fn instances(request: &ApiRequest) -> Result<(Query, Instanc
     Ok((query, wanted))
 }
 
-/// Returns a node and its services, keyed by service id; null if the node does not exist.
+/// Returns a node and its services, or null if the node does not exist. The services are keyed by
+/// service id.
 pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
     let query = node_query(&request)?;
     let shape = |answer| match answer {

@@ -130,7 +130,7 @@ pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> Hand
     }
 }
 
-/// Whether an event's node, service and tag filters match `node`, which runs `services`.
+/// Whether an event's node, service and tag filters match the given `node` and its `services`.
 fn is_for(event: &UserEvent, node: &str, services: &BTreeMap<String, Arc<Service>>) -> bool {
     let filters = [&event.node_filter, &event.service_filter, &event.tag_filter];
     let [Ok(nodes), Ok(names), Ok(tags)] = filters.map(|text| pattern(text)) else {

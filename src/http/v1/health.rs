@@ -11,7 +11,7 @@ use crate::http::request::ApiRequest;
 use crate::state::{Answer, ChecksOf, Query};
 use crate::types::Health;
 
-/// Lists the health checks of the node named in the URL path, including the checks of its services.
+/// Lists a node's health checks, including the checks of its services. The URL path names the node.
 pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
     let of = ChecksOf::Node(request.rest.clone());
     checks(context, request, of, "node name").await

@@ -17,8 +17,8 @@ use crate::types::SessionId;
 
 /// Handles GET, PUT and DELETE of a key.
 ///
-/// Each method has its own boxed future. A shared future would be as large as the largest of the
-/// three, and a blocking GET would hold that memory while it waits.
+/// Each HTTP method has its own boxed future. A single future for all methods would be as large as
+/// the largest of the three, and a blocking GET would hold that memory while it waits.
 pub(in crate::http) fn serve(
     context: Context,
     request: ApiRequest,

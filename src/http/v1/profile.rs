@@ -1,4 +1,5 @@
-//! Serves `/debug/pprof/`: CPU and memory profiles of this process, which `go tool pprof` can read.
+//! Serves `/debug/pprof/`: CPU and memory profiles of this process, in a format that
+//! `go tool pprof` can read.
 //!
 //! The values come from the kernel's per-thread and per-mapping accounting. There are no call
 //! stacks, because sampling them would need unsafe code for a signal handler and an allocator.
@@ -121,8 +122,8 @@ fn encode(kind: &str, unit: &str, samples: &Samples) -> Vec<u8> {
     for text in ["", kind, unit] {
         profile.extend(nested(STRING, text.as_bytes()));
     }
-    // pprof needs a function id and a location id for each sample. Use the string table index of
-    // the sample's name for both.
+    // pprof needs a function id and a location id for each sample. For both ids, use the index of
+    // the sample's name in the string table.
     for (id, (name, value)) in (3..).zip(samples) {
         let location = [number(1, id), nested(LINE, &number(1, id))].concat();
         profile.extend(nested(STRING, name.as_bytes()));

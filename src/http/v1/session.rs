@@ -29,7 +29,8 @@ pub(in crate::http) async fn destroy(context: Context, request: ApiRequest) -> H
     Reply::json(&request.params, &true)
 }
 
-/// Renews a session. If it no longer exists, the response is 404, and the client creates a new one.
+/// Renews a session. If the session no longer exists, the response is 404, and the client creates a
+/// new session.
 pub(in crate::http) async fn renew(context: Context, request: ApiRequest) -> HandlerResult {
     let renewed = match id(&request)? {
         Some(id) => context.node.renew_session(id).await?,
@@ -44,7 +45,7 @@ pub(in crate::http) async fn renew(context: Context, request: ApiRequest) -> Han
     }
 }
 
-/// Returns the session whose id is in the URL path; an empty list if it does not exist.
+/// Returns the session whose id is in the URL path, or an empty list if there is no such session.
 pub(in crate::http) async fn info(context: Context, request: ApiRequest) -> HandlerResult {
     // A malformed id becomes the all-zero id, which matches no session.
     let id = id(&request)?.unwrap_or_default();

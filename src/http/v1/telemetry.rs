@@ -13,8 +13,8 @@ use crate::http::request::ApiRequest;
 use crate::telemetry::series::until_next_interval;
 use crate::telemetry::{Format, Monitor};
 
-/// Returns the metrics as JSON, or in Prometheus' text format if `?format=prometheus` or the
-/// `Accept` header requests it.
+/// Returns the metrics as JSON by default. Uses Prometheus' text format if the client asks for it,
+/// with `?format=prometheus` or the `Accept` header.
 pub(in crate::http) async fn metrics(context: Context, request: ApiRequest) -> HandlerResult {
     let metrics = Metrics::of(&*context.node);
     let accept = request.accept.as_deref();

@@ -90,7 +90,7 @@ const fn is_read(op: &TxnOp) -> bool {
     }
 }
 
-/// Enforces the same size limit on each value as a standalone KV write does.
+/// Checks each value against the size limit that also applies to a standalone KV write.
 fn check_values(ops: &[TxnOp], max: usize) -> Result<(), Refusal> {
     for op in ops {
         if let TxnOp::Kv { key, value, .. } = op
