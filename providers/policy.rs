@@ -119,9 +119,11 @@ impl AddressPolicy {
         }
     }
 
-    /// Excludes an instance that has no suitable address, and explains why. If the API reported an
-    /// invalid address such as 0.0.0.0, returns `Fate::Unreachable`. That result also marks the
-    /// lookup as incomplete.
+    /// Returns the outcome, with a reason, for an instance that has no suitable address.
+    ///
+    /// The outcome is normally `Fate::Dropped`. If the API reported an invalid address such as
+    /// 0.0.0.0, it is `Fate::Unreachable`. Both exclude the instance, but `Fate::Unreachable` also
+    /// marks the lookup as incomplete.
     fn without_address(&self, instance: &Instance) -> Fate {
         let mut hosts = instance.addresses.iter().map(|address| &address.host);
         if let Some(host) = hosts.find(|host| is_unusable(host)) {

@@ -116,7 +116,8 @@ pub(super) async fn read(
     }
 }
 
-/// Reads this machine's id and region. `key` is the query key that selects a region in this cloud.
+/// Reads this machine's id and region from the metadata service. `key` is the name of the provider
+/// option that will be set to that region: `region` or `zone`, depending on the cloud.
 async fn id_and_region(
     metadata: &Metadata<'_>,
     key: &'static str,

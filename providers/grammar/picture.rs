@@ -73,7 +73,8 @@ impl Picture {
         &self.line
     }
 
-    /// The number of terminal columns before the caret.
+    /// The error's position in `line`, in terminal columns counted from 0. `Display` prints a `^`
+    /// under that position.
     pub const fn column(&self) -> usize {
         self.column
     }

@@ -81,9 +81,11 @@ pub(super) enum AddressSource {
 pub(super) struct Wanted {
     pub(super) place: AddressSource,
     pub(super) include_not_ready: bool,
-    /// Whether both the IPv4 and IPv6 addresses of a dual-stack pod are candidates. This is `true`
-    /// if the query sets `addr`. Otherwise only the pod's first address is used, unless `network`
-    /// selects a different address.
+    /// Whether either address may be chosen for a pod that has both an IPv4 and an IPv6 address.
+    /// This is `true` if the query sets the `addr` option.
+    ///
+    /// If `false`, a lookup of pods uses the pod's first address, and a lookup of endpoints uses
+    /// its IPv4 address. The `network` option can still select the other address.
     pub(super) all_families: bool,
     pub(super) port_name: Option<String>,
     /// Whether the query sets `port`. That key overrides the ports that a pod declares.

@@ -1,10 +1,13 @@
-//! Reads a kubeconfig: the address of the API, and the credentials.
+//! Parses a kubeconfig to find the Kubernetes API server's address and the credentials for it. This
+//! module does no I/O.
 //!
-//! This module does no I/O. Format:
-//! <https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/>, accessed in 2026. An
-//! unsupported setting is an error if it changes the user or the trusted certificates, and is
-//! ignored otherwise. Error messages may name a context, cluster or user, but never quote values,
+//! A setting that we do not support is an error if it would change which user we act as or which
+//! certificates we trust. Other unsupported settings are ignored.
+//!
+//! Error messages may give the name of a context, cluster or user. They never quote other values,
 //! which may be secret.
+//!
+//! Format: <https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/>, accessed in 2026.
 
 use std::path::Path;
 

@@ -30,7 +30,7 @@ pub(crate) fn read(text: &str, all: &[Table]) -> Result<Pairs, GrammarError> {
     Ok(pairs.collect())
 }
 
-/// Whether the value of a provider's key must not be shown.
+/// Whether the value of a provider's `key=value` option must be hidden. `key` is the option's name.
 pub(crate) fn is_secret(provider: &str, key: &str, all: &[Table]) -> bool {
     for_provider(provider, all).is_secret(key)
 }

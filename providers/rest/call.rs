@@ -120,10 +120,11 @@ impl<'r> Call<'r> {
         &self.url
     }
 
-    /// Sends the call, and parses the response as JSON.
+    /// Sends the request, and parses the JSON response into `T`.
     ///
-    /// Do not put `#[serde(default)]` on `T`'s field for the results. With that attribute, an
-    /// unrelated JSON object would parse as an empty list instead of failing.
+    /// If `T` has a field that holds the list of results, do not mark it `#[serde(default)]`. An
+    /// unrelated JSON object, which lacks that field, would then be read as "no results" instead of
+    /// causing an error.
     ///
     /// # Errors
     /// Like [`Call::send`], and [`Kind::Answer`] for an empty body, a web page, or JSON with an

@@ -119,8 +119,9 @@ pub(super) async fn play_hostile(stream: &mut TcpStream, hostile: Hostile, asked
     stream.write_all(text.as_bytes()).await.is_ok()
 }
 
-/// Writes a chunked body until the client closes the connection. For `Hostile::Endless`, writes
-/// only one chunk and then hangs forever.
+/// Sends a chunked response whose body never finishes. `Hostile::Endless` sends one chunk and then
+/// hangs forever. `Hostile::Oversize` keeps sending chunks until the client closes the connection.
+/// The return value is always `false`, meaning that the connection cannot be reused.
 async fn write_chunks(stream: &mut TcpStream, hostile: Hostile) -> bool {
     let head =
         "HTTP/1.1 200 -\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n";

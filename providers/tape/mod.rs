@@ -183,7 +183,8 @@ impl Tape {
         self.state.lock().unwrap().asked.clone()
     }
 
-    /// Fails the test unless exactly the recorded requests came.
+    /// Fails the test if a request did not match the next one in the recording, if there was an
+    /// extra request, or if a recorded request never arrived.
     pub(crate) fn finish(self) {
         let state = self.state.lock().unwrap();
         assert!(state.wrong.is_empty(), "{}", state.wrong.join("\n"));

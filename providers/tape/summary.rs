@@ -1,4 +1,4 @@
-//! Converts answers to short strings that tests compare.
+//! Summarises the result of a provider lookup (an `Answer`) as short values that tests compare.
 
 use crate::{Answer, Fate, Kind};
 

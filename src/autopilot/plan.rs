@@ -27,13 +27,11 @@ impl View {
     }
 }
 
-/// Finds a peer to remove because it has left or been replaced. A peer has been replaced if a live
-/// server has the same name but a different raft id. The leader never removes itself for these
-/// reasons.
+/// Finds a peer to remove because it has left, it has been replaced, or an operator requested its
+/// removal. A peer has been replaced if a live server has the same name but a different raft id.
 ///
-/// This also finishes removals that an operator requested. A previous leader may have recorded such
-/// a request and crashed before changing the configuration. In this case the leader may remove
-/// itself.
+/// An operator's request can still be pending because a previous leader recorded it and crashed
+/// before changing the configuration. The leader removes itself only at an operator's request.
 pub(super) fn removal(view: &View) -> Option<Duty> {
     view.peers.iter().find_map(|peer| {
         let cause = if view.removed.contains(&peer.raft_id) {

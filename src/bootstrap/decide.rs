@@ -269,10 +269,14 @@ fn stand_by(view: &View) -> Option<Decision> {
     })
 }
 
-/// Drafts a proposal for a new cluster. The initial voters are the first `bootstrap_expect` servers
-/// from `candidates`, so servers with the same view choose the same voters. Every server that is
-/// [in no cluster or bootstrap attempt](Standing::Blank) is asked to agree, even if it is not one
-/// of those voters. See rule 6 of `src/docs/one-cluster.md`, or rule 10 for `-bootstrap`.
+/// Drafts a proposal for a new cluster: who its initial voters are, and who is asked to agree.
+///
+/// With `bootstrap_expect = N`, the voters are the first `N` servers from `candidates`, so servers
+/// with the same view choose the same voters. Every peer that is [in no cluster or bootstrap
+/// attempt](Standing::Blank) is asked, even if it will not be a voter (rule 6 of
+/// `src/docs/one-cluster.md`).
+///
+/// With `-bootstrap`, there is one voter and no peer is asked (rule 10).
 fn propose(view: &View) -> Decision {
     let (count, ask) = match view.own.expectation {
         Expectation::Nothing => return Decision::Wait(Waiting::NotAsked),

@@ -91,11 +91,12 @@ impl Ledger {
         &self.seat
     }
 
-    /// Returns the id of this server's cluster, or `None` until that cluster is known to have
-    /// committed an entry.
+    /// Returns the id of this server's cluster, once that cluster is known to have committed a raft
+    /// log entry. Until then the cluster might still fail to form, and this returns `None`.
     ///
-    /// Gossip announcements and RPC frames carry this id, so they never advertise a cluster that
-    /// might still fail to form. Raft messages also carry [`Ledger::raft_cluster`].
+    /// Gossip announcements and RPC frames carry this id, so they advertise only clusters that have
+    /// formed. Raft messages need an id before the first commit, so they also carry
+    /// [`Ledger::raft_cluster`].
     pub const fn cluster(&self) -> Option<ClusterId> {
         match self.seat {
             Seat::Member(cluster) => Some(cluster),

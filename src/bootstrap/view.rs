@@ -28,8 +28,9 @@ pub struct View {
     /// Addresses from `retry_join` that this server has not reached, including those it has not
     /// tried yet. Excludes this server's own addresses. See rule 5 of `src/docs/one-cluster.md`.
     pub unreached: BTreeSet<Address>,
-    /// The `retry_join` entries that are not fully resolved yet. Each could still lead to an
-    /// unknown server, so it counts as one unreached address (rule 5 of `src/docs/one-cluster.md`).
+    /// The `retry_join` entries for which no address lookup has fully succeeded yet. Each could
+    /// still lead to an unknown server, so it counts like one more address in `unreached` (rule 5
+    /// of `src/docs/one-cluster.md`).
     pub open_sources: BTreeSet<String>,
     /// Clusters that this server learned of through direct contact with one of their agents.
     ///

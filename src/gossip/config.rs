@@ -68,8 +68,11 @@ pub struct Tuning {
     /// The timeout for checking over TCP whether a member is alive. Default 1 s.
     pub confirmation: Duration,
     /// How long to wait before a member is declared failed, if it accepts connections but does not
-    /// respond. The default of 7 s tolerates a 5 s stall. A hang is still detected within 10 s,
-    /// including the time before the member is first suspected.
+    /// respond. Default 7 s.
+    ///
+    /// The default is long enough that a member can stall for 5 s without being declared failed. It
+    /// is short enough that a hang is detected within 10 s in total: the time until the member is
+    /// first suspected, plus this wait.
     pub hung: Duration,
     /// How often the whole member list is exchanged with a random member. Above 32 members, the
     /// interval grows with the logarithm of the cluster size. Default 30 s (memberlist's

@@ -112,7 +112,8 @@ impl fmt::Display for Party {
 /// The member that refused this agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RefusedBy {
-    /// The refusal came directly from the conflicting agent, so that agent is known to be alive.
+    /// We were refused by the very agent that we conflict with. It replied, so it is known to be
+    /// alive.
     Other,
     /// The refusal came from a member that merely knows the conflicting agent. For example, that
     /// member already lists an agent with our name.

@@ -18,9 +18,9 @@ pub struct Evidence {
     pub source: SourceId,
     /// Whether at least one lookup of this `retry_join` entry has fully succeeded.
     pub is_complete: bool,
-    /// The addresses that the `retry_join` entry resolved to, except this agent's own. The set
-    /// holds the last complete lookup result. If the latest partial result is newer, that result is
-    /// included too.
+    /// The addresses found by the last fully successful lookup of this `retry_join` entry. If
+    /// lookups have partly failed since then, or none has fully succeeded yet, the addresses from
+    /// the latest partly failed lookup are added. Excludes this agent's own addresses.
     pub listed: BTreeSet<Address>,
     /// The subset of `listed` that this agent has joined. An address also counts if it was joined
     /// through a different `retry_join` entry.

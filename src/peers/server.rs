@@ -28,12 +28,13 @@ pub const LEADER_SILENT_AFTER: Duration = Duration::from_secs(4);
 /// least every two seconds (a 1 s interval plus a 1 s timeout). Later, the leader sends several
 /// heartbeats a second, and reconnects within a second.
 pub const UNCALLED_AFTER: Duration = Duration::from_secs(3);
-/// A leader transfers leadership after this many probe rounds (one per second) without a request
-/// from another server.
+/// How many probe rounds (one per second) a leader may go without a request from another server.
+/// After that, it transfers leadership.
 ///
 /// Followers ping the leader in every round, so silence suggests that the leader's port is blocked.
-/// The wait gives the followers time to report the problem. Counting in rounds excludes any time in
-/// which the process was suspended.
+/// The leader waits this long so that the followers have time to report the problem. It counts
+/// rounds instead of elapsed time, so that time during which its own process was suspended is not
+/// mistaken for silence.
 pub const UNPROBED_ROUNDS: u32 = 10;
 /// A server is assumed unable to vote once probes to it have failed for this long. The period
 /// covers two probes. The agent takes longer than this to report a missing leader, so that report

@@ -16,9 +16,9 @@ use crate::types::{NodeId, RaftId};
 /// A node's details in the raft configuration. The configuration maps each raft id to a `Peer`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// The node id of the agent that runs this raft node. When a server's data is wiped, the server
-    /// gets a new raft id. Its node id survives the wipe only if that id is configured or derived
-    /// from the host.
+    /// The id of the agent that runs this raft node. A server has two ids: this `NodeId`, and the
+    /// `RaftId` by which raft knows it. Wiping the server's data always changes its `RaftId`. The
+    /// `NodeId` stays the same only if it is configured or derived from the host.
     pub node_id: NodeId,
     /// The agent's name, for display only.
     pub name: String,

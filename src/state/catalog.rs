@@ -28,7 +28,8 @@ pub(super) struct Catalog {
     details: OrdMap<Key, NodeDetails>,
     #[serde(with = "super::map")]
     services: OrdMap<(Key, Key), ServiceEntry>,
-    /// Finds the instances of a service. Each key is `(service name, node, service id)`.
+    /// A secondary index of `services`, used to find a service's instances by its name. All the
+    /// data is in the keys, which are `(service name, node, service id)`.
     #[serde(with = "super::map")]
     instances: OrdMap<(Key, Key, Key), ()>,
     #[serde(with = "super::map")]

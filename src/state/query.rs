@@ -123,7 +123,8 @@ pub enum Answer {
     Nodes(Vec<NodeEntry>),
     /// The result of `Autopilot`; `None` until the first leader has written the settings.
     Autopilot(Option<AutopilotEntry>),
-    /// The result of `Key` (at most one entry) and of `Tree` (sorted by key).
+    /// The result of `Key` (at most one entry) and of `Tree` (sorted by key). Each entry comes with
+    /// the state of its lock. Despite the name, keys that are not locked are included.
     Locked(Vec<LockedEntry>),
     /// The result of `CatalogNodes`, sorted by name.
     CatalogNodes(Vec<CatalogNode>),

@@ -53,9 +53,9 @@ impl ServerCertVerifier for Verifier {
                     chain.verify_server_cert(end_entity, intermediates, name, ocsp_response, now);
                 let is_listed = listed.iter().any(|one| one.as_ref() == end_entity.as_ref());
                 // The user trusts the exact certificates in `listed`, so they need no valid issuer
-                // or CA flag. They must still be within their validity period. The `webpki`
-                // verifier checks the dates first, so ignoring its other errors cannot hide an
-                // expired certificate.
+                // or CA flag. They must still be within their validity period. `webpki` reports
+                // only the first error it finds, but it checks the dates before the issuer and the
+                // CA flag. So ignoring those errors cannot hide an expired certificate.
                 if !is_listed || verdict.as_ref().is_err_and(is_out_of_date) {
                     return verdict;
                 }

@@ -67,7 +67,11 @@ fn error_of(response: Response) -> NodeError {
     }
 }
 
-/// Defines one function per row: `name(arguments) -> Answer { request, response => answer }`.
+/// Generates one function per row. Each returns a `Call`: a request to send, plus the code that
+/// extracts the result from the response.
+///
+/// A row has the form `name(arguments) -> Type { request, pattern => result }`. A response that
+/// does not match `pattern` becomes an error.
 macro_rules! calls {
     ($($name:ident($($arg:ident: $type:ty),*) -> $answer:ty {
         $request:expr, $response:pat => $value:expr

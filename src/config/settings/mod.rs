@@ -75,8 +75,9 @@ use super::report::Report;
 use super::{Config, QueryCheck};
 use reader::Reader;
 
-/// A section of the settings table, as `(settings, group, heading)`. If the heading is `None`,
-/// `--help` uses the heading of the group.
+/// One section of the settings table, as `(settings, group, heading)`. The `Group` is the broad
+/// subject of the settings, and several sections can share one. `--help` lists the settings under
+/// `heading`, or under the group's heading if `heading` is `None`.
 type Part = (&'static [Setting], Group, Option<&'static str>);
 
 /// The sections of the settings table, in the order in which `--help` lists them.

@@ -31,8 +31,9 @@ impl Deferred {
         }
     }
 
-    /// Sets aside a member's announcement (its name, address and so on) to be merged later. Does
-    /// nothing if data from that member's cluster has already been set aside.
+    /// Stores a member's announcement (its name, address and so on) as a one-member list, to be
+    /// merged later. Does nothing if the member has no cluster, if a list from its cluster is
+    /// already stored, or if `CLUSTERS_MAX` lists are stored.
     pub(super) fn add(&mut self, says: Announcement, renewal: u32) {
         if says.cluster.is_some_and(|it| !self.0.contains_key(&it)) {
             let (from, others) = (Record::alive(says, renewal), Vec::new());

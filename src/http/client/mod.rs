@@ -397,7 +397,8 @@ impl Client {
     }
 
     /// Requests `/` to check that the agent is not hung. A working agent always answers that path
-    /// immediately. Completes on any response or connection error.
+    /// immediately. Returns on any response or connection error. A hung agent causes neither, so
+    /// the caller must supply the timeout.
     async fn ping(&self) {
         drop(self.http.get(format!("{}/", self.base)).send().await);
     }
