@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::endpoint::Context;
 use super::filter::{Filter, FilterError};
 use super::node::{Consistency, Found, Read};
-use super::reply::{HandlerResult, Refusal, Reply};
-use super::request::ApiRequest;
+use super::server::endpoint::Context;
+use super::server::reply::{HandlerResult, Refusal, Reply};
+use super::server::request::ApiRequest;
 use crate::state::{Answer, Query};
 use crate::types::Coordinate;
 

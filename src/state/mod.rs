@@ -6,33 +6,26 @@
 
 mod autopilot;
 mod catalog;
-mod change_indexes;
 mod changes;
 mod command;
-mod coordinates;
 mod events;
 mod key;
 mod kv;
-mod locking;
-mod locks;
 mod map;
-mod nodes;
 #[cfg(test)]
 mod properties;
 mod query;
 mod reading;
-mod register;
 mod removed;
 mod restore;
-mod row;
-mod sessions;
+mod session;
 mod tables;
 #[cfg(test)]
 mod tests;
-mod tombstones;
 mod txn;
 
 pub use autopilot::{Autopilot, AutopilotEntry};
+pub use catalog::register::SERF_HEALTH;
 pub(crate) use changes::{Changes, Interest, Topic};
 pub use command::{Applied, Command, Deregistration, NodeInfo, NodeRecord, Registration};
 pub use events::UserEvent;
@@ -40,7 +33,6 @@ pub use query::{
     Answer, CatalogNode, CheckEntry, ChecksOf, Instance, KvEntry, LockedEntry, NodeEntry,
     NodeItems, Query, ServiceEntry, ServiceSummary, SessionEntry, SessionsOf,
 };
-pub use register::SERF_HEALTH;
 pub use removed::{Removal, RemovalEntry, Removals};
 pub(crate) use restore::EXPORT_BYTES_MAX;
 pub use restore::RestoreStep;
@@ -51,8 +43,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::RaftId;
 use catalog::lower;
+use catalog::nodes::Nodes;
 use kv::Kv;
-use nodes::Nodes;
 
 /// The replicated state at one raft index.
 ///

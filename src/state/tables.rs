@@ -4,11 +4,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::catalog::Catalog;
-use super::coordinates::Coordinates;
+use super::catalog::coordinates::Coordinates;
 use super::events::Events;
-use super::locks::Locks;
 use super::restore::Restores;
-use super::sessions::Sessions;
+use super::session::Sessions;
+use super::session::locks::Locks;
 
 /// Services, checks, sessions, locks, coordinates and events.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

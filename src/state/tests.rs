@@ -296,7 +296,7 @@ fn tombstones_are_bounded_and_no_index_falls_when_they_go() {
     ]);
     assert_eq!(list_index(&state, "old/"), 13);
     let mut index = 13;
-    for i in 0..tombstones::TOMBSTONES_MAX {
+    for i in 0..kv::tombstones::TOMBSTONES_MAX {
         let key = format!("new/{i:06}");
         state.apply(index + 1, &set(&key, "1", None));
         state.apply(index + 2, &delete(&key, None));
@@ -308,7 +308,7 @@ fn tombstones_are_bounded_and_no_index_falls_when_they_go() {
         "its tombstone was forgotten, not its index"
     );
     let size = postcard::to_allocvec(&state).unwrap().len();
-    assert!(size < tombstones::TOMBSTONES_MAX * 8, "{size} bytes");
+    assert!(size < kv::tombstones::TOMBSTONES_MAX * 8, "{size} bytes");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::catalog::lower;
 use super::changes::{Changes, Topic};
 use super::key::Key;
-use super::locking::KeyWrite;
+use super::session::locking::KeyWrite;
 use super::{Applied, CatalogNode, CheckEntry, LockedEntry, NodeInfo, ServiceEntry, State};
 use crate::types::{Check, Service, SessionId};
 

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::http::client::path_of;
 use crate::http::fake::serve_fake;
-use crate::http::request::decode_path;
+use crate::http::server::request::decode_path;
 use crate::http::{Client, ClientError, MemberJson, NodeError, Token};
 
 /// Longer than anything here takes on a busy machine.

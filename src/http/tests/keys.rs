@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::{assert_rows, get, send};
 use crate::http::fake::serve_fake;
-use crate::http::request::{Params, decode_path, is_printable};
+use crate::http::server::request::{Params, decode_path, is_printable};
 use crate::http::{Consistency, Read};
 use crate::state::Query;
 

@@ -17,7 +17,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::digest::{SHA256, digest};
 
-use super::reply::{Refusal, Reply};
+use super::server::reply::{Refusal, Reply};
 use crate::config::UiConfig;
 
 #[cfg(test)]

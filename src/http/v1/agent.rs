@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::http::endpoint::Context;
+use crate::http::json::agent::{MemberJson, SelfJson, VersionJson};
 use crate::http::listing;
 use crate::http::node::{NodeError, OWN_ADDRESS};
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
-use crate::http::shape::{MemberJson, SelfJson, VersionJson};
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 use crate::types::{Member, MemberStatus};
 
 /// Describes this agent.

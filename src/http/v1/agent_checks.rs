@@ -7,12 +7,12 @@ use axum::http::StatusCode;
 
 use super::agent_services::reply_after_sync;
 use crate::definition::CheckDefinition;
-use crate::http::catalog_shape::CheckJson;
-use crate::http::endpoint::Context;
+use crate::http::json::catalog::CheckJson;
+use crate::http::json::services::{AgentServiceJson, AggregatedStatus, ServiceHealthJson};
 use crate::http::listing;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
-use crate::http::services_shape::{AgentServiceJson, AggregatedStatus, ServiceHealthJson};
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 use crate::state::CheckEntry;
 use crate::types::{Health, Service};
 

@@ -6,11 +6,11 @@ use tracing::error;
 
 use crate::config::parse_switch;
 use crate::definition::ServiceDefinition;
-use crate::http::endpoint::Context;
+use crate::http::json::services::AgentServiceJson;
 use crate::http::listing;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::{ApiRequest, Params};
-use crate::http::services_shape::AgentServiceJson;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::{ApiRequest, Params};
 use crate::services::Services;
 use crate::state::Query;
 

@@ -2,10 +2,10 @@
 
 use axum::http::{Method, StatusCode};
 
-use crate::http::autopilot_shape::{AutopilotConfigJson, AutopilotStateJson, HealthJson};
-use crate::http::endpoint::Context;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::{ApiRequest, BodyLimit};
+use crate::http::json::autopilot::{AutopilotConfigJson, AutopilotStateJson, HealthJson};
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::{ApiRequest, BodyLimit};
 use crate::state::{Answer, Applied, Command, Query};
 
 /// Returns or changes the settings.

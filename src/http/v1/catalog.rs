@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::http::catalog_body::registration;
-use crate::http::catalog_shape::{
+use crate::http::json::catalog::{
     CatalogNodeJson, NodeServiceJson, NodeServicesJson, ServiceNodeJson,
 };
-use crate::http::endpoint::Context;
+use crate::http::json::catalog_body::registration;
 use crate::http::listing;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 use crate::state::{Answer, Applied, CatalogNode, Command, Deregistration, Instance, Query};
 
 /// Lists the datacenters. The result always contains only the local datacenter.

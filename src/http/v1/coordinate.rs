@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::catalog::write;
-use crate::http::endpoint::Context;
 use crate::http::listing;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 use crate::state::{Answer, Command, Query};
 use crate::types::{Coordinate, MemberStatus, Real};
 

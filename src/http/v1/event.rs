@@ -10,10 +10,10 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::catalog::write;
-use crate::http::endpoint::Context;
 use crate::http::node::Read;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::{ApiRequest, BodyLimit};
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::{ApiRequest, BodyLimit};
 use crate::state::{Answer, Command, Query, UserEvent};
 use crate::types::{EventId, Service};
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::catalog::{has_meta, instances};
-use crate::http::catalog_shape::{CheckJson, InstanceJson};
-use crate::http::endpoint::Context;
+use crate::http::json::catalog::{CheckJson, InstanceJson};
 use crate::http::listing;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 use crate::state::{Answer, ChecksOf, Query};
 use crate::types::Health;
 

@@ -4,9 +4,9 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::http::endpoint::Context;
-use crate::http::reply::{HandlerResult, Reply};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Reply};
+use crate::http::server::request::ApiRequest;
 
 /// Describes this machine's memory, processors and operating system. Values that cannot be
 /// determined are null.

@@ -3,11 +3,11 @@
 
 use serde::Serialize;
 
-use crate::http::catalog_shape::{CatalogNodeJson, CheckJson, NodeServiceJson};
-use crate::http::endpoint::Context;
+use crate::http::json::catalog::{CatalogNodeJson, CheckJson, NodeServiceJson};
 use crate::http::listing;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 use crate::state::{Answer, Query, ServiceSummary};
 use crate::types::Health;
 

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{GossipKey, parse_switch};
 use crate::gossip::{Key, KeyChange, MemberKeys};
-use crate::http::endpoint::Context;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 
 /// The gossip encryption keys in use in a LAN or WAN gossip pool. `keys` and `primary_keys` map
 /// each base64-encoded key to a count of members.

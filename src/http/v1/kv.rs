@@ -7,11 +7,11 @@ use axum::http::Method;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::http::endpoint::Context;
+use crate::http::json::agent::LockedKvJson;
 use crate::http::node::{Consistency, Found};
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::{ApiRequest, BodyLimit, Params};
-use crate::http::shape::LockedKvJson;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::{ApiRequest, BodyLimit, Params};
 use crate::state::{Answer, Applied, Command, LockedEntry, Query};
 use crate::types::SessionId;
 

@@ -1,11 +1,11 @@
 //! `/v1/operator/`: reads and changes the raft configuration, and abandons a stuck bootstrap.
 
-use crate::http::endpoint::Context;
+use crate::http::json::agent::RaftConfigurationJson;
+use crate::http::json::operator::{AbandonedJson, SuccessJson};
 use crate::http::node::PeerName;
-use crate::http::operator_shape::{AbandonedJson, SuccessJson};
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
-use crate::http::shape::RaftConfigurationJson;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 
 /// Returns the leader's raft configuration. With `?stale`, any server may answer.
 pub(in crate::http) async fn raft_configuration(

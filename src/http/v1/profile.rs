@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use std::{fs, io};
 
-use crate::http::endpoint::Context;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 
 /// Maximum duration of a CPU profile, in seconds. Matches the maximum wait of a blocking query.
 const SECONDS_MAX: u64 = 600;

@@ -1,12 +1,12 @@
 //! `/v1/session/`: sessions, which hold locks.
 
 use super::catalog::write;
-use crate::http::catalog_body;
-use crate::http::catalog_shape::SessionJson;
-use crate::http::endpoint::Context;
+use crate::http::json::catalog::SessionJson;
+use crate::http::json::catalog_body;
 use crate::http::listing;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 use crate::state::{Answer, Command, Query, SessionsOf};
 use crate::types::SessionId;
 

@@ -13,10 +13,10 @@ use tracing::info;
 
 use super::catalog::write;
 use crate::http::archive::{ARCHIVE_BYTES_MAX, Archive};
-use crate::http::endpoint::Context;
 use crate::http::node::Found;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 use crate::state::{Answer, Command, RestoreStep};
 
 /// A restore writes the snapshot to the raft log in chunks of this many bytes. A chunk is small

@@ -4,9 +4,9 @@
 //! Also serves three probes that Consul lacks: `live`, `ready` and `formed`. They return 200 or
 //! 503, with the reason code and a one-line explanation in the body.
 
-use crate::http::endpoint::Context;
-use crate::http::reply::{HandlerResult, Reply};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Reply};
+use crate::http::server::request::ApiRequest;
 use crate::why::Report;
 
 /// The leader's address as a JSON string, which is empty if there is no leader.

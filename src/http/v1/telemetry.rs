@@ -6,10 +6,10 @@ use std::time::Duration;
 use axum::body::Body;
 use futures_util::{Stream, StreamExt, stream};
 
-use crate::http::endpoint::Context;
 use crate::http::metrics::Metrics;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
 use crate::telemetry::series::until_next_interval;
 use crate::telemetry::{Format, Monitor};
 

@@ -6,12 +6,12 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::http::catalog_body::{check_of, node_of, service_of};
-use crate::http::catalog_shape::{CatalogNodeJson, CheckJson, NodeServiceJson};
-use crate::http::endpoint::Context;
-use crate::http::reply::{HandlerResult, Refusal, Reply};
-use crate::http::request::{ApiRequest, BodyLimit, Params, parse_json};
-use crate::http::shape::LockedKvJson;
+use crate::http::json::agent::LockedKvJson;
+use crate::http::json::catalog::{CatalogNodeJson, CheckJson, NodeServiceJson};
+use crate::http::json::catalog_body::{check_of, node_of, service_of};
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::{ApiRequest, BodyLimit, Params, parse_json};
 use crate::state::{Answer, Applied, Command, KvVerb, Query, TxnDone, TxnOp, TxnResult, TxnVerb};
 use crate::types::{Loose, Service};
 

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::http::endpoint::Context;
 use crate::http::listing;
-use crate::http::reply::{HandlerResult, Refusal};
-use crate::http::request::ApiRequest;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal};
+use crate::http::server::request::ApiRequest;
 use crate::state::{Answer, Instance, Query};
 
 /// Kinds of services that belong to a service mesh.

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
-use crate::http::endpoint::Context;
-use crate::http::reply::{HandlerResult, Reply};
-use crate::http::request::ApiRequest;
-use crate::http::why_shape::{DetailedWhyJson, ServerWhyJson};
+use crate::http::json::why::{DetailedWhyJson, ServerWhyJson};
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Reply};
+use crate::http::server::request::ApiRequest;
 
 /// The interval at which a blocking request rereads the agent's readiness report.
 ///

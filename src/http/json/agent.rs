@@ -1,0 +1,353 @@
+//! The JSON types of Consul's API, with conversions from Quorate's internal types.
+//!
+//! The types are shared by the server and the client. Field names and order match Consul.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::http::node::{Own, RaftConfiguration, RaftPeer, Stats};
+use crate::state::{KvEntry, LockedEntry, NodeEntry};
+use crate::types::{Announcement, CONSUL_VERSION, Member, NodeId, Role};
+
+/// A member of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct MemberJson {
+    /// Name of the node.
+    pub name: String,
+    /// The IP address for gossip.
+    pub addr: String,
+    /// The port for gossip.
+    pub port: u16,
+    /// The member's gossip metadata, under Consul's tag names.
+    pub tags: BTreeMap<String, String>,
+    /// The member's status: 0 none, 1 alive, 2 leaving, 3 left, 4 failed.
+    pub status: u8,
+    /// Oldest supported gossip protocol version, in Consul's numbering.
+    pub protocol_min: u8,
+    /// Newest gossip protocol.
+    pub protocol_max: u8,
+    /// Gossip protocol in use.
+    pub protocol_cur: u8,
+    /// Oldest serf protocol.
+    pub delegate_min: u8,
+    /// Newest serf protocol.
+    pub delegate_max: u8,
+    /// Serf protocol in use.
+    pub delegate_cur: u8,
+}
+
+impl From<&Member> for MemberJson {
+    /// Converts a gossip member to Consul's JSON format. Some clients check the protocol versions,
+    /// so these are set to the values that Consul 1.21 reports.
+    fn from(member: &Member) -> Self {
+        Self {
+            name: member.says.name.to_string(),
+            addr: member.says.gossip_addr.ip().to_string(),
+            port: member.says.gossip_addr.port(),
+            tags: tags(&member.says),
+            status: member.status.code(),
+            protocol_min: 1,
+            protocol_max: 5,
+            protocol_cur: 2,
+            delegate_min: 2,
+            delegate_max: 5,
+            delegate_cur: 4,
+        }
+    }
+}
+
+/// Builds a member's `Tags` map. It contains the tags that Consul clients rely on, and an extra
+/// `cluster` tag.
+fn tags(says: &Announcement) -> BTreeMap<String, String> {
+    let mut tags: BTreeMap<&str, String> = BTreeMap::from([
+        ("dc", says.datacenter.to_string()),
+        ("id", says.node_id.to_string()),
+        ("vsn", "2".to_owned()),
+        ("vsn_min", "2".to_owned()),
+        ("vsn_max", "3".to_owned()),
+        ("build", says.build.clone()),
+        ("segment", String::new()),
+    ]);
+    tags.extend(says.cluster.map(|id| ("cluster", id.to_string())));
+    match &says.role {
+        Role::Client => {
+            tags.insert("role", "node".to_owned());
+        }
+        Role::Server(server) => {
+            tags.insert("role", "consul".to_owned());
+            tags.insert("port", server.rpc_addr.port().to_string());
+            tags.insert("raft_vsn", "3".to_owned());
+            tags.insert("acls", "0".to_owned());
+            tags.extend(server.expect.map(|count| ("expect", count.to_string())));
+            tags.extend(server.bootstrap.then(|| ("bootstrap", "1".to_owned())));
+        }
+    }
+    tags.into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect()
+}
+
+/// The response of `/v1/agent/self`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct SelfJson {
+    /// The settings that Consul always shows here.
+    pub config: SelfConfigJson,
+    /// Every setting, with secrets masked.
+    pub debug_config: Value,
+    /// This agent's network coordinate; null if coordinates are disabled.
+    pub coord: Option<Value>,
+    /// This agent as a member.
+    pub member: MemberJson,
+    /// Statistics by section and name, as `quorate info` prints them.
+    pub stats: Stats,
+    /// The configured metadata of the node.
+    pub meta: BTreeMap<String, String>,
+}
+
+/// The settings under `Config` of `/v1/agent/self`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct SelfConfigJson {
+    /// The datacenter.
+    pub datacenter: String,
+    /// Equal to `datacenter`, because each datacenter is a cluster of its own.
+    pub primary_datacenter: String,
+    /// Name of the node.
+    pub node_name: String,
+    /// Id of the node.
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+    /// The revision of the source code. Always empty.
+    pub revision: String,
+    /// Whether the agent is a server.
+    pub server: bool,
+    /// The Consul version whose API this agent implements. Programs such as Nomad check this field.
+    pub version: String,
+    /// Always empty, to keep builds reproducible.
+    pub build_date: String,
+}
+
+impl SelfJson {
+    /// Builds the response of `/v1/agent/self`. `member` is this agent's own entry in the member
+    /// list.
+    pub(in crate::http) fn new(own: Own, member: &Member) -> Self {
+        let datacenter = own.says.datacenter.to_string();
+        Self {
+            config: SelfConfigJson {
+                primary_datacenter: datacenter.clone(),
+                datacenter,
+                node_name: own.says.name.to_string(),
+                node_id: own.says.node_id.to_string(),
+                revision: String::new(),
+                server: own.says.server().is_some(),
+                version: CONSUL_VERSION.to_owned(),
+                build_date: String::new(),
+            },
+            debug_config: with_gossip_address(own.settings, &own.says),
+            coord: None,
+            member: member.into(),
+            stats: own.stats,
+            meta: own.meta,
+        }
+    }
+}
+
+/// Adds Quorate's version and the advertised gossip address to `DebugConfig`. Consul clients read
+/// `SerfAdvertiseAddrLAN` to find the address to join.
+fn with_gossip_address(mut settings: Value, says: &Announcement) -> Value {
+    if let Value::Object(settings) = &mut settings {
+        settings.insert("QuorateVersion".to_owned(), says.build.clone().into());
+        settings
+            .entry("SerfAdvertiseAddrLAN")
+            .or_insert_with(|| format!("tcp://{}", says.gossip_addr).into());
+    }
+    settings
+}
+
+/// The response of `/v1/agent/version`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VersionJson {
+    /// The revision of the source code. Always empty.
+    #[serde(rename = "SHA")]
+    pub sha: String,
+    /// The build date. Always empty.
+    #[serde(rename = "BuildDate")]
+    pub build_date: String,
+    /// Version of the program.
+    #[serde(rename = "HumanVersion")]
+    pub human_version: String,
+    /// The FIPS 140 mode of the build; empty if there is none.
+    #[serde(rename = "FIPS")]
+    pub fips: String,
+}
+
+/// A node of the catalogue.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct NodeJson {
+    /// Id of the node.
+    #[serde(rename = "ID")]
+    pub id: String,
+    /// Its name.
+    pub node: String,
+    /// Its address.
+    pub address: String,
+    /// The datacenter.
+    pub datacenter: String,
+    /// The node's address, repeated under the `lan` and `wan` tags.
+    pub tagged_addresses: BTreeMap<String, String>,
+    /// The configured metadata and the program's version.
+    pub meta: BTreeMap<String, String>,
+    /// The raft index of its first registration.
+    pub create_index: u64,
+    /// The raft index of its last change.
+    pub modify_index: u64,
+}
+
+impl From<NodeEntry> for NodeJson {
+    fn from(entry: NodeEntry) -> Self {
+        let record = entry.record;
+        let address = record.address.to_string();
+        let kinds = if record.address.is_ipv4() {
+            ["lan", "lan_ipv4", "wan", "wan_ipv4"]
+        } else {
+            ["lan", "lan_ipv6", "wan", "wan_ipv6"]
+        };
+        let tagged = kinds.map(|kind| (kind.to_owned(), address.clone()));
+        Self {
+            id: record.id.to_string(),
+            node: record.name.to_string(),
+            address,
+            datacenter: record.datacenter,
+            tagged_addresses: tagged.into(),
+            meta: record.meta.into_iter().collect(),
+            create_index: entry.create_index,
+            modify_index: entry.modify_index,
+        }
+    }
+}
+
+/// A key with its value.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct KvJson {
+    /// How many times the key's lock has been acquired.
+    pub lock_index: u64,
+    /// The key.
+    pub key: String,
+    /// A number that clients may store with the value.
+    pub flags: u64,
+    /// The value in base64; null if it is empty.
+    pub value: Option<String>,
+    /// The raft index at which the key was created.
+    pub create_index: u64,
+    /// The raft index of its last change.
+    pub modify_index: u64,
+}
+
+impl From<KvEntry> for KvJson {
+    fn from(entry: KvEntry) -> Self {
+        Self {
+            lock_index: 0,
+            key: entry.key,
+            flags: entry.flags,
+            value: (!entry.value.is_empty()).then(|| STANDARD.encode(&entry.value)),
+            create_index: entry.create_index,
+            modify_index: entry.modify_index,
+        }
+    }
+}
+
+/// A KV entry, together with the session that holds its lock, if any.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct LockedKvJson {
+    /// The key.
+    #[serde(flatten)]
+    pub kv: KvJson,
+    /// The session that holds the key's lock; omitted if the key is not locked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub session: Option<String>,
+}
+
+impl From<LockedEntry> for LockedKvJson {
+    fn from(locked: LockedEntry) -> Self {
+        Self {
+            kv: KvJson {
+                lock_index: locked.lock_index,
+                ..locked.entry.into()
+            },
+            session: locked.session.map(|id| id.to_string()),
+        }
+    }
+}
+
+/// The raft configuration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RaftConfigurationJson {
+    /// Its servers.
+    pub servers: Vec<RaftServerJson>,
+    /// Log index of the configuration.
+    pub index: u64,
+}
+
+/// A server in the raft configuration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RaftServerJson {
+    /// The server's node id, as in Consul. Falls back to its raft id if the server is not in the
+    /// gossip member list.
+    #[serde(rename = "ID")]
+    pub id: String,
+    /// Name of the node, or `(unknown)`.
+    pub node: String,
+    /// The address of its raft port.
+    pub address: String,
+    /// Whether it is the leader.
+    pub leader: bool,
+    /// The raft protocol version. For compatibility, this is the value that Consul would report.
+    pub protocol_version: String,
+    /// Whether it is a voter.
+    pub voter: bool,
+    /// The last raft log index that the server is known to have.
+    pub last_index: u64,
+}
+
+impl RaftConfigurationJson {
+    /// Converts a raft configuration to JSON. Each server's node id is looked up in `members`.
+    pub(in crate::http) fn new(configuration: RaftConfiguration, members: &[Member]) -> Self {
+        let servers = configuration.peers.into_iter();
+        Self {
+            servers: servers.map(|peer| raft_server(peer, members)).collect(),
+            index: configuration.index,
+        }
+    }
+}
+
+fn raft_server(peer: RaftPeer, members: &[Member]) -> RaftServerJson {
+    let is_peer = |member: &&Member| {
+        let server = member.says.server();
+        server.is_some_and(|server| server.raft_id == peer.raft_id)
+    };
+    let node_id: Option<NodeId> = members.iter().find(is_peer).map(|found| found.says.node_id);
+    RaftServerJson {
+        id: node_id.map_or_else(|| peer.raft_id.to_string(), |id| id.to_string()),
+        node: if peer.name.is_empty() {
+            "(unknown)".to_owned()
+        } else {
+            peer.name
+        },
+        address: peer.address.to_string(),
+        leader: peer.is_leader,
+        protocol_version: "3".to_owned(),
+        voter: peer.is_voter,
+        last_index: peer.last_index,
+    }
+}

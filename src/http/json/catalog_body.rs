@@ -1,0 +1,343 @@
+//! Parses the JSON request bodies that describe nodes, services, checks and sessions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::http::server::reply::Refusal;
+use crate::state::{NodeInfo, Registration, SERF_HEALTH};
+use crate::types::{
+    Check, Health, Locality, Loose, NodeId, Service, ServiceAddress, Session, SessionBehavior,
+    SessionId, Weights, duration,
+};
+
+/// Minimum and maximum session TTL.
+const TTL: (Duration, Duration) = (Duration::from_secs(10), Duration::from_hours(24));
+
+/// The default `LockDelay` of a session. When a session is invalidated, nobody can acquire its
+/// locks for this long.
+const LOCK_DELAY: Duration = Duration::from_secs(15);
+
+/// A session's `LockDelay` may be a number without a unit. Numbers below this threshold mean
+/// seconds, and all others mean nanoseconds.
+const SECONDS_BELOW: u64 = 1_000;
+
+/// The body of `PUT /v1/catalog/register`.
+pub(in crate::http) fn registration(
+    mut body: Loose,
+    datacenter: &str,
+) -> Result<Registration, Refusal> {
+    let skip_node_update = body.flag("SkipNodeUpdate")?;
+    let service = body.object("Service")?;
+    let service = service.map(service_of).transpose()?;
+    let mut checks = Vec::new();
+    let single = body.object("Check")?;
+    for check in body.objects("Checks")?.into_iter().chain(single) {
+        checks.push(check_of(check)?);
+    }
+    let node = node_of(body, "NodeMeta", datacenter)?;
+    if node.address.is_empty() && !skip_node_update {
+        return Err(Refusal::failed(
+            "Must provide address if SkipNodeUpdate is not set",
+        ));
+    }
+    for (owner, check) in &checks {
+        if !owner.is_empty() && !owner.eq_ignore_ascii_case(node.name.as_str()) {
+            let text = format!(
+                "Node '{owner}' for check '{}' doesn't match register request node '{}'",
+                check.id, node.name
+            );
+            return Err(Refusal::failed(text));
+        }
+        if check.id.is_empty() {
+            return Err(Refusal::failed("Must provide CheckID or Name of a check"));
+        }
+    }
+    let checks = checks.into_iter().map(|(_, check)| check).collect();
+    Ok(Registration {
+        node,
+        skip_node_update,
+        service,
+        checks,
+    })
+}
+
+/// Parses a node. `meta` names the JSON field that holds the node's metadata.
+pub(in crate::http) fn node_of(
+    mut body: Loose,
+    meta: &str,
+    datacenter: &str,
+) -> Result<NodeInfo, Refusal> {
+    let name = body.text("Node")?;
+    if name.is_empty() {
+        return Err(Refusal::failed("Must provide node"));
+    }
+    let id = body.text("ID")?;
+    let id: Option<NodeId> = Some(id)
+        .filter(|id| !id.is_empty())
+        .map(|id| id.parse())
+        .transpose()
+        .map_err(|error| Refusal::failed(format!("Bad node ID: {error}")))?;
+    let own = body.text("Datacenter")?;
+    Ok(NodeInfo {
+        id,
+        name: name
+            .parse()
+            .map_err(|error| Refusal::failed(format!("{error}")))?,
+        address: body.text("Address")?,
+        datacenter: Some(own)
+            .filter(|own| !own.is_empty())
+            .unwrap_or_else(|| datacenter.to_owned()),
+        tagged_addresses: body.map("TaggedAddresses")?,
+        meta: body.map(meta)?,
+        locality: locality(&mut body)?,
+    })
+}
+
+/// Parses a service instance in the catalogue's JSON format, where the `Service` field holds the
+/// service name.
+pub(in crate::http) fn service_of(mut body: Loose) -> Result<Service, Refusal> {
+    let (id, name) = (body.text("ID")?, body.text("Service")?);
+    if name.is_empty() {
+        let when = if id.is_empty() {
+            ""
+        } else {
+            " when service ID is provided"
+        };
+        let text = format!("Must provide service name (Service.Service){when}");
+        return Err(Refusal::failed(text));
+    }
+    let address = body.text("Address")?;
+    let ip: Result<std::net::IpAddr, _> = address.parse();
+    if ip.is_ok_and(|ip| ip.is_unspecified()) {
+        return Err(Refusal::failed("Invalid service address"));
+    }
+    Ok(Service {
+        id: if id.is_empty() { name.clone() } else { id },
+        name,
+        kind: body.text("Kind")?,
+        tags: body.texts("Tags")?,
+        address,
+        port: body.number("Port")?.unwrap_or_default(),
+        socket_path: body.text("SocketPath")?,
+        meta: body.map("Meta")?,
+        tagged_addresses: tagged_addresses(&mut body)?,
+        weights: weights(&mut body)?,
+        enable_tag_override: body.flag("EnableTagOverride")?,
+        proxy: raw_json(&mut body, "Proxy"),
+        connect: raw_json(&mut body, "Connect"),
+        locality: locality(&mut body)?,
+    })
+}
+
+/// Parses a health check, and returns the name of its node together with the check. The name is
+/// empty if the body has no `Node` field.
+pub(in crate::http) fn check_of(mut body: Loose) -> Result<(String, Check), Refusal> {
+    let node = body.text("Node")?;
+    let id = body.text("CheckID")?;
+    let name = body.text("Name")?;
+    let status = body.text("Status")?;
+    let status = match status.as_str() {
+        "" => Health::Critical,
+        text => text
+            .parse()
+            .map_err(|error| Refusal::failed(format!("Bad check status: {error}")))?,
+    };
+    let definition = raw_json(&mut body, "Definition");
+    let kind = body.text("Type")?;
+    let check = Check {
+        id: if id.is_empty() { name.clone() } else { id },
+        name,
+        status,
+        notes: body.text("Notes")?,
+        output: body.text("Output")?,
+        service_id: body.text("ServiceID")?,
+        kind: if kind.is_empty() {
+            kind_of(&definition).to_owned()
+        } else {
+            kind
+        },
+        interval: body.text("Interval")?,
+        timeout: body.text("Timeout")?,
+        exposed_port: body.number("ExposedPort")?.unwrap_or_default(),
+        definition,
+    };
+    Ok((node, check))
+}
+
+/// Infers a check's type from the field that is set in its definition (`HTTP`, `TCP`, ...).
+fn kind_of(definition: &str) -> &'static str {
+    let Ok(Ok(mut definition)) = serde_json::from_str(definition).map(Loose::new) else {
+        return "";
+    };
+    let kinds = [
+        ("HTTP", "http"),
+        ("TCP", "tcp"),
+        ("UDP", "udp"),
+        ("GRPC", "grpc"),
+        ("H2PING", "h2ping"),
+        ("TTL", "ttl"),
+        ("DockerContainerID", "docker"),
+        ("ScriptArgs", "script"),
+        ("OSService", "os_service"),
+        ("AliasNode", "alias"),
+        ("AliasService", "alias"),
+    ];
+    // Go clients send every field, with empty strings for the unused ones.
+    let found = kinds.iter().find(|(field, _)| {
+        definition
+            .take(field)
+            .is_some_and(|it| it != "" && !it.is_null())
+    });
+    found.map_or("", |(_, kind)| kind)
+}
+
+/// Parses the body of `PUT /v1/session/create`. `own` is this agent's node name.
+pub(in crate::http) fn session(
+    mut body: Loose,
+    own: &str,
+    id: SessionId,
+) -> Result<Session, Refusal> {
+    let node = body.text("Node")?;
+    let behavior = body.text("Behavior")?;
+    let behavior = match behavior.as_str() {
+        "" | "release" => SessionBehavior::Release,
+        "delete" => SessionBehavior::Delete,
+        other => {
+            let text = format!("Invalid Behavior setting '{other}'");
+            return Err(Refusal::failed(text));
+        }
+    };
+    let ttl_text = body.text("TTL")?;
+    let ttl = ttl(&ttl_text)?;
+    Ok(Session {
+        id,
+        name: body.text("Name")?,
+        node: if node.is_empty() {
+            own.to_owned()
+        } else {
+            node
+        },
+        lock_delay: lock_delay(&mut body)?,
+        behavior,
+        ttl,
+        ttl_text,
+        node_checks: node_checks(&mut body)?,
+        service_checks: service_checks(&mut body)?,
+    })
+}
+
+/// Returns the ids of the node-level checks that a session depends on. The ids come from
+/// `NodeChecks` and the legacy field `Checks`.
+///
+/// By default, a session also depends on `serfHealth`, the gossip liveness check. A client opts out
+/// by sending `NodeChecks`, or by sending an empty `Checks` list.
+fn node_checks(body: &mut Loose) -> Result<Vec<String>, Refusal> {
+    let (has_new, has_old) = (body.has("NodeChecks"), body.has("Checks"));
+    let (mut checks, more) = (body.texts("NodeChecks")?, body.texts("Checks")?);
+    if !has_new && (!has_old || !more.is_empty()) {
+        checks.push(SERF_HEALTH.to_owned());
+    }
+    for check in more {
+        if !checks.contains(&check) {
+            checks.push(check);
+        }
+    }
+    Ok(checks)
+}
+
+fn service_checks(body: &mut Loose) -> Result<Vec<String>, Refusal> {
+    let checks = body.objects("ServiceChecks")?;
+    let ids = checks.into_iter().map(|mut check| Ok(check.text("ID")?));
+    ids.collect()
+}
+
+fn ttl(text: &str) -> Result<Option<Duration>, Refusal> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let ttl = duration::parse(text).ok_or_else(|| {
+        let why = "use a number with a unit, such as 15s";
+        Refusal::failed(format!("Session TTL '{text}' invalid: {why}"))
+    })?;
+    if ttl.is_zero() {
+        return Ok(None);
+    }
+    let (min, max) = TTL;
+    if ttl < min || ttl > max {
+        let (min, max) = (duration::format(min), duration::format(max));
+        return Err(Refusal::failed(format!(
+            "Invalid Session TTL '{}', must be between [{min}={max}]",
+            ttl.as_nanos()
+        )));
+    }
+    Ok(Some(ttl))
+}
+
+fn lock_delay(body: &mut Loose) -> Result<Duration, Refusal> {
+    let Some(value) = body.take("LockDelay") else {
+        return Ok(LOCK_DELAY);
+    };
+    let delay = match &value {
+        serde_json::Value::String(text) => duration::parse(text),
+        value => value.as_u64().map(|number| {
+            if number < SECONDS_BELOW {
+                Duration::from_secs(number)
+            } else {
+                Duration::from_nanos(number)
+            }
+        }),
+    };
+    delay.ok_or_else(|| Refusal::decode(&"LockDelay: a duration such as 15s is expected"))
+}
+
+fn tagged_addresses(body: &mut Loose) -> Result<BTreeMap<String, ServiceAddress>, Refusal> {
+    let Some(serde_json::Value::Object(fields)) = body.take("TaggedAddresses") else {
+        return Ok(BTreeMap::new());
+    };
+    let addresses = fields.into_iter().map(|(name, value)| {
+        let mut address = Loose::new(value)?;
+        let address = ServiceAddress {
+            address: address.text("Address")?,
+            port: address.number("Port")?.unwrap_or_default(),
+        };
+        Ok((name, address))
+    });
+    addresses.collect()
+}
+
+fn weights(body: &mut Loose) -> Result<Weights, Refusal> {
+    let Some(mut given) = body.object("Weights")? else {
+        return Ok(Weights::default());
+    };
+    let (passing, warning) = (given.number("Passing")?, given.number("Warning")?);
+    // Treat a `Passing` weight of 0 as unset, because clients that do not support weights send
+    // zeros.
+    Ok(match passing {
+        None | Some(0) => Weights::default(),
+        Some(passing) => Weights {
+            passing,
+            warning: warning.unwrap_or(1),
+        },
+    })
+}
+
+fn locality(body: &mut Loose) -> Result<Option<Locality>, Refusal> {
+    let Some(mut place) = body.object("Locality")? else {
+        return Ok(None);
+    };
+    Ok(Some(Locality {
+        region: place.text("Region")?,
+        zone: place.text("Zone")?,
+    }))
+}
+
+/// Removes the field `name` from `body` and returns it as JSON text. This is for fields that
+/// Quorate stores but does not interpret. Returns an empty string if the field is missing or is
+/// `{}`.
+fn raw_json(body: &mut Loose, name: &str) -> String {
+    let value = body.take(name);
+    let is_empty =
+        |value: &serde_json::Value| value.as_object().is_some_and(serde_json::Map::is_empty);
+    let value = value.filter(|value| !is_empty(value));
+    value.map_or_else(String::new, |value| value.to_string())
+}

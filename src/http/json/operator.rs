@@ -1,0 +1,36 @@
+//! JSON types for the operator endpoints, except the raft configuration.
+
+use serde::{Deserialize, Serialize};
+
+use crate::http::node::Abandoned;
+
+/// The response of `/v1/operator/raft/transfer-leader`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(in crate::http) struct SuccessJson {
+    /// Always true; failures are reported with an HTTP error status.
+    pub(in crate::http) success: bool,
+}
+
+/// The response of `/v1/operator/bootstrap/abandon`. Consul does not have this endpoint.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct AbandonedJson {
+    /// The id of the cluster that the abandoned bootstrap attempt would have created.
+    pub cluster: String,
+    /// The names of the other servers that took part in the bootstrap attempt. Only this server has
+    /// abandoned the attempt; the others may still be trying to complete it.
+    pub others: Vec<String>,
+    /// Whether the agent restarts to delete the raft data left by the abandoned bootstrap attempt.
+    pub wipes_raft: bool,
+}
+
+impl From<Abandoned> for AbandonedJson {
+    fn from(abandoned: Abandoned) -> Self {
+        Self {
+            cluster: abandoned.cluster.to_string(),
+            others: abandoned.others,
+            wipes_raft: abandoned.wipes_raft,
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! JSON types for an agent's local services and checks. Field names, field order and the omission
+//! of empty fields match Consul.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::http::json::content_hash::content_hash;
+use crate::services::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use crate::state::CheckEntry;
+use crate::types::{Health, Service};
+
+/// A service.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(in crate::http) struct AgentServiceJson {
+    #[serde(skip_serializing_if = "String::is_empty")]
+    kind: String,
+    #[serde(rename = "ID")]
+    pub(in crate::http) id: String,
+    service: String,
+    tags: Vec<String>,
+    meta: BTreeMap<String, String>,
+    port: u16,
+    address: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    socket_path: String,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    tagged_addresses: BTreeMap<String, Value>,
+    weights: Value,
+    enable_tag_override: bool,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    content_hash: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    proxy: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    connect: Option<Value>,
+    datacenter: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    locality: Option<Value>,
+}
+
+impl AgentServiceJson {
+    pub(in crate::http) fn new(service: &Service, datacenter: &str) -> Self {
+        let tagged = service.tagged_addresses.iter().map(|(name, tagged)| {
+            let address = json!({"Address": tagged.address, "Port": tagged.port});
+            (name.clone(), address)
+        });
+        let locality = service.locality.as_ref();
+        Self {
+            kind: service.kind.clone(),
+            id: service.id.clone(),
+            service: service.name.clone(),
+            tags: service.tags.clone(),
+            meta: service.meta.clone(),
+            port: service.port,
+            address: service.address.clone(),
+            socket_path: service.socket_path.clone(),
+            tagged_addresses: tagged.collect(),
+            weights: json!({
+                "Passing": service.weights.passing,
+                "Warning": service.weights.warning,
+            }),
+            enable_tag_override: service.enable_tag_override,
+            content_hash: String::new(),
+            proxy: serde_json::from_str(&service.proxy).ok(),
+            connect: serde_json::from_str(&service.connect).ok(),
+            datacenter: datacenter.to_owned(),
+            locality: locality.map(|place| json!({"Region": place.region, "Zone": place.zone})),
+        }
+    }
+
+    /// Fills in the `ContentHash` field. Also returns the hash, so that the caller can send it in a
+    /// response header.
+    pub(in crate::http) fn hashed(mut self, service: &Service) -> (Self, String) {
+        let hash = content_hash(service);
+        self.content_hash.clone_from(&hash);
+        (self, hash)
+    }
+}
+
+/// A service with its checks and their aggregated status.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(in crate::http) struct ServiceHealthJson<C> {
+    aggregated_status: &'static str,
+    service: Option<AgentServiceJson>,
+    checks: Option<Vec<C>>,
+}
+
+impl<C> ServiceHealthJson<C> {
+    pub(in crate::http) fn new(
+        status: AggregatedStatus,
+        service: AgentServiceJson,
+        checks: Vec<C>,
+    ) -> Self {
+        Self {
+            aggregated_status: status.as_str(),
+            service: Some(service),
+            checks: Some(checks),
+        }
+    }
+
+    /// The response for a service that does not exist.
+    pub(in crate::http) const fn nothing() -> Self {
+        Self {
+            aggregated_status: Health::Critical.as_str(),
+            service: None,
+            checks: None,
+        }
+    }
+}
+
+/// The overall health of a service, ordered from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::http) enum AggregatedStatus {
+    /// The worst state of its checks.
+    Health(Health),
+    /// The service or its node is in maintenance mode.
+    Maintenance,
+}
+
+impl AggregatedStatus {
+    /// Aggregates the checks of a service and its node; the worst status wins.
+    pub(in crate::http) fn of(checks: &[CheckEntry]) -> Self {
+        let statuses = checks.iter().map(|entry| {
+            let id = &entry.check.id;
+            if id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE) {
+                Self::Maintenance
+            } else {
+                Self::Health(entry.check.status)
+            }
+        });
+        statuses.max().unwrap_or(Self::Health(Health::Passing))
+    }
+
+    pub(in crate::http) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Health(health) => health.as_str(),
+            Self::Maintenance => "maintenance",
+        }
+    }
+}

@@ -1,0 +1,334 @@
+//! JSON types for `/v1/agent/why` and `/v1/operator/why`. Consul has neither endpoint.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use serde::{Deserialize, Serialize};
+
+use crate::telemetry::rfc3339;
+use crate::why::{Details, Founding, Gap, Listing, Refused, Report, ServerWord, Source};
+
+/// Whether the agent is ready to serve, and if not, why.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct WhyJson {
+    /// The reason code: a short identifier for why the agent is or is not ready.
+    pub code: String,
+    /// One line that explains why the agent is or is not ready, with specific names and counts.
+    pub line: String,
+    /// One sentence that explains what `code` means.
+    pub meaning: String,
+    /// What the operator can do.
+    pub advice: String,
+    /// The node names, addresses or `retry_join` entries that are missing or that prevent
+    /// readiness.
+    pub missing: Vec<String>,
+    /// When `code` last changed (RFC 3339, UTC).
+    pub since: String,
+    /// Seconds since the reason code last changed.
+    pub since_seconds: f64,
+    /// Whether the agent's main loop runs.
+    pub live: bool,
+    /// Whether the agent serves requests.
+    pub ready: bool,
+    /// Whether the agent is in a cluster.
+    pub formed: bool,
+    /// The state of each join source.
+    pub sources: Vec<SourceJson>,
+}
+
+/// The full response of `/v1/agent/why`: the fields of [`WhyJson`] plus the [`Details`]. This is a
+/// separate type because adding fields to the public [`WhyJson`] would be a breaking change.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct DetailedWhyJson {
+    code: String,
+    line: String,
+    meaning: String,
+    advice: String,
+    missing: Vec<String>,
+    since: String,
+    since_seconds: f64,
+    live: bool,
+    pub(crate) ready: bool,
+    formed: bool,
+    sources: Vec<DetailedSourceJson>,
+    /// The progress of the cluster bootstrap that this server is waiting for. Null on a client
+    /// agent. Also null once the cluster exists.
+    #[serde(default)]
+    founding: Option<FoundingJson>,
+}
+
+/// The status of one `retry_join` entry, including the addresses that it resolved to.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct DetailedSourceJson {
+    #[serde(flatten)]
+    status: SourceJson,
+    /// The result of the last successful address lookup for this `retry_join` entry; null if no
+    /// lookup has succeeded.
+    #[serde(default)]
+    found: Option<FoundJson>,
+}
+
+/// The progress of bootstrapping, as seen by a server that has no cluster yet.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct FoundingJson {
+    /// The number of servers that the bootstrap needs; null if `bootstrap_expect` is not set.
+    pub expect: Option<u32>,
+    /// Names of the servers that are ready to bootstrap, including this one.
+    pub here: Vec<String>,
+    /// The servers, addresses and `retry_join` entries that have not responded yet. The cluster
+    /// bootstrap is waiting for them.
+    pub silent: Vec<String>,
+    /// The server that leads the bootstrap attempt, or will lead it; null if there is none.
+    pub proposer: Option<String>,
+    /// The id that the cluster gets if the bootstrap succeeds; null if no id has been proposed yet.
+    pub cluster: Option<String>,
+}
+
+/// The status of a join source: a configured address, DNS name or discovery provider.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct SourceJson {
+    /// The `retry_join` entry as configured, with secrets redacted.
+    pub source: String,
+    /// What the agent is doing with this `retry_join` entry: `resolving`, `joining`, `waiting`,
+    /// `resting` or `ended`.
+    pub doing: String,
+    /// The number of join attempts since the agent last started looking for peers. It is 0 while
+    /// this `retry_join` entry is idle (`resting`).
+    pub attempt: u32,
+    /// Seconds since the current join attempt started; null if no attempt is running.
+    pub busy_seconds: Option<f64>,
+    /// A short code for why the last join attempt failed; empty if it did not fail.
+    pub code: String,
+    /// The full error message of the last failed join attempt.
+    pub error: String,
+    /// Addresses that responded and refused the join.
+    pub refused: Vec<RefusedJson>,
+    /// Seconds since a join through this `retry_join` entry last failed; null if no attempt has
+    /// failed.
+    pub failed_seconds_ago: Option<f64>,
+    /// Seconds until the agent tries this `retry_join` entry again; null if no retry is scheduled.
+    pub next_attempt_seconds: Option<f64>,
+}
+
+/// The result of the last successful address lookup for a `retry_join` entry. The format matches
+/// `quorate discover -json`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct FoundJson {
+    /// The number of addresses found for the `retry_join` entry. This agent's own address counts
+    /// too.
+    pub count: usize,
+    /// Whether every part of the address lookup succeeded. For example, this is false if one of
+    /// several cloud regions could not be queried.
+    pub complete: bool,
+    /// The failed parts of the lookup, such as cloud regions that could not be queried. At most 8
+    /// are listed.
+    pub gaps: Vec<GapJson>,
+    /// The addresses, at most 50.
+    pub addresses: Vec<String>,
+    /// Seconds since the lookup.
+    pub seconds_ago: f64,
+}
+
+/// A failed part of an address lookup, such as one cloud region that could not be queried.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct GapJson {
+    /// The name of the part that failed.
+    pub part: String,
+    /// The kind of error.
+    pub kind: String,
+    /// The complete error.
+    pub error: String,
+}
+
+/// A peer that was reachable but rejected the join.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RefusedJson {
+    /// The address.
+    pub address: String,
+    /// The reason code.
+    pub code: String,
+    /// The complete error.
+    pub error: String,
+}
+
+/// What one server reports about itself, in the response of `/v1/operator/why`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ServerWhyJson {
+    /// Its name.
+    pub node: String,
+    /// Its node id.
+    #[serde(rename = "ID")]
+    pub id: String,
+    /// The address of its server port.
+    pub address: String,
+    /// The reason code that says why the server is or is not ready; empty if the server did not
+    /// respond.
+    pub code: String,
+    /// One line that explains why the server is or is not ready, with specific names and counts.
+    /// Empty if the server did not respond.
+    pub line: String,
+    /// The node names, addresses or `retry_join` entries that are missing or that prevent
+    /// readiness.
+    pub missing: Vec<String>,
+    /// The reason that the server did not respond; empty if it responded.
+    pub error: String,
+}
+
+impl DetailedWhyJson {
+    pub(in crate::http) fn new(report: Report, details: Details) -> Self {
+        let why = WhyJson::from(report);
+        let mut listings = details.listings.into_iter();
+        let sources = why.sources.into_iter().map(|status| DetailedSourceJson {
+            status,
+            found: listings.next().flatten().map(FoundJson::from),
+        });
+        Self {
+            code: why.code,
+            line: why.line,
+            meaning: why.meaning,
+            advice: why.advice,
+            missing: why.missing,
+            since: why.since,
+            since_seconds: why.since_seconds,
+            live: why.live,
+            ready: why.ready,
+            formed: why.formed,
+            sources: sources.collect(),
+            founding: details.founding.map(FoundingJson::from),
+        }
+    }
+
+    /// Hashes this readiness report. A client passes the hash back as `?hash` to wait for the
+    /// report to change. Elapsed times and countdowns are not hashed, because they change
+    /// constantly.
+    pub(in crate::http) fn content_hash(&self) -> String {
+        let mut ageless = self.clone();
+        ageless.since_seconds = 0.0;
+        for source in &mut ageless.sources {
+            source.status.busy_seconds = None;
+            source.status.failed_seconds_ago = None;
+            source.status.next_attempt_seconds = None;
+            if let Some(found) = &mut source.found {
+                found.seconds_ago = 0.0;
+            }
+        }
+        let mut hasher = DefaultHasher::new();
+        format!("{ageless:?}").hash(&mut hasher);
+        format!("{:016x}", hasher.finish())
+    }
+}
+
+impl From<ServerWord> for ServerWhyJson {
+    fn from(server: ServerWord) -> Self {
+        let (said, error) = match server.said {
+            Ok(said) => (Some(said), String::new()),
+            Err(error) => (None, error),
+        };
+        let code = said.as_ref().map(|said| said.reason.code().to_owned());
+        let (line, missing) = said
+            .map(|said| (said.line, said.missing))
+            .unwrap_or_default();
+        Self {
+            node: server.name,
+            id: server.node_id.to_string(),
+            address: server.address.to_string(),
+            code: code.unwrap_or_default(),
+            line,
+            missing,
+            error,
+        }
+    }
+}
+
+impl From<Report> for WhyJson {
+    fn from(report: Report) -> Self {
+        let reason = report.said.reason;
+        Self {
+            code: reason.code().to_owned(),
+            meaning: reason.prose().to_owned(),
+            advice: reason.advice().to_owned(),
+            since: rfc3339(report.since_ms),
+            since_seconds: rounded(report.held.as_secs_f64()),
+            live: report.is_live,
+            ready: report.is_ready(),
+            formed: report.is_formed,
+            sources: report.sources.into_iter().map(SourceJson::from).collect(),
+            line: report.said.line,
+            missing: report.said.missing,
+        }
+    }
+}
+
+impl From<Source> for SourceJson {
+    fn from(source: Source) -> Self {
+        let code = source.failure.map(|reason| reason.code().to_owned());
+        Self {
+            source: source.name,
+            doing: source.doing.as_str().to_owned(),
+            attempt: source.attempt,
+            busy_seconds: source.busy_for.map(|busy| rounded(busy.as_secs_f64())),
+            code: code.unwrap_or_default(),
+            error: source.error,
+            refused: source.refused.into_iter().map(RefusedJson::from).collect(),
+            failed_seconds_ago: source.failed_ago.map(|ago| rounded(ago.as_secs_f64())),
+            next_attempt_seconds: source.next_in.map(|next| rounded(next.as_secs_f64())),
+        }
+    }
+}
+
+impl From<Founding> for FoundingJson {
+    fn from(founding: Founding) -> Self {
+        Self {
+            expect: founding.expect,
+            here: founding.here,
+            silent: founding.silent,
+            proposer: founding.proposer,
+            cluster: founding.cluster.map(|cluster| cluster.to_string()),
+        }
+    }
+}
+
+impl From<Listing> for FoundJson {
+    fn from(listing: Listing) -> Self {
+        Self {
+            count: listing.count,
+            complete: listing.is_complete,
+            gaps: listing.gaps.into_iter().map(GapJson::from).collect(),
+            addresses: listing.addresses,
+            seconds_ago: rounded(listing.ago.as_secs_f64()),
+        }
+    }
+}
+
+impl From<Gap> for GapJson {
+    fn from(gap: Gap) -> Self {
+        Self {
+            part: gap.part,
+            kind: gap.kind,
+            error: gap.error,
+        }
+    }
+}
+
+impl From<Refused> for RefusedJson {
+    fn from(refused: Refused) -> Self {
+        Self {
+            address: refused.address,
+            code: refused.reason.code().to_owned(),
+            error: refused.error,
+        }
+    }
+}
+
+/// Rounds to milliseconds.
+fn rounded(seconds: f64) -> f64 {
+    (seconds * 1_000.0).round() / 1_000.0
+}

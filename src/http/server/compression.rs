@@ -1,0 +1,64 @@
+//! Compresses responses with gzip if the client accepts that encoding. Go clients accept it by
+//! default.
+
+use std::io::Write as _;
+
+use axum::body::{Body, HttpBody as _, to_bytes};
+use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH};
+use axum::http::{HeaderMap, HeaderValue, Response};
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
+/// Minimum body size to compress, in bytes, as in Consul. A smaller body fits into one packet
+/// anyway.
+const BYTES_MIN: u64 = 1_400;
+
+/// Bodies up to this size are compressed on the async task. Compressing such a body should take
+/// about a millisecond. Larger bodies are compressed on the blocking thread pool.
+const INLINE_BYTES_MAX: usize = 64 << 10;
+
+/// Whether a client accepts gzip.
+pub(in crate::http) fn accepts_gzip(headers: &HeaderMap) -> bool {
+    let texts = headers.get_all(ACCEPT_ENCODING).iter();
+    let mut encodings = texts.flat_map(|text| text.to_str().unwrap_or_default().split(','));
+    encodings.any(|encoding| {
+        let (name, rest) = encoding.split_once(';').unwrap_or((encoding, ""));
+        let weight = rest.trim().strip_prefix("q=").map(str::parse::<f32>);
+        name.trim().eq_ignore_ascii_case("gzip") && weight != Some(Ok(0.0))
+    })
+}
+
+/// Compresses a response, unless it is small, streamed or already encoded.
+pub(in crate::http) async fn compress(response: Response<Body>) -> Response<Body> {
+    let is_long = response.body().size_hint().exact() >= Some(BYTES_MIN);
+    if !is_long || response.headers().contains_key(CONTENT_ENCODING) {
+        return response;
+    }
+    let (mut parts, body) = response.into_parts();
+    // `to_bytes` completes immediately, because the whole body is already in memory.
+    let Ok(whole) = to_bytes(body, usize::MAX).await else {
+        return Response::from_parts(parts, Body::empty());
+    };
+    let plain = whole.clone();
+    let compressed = if whole.len() > INLINE_BYTES_MAX {
+        let task = tokio::task::spawn_blocking(move || encode(&whole)).await;
+        task.ok().flatten()
+    } else {
+        encode(&whole)
+    };
+    let Some(compressed) = compressed else {
+        return Response::from_parts(parts, Body::from(plain));
+    };
+    parts.headers.remove(CONTENT_LENGTH);
+    let gzip = HeaderValue::from_static("gzip");
+    parts.headers.insert(CONTENT_ENCODING, gzip);
+    Response::from_parts(parts, Body::from(compressed))
+}
+
+/// Compresses at the fastest level, because the client is usually on the same host or network.
+fn encode(whole: &[u8]) -> Option<Bytes> {
+    let mut encoder = GzEncoder::new(Vec::with_capacity(whole.len() / 4), Compression::fast());
+    encoder.write_all(whole).ok()?;
+    Some(encoder.finish().ok()?.into())
+}

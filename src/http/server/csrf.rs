@@ -1,0 +1,106 @@
+//! Protection against cross-site request forgery (CSRF).
+//!
+//! A web page can make the browser send requests to any address that the user's machine can reach,
+//! such as an agent on loopback. The page cannot read the response, but a write would still take
+//! effect. Browsers send headers that identify a request's origin. Other clients do not, so this
+//! protection does not affect them.
+
+use axum::http::{HeaderMap, Method, header};
+
+use crate::http::server::reply::Refusal;
+
+/// The header in which a browser states whether a request is cross-origin. Browsers send it only to
+/// loopback and HTTPS addresses. Web pages cannot forge it.
+const SITE: &str = "sec-fetch-site";
+
+/// The built-in web UI sends this header to identify its requests. A cross-origin page cannot send
+/// the header, because the browser would require a CORS preflight that the agent does not approve.
+const REQUESTED_WITH: &str = "x-requested-with";
+
+/// Rejects cross-origin writes from browsers.
+///
+/// A different port on the same host counts as a different origin.
+///
+/// If a proxy rewrites `Host`, even requests from the built-in web UI look cross-origin. Those
+/// requests are still accepted, because the UI sends `X-Requested-With`.
+pub(in crate::http) fn reject_cross_origin(
+    method: &Method,
+    headers: &HeaderMap,
+) -> Result<(), Refusal> {
+    let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+    let is_same_origin = match text(SITE) {
+        Some(site) => matches!(site, "same-origin" | "none"),
+        None => headers.get(header::ORIGIN).is_none_or(|origin| {
+            let host = headers.get(header::HOST);
+            headers.contains_key(REQUESTED_WITH)
+                || host.is_some_and(|host| matches_host(origin.as_bytes(), host.as_bytes()))
+        }),
+    };
+    if is_same_origin || method.is_safe() {
+        return Ok(());
+    }
+    Err(Refusal::forbidden(
+        "Cross-origin write requests are not allowed",
+    ))
+}
+
+/// Whether an `Origin` header (`http://name:port`) matches a `Host` header (`name:port`).
+fn matches_host(origin: &[u8], host: &[u8]) -> bool {
+    let name = origin
+        .strip_prefix(b"http://")
+        .or_else(|| origin.strip_prefix(b"https://"));
+    name.is_some_and(|name| name.eq_ignore_ascii_case(host))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_refused(method: &Method, headers: &[(&'static str, &str)]) -> bool {
+        let headers = headers
+            .iter()
+            .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+        reject_cross_origin(method, &headers.collect()).is_err()
+    }
+
+    #[test]
+    fn a_write_of_a_foreign_page_is_refused_and_one_of_a_program_or_the_own_page_is_not() {
+        let host = ("host", "agent.test:8500");
+        for (headers, refused) in [
+            (vec![host], false),
+            (vec![host, ("sec-fetch-site", "same-origin")], false),
+            // An address that the user typed.
+            (vec![host, ("sec-fetch-site", "none")], false),
+            (vec![host, ("sec-fetch-site", "cross-site")], true),
+            (vec![host, ("sec-fetch-site", "same-site")], true),
+            (
+                vec![
+                    host,
+                    ("sec-fetch-site", "cross-site"),
+                    ("x-requested-with", "a"),
+                ],
+                true,
+            ),
+            (vec![host, ("origin", "http://agent.test:8500")], false),
+            (vec![host, ("origin", "https://AGENT.test:8500")], false),
+            (vec![host, ("origin", "http://agent.test")], true),
+            (vec![host, ("origin", "http://other.test:8500")], true),
+            (vec![host, ("origin", "null")], true),
+            (vec![("origin", "http://agent.test:8500")], true),
+            // The agent's own page behind a proxy that changes the host.
+            (
+                vec![
+                    host,
+                    ("origin", "https://proxy.test"),
+                    ("x-requested-with", "quorate"),
+                ],
+                false,
+            ),
+        ] {
+            for method in [Method::POST, Method::PUT, Method::DELETE] {
+                assert_eq!(is_refused(&method, &headers), refused, "{headers:?}");
+            }
+            assert!(!is_refused(&Method::GET, &headers), "{headers:?}");
+        }
+    }
+}

@@ -1,0 +1,303 @@
+//! Routes requests to their handlers, and does the work that all endpoints share: checking the
+//! method, the query parameters and the datacenter, and adding the common response headers.
+//!
+//! Some of Consul's query parameters are not implemented. A request that uses one is rejected,
+//! because ignoring the parameter would give a wrong response. Parameters that Consul ignores are
+//! ignored here too.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::header::{ALLOW, VARY, X_CONTENT_TYPE_OPTIONS};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response};
+use futures_util::future::{BoxFuture, ready};
+use futures_util::{FutureExt as _, TryFutureExt as _};
+use tokio::sync::Mutex;
+use tokio_util::sync::CancellationToken;
+use tracing::debug;
+
+use crate::http::cache::Cache;
+use crate::http::node::{Consistency, Found, Node, Read};
+use crate::http::server::compression;
+use crate::http::server::csrf::reject_cross_origin;
+use crate::http::server::endpoints::{ENDPOINTS, Endpoint};
+use crate::http::server::listener::Origin;
+use crate::http::server::reply::{Refusal, Reply};
+use crate::http::server::request::{ApiRequest, Params, decode_path, is_printable};
+use crate::http::server::rules::Rules;
+use crate::http::ui::Page;
+use crate::services::Services;
+use crate::types::Announcement;
+
+/// A cheaply cloneable handle to the state that all handlers share.
+#[derive(Clone)]
+pub(in crate::http) struct Context(Arc<Shared>);
+
+impl Deref for Context {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.0
+    }
+}
+
+/// The contents of a [`Context`].
+pub(in crate::http) struct Shared {
+    /// The agent.
+    pub(in crate::http) node: Arc<dyn Node>,
+    /// A copy of this agent's gossip metadata, taken at startup. Use it only for the node name and
+    /// datacenter, because those two never change. The copy avoids calls to [`Node::own`], a slow
+    /// method that serialises every setting.
+    pub(in crate::http) own: Announcement,
+    /// Held while a `?filter` is evaluated, so that concurrent filters cannot occupy every CPU.
+    pub(in crate::http) filtering: Mutex<()>,
+    /// Held while a snapshot is restored.
+    pub(in crate::http) restoring: Arc<Mutex<()>>,
+    /// Cached results for requests with `?cached`.
+    pub(in crate::http) cache: Arc<Cache>,
+    /// The settings of the API.
+    pub(in crate::http) rules: Rules,
+    page: Page,
+    /// Cancelled when the agent is about to stop.
+    stopping: CancellationToken,
+}
+
+impl Context {
+    /// Creates the handlers' shared state. Cancel `stopping` when the agent is about to stop.
+    pub(in crate::http) fn new(node: Arc<dyn Node>, stopping: CancellationToken) -> Self {
+        let own = node.own().says;
+        Self(Arc::new(Shared {
+            page: Page::new(&node.ui(), own.datacenter.as_str()),
+            rules: Rules::new(node.http()),
+            node,
+            own,
+            filtering: Mutex::default(),
+            restoring: Arc::default(),
+            cache: Arc::default(),
+            stopping,
+        }))
+    }
+
+    /// Handles a request, adds the common headers, and compresses the response if the client
+    /// accepts gzip.
+    ///
+    /// This is not an `async fn`, because that would keep `request` in the returned future. A
+    /// blocking query would then hold that memory for minutes.
+    pub(in crate::http) fn answer(
+        &self,
+        request: Request,
+        origin: Origin,
+    ) -> impl Future<Output = Response<Body>> {
+        let accepts_gzip = compression::accepts_gzip(request.headers());
+        let answering = if let Some(endpoint) = endpoint_of(request.uri().path()) {
+            serve(endpoint, self, request, origin)
+        } else {
+            let page = self.page.answer(&request);
+            ready(page.unwrap_or_else(|| unknown(request.uri().path()))).boxed()
+        };
+        async move {
+            let mut answer = answering.await;
+            self.rules.add_headers(&mut answer);
+            let answer = with_common_headers(answer);
+            if accepts_gzip {
+                Box::pin(compression::compress(answer)).await
+            } else {
+                answer
+            }
+        }
+    }
+
+    /// Like [`Self::read`], but limits how old the result of a stale read may be. If the responding
+    /// server has not heard from the leader within `max_stale`, the read is repeated on the leader.
+    pub(in crate::http) fn read_with_max_stale(
+        &self,
+        read: Read,
+        max_stale: Option<Duration>,
+    ) -> impl Future<Output = Result<Found, Refusal>> {
+        let Some(max) = max_stale.filter(|_| read.consistency == Consistency::Stale) else {
+            return self.read(read).left_future();
+        };
+        let reading = async move {
+            let found = self.read(read.clone()).await?;
+            if Duration::from_millis(found.last_contact_ms) <= max {
+                return Ok(found);
+            }
+            self.read(Read {
+                consistency: Consistency::Default,
+                min_index: None,
+                ..read
+            })
+            .await
+        };
+        Box::pin(reading).right_future()
+    }
+
+    /// Performs a read. A blocking query fails as soon as the agent starts to shut down, so that it
+    /// does not delay the shutdown.
+    pub(in crate::http) fn read(&self, read: Read) -> impl Future<Output = Result<Found, Refusal>> {
+        let is_blocking = read.min_index.is_some();
+        let reading = self.node.read(read);
+        async move {
+            if !is_blocking {
+                return Ok(reading.await?);
+            }
+            Ok(self.unless_stopping(reading).await??)
+        }
+    }
+
+    /// Awaits `waiting`. Fails with status 503 if the agent starts to shut down first.
+    pub(in crate::http) async fn unless_stopping<T>(
+        &self,
+        waiting: impl Future<Output = T>,
+    ) -> Result<T, Refusal> {
+        let ended = self.stopping.run_until_cancelled(waiting).await;
+        ended.ok_or_else(Refusal::stopping)
+    }
+
+    /// The services and checks of the agent.
+    pub(in crate::http) fn services(&self) -> Result<&Services, Refusal> {
+        let missing = || Refusal::failed("this agent does not support services");
+        self.node.services().ok_or_else(missing)
+    }
+}
+
+/// Finds the endpoint for a path. The longest match wins.
+fn endpoint_of(path: &str) -> Option<&'static Endpoint> {
+    let matching = ENDPOINTS.iter().filter(|endpoint| {
+        let rest = path.strip_prefix(endpoint.path);
+        rest.is_some_and(|rest| rest.is_empty() || endpoint.path.ends_with('/'))
+    });
+    matching.max_by_key(|endpoint| endpoint.path.len())
+}
+
+/// The response for an unknown path.
+fn unknown(path: &str) -> Response<Body> {
+    let text = match path {
+        "/" => return Reply::text("Quorate agent: the API is at /v1/").into_response(),
+        _ if path.starts_with("/v1/") => "Invalid URL path: not a recognized HTTP API endpoint",
+        _ => {
+            "Invalid URL path: if attempting to use the HTTP API, ensure the path starts with '/v1/'"
+        }
+    };
+    Refusal::not_found(text).into_response()
+}
+
+fn serve(
+    endpoint: &Endpoint,
+    context: &Context,
+    request: Request,
+    origin: Origin,
+) -> BoxFuture<'static, Response<Body>> {
+    let at_once = |response| ready(response).boxed();
+    let Some(path) = decode_path(request.uri().path()).filter(|path| is_printable(path)) else {
+        return at_once(Refusal::bad("").into_response());
+    };
+    if let Err(refusal) = context.rules.check_path(&path) {
+        return at_once(refusal.into_response());
+    }
+    let method = request.method().clone();
+    if method == Method::OPTIONS {
+        return at_once(with_allow(endpoint, Reply::empty().into_response()));
+    }
+    if !endpoint.methods.contains(&method) {
+        let refusal = Refusal::not_allowed(format!("method {method} not allowed"));
+        return at_once(with_allow(endpoint, refusal.into_response()));
+    }
+    let replying = match check(endpoint, context, &request, origin) {
+        Ok(params) => {
+            let rest = path.strip_prefix(endpoint.path).unwrap_or_default();
+            let request = ApiRequest::new(request, rest.to_owned(), params, rand::random());
+            endpoint.handler.call(context.clone(), request)
+        }
+        Err(refusal) => ready(Err(refusal)).boxed(),
+    };
+    let refuse = move |refusal: Refusal| {
+        // Log only the path, because the query string may contain a secret `?token`.
+        debug!(%method, path, error = %refusal, "http request refused");
+        refusal.into_response()
+    };
+    replying
+        .map_ok_or_else(refuse, Reply::into_response)
+        .boxed()
+}
+
+/// Validates a request and returns its query parameters. Fails if the request is a forbidden write,
+/// uses an unsupported parameter, or names another datacenter.
+fn check(
+    endpoint: &Endpoint,
+    context: &Context,
+    request: &Request,
+    origin: Origin,
+) -> Result<Params, Refusal> {
+    context.rules.check_write(request.method(), origin)?;
+    reject_cross_origin(request.method(), request.headers())?;
+    let params = Params::new(request.uri()).with_defaults(&context.rules.config, endpoint.path);
+    refuse_enterprise(&params, request.headers())?;
+    for parameter in endpoint.refuses {
+        let asked = params.value(parameter.name);
+        if asked.is_some_and(|value| !parameter.harmless.contains(&value)) {
+            return Err(Refusal::unsupported(parameter.name, parameter.why));
+        }
+    }
+    let datacenter = params
+        .non_empty("datacenter")
+        .or_else(|| params.non_empty("dc"));
+    match datacenter {
+        Some(name) if endpoint.checks_datacenter && context.own.datacenter.as_str() != name => {
+            Err(Refusal::failed("No path to datacenter"))
+        }
+        _ => Ok(params),
+    }
+}
+
+/// Rejects namespaces and partitions, with the error messages of Consul's community edition.
+fn refuse_enterprise(params: &Params, headers: &HeaderMap) -> Result<(), Refusal> {
+    let features = [
+        (
+            "ns",
+            "X-Consul-Namespace",
+            "Namespaces are a Consul Enterprise feature",
+        ),
+        (
+            "partition",
+            "X-Consul-Partition",
+            "Partitions are a Consul Enterprise feature",
+        ),
+    ];
+    for (name, header, why) in features {
+        if params.non_empty(name).is_some() {
+            let text = format!("Invalid query parameter: {name:?} - {why}");
+            return Err(Refusal::bad(text));
+        }
+        if headers.get(header).is_some_and(|value| !value.is_empty()) {
+            return Err(Refusal::bad(format!("Invalid header: {header:?} - {why}")));
+        }
+    }
+    Ok(())
+}
+
+fn with_allow(endpoint: &Endpoint, mut response: Response<Body>) -> Response<Body> {
+    let mut methods = vec!["OPTIONS"];
+    methods.extend(endpoint.methods.iter().map(Method::as_str));
+    if let Ok(methods) = HeaderValue::from_str(&methods.join(",")) {
+        response.headers_mut().insert(ALLOW, methods);
+    }
+    response
+}
+
+/// Adds the headers that every response carries. The ACL policy is always `allow`, because ACLs are
+/// not supported.
+fn with_common_headers(mut response: Response<Body>) -> Response<Body> {
+    const POLICY: HeaderName = HeaderName::from_static("x-consul-default-acl-policy");
+    let headers = response.headers_mut();
+    headers.insert(POLICY, HeaderValue::from_static("allow"));
+    // The configured `response_headers` may already include `Vary: Origin`, so append to that
+    // header instead of replacing it.
+    headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));
+    // Stop browsers from guessing that user data, such as a KV value, is HTML.
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
+}

@@ -1,0 +1,131 @@
+//! The listeners of the API: TCP ports and unix sockets, with or without TLS.
+
+use std::io;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use tokio::time::timeout;
+use tracing::debug;
+
+use crate::host::Stream;
+use crate::tls::{TLS_FIRST_BYTE, Tls, linger};
+
+/// The response to a plaintext request on a TLS port. Go's HTTP server sends the same response.
+const PLAINTEXT_REJECTION: &[u8] =
+    b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n";
+
+/// A TCP or unix socket listener for the HTTP API, with optional TLS.
+#[derive(Debug)]
+pub struct Listener {
+    socket: Socket,
+    tls: Option<Tls>,
+}
+
+#[derive(Debug)]
+enum Socket {
+    Tcp(TcpListener),
+    Unix(UnixListener),
+}
+
+/// The client's IP address; `None` for unix sockets and in-process requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::http) struct Origin(pub(in crate::http) Option<IpAddr>);
+
+/// An accepted connection.
+#[derive(Debug)]
+pub(in crate::http) enum Connection {
+    Tcp(TcpStream),
+    Unix(UnixStream),
+}
+
+impl From<TcpListener> for Listener {
+    fn from(listener: TcpListener) -> Self {
+        Self {
+            socket: Socket::Tcp(listener),
+            tls: None,
+        }
+    }
+}
+
+impl From<UnixListener> for Listener {
+    fn from(listener: UnixListener) -> Self {
+        Self {
+            socket: Socket::Unix(listener),
+            tls: None,
+        }
+    }
+}
+
+impl Listener {
+    /// Enables TLS. Each new connection uses the most recently loaded certificates.
+    #[must_use]
+    pub fn with_tls(self, tls: Tls) -> Self {
+        Self {
+            tls: Some(tls),
+            ..self
+        }
+    }
+
+    /// The TLS configuration, if TLS is enabled.
+    pub(in crate::http) const fn tls(&self) -> Option<&Tls> {
+        self.tls.as_ref()
+    }
+
+    /// Accepts the next connection, and returns the client's address. Cancel safe.
+    pub(in crate::http) async fn accept(&self) -> io::Result<(Connection, Origin)> {
+        match &self.socket {
+            Socket::Tcp(listener) => {
+                let (stream, from) = listener.accept().await?;
+                if let Err(error) = stream.set_nodelay(true) {
+                    debug!(%error, "cannot set TCP_NODELAY on an http connection");
+                }
+                Ok((Connection::Tcp(stream), Origin(Some(from.ip()))))
+            }
+            Socket::Unix(listener) => {
+                let (stream, _unnamed) = listener.accept().await?;
+                Ok((Connection::Unix(stream), Origin(None)))
+            }
+        }
+    }
+}
+
+impl Connection {
+    /// Tries to write a short message without blocking, and ignores errors. This is meant for a
+    /// newly accepted connection, because its send buffer is still empty.
+    pub(in crate::http) fn try_send(&self, message: &[u8]) {
+        drop(match self {
+            Self::Tcp(stream) => stream.try_write(message),
+            Self::Unix(stream) => stream.try_write(message),
+        });
+    }
+
+    pub(in crate::http) fn into_stream(self) -> Stream {
+        match self {
+            Self::Tcp(stream) => Box::new(stream),
+            Self::Unix(stream) => Box::new(stream),
+        }
+    }
+
+    /// Performs the TLS handshake. Returns `None` on failure or timeout.
+    pub(in crate::http) async fn handshake(
+        self,
+        tls: &Tls,
+        time_limit: Duration,
+    ) -> Option<Stream> {
+        let mut stream = self.into_stream();
+        let handshake = async {
+            let first = stream.read_u8().await.ok()?;
+            if first != TLS_FIRST_BYTE {
+                stream.write_all(PLAINTEXT_REJECTION).await.ok()?;
+                linger(&mut stream).await;
+                return None;
+            }
+            let accepted = tls.accept(stream).await;
+            let accepted = accepted.inspect_err(|fault| debug!(%fault, "https connection refused"));
+            accepted.ok()
+        };
+        Some(timeout(time_limit, handshake).await.ok()??.stream)
+    }
+}

@@ -1,0 +1,356 @@
+//! The HTTP server, which accepts connections and serves the API until shutdown.
+//!
+//! The server limits the number of connections, both in total and per client address. Request
+//! headers have a size limit and a timeout; the `request` module enforces the limits for bodies.
+//! Graceful shutdown has a timeout too.
+//!
+//! Only HTTP/1 is supported, because an idle HTTP/2 connection would never time out.
+
+pub(super) mod compression;
+pub(super) mod csrf;
+pub(super) mod endpoint;
+pub(super) mod endpoints;
+pub(super) mod in_process;
+pub(super) mod listener;
+pub(super) mod reply;
+pub(super) mod request;
+pub(super) mod rules;
+
+use std::collections::HashMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::{Request, Response};
+use futures_util::FutureExt as _;
+use hyper::server::conn::http1::Builder;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::TcpListener;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, warn};
+
+use crate::host::{Refused, Stream, descriptor_share, lock, propagate_panic};
+use crate::http::node::Node;
+use crate::http::server::endpoint::Context;
+use crate::http::server::listener::{Connection, Listener, Origin};
+use crate::tls::Tls;
+
+/// Maximum number of open HTTP connections. New connections beyond the limit are closed. The limit
+/// is also capped at a third of the process's file descriptor limit.
+///
+/// The number is high because each blocking query holds a connection, and a proxy may watch
+/// thousands of services.
+const CONNECTIONS_MAX: usize = 50_000;
+
+/// Maximum size of the request line and headers in bytes; enough for a long percent-encoded key.
+const HEAD_BYTES_MAX: usize = 64 * 1024;
+
+/// How long to wait for a request's headers. This also limits how long a connection may stay idle.
+///
+/// Go and reqwest clients close idle connections after 90 s. The server waits longer, so that a
+/// client does not send a request on a connection that the server has just closed.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(100);
+
+/// How long in-flight requests may keep running at shutdown. This is long enough for a write to
+/// finish, but short enough that a service manager such as systemd does not kill the agent first.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Backoff after `accept` fails. Such a failure usually means that file descriptors are exhausted.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+
+/// The response that Consul sends when a client has too many connections.
+const TOO_MANY: &[u8] = b"HTTP/1.1 429 Too Many Requests\r\nConnection: close\r\n\
+    Content-Type: text/plain\r\nContent-Length: 38\r\n\r\ntoo many connections from this address";
+
+/// Serves the HTTP API of an agent until `stop` is ready.
+///
+/// The server then stops accepting connections, fails blocking queries with 503 immediately, and
+/// gives other requests 5 seconds to finish. Returns when the last connection is closed.
+///
+/// # Panics
+/// When an endpoint panics.
+///
+/// # Cancel safety
+/// Dropping the future closes the listener and all connections immediately. A `leave` in progress
+/// still runs to completion.
+pub async fn serve(listener: TcpListener, node: Arc<dyn Node>, stop: impl Future<Output = ()>) {
+    Api::new(node).serve(listener.into(), stop).await;
+}
+
+/// The HTTP API server of an agent. Clone it to serve several listeners. All clones share the
+/// connection limits and shut down together.
+#[derive(Clone)]
+pub struct Api {
+    context: Context,
+    stopping: CancellationToken,
+    slots: Arc<Semaphore>,
+    clients: Arc<Clients>,
+}
+
+impl fmt::Debug for Api {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Api")
+            .field("clients", &self.clients)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Api {
+    /// Creates the API of an agent.
+    pub fn new(node: Arc<dyn Node>) -> Self {
+        let stopping = CancellationToken::new();
+        Self {
+            context: Context::new(node, stopping.clone()),
+            stopping,
+            slots: Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptor_share()))),
+            clients: Arc::default(),
+        }
+    }
+
+    /// Serves the HTTP API on `listener` until `stop` completes. See [`serve`] for how shutdown
+    /// works.
+    ///
+    /// # Panics
+    /// If an endpoint panics.
+    pub async fn serve(self, listener: Listener, stop: impl Future<Output = ()>) {
+        let mut connections = JoinSet::new();
+        {
+            let accepting = self.accept(&listener, &mut connections);
+            tokio::select! {
+                () = accepting => {}
+                () = stop => {}
+            }
+        }
+        drop(listener);
+        self.stopping.cancel();
+        let ending = async {
+            while let Some(ended) = connections.join_next().await {
+                propagate_panic(ended);
+            }
+        };
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, ending)
+            .await
+            .is_err()
+        {
+            warn!(
+                count = connections.len(),
+                "closed connections with unfinished http requests"
+            );
+        }
+        connections.shutdown().await;
+    }
+
+    /// Runs the accept loop, which never returns. Connections that exceed a connection limit are
+    /// closed.
+    async fn accept(&self, listener: &Listener, connections: &mut JoinSet<()>) {
+        let (mut refused, mut over_limit) = (Refused::default(), Refused::default());
+        loop {
+            let accepted = tokio::select! {
+                Some(ended) = connections.join_next() => {
+                    propagate_panic(ended);
+                    continue;
+                }
+                accepted = listener.accept() => accepted,
+            };
+            let (connection, origin) = match accepted {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    if let Some(count) = refused.tell() {
+                        warn!(%error, count, "http accept failed");
+                    }
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
+                    continue;
+                }
+            };
+            let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
+                if let Some(count) = over_limit.tell() {
+                    let addr = origin.0.map(tracing::field::display);
+                    warn!(addr, count, "http connections rejected: limit reached");
+                }
+                continue;
+            };
+            let is_plain = listener.tls().is_none();
+            let Some(permits) = self.admit(slot, &connection, origin, is_plain) else {
+                continue;
+            };
+            let (api, tls) = (self.clone(), listener.tls().cloned());
+            connections.spawn(async move {
+                api.serve_connection(connection, tls, origin).await;
+                drop(permits);
+            });
+        }
+    }
+
+    /// Serves one connection. If the connection uses TLS, performs the handshake first.
+    async fn serve_connection(self, connection: Connection, tls: Option<Tls>, origin: Origin) {
+        let stream = match tls {
+            None => Some(connection.into_stream()),
+            Some(tls) => {
+                let timeout = self.context.node.http().handshake_within;
+                // Box the handshake future, so that its 4 KiB are freed when it completes rather
+                // than when the connection closes.
+                Box::pin(connection.handshake(&tls, timeout)).await
+            }
+        };
+        if let Some(stream) = stream {
+            self.serve_http(stream, origin).await;
+        }
+    }
+
+    /// Checks a new connection against the per-client connection limit. Returns the permits that
+    /// must be held while the connection is served, or `None` if the client has too many
+    /// connections. Unix socket clients have no IP address and are exempt.
+    fn admit(
+        &self,
+        slot: OwnedSemaphorePermit,
+        connection: &Connection,
+        origin: Origin,
+        is_plain: bool,
+    ) -> Option<(OwnedSemaphorePermit, Option<ClientPermit>)> {
+        let Some(client) = origin.0 else {
+            return Some((slot, None));
+        };
+        let max = self.context.node.http().max_conns_per_client;
+        let Some(permit) = Clients::try_acquire(&self.clients, client, max) else {
+            debug!(addr = %client, "http connection rejected: per-client limit reached");
+            if is_plain {
+                connection.try_send(TOO_MANY);
+            }
+            return None;
+        };
+        Some((slot, Some(permit)))
+    }
+
+    /// Serves HTTP requests on an established stream.
+    async fn serve_http(&self, stream: Stream, origin: Origin) {
+        let mut builder = Builder::new();
+        builder
+            .timer(TokioTimer::new())
+            .header_read_timeout(HEADER_TIMEOUT)
+            .max_buf_size(HEAD_BYTES_MAX)
+            // Capitalise header names as Go does, because scripts match them case-sensitively.
+            .title_case_headers(true);
+        let service = service_fn(|request: Request<hyper::body::Incoming>| {
+            let answer = self.context.answer(request.map(Body::new), origin);
+            answer.never_error()
+        });
+        let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+        let ended = tokio::select! {
+            ended = connection.as_mut() => ended,
+            () = self.stopping.cancelled() => {
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
+        };
+        if let Err(error) = ended {
+            debug!(%error, "http connection failed");
+        }
+    }
+
+    /// Handles an in-process request from another part of the agent.
+    pub(super) async fn answer(&self, request: Request<Body>) -> Response<Body> {
+        self.context.answer(request, Origin(None)).await
+    }
+}
+
+/// Counts the connections of each client address.
+#[derive(Debug, Default)]
+struct Clients {
+    counts: Mutex<HashMap<IpAddr, usize>>,
+}
+
+impl Clients {
+    fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
+        lock(&self.counts)
+    }
+
+    /// Acquires a permit for one connection from `client`. Returns `None` if the client already has
+    /// `max` connections. A `max` of 0 means no limit.
+    fn try_acquire(clients: &Arc<Self>, client: IpAddr, max: usize) -> Option<ClientPermit> {
+        let mut counts = clients.lock();
+        let count = counts.entry(client).or_default();
+        if max > 0 && *count >= max {
+            return None;
+        }
+        *count += 1;
+        Some(ClientPermit {
+            clients: Arc::clone(clients),
+            client,
+        })
+    }
+}
+
+/// A permit for one connection. It counts against the client's connection limit until it is
+/// dropped.
+#[derive(Debug)]
+struct ClientPermit {
+    clients: Arc<Clients>,
+    client: IpAddr,
+}
+
+impl Drop for ClientPermit {
+    fn drop(&mut self) {
+        let mut counts = self.clients.lock();
+        if let Some(count) = counts.get_mut(&self.client) {
+            *count = count.saturating_sub(1);
+            if *count == 0 {
+                counts.remove(&self.client);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpStream;
+
+    use super::*;
+    use crate::http::fake::FakeNode;
+
+    #[tokio::test]
+    async fn a_connection_above_the_bound_is_closed_and_those_below_are_served() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap();
+        let api = Api {
+            slots: Arc::new(Semaphore::new(1)),
+            ..Api::new(Arc::new(FakeNode::default()))
+        };
+        let asking = async {
+            let mut within = TcpStream::connect(addr).await.unwrap();
+            let mut above = TcpStream::connect(addr).await.unwrap();
+            assert_eq!(above.read(&mut [0; 12]).await.unwrap(), 0);
+            let request = b"GET /v1/status/leader HTTP/1.1\r\nHost: a\r\n\r\n";
+            within.write_all(request).await.unwrap();
+            let mut answer = [0; 12];
+            within.read_exact(&mut answer).await.unwrap();
+            assert_eq!(&answer, b"HTTP/1.1 200");
+        };
+        let (listener, mut connections) = (Listener::from(listener), JoinSet::new());
+        tokio::select! {
+            () = api.accept(&listener, &mut connections) => {}
+            asked = tokio::time::timeout(HEADER_TIMEOUT / 2, asking) => asked.unwrap(),
+        }
+    }
+
+    #[test]
+    fn a_connection_that_goes_makes_room_for_one_of_its_address() {
+        let clients = Arc::new(Clients::default());
+        let [ip, other] = [[192, 0, 2, 1], [192, 0, 2, 2]].map(IpAddr::from);
+        let permit = |ip| Clients::try_acquire(&clients, ip, 200);
+        let mut permits: Vec<ClientPermit> = std::iter::from_fn(|| permit(ip)).collect();
+        assert_eq!(permits.len(), 200);
+        assert!(permit(other).is_some());
+        assert!(Clients::try_acquire(&clients, ip, 0).is_some());
+        drop(permits.pop());
+        assert!(permit(ip).is_some());
+        drop(permits);
+        assert!(clients.counts.lock().unwrap().is_empty());
+    }
+}

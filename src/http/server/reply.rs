@@ -1,0 +1,396 @@
+//! Handler replies, and the mapping from errors to HTTP status codes and messages.
+//!
+//! Error bodies are plain text and follow Consul's wording. This module does not redact messages,
+//! so code that creates an error must leave secrets out.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::header::{AGE, CONTENT_TYPE, HeaderName};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::Response;
+use bytes::Bytes;
+use serde::Serialize;
+use serde_json::ser::{PrettyFormatter, Serializer};
+
+use crate::definition::DefinitionError;
+use crate::http::node::{Consistency, Found, NodeError};
+use crate::http::server::request::{BodyLimit, Params};
+use crate::services::ServicesError;
+use crate::types::LooseError;
+
+/// The content type of text responses. They may contain user data, so they must not be served as
+/// HTML: a browser would run any scripts in that data.
+const TEXT: HeaderValue = HeaderValue::from_static("text/plain");
+/// The content type that Consul uses for JSON.
+const JSON: HeaderValue = HeaderValue::from_static("application/json");
+
+const X_CONSUL_REASON: HeaderName = HeaderName::from_static("x-consul-reason");
+const X_CONSUL_INDEX: HeaderName = HeaderName::from_static("x-consul-index");
+const X_CONSUL_KNOWN_LEADER: HeaderName = HeaderName::from_static("x-consul-knownleader");
+const X_CONSUL_LAST_CONTACT: HeaderName = HeaderName::from_static("x-consul-lastcontact");
+const X_CONSUL_CONSISTENCY: HeaderName = HeaderName::from_static("x-consul-effective-consistency");
+
+/// Initial capacities, large enough that a small response needs no reallocation.
+const HEADERS_CAPACITY: usize = 12;
+const BODY_CAPACITY: usize = 512;
+
+pub(in crate::http) type HandlerResult = Result<Reply, Refusal>;
+
+/// An HTTP error response. `text` is the body, and `reason` is the `X-Consul-Reason` header.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub(in crate::http) struct Refusal {
+    status: StatusCode,
+    text: String,
+    reason: Option<&'static str>,
+}
+
+impl Refusal {
+    /// 400: the request is invalid.
+    pub(in crate::http) fn bad(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, text)
+    }
+
+    /// 400: the body is invalid.
+    pub(in crate::http) fn decode(error: &dyn std::fmt::Display) -> Self {
+        Self::bad(format!("Request decode failed: {error}"))
+    }
+
+    /// Prepends `what` to the message.
+    pub(in crate::http) fn with_prefix(self, what: &str) -> Self {
+        Self {
+            text: format!("{what}: {}", self.text),
+            ..self
+        }
+    }
+
+    /// 401: ACLs are not supported.
+    pub(in crate::http) fn no_acls() -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, "ACL support disabled")
+    }
+
+    /// 401: `disable_coordinates` is set.
+    pub(in crate::http) fn no_coordinates() -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, "Coordinate support disabled")
+    }
+
+    /// 413 with a custom message.
+    pub(in crate::http) fn too_many(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::PAYLOAD_TOO_LARGE, text)
+    }
+
+    /// 400: the request uses a Consul feature that Quorate does not support.
+    pub(in crate::http) fn unsupported(name: &str, why: &str) -> Self {
+        let text = format!("Unsupported query parameter: {name:?} - {why}");
+        Self {
+            reason: Some("unsupported-parameter"),
+            ..Self::bad(text)
+        }
+    }
+
+    /// 403: the client is not allowed to make this request.
+    pub(in crate::http) fn forbidden(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::FORBIDDEN, text)
+    }
+
+    /// 404 with a message.
+    pub(in crate::http) fn not_found(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, text)
+    }
+
+    /// 500: the request is valid, but could not be served.
+    pub(in crate::http) fn failed(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+    }
+
+    /// 500: the state machine returned the wrong kind of result for the query.
+    pub(in crate::http) fn mismatch() -> Self {
+        Self::failed("the result does not match the query")
+    }
+
+    /// 405. The caller adds the allowed methods.
+    pub(in crate::http) fn not_allowed(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::METHOD_NOT_ALLOWED, text)
+    }
+
+    /// 408: the body did not arrive in time.
+    pub(in crate::http) fn slow() -> Self {
+        Self::new(
+            StatusCode::REQUEST_TIMEOUT,
+            "Timed out reading the request body",
+        )
+    }
+
+    /// 413: the body is too large. `len` is its `Content-Length`, if known.
+    pub(in crate::http) fn too_large(len: Option<u64>, limit: BodyLimit) -> Self {
+        let len = len.map_or_else(String::new, |len| format!("({len} bytes)"));
+        Self::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!(
+                "Request body{len} too large, max size: {} bytes. See \
+                 https://developer.hashicorp.com/docs/agent/config/config-files#{}.",
+                limit.max, limit.setting
+            ),
+        )
+    }
+
+    /// 503: the agent is shutting down and no longer serves blocking queries.
+    pub(in crate::http) fn stopping() -> Self {
+        Self {
+            reason: Some("stopping"),
+            ..Self::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "The agent is stopping; retry with another agent",
+            )
+        }
+    }
+
+    fn new(status: StatusCode, text: impl Into<String>) -> Self {
+        Self {
+            status,
+            text: text.into(),
+            reason: None,
+        }
+    }
+
+    /// The HTTP response.
+    pub(in crate::http) fn into_response(self) -> Response {
+        let mut response = Response::new(Body::from(self.text));
+        *response.status_mut() = self.status;
+        response.headers_mut().insert(CONTENT_TYPE, TEXT);
+        if let Some(reason) = self.reason {
+            let reason = HeaderValue::from_static(reason);
+            response.headers_mut().insert(X_CONSUL_REASON, reason);
+        }
+        response
+    }
+}
+
+impl From<NodeError> for Refusal {
+    /// Maps an agent error to an HTTP error. An invalid request gets status 400. As in Consul,
+    /// everything else gets 500, even a request that names an unknown member.
+    fn from(error: NodeError) -> Self {
+        let reason = match &error {
+            NodeError::NoLeader => Some("no-leader"),
+            NodeError::NoServers => Some("no-servers"),
+            NodeError::Invalid(text) => return Self::bad(text),
+            NodeError::NotFound(_) | NodeError::Failed(_) => None,
+        };
+        Self {
+            reason,
+            ..Self::failed(error.to_string())
+        }
+    }
+}
+
+impl From<LooseError> for Refusal {
+    fn from(error: LooseError) -> Self {
+        Self::decode(&error)
+    }
+}
+
+impl From<DefinitionError> for Refusal {
+    fn from(error: DefinitionError) -> Self {
+        match error {
+            DefinitionError::Shape(why) => Self::decode(&why),
+            DefinitionError::Invalid(text) => Self::bad(text),
+        }
+    }
+}
+
+impl From<ServicesError> for Refusal {
+    fn from(error: ServicesError) -> Self {
+        match error {
+            ServicesError::NotFound(text) => Self::not_found(text),
+            ServicesError::Failed(text) => Self::failed(text),
+        }
+    }
+}
+
+/// A successful reply.
+#[derive(Debug)]
+pub(in crate::http) struct Reply {
+    status: StatusCode,
+    headers: Vec<(HeaderName, HeaderValue)>,
+    body: Bytes,
+    /// A streaming body. If set, it is sent instead of `body`.
+    stream: Option<Body>,
+}
+
+impl Reply {
+    /// 200 with an empty body.
+    pub(in crate::http) const fn empty() -> Self {
+        Self {
+            status: StatusCode::OK,
+            headers: Vec::new(),
+            body: Bytes::new(),
+            stream: None,
+        }
+    }
+
+    /// 404 with an empty body: there is no such object.
+    pub(in crate::http) const fn nothing() -> Self {
+        Self::empty().with_status(StatusCode::NOT_FOUND)
+    }
+
+    fn with_body(content_type: HeaderValue, body: impl Into<Bytes>) -> Self {
+        Self {
+            body: body.into(),
+            headers: vec![(CONTENT_TYPE, content_type)],
+            ..Self::empty()
+        }
+    }
+
+    /// 200 with JSON. With `?pretty`, it is indented by four spaces and ends with a newline.
+    pub(in crate::http) fn json<T: Serialize + ?Sized>(
+        params: &Params,
+        value: &T,
+    ) -> Result<Self, Refusal> {
+        let mut body = Vec::with_capacity(BODY_CAPACITY);
+        let written = if params.has("pretty") {
+            let indent = PrettyFormatter::with_indent(b"    ");
+            let written = value.serialize(&mut Serializer::with_formatter(&mut body, indent));
+            body.push(b'\n');
+            written
+        } else {
+            serde_json::to_writer(&mut body, value)
+        };
+        written
+            .map_err(|error| Refusal::failed(format!("cannot serialise the response: {error}")))?;
+        Ok(Self::with_body(JSON, body))
+    }
+
+    /// 200 with a body that is streamed while it is being produced.
+    pub(in crate::http) fn stream(content_type: &'static str, body: Body) -> Self {
+        Self {
+            stream: Some(body),
+            headers: vec![(CONTENT_TYPE, HeaderValue::from_static(content_type))],
+            ..Self::empty()
+        }
+    }
+
+    /// Adds the `X-Consul-Reason` header, which explains the status.
+    pub(in crate::http) fn with_reason(mut self, reason: &str) -> Self {
+        self.headers
+            .extend(HeaderValue::from_str(reason).map(|text| (X_CONSUL_REASON, text)));
+        self
+    }
+
+    /// Changes the status.
+    pub(in crate::http) const fn with_status(mut self, status: StatusCode) -> Self {
+        self.status = status;
+        self
+    }
+
+    /// 200 with plain text.
+    pub(in crate::http) fn text(text: impl Into<Bytes>) -> Self {
+        Self::with_body(TEXT, text)
+    }
+
+    /// Builds the response to a health probe, with status 200 if `passes` is true and 503
+    /// otherwise. The body is `reason`, which says why the agent is or is not ready.
+    pub(in crate::http) fn probe(passes: bool, reason: String) -> Self {
+        Self::text(reason).with_status(if passes {
+            StatusCode::OK
+        } else {
+            StatusCode::SERVICE_UNAVAILABLE
+        })
+    }
+
+    /// 200 in Prometheus' text format.
+    pub(in crate::http) fn prometheus(text: String) -> Self {
+        let form = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
+        Self::with_body(form, text)
+    }
+
+    /// 200 with a raw KV value. The headers stop browsers from executing it as HTML or script.
+    pub(in crate::http) fn raw(value: Bytes) -> Self {
+        let policy = HeaderName::from_static("content-security-policy");
+        Self {
+            body: value,
+            headers: vec![
+                (CONTENT_TYPE, TEXT),
+                (policy, HeaderValue::from_static("sandbox")),
+            ],
+            ..Self::empty()
+        }
+    }
+
+    /// Adds the `X-Cache` header. On a cache hit, also adds `Age`.
+    pub(in crate::http) fn with_cache(mut self, is_hit: bool, age: Duration) -> Self {
+        let state = if is_hit { "HIT" } else { "MISS" };
+        self.headers.push((
+            HeaderName::from_static("x-cache"),
+            HeaderValue::from_static(state),
+        ));
+        self.headers
+            .extend(is_hit.then(|| (AGE, age.as_secs().into())));
+        self
+    }
+
+    /// Sets the `X-Consul-Index` header for a response that has no raft index. For data from raft,
+    /// use `with_freshness`.
+    pub(in crate::http) fn with_index(mut self, index: u64) -> Self {
+        self.headers.push((X_CONSUL_INDEX, index.max(1).into()));
+        self
+    }
+
+    /// Adds `X-Consul-ContentHash`. A client passes it back as `?hash` to wait for a change.
+    pub(in crate::http) fn with_content_hash(mut self, hash: &str) -> Self {
+        let name = HeaderName::from_static("x-consul-contenthash");
+        self.headers
+            .extend(HeaderValue::from_str(hash).map(|hash| (name, hash)));
+        self
+    }
+
+    /// Adds the headers that tell the client how fresh a read is.
+    ///
+    /// `X-Consul-Index` is never 0. Clients send the value back as `?index` to wait for a change. A
+    /// request with `?index=0` returns immediately, so a 0 would make clients busy-loop.
+    pub(in crate::http) fn with_freshness(mut self, found: &Found, asked: Consistency) -> Self {
+        let effective = match asked {
+            Consistency::Default => "leader",
+            Consistency::Consistent => "consistent",
+            Consistency::Stale => "stale",
+        };
+        let known = if found.known_leader { "true" } else { "false" };
+        self.headers.extend([
+            (X_CONSUL_INDEX, found.index.max(1).into()),
+            (X_CONSUL_KNOWN_LEADER, HeaderValue::from_static(known)),
+            (X_CONSUL_LAST_CONTACT, found.last_contact_ms.into()),
+            (X_CONSUL_CONSISTENCY, HeaderValue::from_static(effective)),
+        ]);
+        self
+    }
+
+    /// The HTTP response.
+    pub(in crate::http) fn into_response(self) -> Response {
+        let mut response = Response::new(self.stream.unwrap_or_else(|| self.body.into()));
+        *response.status_mut() = self.status;
+        response.headers_mut().reserve(HEADERS_CAPACITY);
+        response.headers_mut().extend(self.headers);
+        response
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::Answer;
+
+    #[test]
+    fn an_index_of_zero_is_shown_as_one() {
+        for (index, shown) in [(0, "1"), (1, "1"), (2, "2")] {
+            let found = Found {
+                answer: Answer::Keys(Vec::new()),
+                index,
+                known_leader: true,
+                last_contact_ms: 0,
+            };
+            let reply = Reply::empty().with_freshness(&found, Consistency::Default);
+            let response = reply.into_response();
+            assert_eq!(response.headers()["x-consul-index"], shown);
+        }
+    }
+}

@@ -1,0 +1,381 @@
+//! Request parsing for the handlers: method, path suffix, query parameters and body.
+//!
+//! Client input is decoded and size-limited here, following Consul's rules. The random number for a
+//! blocking query's jitter is passed in, so that parsing is deterministic in tests.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use axum::body::{Body, HttpBody as _};
+use axum::extract::{Query as QueryString, Request};
+use axum::http::{Method, Uri, header};
+use bytes::{Bytes, BytesMut};
+use futures_util::StreamExt;
+use serde_json::Value;
+
+use crate::config::HttpConfig;
+use crate::http::Consistency;
+use crate::http::node::Read;
+use crate::http::server::reply::Refusal;
+use crate::state::Query;
+use crate::types::Loose;
+use crate::types::duration;
+
+/// Default maximum size of a KV value in bytes (`kv_max_value_size`).
+pub const VALUE_BYTES_MAX: usize = 512 * 1024;
+
+/// A blocking query's timeout is extended by a random amount, so that queries that start together
+/// do not all time out together. As in Consul, the extension is at most the timeout divided by this
+/// number.
+const JITTER_DIVISOR: u32 = 16;
+
+/// Timeout for receiving a request body. This is enough for 512 KiB at 17 KiB/s.
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The defaults for parameters that a request omits.
+#[derive(Debug, Clone, Copy)]
+struct Defaults {
+    /// How long a blocking query waits.
+    wait: Duration,
+    /// The largest allowed `?wait`. Longer values are clamped to it, and jitter is added
+    /// afterwards.
+    wait_max: Duration,
+    /// If set, any server may answer a read, provided that it has heard from the leader within this
+    /// time. With `None`, reads go to the leader.
+    max_stale: Option<Duration>,
+}
+
+impl Defaults {
+    /// Returns the defaults for the endpoint at `path`. `discovery_max_stale` applies only to the
+    /// catalog and health endpoints.
+    fn new(config: &HttpConfig, path: &str) -> Self {
+        let is_discovery = path.starts_with("/v1/catalog/") || path.starts_with("/v1/health/");
+        let stale = config.discovery_max_stale;
+        Self {
+            wait: config.default_wait,
+            wait_max: config.max_wait,
+            max_stale: (is_discovery && !stale.is_zero()).then_some(stale),
+        }
+    }
+}
+
+/// The parameters of a URL's query string, in the order that the client sent them.
+#[derive(Debug, Clone)]
+pub(in crate::http) struct Params {
+    pairs: Vec<(String, String)>,
+    encoded: String,
+    defaults: Defaults,
+}
+
+impl Params {
+    /// Parses the query string. Invalid percent-escapes are passed through where possible.
+    pub(in crate::http) fn new(uri: &Uri) -> Self {
+        let pairs = QueryString::<Vec<(String, String)>>::try_from_uri(uri);
+        Self {
+            pairs: pairs.map(|QueryString(pairs)| pairs).unwrap_or_default(),
+            encoded: uri.query().unwrap_or_default().to_owned(),
+            defaults: Defaults::new(&HttpConfig::default(), ""),
+        }
+    }
+
+    /// Loads the defaults for parameters that the request omits, such as `?wait`. Some defaults
+    /// apply only to certain endpoints, so this needs the endpoint's `path`.
+    pub(in crate::http) fn with_defaults(mut self, config: &HttpConfig, path: &str) -> Self {
+        self.defaults = Defaults::new(config, path);
+        self
+    }
+
+    /// Returns the `discovery_max_stale` setting if it applies to this request. An explicit
+    /// consistency parameter, such as `?consistent`, overrides the setting.
+    fn default_max_stale(&self) -> Option<Duration> {
+        const MODES: [&str; 5] = ["stale", "consistent", "leader", "cached", "max_stale"];
+        let is_explicit = MODES.iter().any(|mode| self.has(mode));
+        self.defaults.max_stale.filter(|_| !is_explicit)
+    }
+
+    /// The first value of a parameter. A parameter without a value, such as `?stale`, yields `""`.
+    pub(in crate::http) fn value(&self, name: &str) -> Option<&str> {
+        let pair = self.pairs.iter().find(|(known, _)| known == name)?;
+        Some(&pair.1)
+    }
+
+    /// Returns all values of a repeated query parameter, in the order that they appear in the URL.
+    pub(in crate::http) fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        let under_name = self.pairs.iter().filter(move |(known, _)| known == name);
+        under_name.map(|(_, value)| value.as_str())
+    }
+
+    /// Returns the name and value from each `?node-meta=name:value` parameter. These parameters
+    /// filter results by node metadata.
+    pub(in crate::http) fn node_meta(&self) -> Vec<(String, String)> {
+        let pairs = self.values("node-meta").map(|pair| {
+            let (name, value) = pair.split_once(':').unwrap_or((pair, ""));
+            (name.to_owned(), value.to_owned())
+        });
+        pairs.collect()
+    }
+
+    /// Returns the first value of a parameter. As in Consul, an empty value counts as missing.
+    pub(in crate::http) fn non_empty(&self, name: &str) -> Option<&str> {
+        self.value(name).filter(|value| !value.is_empty())
+    }
+
+    /// Whether the parameter is present, with or without a value.
+    pub(in crate::http) fn has(&self, name: &str) -> bool {
+        self.value(name).is_some()
+    }
+
+    /// Returns whether `?recurse` is set. That parameter extends the request to all keys under a
+    /// prefix.
+    ///
+    /// Unlike Consul, Quorate treats `?recurse=false` and `?recurse=0` as off. Consul ignores the
+    /// value, so a DELETE with `?recurse=false` would remove the whole subtree.
+    pub(in crate::http) fn recurses(&self) -> bool {
+        let value = self.value("recurse");
+        value.is_some_and(|value| !matches!(value, "false" | "0"))
+    }
+
+    /// Returns the maximum staleness allowed for a stale read. The limit comes from `?max_stale` or
+    /// the configured default. `None` means no limit.
+    pub(in crate::http) fn max_stale(&self) -> Result<Option<Duration>, Refusal> {
+        if let Some(age) = self.default_max_stale() {
+            return Ok(Some(age));
+        }
+        let text = self.non_empty("max_stale");
+        let age = text.map(|text| {
+            duration::parse(text).ok_or_else(|| format!("Invalid max_stale value {text:?}"))
+        });
+        age.transpose().map_err(Refusal::bad)
+    }
+
+    /// The numeric value of a parameter, if it is present.
+    pub(in crate::http) fn number(&self, name: &str) -> Result<Option<u64>, Refusal> {
+        let Some(text) = self.value(name) else {
+            return Ok(None);
+        };
+        let number = parse_u64(text).ok_or_else(|| {
+            Refusal::bad(format!("Invalid {name}: {text:?} is not a whole number"))
+        })?;
+        Ok(Some(number))
+    }
+
+    /// Returns the raw query string with its parameters sorted. Consul quotes this form in error
+    /// messages.
+    pub(in crate::http) fn sorted(&self) -> String {
+        let mut pairs: Vec<&str> = self.encoded.split('&').collect();
+        pairs.sort_unstable();
+        pairs.join("&")
+    }
+
+    /// The requested consistency.
+    pub(in crate::http) fn consistency(&self) -> Result<Consistency, Refusal> {
+        let allows_age = self.max_stale()?.is_some_and(|age| !age.is_zero());
+        match (allows_age || self.has("stale"), self.has("consistent")) {
+            (true, true) => Err(Refusal::bad(
+                "Cannot specify ?stale with ?consistent, conflicting semantics.",
+            )),
+            (true, false) => Ok(Consistency::Stale),
+            (false, true) => Ok(Consistency::Consistent),
+            (false, false) => Ok(Consistency::Default),
+        }
+    }
+
+    /// Returns the timeout of a blocking query: `?wait` plus jitter. `random` selects the amount of
+    /// jitter, from none at 0.0 to the maximum at 1.0.
+    pub(in crate::http) fn wait(&self, random: f64) -> Result<Duration, Refusal> {
+        let wait = match self.non_empty("wait") {
+            None => self.defaults.wait,
+            Some(text) => duration::parse(text).ok_or_else(|| Refusal::bad("Invalid wait time"))?,
+        };
+        let wait = if wait.is_zero() {
+            self.defaults.wait
+        } else {
+            wait
+        };
+        let wait = wait.min(self.defaults.wait_max);
+        let jitter = (wait / JITTER_DIVISOR).mul_f64(random.clamp(0.0, 1.0));
+        Ok(wait.saturating_add(jitter))
+    }
+
+    /// Builds a `Read` from `query` and the request's consistency and blocking parameters. `random`
+    /// sets the timeout's jitter; see [`Self::wait`].
+    pub(in crate::http) fn read(&self, query: Query, random: f64) -> Result<Read, Refusal> {
+        let consistency = self.consistency()?;
+        let wait = self.wait(random)?;
+        let index = match self.non_empty("index") {
+            None => 0,
+            Some(text) => parse_u64(text).ok_or_else(|| Refusal::bad("Invalid index"))?,
+        };
+        Ok(Read {
+            query,
+            consistency,
+            min_index: (index > 0).then_some(index),
+            wait,
+        })
+    }
+}
+
+/// Parses a number as Go does. Rust's parser alone would also accept a leading `+`.
+fn parse_u64(text: &str) -> Option<u64> {
+    let is_digits = text.bytes().all(|b| b.is_ascii_digit());
+    is_digits.then(|| text.parse().ok()).flatten()
+}
+
+/// A request for one endpoint.
+#[derive(Debug)]
+pub(in crate::http) struct ApiRequest {
+    /// The HTTP method. The router has already checked that the endpoint accepts it.
+    pub(in crate::http) method: Method,
+    /// The decoded path after the endpoint's prefix: `a/b` for `/v1/kv/a/b`. May be empty.
+    pub(in crate::http) rest: String,
+    /// The query parameters.
+    pub(in crate::http) params: Params,
+    /// A random number in `0.0..1.0`, used for the jitter of a blocking query.
+    pub(in crate::http) random: f64,
+    /// The `Accept` header, copied into its own allocation. The original `HeaderValue` points into
+    /// hyper's read buffer. Holding on to the original would force hyper to allocate a second 8 KiB
+    /// buffer.
+    pub(in crate::http) accept: Option<Box<str>>,
+    /// The request body. The mutex is never contended. Its only purpose is to make the request
+    /// `Sync`, so that the request can be borrowed across an `await`.
+    body: Mutex<Body>,
+}
+
+impl ApiRequest {
+    /// Wraps a request for a handler. `rest` is the decoded path after the endpoint's prefix, such
+    /// as `a/b` for `/v1/kv/a/b`.
+    pub(in crate::http) fn new(
+        request: Request,
+        rest: String,
+        params: Params,
+        random: f64,
+    ) -> Self {
+        let (parts, body) = request.into_parts();
+        let accept = parts.headers.get(header::ACCEPT);
+        Self {
+            method: parts.method,
+            rest,
+            params,
+            random,
+            accept: accept.and_then(|value| value.to_str().ok()).map(Box::from),
+            body: Mutex::new(body),
+        }
+    }
+
+    /// Returns the part of the path after the endpoint's prefix, such as a service name. If that
+    /// part is empty, fails with status 400 and the message `Missing {what}`.
+    pub(in crate::http) fn require_rest(&self, what: &str) -> Result<&str, Refusal> {
+        if self.rest.is_empty() {
+            return Err(Refusal::bad(format!("Missing {what}")));
+        }
+        Ok(&self.rest)
+    }
+
+    /// Returns the raw body. The handler must enforce its own size and time limits.
+    pub(in crate::http) fn into_body(self) -> Body {
+        self.body
+            .into_inner()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reads the body as JSON. An empty body is null.
+    ///
+    /// # Errors
+    /// Like [`Self::into_bytes`], and 400 if it is not JSON.
+    pub(in crate::http) async fn into_json(self) -> Result<Value, Refusal> {
+        parse_json(&self.into_bytes(BodyLimit::DEFAULT).await?)
+    }
+
+    /// Reads the body as a JSON object. [`Loose`] accepts the different spellings of field names
+    /// that Consul clients use.
+    ///
+    /// # Errors
+    /// Like [`Self::into_json`], and 400 if it is not an object.
+    pub(in crate::http) async fn into_object(self) -> Result<Loose, Refusal> {
+        let body = self.into_json().await?;
+        Ok(Loose::new(body)?)
+    }
+
+    /// Reads the whole body into memory.
+    ///
+    /// # Errors
+    /// Status 413 if the body exceeds the limit, 400 if it is truncated, and 408 if it does not
+    /// arrive within 30 seconds.
+    pub(in crate::http) async fn into_bytes(self, limit: BodyLimit) -> Result<Bytes, Refusal> {
+        let body = self.into_body();
+        if let Some(len) = body.size_hint().exact()
+            && usize::try_from(len).map_or(true, |len| len > limit.max)
+        {
+            return Err(Refusal::too_large(Some(len), limit));
+        }
+        tokio::time::timeout(BODY_TIMEOUT, collect(body, limit))
+            .await
+            .unwrap_or_else(|_elapsed| Err(Refusal::slow()))
+    }
+}
+
+/// A size limit for request bodies, of `max` bytes. If a body is too large, the error message
+/// points the user to the configuration key `setting`.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::http) struct BodyLimit {
+    pub(in crate::http) max: usize,
+    pub(in crate::http) setting: &'static str,
+}
+
+impl BodyLimit {
+    /// The limit for endpoints whose body size is not configurable.
+    pub(in crate::http) const DEFAULT: Self = Self::kv_value(VALUE_BYTES_MAX);
+
+    pub(in crate::http) const fn kv_value(max: usize) -> Self {
+        Self {
+            max,
+            setting: "kv_max_value_size",
+        }
+    }
+}
+
+/// Parses JSON; an empty body is null.
+pub(in crate::http) fn parse_json(body: &[u8]) -> Result<Value, Refusal> {
+    if body.is_empty() {
+        return Ok(Value::Null);
+    }
+    serde_json::from_slice(body).map_err(|error| Refusal::decode(&error))
+}
+
+/// Reads a body into memory, and fails once it exceeds `limit`. This counts the bytes as they
+/// arrive, because `Content-Length` may be wrong or missing.
+async fn collect(body: Body, limit: BodyLimit) -> Result<Bytes, Refusal> {
+    let mut chunks = body.into_data_stream();
+    let mut value = BytesMut::new();
+    while let Some(chunk) = chunks.next().await {
+        let chunk =
+            chunk.map_err(|error| Refusal::bad(format!("Failed to read request body: {error}")))?;
+        if value.len() + chunk.len() > limit.max {
+            return Err(Refusal::too_large(None, limit));
+        }
+        value.extend_from_slice(&chunk);
+    }
+    Ok(value.freeze())
+}
+
+/// Decodes a path; `None` if an escape is invalid or the bytes are not UTF-8.
+pub(in crate::http) fn decode_path(path: &str) -> Option<String> {
+    let mut bytes = Vec::with_capacity(path.len());
+    let mut rest = path.bytes();
+    while let Some(byte) = rest.next() {
+        if byte == b'%' {
+            let high = char::from(rest.next()?).to_digit(16)?;
+            let low = char::from(rest.next()?).to_digit(16)?;
+            bytes.push(u8::try_from(high * 16 + low).ok()?);
+        } else {
+            bytes.push(byte);
+        }
+    }
+    String::from_utf8(bytes).ok()
+}
+
+/// Whether every character of a decoded path is printable. Consul rejects other paths with 400.
+pub(in crate::http) fn is_printable(path: &str) -> bool {
+    path.chars()
+        .all(|c| c == ' ' || !(c.is_control() || c.is_whitespace()))
+}

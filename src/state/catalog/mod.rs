@@ -1,0 +1,395 @@
+//! The services and checks of the catalogue, and the node details that are not in a
+//! [`NodeRecord`](crate::state::NodeRecord).
+//!
+//! Nodes, service instances and checks are keyed in lower case, because Consul's lookups are
+//! case-insensitive. A check stores only the id of its service. The service's name and tags are
+//! looked up on each read, so they are never stale.
+
+pub(super) mod change_indexes;
+pub(super) mod coordinates;
+pub(super) mod nodes;
+pub(super) mod register;
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+
+use crate::state::catalog::change_indexes::ChangeIndexes;
+use crate::state::changes::{Changes, Topic};
+use crate::state::key::Key;
+use crate::state::{CheckEntry, ServiceEntry};
+use crate::types::{Check, Health, Locality, Service};
+
+/// Services and checks by node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Catalog {
+    /// Maps each lower-case node name to the name as it was registered, such as `web-1` to `Web-1`.
+    #[serde(with = "crate::state::map")]
+    names: OrdMap<Key, Key>,
+    #[serde(with = "crate::state::map")]
+    details: OrdMap<Key, NodeDetails>,
+    #[serde(with = "crate::state::map")]
+    services: OrdMap<(Key, Key), ServiceEntry>,
+    /// A secondary index of `services`, used to find a service's instances by its name. All the
+    /// data is in the keys, which are `(service name, node, service id)`.
+    #[serde(with = "crate::state::map")]
+    instances: OrdMap<(Key, Key, Key), ()>,
+    #[serde(with = "crate::state::map")]
+    checks: OrdMap<(Key, Key), CheckRow>,
+    /// Finds the checks of a service instance. Each key is `(node, service id, check id)`.
+    /// Node-level checks have an empty service id.
+    #[serde(with = "crate::state::map")]
+    checks_of: OrdMap<(Key, Key, Key), ()>,
+    services_index: u64,
+    checks_index: u64,
+    by_service: ChangeIndexes,
+    by_node: ChangeIndexes,
+}
+
+/// Extra attributes of a node, stored separately from its [`NodeRecord`](crate::state::NodeRecord).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct NodeDetails {
+    /// The node's host name, if the node was registered with a host name instead of an IP address.
+    pub(super) host: Option<String>,
+    /// The node's addresses, keyed by a tag such as `lan` or `wan`. If the map is empty, the tagged
+    /// addresses are derived from the node's main address.
+    pub(super) tagged_addresses: BTreeMap<String, String>,
+    pub(super) locality: Option<Locality>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct CheckRow {
+    check: Arc<Check>,
+    create_index: u64,
+    modify_index: u64,
+}
+
+impl Catalog {
+    pub(super) fn details(&self, node: &str) -> Option<&NodeDetails> {
+        self.details.get(node)
+    }
+
+    /// Stores a node's host name, tagged addresses and locality. Returns whether they changed.
+    pub(super) fn set_details(&mut self, node: &Key, details: NodeDetails) -> bool {
+        if self.details.get(node) == Some(&details) {
+            return false;
+        }
+        if details == NodeDetails::default() {
+            return self.details.remove(node).is_some();
+        }
+        self.details.insert(node.clone(), details);
+        true
+    }
+
+    /// Wakes the blocking queries that are affected by a change to node `name`. This includes
+    /// queries for the node's services and checks, because their results embed node data.
+    pub(super) fn node_changed(&mut self, index: u64, name: &str, changes: &mut Changes) {
+        let node = &lower(name);
+        let old = self.names.insert(node.clone(), Key::from(name));
+        if old.is_some_and(|old| old.as_str() != name) {
+            self.checks_index = index;
+            changes.note(Topic::Checks);
+        }
+        self.by_node.set(index, node);
+        changes.note(Topic::Node(node.clone()));
+        self.services_changed(index, node, changes);
+    }
+
+    /// Marks every service that has an instance on the node as changed.
+    fn services_changed(&mut self, index: u64, node: &Key, changes: &mut Changes) {
+        let services = self.services_of(node);
+        let names: Vec<Key> = services.map(|entry| lower(&entry.service.name)).collect();
+        for name in names {
+            self.service_changed(index, &name, changes);
+        }
+    }
+
+    fn service_changed(&mut self, index: u64, name: &Key, changes: &mut Changes) {
+        self.by_service.set(index, name);
+        changes.note(Topic::Service(name.clone()));
+    }
+
+    /// Writes a service instance. Does nothing if it is unchanged.
+    pub(super) fn set_service(
+        &mut self,
+        index: u64,
+        node: &Key,
+        service: &Service,
+        changes: &mut Changes,
+    ) {
+        let at = (node.clone(), lower(&service.id));
+        let old = self.services.get(&at).cloned();
+        if old.as_ref().is_some_and(|old| *old.service == *service) {
+            return;
+        }
+        let name = lower(&service.name);
+        if let Some(old) = &old {
+            let old_name = lower(&old.service.name);
+            if old_name != name {
+                self.forget_instance(index, &old_name, &at, changes);
+            }
+        }
+        let entry = ServiceEntry {
+            service: Arc::new(service.clone()),
+            create_index: old.map_or(index, |old| old.create_index),
+            modify_index: index,
+        };
+        self.instances
+            .insert((name.clone(), at.0.clone(), at.1.clone()), ());
+        if self.has_checks(&at) {
+            self.checks_index = index;
+            changes.note(Topic::Checks);
+        }
+        self.services.insert(at, entry);
+        self.services_index = index;
+        self.by_node.set(index, node);
+        changes.note(Topic::Services);
+        changes.note(Topic::Node(node.clone()));
+        self.service_changed(index, &name, changes);
+    }
+
+    /// Removes an instance and its checks, if the instance exists. Returns the ids of the removed
+    /// checks.
+    pub(super) fn remove_service(
+        &mut self,
+        index: u64,
+        node: &Key,
+        id: &str,
+        changes: &mut Changes,
+    ) -> Vec<Key> {
+        let at = (node.clone(), lower(id));
+        let Some(old) = self.services.remove(&at) else {
+            return Vec::new();
+        };
+        let checks = self.check_ids(node, at.1.as_str());
+        for check in &checks {
+            self.remove_check(index, node, check.as_str(), changes);
+        }
+        self.forget_instance(index, &lower(&old.service.name), &at, changes);
+        self.services_index = index;
+        self.by_node.set(index, node);
+        changes.note(Topic::Services);
+        changes.note(Topic::Node(node.clone()));
+        checks
+    }
+
+    fn forget_instance(&mut self, index: u64, name: &Key, at: &(Key, Key), changes: &mut Changes) {
+        self.instances
+            .remove(&(name.clone(), at.0.clone(), at.1.clone()));
+        changes.note(Topic::Service(name.clone()));
+        if self.instance_keys(name.as_str()).next().is_some() {
+            self.by_service.set(index, name);
+        } else {
+            self.by_service.forget(index, name);
+        }
+    }
+
+    /// Writes a check of an existing node. Does nothing if the check is unchanged.
+    ///
+    /// # Errors
+    /// The check belongs to a service that is not registered.
+    pub(super) fn set_check(
+        &mut self,
+        index: u64,
+        node: &Key,
+        check: &Check,
+        changes: &mut Changes,
+    ) -> Result<(), String> {
+        let service = lower(&check.service_id);
+        if !check.service_id.is_empty()
+            && !self.services.contains_key(&(node.clone(), service.clone()))
+        {
+            return Err("Missing service registration".to_owned());
+        }
+        let at = (node.clone(), lower(&check.id));
+        let old = self.checks.get(&at).cloned();
+        if old.as_ref().is_some_and(|old| *old.check == *check) {
+            return Ok(());
+        }
+        if let Some(old) = &old {
+            let of = lower(&old.check.service_id);
+            if of != service {
+                self.check_changed(index, node, &old.check.service_id, changes);
+            }
+            self.checks_of.remove(&(at.0.clone(), of, at.1.clone()));
+        }
+        self.checks_of
+            .insert((at.0.clone(), service, at.1.clone()), ());
+        let row = CheckRow {
+            check: Arc::new(check.clone()),
+            create_index: old.as_ref().map_or(index, |old| old.create_index),
+            modify_index: index,
+        };
+        self.checks.insert(at, row);
+        self.check_changed(index, node, &check.service_id, changes);
+        Ok(())
+    }
+
+    /// Removes a check and returns whether it existed.
+    pub(super) fn remove_check(
+        &mut self,
+        index: u64,
+        node: &Key,
+        id: &str,
+        changes: &mut Changes,
+    ) -> bool {
+        let at = (node.clone(), lower(id));
+        let Some(old) = self.checks.remove(&at) else {
+            return false;
+        };
+        let of = lower(&old.check.service_id);
+        self.checks_of.remove(&(at.0, of, at.1));
+        self.check_changed(index, node, &old.check.service_id, changes);
+        true
+    }
+
+    /// Wakes the blocking queries that are affected by a change to a check. This includes queries
+    /// for the check's service. A node-level check affects every service on its node.
+    fn check_changed(&mut self, index: u64, node: &Key, service_id: &str, changes: &mut Changes) {
+        self.checks_index = index;
+        self.by_node.set(index, node);
+        changes.note(Topic::Checks);
+        changes.note(Topic::Node(node.clone()));
+        if service_id.is_empty() {
+            self.services_changed(index, node, changes);
+        } else if let Some(entry) = self.service(node, service_id) {
+            self.service_changed(index, &lower(&entry.service.name), changes);
+        }
+    }
+
+    /// Removes everything registered on a node. The node itself is in another table.
+    pub(super) fn remove_node(&mut self, index: u64, node: &Key, changes: &mut Changes) {
+        let services: Vec<String> = self
+            .services_of(node)
+            .map(|entry| entry.service.id.clone())
+            .collect();
+        for id in services {
+            self.remove_service(index, node, &id, changes);
+        }
+        for check in self.check_ids(node, "") {
+            self.remove_check(index, node, check.as_str(), changes);
+        }
+        self.details.remove(node);
+        self.names.remove(node);
+        self.by_node.forget(index, node);
+        changes.note(Topic::Node(node.clone()));
+    }
+
+    pub(super) fn service(&self, node: &Key, id: &str) -> Option<&ServiceEntry> {
+        self.services.get(&(node.clone(), lower(id)))
+    }
+
+    /// The services of a node, sorted by id.
+    pub(super) fn services_of<'a>(
+        &'a self,
+        node: &'a Key,
+    ) -> impl Iterator<Item = &'a ServiceEntry> {
+        let from = (node.clone(), Key::from(""));
+        let rows = self.services.range(from..);
+        rows.take_while(move |((at, _), _)| at == node)
+            .map(|(_, entry)| entry)
+    }
+
+    /// The node and id of each instance of a service, sorted. `name` must be in lower case.
+    pub(super) fn instance_keys<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> impl Iterator<Item = (&'a Key, &'a Key)> {
+        let from = (Key::from(name), Key::from(""), Key::from(""));
+        let rows = self.instances.range(from..);
+        rows.map(|((service, node, id), ())| (service, node, id))
+            .take_while(move |(service, _, _)| service.as_str() == name)
+            .map(|(_, node, id)| (node, id))
+    }
+
+    /// Yields `(service name, node, service id)` for every service instance, in sorted order. All
+    /// three are in lower case.
+    pub(super) fn all_instance_keys(&self) -> impl Iterator<Item = (&Key, &Key, &Key)> {
+        self.instances
+            .keys()
+            .map(|(service, node, id)| (service, node, id))
+    }
+
+    fn check_ids(&self, node: &Key, service_id: &str) -> Vec<Key> {
+        let service = Key::from(service_id);
+        let from = (node.clone(), service.clone(), Key::from(""));
+        let rows = self.checks_of.range(from..);
+        rows.map(|(at, ())| at)
+            .take_while(|(at, of, _)| at == node && *of == service)
+            .map(|(_, _, id)| id.clone())
+            .collect()
+    }
+
+    fn has_checks(&self, at: &(Key, Key)) -> bool {
+        !self.check_ids(&at.0, at.1.as_str()).is_empty()
+    }
+
+    /// The checks of one service instance, or the node-level checks if `service_id` is empty.
+    pub(super) fn checks_of(&self, node: &Key, service_id: &str) -> Vec<CheckEntry> {
+        let ids = self.check_ids(node, lower(service_id).as_str());
+        ids.iter()
+            .filter_map(|id| self.check(node, id.as_str()))
+            .collect()
+    }
+
+    pub(super) fn check(&self, node: &Key, id: &str) -> Option<CheckEntry> {
+        let row = self.checks.get(&(node.clone(), lower(id)))?;
+        Some(self.entry(node, row))
+    }
+
+    /// The state of a check.
+    pub(super) fn health(&self, node: &Key, id: &str) -> Option<Health> {
+        let row = self.checks.get(&(node.clone(), lower(id)))?;
+        Some(row.check.status)
+    }
+
+    /// The checks of `node`, or of all nodes if `node` is `None`. They are sorted by node and id.
+    pub(super) fn checks(&self, node: Option<&Key>) -> Vec<CheckEntry> {
+        let from = node.map_or(Bound::Unbounded, |node| {
+            Bound::Included((node.clone(), Key::from("")))
+        });
+        let rows = self.checks.range((from, Bound::Unbounded));
+        rows.take_while(|((at, _), _)| node.is_none_or(|node| at == node))
+            .map(|((at, _), row)| self.entry(at, row))
+            .collect()
+    }
+
+    fn entry(&self, node: &Key, row: &CheckRow) -> CheckEntry {
+        let service = Some(&row.check.service_id)
+            .filter(|id| !id.is_empty())
+            .and_then(|id| self.service(node, id));
+        CheckEntry {
+            node: self.names.get(node).unwrap_or(node).as_str().to_owned(),
+            check: Arc::clone(&row.check),
+            service: service.map(|entry| Arc::clone(&entry.service)),
+            create_index: row.create_index,
+            modify_index: row.modify_index,
+        }
+    }
+
+    pub(super) const fn services_index(&self) -> u64 {
+        self.services_index
+    }
+
+    pub(super) const fn checks_index(&self) -> u64 {
+        self.checks_index
+    }
+
+    /// Raft index of the last change to a service's instances, their nodes or their checks.
+    pub(super) fn index_of_service(&self, name: &str) -> u64 {
+        self.by_service.get(lower(name).as_str())
+    }
+
+    /// Raft index of the last change to a node, its services or its checks.
+    pub(super) fn index_of_node(&self, name: &str) -> u64 {
+        self.by_node.get(lower(name).as_str())
+    }
+}
+
+/// The lookup key for a name: names are case-insensitive.
+pub(super) fn lower(name: &str) -> Key {
+    Key::from(name.to_ascii_lowercase().as_str())
+}

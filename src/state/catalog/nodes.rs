@@ -1,0 +1,207 @@
+//! The nodes of the catalogue.
+//!
+//! Node ids and names are unique, and names ignore case. If a new node reuses an id or a name, it
+//! replaces the old node. An attempt to take a healthy node's name never reaches this module,
+//! because gossip and `State::set_node` refuse the attempt.
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+
+use crate::state::key::Key;
+use crate::state::{NodeEntry, NodeRecord};
+use crate::types::NodeId;
+
+/// The nodes by name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::state) struct Nodes {
+    /// The nodes keyed by lower-case name. Queries return them in this order.
+    #[serde(with = "crate::state::map")]
+    rows: OrdMap<Key, NodeEntry>,
+    /// Raft index of the last change of any node.
+    index: u64,
+}
+
+impl Nodes {
+    /// Writes a node, replacing any node with the same id or name. Does nothing if an identical
+    /// record is already stored. A renamed node keeps its create index.
+    pub(in crate::state) fn register(&mut self, index: u64, record: &NodeRecord) {
+        let name = record.name.as_str().to_ascii_lowercase();
+        let same_name = self.rows.get(name.as_str());
+        if same_name.is_some_and(|old| old.record == *record) {
+            return;
+        }
+        let known = match same_name {
+            Some(same_name) if same_name.record.id == record.id => None,
+            _ => self.by_id(record.id),
+        };
+        let create_index = known
+            .map(|(_, entry)| entry)
+            .or(same_name)
+            .map_or(index, |old| old.create_index);
+        if let Some(renamed) = known.map(|(name, _)| name.clone()) {
+            self.rows.remove(renamed.as_str());
+        }
+        let entry = NodeEntry {
+            record: record.clone(),
+            create_index,
+            modify_index: index,
+        };
+        self.rows.insert(Key::from(name.as_str()), entry);
+        self.index = index;
+    }
+
+    /// Removes a node by its lower-case name and returns whether it existed.
+    pub(in crate::state) fn remove(&mut self, index: u64, name: &str) -> bool {
+        let was_there = self.rows.remove(name).is_some();
+        if was_there {
+            self.index = index;
+        }
+        was_there
+    }
+
+    /// Marks a node as modified at `index` without changing its record. Use this when related data
+    /// in another table changes, such as the node's tagged addresses.
+    pub(in crate::state) fn touch(&mut self, index: u64, name: &str) {
+        let name = name.to_ascii_lowercase();
+        if let Some(entry) = self.rows.get_mut(name.as_str()) {
+            entry.modify_index = index;
+            self.index = index;
+        }
+    }
+
+    /// The lower-case name of the node with this id.
+    pub(in crate::state) fn name_of(&self, id: NodeId) -> Option<Key> {
+        self.by_id(id).map(|(name, _)| name.clone())
+    }
+
+    /// Every node, sorted by name.
+    pub(in crate::state) fn list(&self) -> Vec<NodeEntry> {
+        self.rows.values().cloned().collect()
+    }
+
+    /// Looks up a node by name, case-insensitively.
+    pub(in crate::state) fn get(&self, name: &str) -> Option<NodeEntry> {
+        self.rows.get(name.to_ascii_lowercase().as_str()).cloned()
+    }
+
+    /// Raft index of the last change of any node; 0 before the first.
+    pub(in crate::state) const fn index(&self) -> u64 {
+        self.index
+    }
+
+    /// Finds a node by id. Returns `None` for the all-zero id, which is a placeholder for nodes
+    /// that run no agent.
+    ///
+    /// A linear scan is fast enough, because most registrations change nothing and skip this
+    /// lookup.
+    fn by_id(&self, id: NodeId) -> Option<(&Key, &NodeEntry)> {
+        let mut known = self.rows.iter();
+        let found = known.find(|(_, entry)| entry.record.id == id);
+        found.filter(|_| id != NodeId::default())
+    }
+
+    pub(in crate::state) fn len(&self) -> usize {
+        self.rows.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::tests::{after, register};
+    use crate::state::{Answer, Command, Query, State};
+
+    /// Each node as `name id address create-index modify-index`.
+    fn nodes(state: &State) -> Vec<String> {
+        let row = |entry: NodeEntry| {
+            let (name, id) = (&entry.record.name, entry.record.id.bits());
+            let (address, made, changed) =
+                (entry.record.address, entry.create_index, entry.modify_index);
+            format!("{name} {id} {address} {made} {changed}")
+        };
+        state.nodes.list().into_iter().map(row).collect()
+    }
+
+    #[test]
+    fn an_unchanged_registration_moves_no_index() {
+        let state = after(&[register(1, "s1", 1), register(1, "s1", 1)]);
+        assert_eq!(nodes(&state), ["s1 1 10.0.0.1 11 11"]);
+        assert_eq!(state.index_of(&Query::Nodes), 11);
+    }
+
+    #[test]
+    fn a_new_address_moves_the_modify_index() {
+        let state = after(&[register(1, "s1", 1), register(1, "s1", 2)]);
+        assert_eq!(nodes(&state), ["s1 1 10.0.0.2 11 12"]);
+    }
+
+    #[test]
+    fn a_renamed_node_is_one_node_with_its_create_index() {
+        let state = after(&[register(1, "s1", 1), register(1, "S2", 1)]);
+        assert_eq!(nodes(&state), ["S2 1 10.0.0.1 11 12"]);
+    }
+
+    #[test]
+    fn a_new_id_takes_the_name_of_the_old_in_either_case() {
+        let state = after(&[register(1, "s1", 1), register(2, "S1", 1)]);
+        assert_eq!(nodes(&state), ["S1 2 10.0.0.1 11 12"]);
+    }
+
+    #[test]
+    fn a_node_that_takes_the_name_of_another_replaces_both() {
+        let state = after(&[
+            register(1, "s1", 1),
+            register(2, "s2", 2),
+            register(2, "s1", 2),
+        ]);
+        assert_eq!(nodes(&state), ["s1 2 10.0.0.2 12 13"]);
+    }
+
+    #[test]
+    fn nodes_are_sorted_by_name_whatever_the_case() {
+        let state = after(&[
+            register(1, "c", 1),
+            register(2, "B", 2),
+            register(3, "a", 3),
+        ]);
+        assert_eq!(
+            nodes(&state),
+            [
+                "a 3 10.0.0.3 13 13",
+                "B 2 10.0.0.2 12 12",
+                "c 1 10.0.0.1 11 11"
+            ]
+        );
+    }
+
+    #[test]
+    fn one_node_is_found_by_its_name_in_either_case() {
+        let state = after(&[register(1, "s1", 1), register(2, "S2", 2)]);
+        let found = |name: &str| -> Vec<NodeId> {
+            let (_, Answer::Nodes(nodes)) = state.query(&Query::Node { name: name.into() }) else {
+                return Vec::new();
+            };
+            nodes.into_iter().map(|node| node.record.id).collect()
+        };
+        assert_eq!(found("s2"), [NodeId::new(2)]);
+        assert_eq!(found("S2"), [NodeId::new(2)]);
+        assert!(found("s").is_empty());
+    }
+
+    #[test]
+    fn a_deregistered_node_is_gone_and_only_that_moves_the_index() {
+        let remove = |id| Command::DeregisterNode {
+            id: NodeId::new(id),
+        };
+        let state = after(&[register(1, "s1", 1), remove(2)]);
+        assert_eq!(
+            (nodes(&state).len(), state.index_of(&Query::Nodes)),
+            (1, 11)
+        );
+        let state = after(&[register(1, "s1", 1), remove(1)]);
+        assert_eq!(
+            (nodes(&state).len(), state.index_of(&Query::Nodes)),
+            (0, 12)
+        );
+    }
+}

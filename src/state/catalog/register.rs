@@ -1,0 +1,217 @@
+//! Registers and deregisters nodes, services and checks in the catalogue.
+//!
+//! Removals cascade: from a node to its services, checks and sessions, from a service to its
+//! checks, and from a check to the sessions that depend on it.
+
+use crate::state::catalog::{NodeDetails, lower};
+use crate::state::changes::{Changes, Topic};
+use crate::state::key::Key;
+use crate::state::{Applied, NodeInfo, NodeRecord, Registration, State};
+use crate::types::{Check, Health, NodeId, SessionId};
+
+/// The id of the built-in check that shows whether gossip considers a node alive. The leader
+/// updates this check.
+pub const SERF_HEALTH: &str = "serfHealth";
+
+/// The placeholder for `NodeRecord::address` when a node is registered with a host name instead of
+/// an IP address. The host name is stored in `NodeDetails`.
+const NO_IP: std::net::IpAddr = std::net::IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED);
+
+impl State {
+    /// Applies a registration atomically. If any part is refused, nothing changes.
+    pub(in crate::state) fn register(
+        &mut self,
+        index: u64,
+        registration: &Registration,
+        changes: &mut Changes,
+    ) -> Applied {
+        let before = self.clone();
+        let (topics, lock_delays) = (changes.topics.len(), changes.lock_delays.len());
+        match self.try_register(index, registration, changes) {
+            Ok(()) => Applied::Done,
+            Err(text) => {
+                *self = before;
+                changes.topics.truncate(topics);
+                changes.lock_delays.truncate(lock_delays);
+                Applied::Refused(text)
+            }
+        }
+    }
+
+    fn try_register(
+        &mut self,
+        index: u64,
+        registration: &Registration,
+        changes: &mut Changes,
+    ) -> Result<(), String> {
+        let node = lower(registration.node.name.as_str());
+        if !registration.skip_node_update || !self.has_node(node.as_str()) {
+            self.set_node(index, &registration.node, changes)
+                .map_err(|error| format!("failed inserting node: {error}"))?;
+        }
+        if let Some(service) = &registration.service {
+            let tables = &mut self.tables;
+            tables.catalog.set_service(index, &node, service, changes);
+        }
+        for check in &registration.checks {
+            let name = registration.node.name.as_str();
+            self.set_check(index, name, check, changes)
+                .map_err(|error| format!("failed inserting check on node {name:?}: {error}"))?;
+        }
+        Ok(())
+    }
+
+    /// Writes a node. Fails if the name already belongs to a healthy node with a different id.
+    pub(in crate::state) fn set_node(
+        &mut self,
+        index: u64,
+        info: &NodeInfo,
+        changes: &mut Changes,
+    ) -> Result<(), String> {
+        let name = lower(info.name.as_str());
+        let same_name = self.nodes.get(name.as_str());
+        let own_id = info.id.unwrap_or_default();
+        if let Some(same_name) = &same_name
+            && info.id.is_some_and(|id| id != same_name.record.id)
+            && same_name.record.id != NodeId::default()
+            && self.is_healthy(&name)
+        {
+            let (id, old) = (same_name.record.id, &same_name.record.name);
+            return Err(format!(
+                "Error while renaming Node ID: \"{own_id}\": Node name {} is reserved by node {id} \
+                 with name {old} ({})",
+                info.name, same_name.record.address
+            ));
+        }
+        if let Some(id) = info.id
+            && let Some(old) = self.nodes.name_of(id).filter(|old| *old != name)
+        {
+            self.clear_node(index, &old, changes);
+        }
+        let kept = same_name.map_or(own_id, |old| old.record.id);
+        let ip = info.address.parse();
+        let record = NodeRecord {
+            id: info.id.unwrap_or(kept),
+            name: info.name.clone(),
+            address: ip.clone().unwrap_or(NO_IP),
+            datacenter: info.datacenter.clone(),
+            meta: info.meta.clone().into_iter().collect(),
+        };
+        let details = NodeDetails {
+            host: ip.is_err().then(|| info.address.clone()),
+            tagged_addresses: info.tagged_addresses.clone(),
+            locality: info.locality.clone(),
+        };
+        let has_other_details = self.tables.catalog.set_details(&name, details);
+        self.write_record(index, &record, has_other_details, changes);
+        Ok(())
+    }
+
+    /// Writes a node's `NodeRecord`. Some node data, such as tagged addresses, is stored elsewhere.
+    /// If that data has changed, set `is_changed` to mark the node as modified even when the record
+    /// is identical.
+    pub(in crate::state) fn write_record(
+        &mut self,
+        index: u64,
+        record: &NodeRecord,
+        is_changed: bool,
+        changes: &mut Changes,
+    ) {
+        self.nodes.register(index, record);
+        if is_changed {
+            self.nodes.touch(index, record.name.as_str());
+        }
+        if self.nodes.index() == index {
+            changes.note(Topic::Nodes);
+            let name = record.name.as_str();
+            self.tables.catalog.node_changed(index, name, changes);
+        }
+    }
+
+    /// Returns whether the node is alive according to `serfHealth`, the built-in check that
+    /// reflects gossip. Returns `false` if the node has no such check.
+    fn is_healthy(&self, node: &Key) -> bool {
+        let health = self.tables.catalog.health(node, SERF_HEALTH);
+        health.is_some_and(|health| health != Health::Critical)
+    }
+
+    /// Writes a check. If the check is critical, ends the sessions that depend on it.
+    pub(in crate::state) fn set_check(
+        &mut self,
+        index: u64,
+        node_name: &str,
+        check: &Check,
+        changes: &mut Changes,
+    ) -> Result<(), String> {
+        let node = lower(node_name);
+        if !self.has_node(node.as_str()) {
+            return Err("Missing node registration".to_owned());
+        }
+        let catalog = &mut self.tables.catalog;
+        catalog.set_check(index, &node, check, changes)?;
+        if check.status == Health::Critical {
+            self.end_dependent(index, &node, &check.id, changes);
+        }
+        Ok(())
+    }
+
+    /// Removes a check, and ends the sessions that depend on it.
+    pub(in crate::state) fn remove_check(
+        &mut self,
+        index: u64,
+        node: &Key,
+        id: &str,
+        changes: &mut Changes,
+    ) {
+        if self.tables.catalog.remove_check(index, node, id, changes) {
+            self.end_dependent(index, node, id, changes);
+        }
+    }
+
+    /// Removes a service instance and its checks.
+    pub(in crate::state) fn remove_service(
+        &mut self,
+        index: u64,
+        node: &Key,
+        id: &str,
+        changes: &mut Changes,
+    ) {
+        let checks = self.tables.catalog.remove_service(index, node, id, changes);
+        for check in checks {
+            self.end_dependent(index, node, check.as_str(), changes);
+        }
+    }
+
+    /// Removes a node, given by its lower-case name, and everything registered on it.
+    pub(in crate::state) fn remove_node(&mut self, index: u64, node: &Key, changes: &mut Changes) {
+        if self.nodes.remove(index, node.as_str()) {
+            changes.note(Topic::Nodes);
+            self.clear_node(index, node, changes);
+        }
+    }
+
+    /// Removes everything registered on a node, but not the node itself.
+    pub(in crate::state) fn clear_node(&mut self, index: u64, node: &Key, changes: &mut Changes) {
+        self.tables.catalog.remove_node(index, node, changes);
+        self.tables.coordinates.forget(index, node, changes);
+        let sessions = self.tables.sessions.of_node(node);
+        let ids: Vec<SessionId> = sessions.iter().map(|entry| entry.session.id).collect();
+        for id in ids {
+            self.end_session(index, id, changes);
+        }
+    }
+
+    /// Ends every session on `node` that depends on `check`.
+    fn end_dependent(&mut self, index: u64, node: &Key, check: &str, changes: &mut Changes) {
+        let sessions = self.tables.sessions.of_node(node).into_iter();
+        let relies = |ids: &[String]| ids.iter().any(|id| id.eq_ignore_ascii_case(check));
+        let ids: Vec<SessionId> = sessions
+            .map(|entry| &entry.session)
+            .filter(|session| relies(&session.node_checks) || relies(&session.service_checks))
+            .map(|session| session.id)
+            .collect();
+        for id in ids {
+            self.end_session(index, id, changes);
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! The key-value store. Its semantics match Consul's.
+
+pub(super) mod row;
+pub(super) mod tombstones;
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::state::key::Key;
+use crate::state::kv::row::{Content, Row, Rows};
+use crate::state::kv::tombstones::{TOMBSTONES_MAX, Tombstones};
+use crate::state::{Applied, KvEntry};
+
+/// The key-value store. It also records the raft index of each write and delete, so that blocking
+/// queries can detect changes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Kv {
+    rows: Rows,
+    /// Raft index of the last change of any key.
+    index: u64,
+    tombstones: Tombstones,
+}
+
+impl Kv {
+    /// Writes a key. If the value and flags are unchanged, the modify index stays the same.
+    pub(super) fn set(
+        &mut self,
+        index: u64,
+        key: &str,
+        (value, flags): (&Bytes, u64),
+        cas: Option<u64>,
+    ) -> Applied {
+        let old = self.content(key);
+        if cas.is_some_and(|cas| old.map_or(0, |row| row.modify_index) != cas) {
+            return Applied::Mismatch;
+        }
+        if old.is_some_and(|row| row.value == *value && row.flags == flags) {
+            return Applied::Done;
+        }
+        let content = Content {
+            value,
+            flags,
+            create_index: old.map_or(index, |row| row.create_index),
+            modify_index: index,
+        };
+        self.rows.0.insert(Row::new(key, &content));
+        self.index = index;
+        Applied::Done
+    }
+
+    /// Deletes a key. If the key does not exist, this succeeds without checking `cas`, as in
+    /// Consul.
+    pub(super) fn delete(&mut self, index: u64, key: &str, cas: Option<u64>) -> Applied {
+        let Some(old) = self.content(key) else {
+            return Applied::Done;
+        };
+        if cas.is_some_and(|cas| old.modify_index != cas) {
+            return Applied::Mismatch;
+        }
+        self.rows.0.remove(key.as_bytes());
+        self.index = index;
+        self.tombstones.record_key(index, key);
+        self.tombstones.prune(TOMBSTONES_MAX);
+        Applied::Done
+    }
+
+    /// Deletes every key that begins with the prefix, and returns the deleted keys.
+    pub(super) fn delete_tree(&mut self, index: u64, prefix: &str) -> Vec<Key> {
+        let keys: Vec<Key> = self.below(prefix).map(|row| row.key().into()).collect();
+        if keys.is_empty() {
+            return keys;
+        }
+        for key in &keys {
+            self.rows.0.remove(key.as_str().as_bytes());
+        }
+        self.index = index;
+        self.tombstones.record_tree(index, prefix);
+        self.tombstones.prune(TOMBSTONES_MAX);
+        keys
+    }
+
+    /// Marks a key as modified at `index` without changing its value. Use this when related data in
+    /// another table changes, such as the key's lock.
+    pub(super) fn touch(&mut self, index: u64, key: &str) {
+        if let Some(mut content) = self.content(key) {
+            content.modify_index = index;
+            let row = Row::new(key, &content);
+            self.rows.0.insert(row);
+            self.index = index;
+        }
+    }
+
+    /// Raft index of the last change of any key.
+    pub(super) const fn index(&self) -> u64 {
+        self.index
+    }
+
+    /// The key's current entry.
+    pub(super) fn get(&self, key: &str) -> Option<KvEntry> {
+        self.rows.0.get(key.as_bytes()).map(Row::entry)
+    }
+
+    fn content(&self, key: &str) -> Option<Content<&[u8]>> {
+        self.rows.0.get(key.as_bytes()).map(Row::content)
+    }
+
+    /// The number of keys.
+    pub(super) fn len(&self) -> usize {
+        self.rows.0.len()
+    }
+
+    /// Every key that begins with the prefix, sorted.
+    pub(super) fn list(&self, prefix: &str) -> Vec<KvEntry> {
+        self.below(prefix).map(Row::entry).collect()
+    }
+
+    /// Returns the keys that begin with `prefix`, sorted.
+    ///
+    /// A non-empty `separator` makes this work like a directory listing. For example, with prefix
+    /// `a/` and separator `/`, the keys `a/b/c` and `a/b/d` yield the single name `a/b/`.
+    pub(super) fn keys(&self, prefix: &str, separator: Option<&str>) -> Vec<String> {
+        let separator = separator.filter(|text| !text.is_empty());
+        let mut names: Vec<&str> = self
+            .below(prefix)
+            .map(|row| cut(row.key(), prefix.len(), separator))
+            .collect();
+        // The keys are sorted, so equal truncated names are adjacent and `dedup` finds them all.
+        names.dedup();
+        names.into_iter().map(str::to_owned).collect()
+    }
+
+    /// Returns the raft index at which `key` was last modified. If `key` does not exist, returns
+    /// the index of the last change to any key.
+    pub(super) fn index_of_key(&self, key: &str) -> u64 {
+        self.content(key).map_or(self.index, |row| row.modify_index)
+    }
+
+    /// Returns the raft index of the last write or delete under `prefix`.
+    ///
+    /// If `prefix` is empty, returns the index of the last change to any key. The same applies if
+    /// nothing is recorded under `prefix`: neither a key nor a delete.
+    pub(super) fn index_of_prefix(&self, prefix: &str) -> u64 {
+        if prefix.is_empty() {
+            return self.index;
+        }
+        let written = self
+            .below(prefix)
+            .map(|row| row.content().modify_index)
+            .max();
+        let deleted = self.tombstones.index_of_prefix(prefix);
+        match written.unwrap_or(0).max(deleted) {
+            0 => self.index,
+            index => index.max(self.tombstones.forgotten()),
+        }
+    }
+
+    fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Row> {
+        let prefix = prefix.as_bytes();
+        let from = (Bound::Included(prefix), Bound::Unbounded);
+        let from_there = self.rows.0.range::<_, [u8]>(from);
+        from_there.take_while(move |row| row.key_bytes().starts_with(prefix))
+    }
+
+    /// Prunes the records of deleted keys if there are more than `limit`. This lets tests trigger
+    /// pruning without deleting [`TOMBSTONES_MAX`] keys.
+    #[cfg(test)]
+    pub(super) fn prune(&mut self, limit: usize) {
+        self.tombstones.prune(limit);
+    }
+}
+
+/// Truncates `name` just after the first separator, starting the search at byte `from`. For
+/// example, `cut("a/b/c", 2, Some("/"))` returns `a/b/`. If no separator is found, returns the
+/// whole name.
+fn cut<'a>(name: &'a str, from: usize, separator: Option<&str>) -> &'a str {
+    let end = separator.and_then(|separator| {
+        let at = name.get(from..)?.find(separator)?;
+        Some(from.saturating_add(at).saturating_add(separator.len()))
+    });
+    end.and_then(|end| name.get(..end)).unwrap_or(name)
+}

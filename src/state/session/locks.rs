@@ -1,0 +1,64 @@
+//! Tracks which session holds each key's lock.
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+
+use crate::state::key::Key;
+use crate::types::SessionId;
+
+/// Tracks which session holds each key's lock. A key has an entry from the first time it is locked
+/// until it is deleted.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::state) struct Locks {
+    #[serde(with = "crate::state::map")]
+    rows: OrdMap<Key, Lock>,
+    #[serde(with = "crate::state::map")]
+    held: OrdMap<(SessionId, Key), ()>,
+}
+
+/// The lock of one key.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::state) struct Lock {
+    /// The session that holds the lock, if any.
+    pub(in crate::state) session: Option<SessionId>,
+    /// How many times the lock has been acquired. If this number changes, the client that held the
+    /// lock knows that it has lost it.
+    pub(in crate::state) count: u64,
+}
+
+impl Locks {
+    /// The lock state of a key. A key that was never locked has no session and a count of 0.
+    pub(in crate::state) fn get(&self, key: &str) -> Lock {
+        self.rows.get(key).copied().unwrap_or_default()
+    }
+
+    pub(in crate::state) fn set(&mut self, key: &str, lock: Lock) {
+        let key = Key::from(key);
+        if let Some(old) = self.get(key.as_str()).session {
+            self.held.remove(&(old, key.clone()));
+        }
+        if let Some(session) = lock.session {
+            self.held.insert((session, key.clone()), ());
+        }
+        self.rows.insert(key, lock);
+    }
+
+    /// Drops the lock of a deleted key.
+    pub(in crate::state) fn forget(&mut self, key: &str) {
+        if let Some(lock) = self.rows.remove(key)
+            && let Some(session) = lock.session
+        {
+            self.held.remove(&(session, Key::from(key)));
+        }
+    }
+
+    /// The keys that a session holds.
+    pub(in crate::state) fn held_by(&self, session: SessionId) -> Vec<Key> {
+        let from = (session, Key::from(""));
+        let rows = self.held.range(from..);
+        rows.map(|(held, ())| held)
+            .take_while(|(holder, _)| *holder == session)
+            .map(|(_, key)| key.clone())
+            .collect()
+    }
+}
