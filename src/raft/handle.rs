@@ -26,7 +26,7 @@ use super::stores::open_stores;
 use super::type_config::{Peer, Proposal, TypeConfig, encoded_len};
 use super::view::{self, RaftView};
 use super::watchers::Watch;
-use super::{RaftConfig, compaction, lease};
+use super::{RaftConfig, age, compaction, lease};
 use crate::host::Storage;
 use crate::state::{Answer, Applied, Command, Query, State};
 use crate::types::RaftId;
@@ -57,7 +57,9 @@ pub(super) struct Inner {
     pub(super) metrics: Metrics,
     pub(super) id: RaftId,
     pub(super) timers: Timers,
-    inbox: Arc<Inbox>,
+    pub(super) inbox: Arc<Inbox>,
+    /// Signals while this node has no contact with the quorum.
+    pub(super) lost: watch::Receiver<()>,
     published: Arc<Published>,
     book: Arc<AddressBook>,
     view: watch::Receiver<RaftView>,
@@ -131,10 +133,11 @@ impl Raft {
         tokio::spawn(pace.run());
         let compacting = compaction::run(raft.clone(), Arc::clone(&published), config);
         tokio::spawn(compacting);
-        let status = StatusWatch::new(&raft, Arc::clone(&inbox), timers.contact_timeout());
+        let status = StatusWatch::new(&raft, Arc::clone(&inbox), timers);
         let view = view::spawn(status, raft.metrics(), raft.server_metrics());
         let inner = Inner {
             view,
+            lost: age::spawn(raft.metrics(), Arc::clone(&inbox), timers),
             read_batches: ReadBatches::default(),
             inbox,
             metrics: raft.metrics(),
@@ -311,19 +314,6 @@ impl Raft {
         self.inner.published.applied()
     }
 
-    /// Estimates how stale the local state is, as the time since this node last heard from a
-    /// leader. Returns zero on the leader, and `None` if no entry has been applied yet. Cheaper
-    /// than [`Self::status`].
-    pub(crate) fn state_age(&self) -> Option<Duration> {
-        let metrics = self.inner.metrics.borrow_watched();
-        metrics.last_applied?;
-        if metrics.state == openraft::ServerState::Leader {
-            return Some(Duration::ZERO);
-        }
-        let heard = self.inner.inbox.last_contact();
-        Some(heard.map(|heard| heard.elapsed()).unwrap_or_default())
-    }
-
     /// This node's current raft status.
     pub fn status(&self) -> Status {
         self.watch_status().status()
@@ -331,18 +321,14 @@ impl Raft {
 
     /// Returns a watcher for changes of [`Self::status`].
     pub fn watch_status(&self) -> StatusWatch {
-        let (inbox, contact_timeout) = (&self.inner.inbox, self.inner.timers.contact_timeout());
-        StatusWatch::new(&self.inner.raft, Arc::clone(inbox), contact_timeout)
+        let inbox = Arc::clone(&self.inner.inbox);
+        StatusWatch::new(&self.inner.raft, inbox, self.inner.timers)
     }
 
-    /// The current leader and the time since this node last heard from it.
+    /// The current leader and the age of this node's state.
     pub(crate) fn contact(&self) -> Contact {
         let metrics = self.inner.metrics.borrow_watched();
-        Contact::new(
-            &metrics,
-            &self.inner.inbox,
-            self.inner.timers.contact_timeout(),
-        )
+        Contact::new(&metrics, &self.inner.inbox, self.inner.timers)
     }
 
     /// Returns the raft index of the query's result, without cloning [`Self::state`]. A blocking

@@ -21,6 +21,7 @@
 //!
 //! [`State`]: crate::state::State
 
+mod age;
 mod compaction;
 mod config;
 mod delays;

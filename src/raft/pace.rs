@@ -22,6 +22,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::config::Timers;
+use super::lease;
 use super::machine::Machine;
 use super::network::{Connector, Inbox};
 use super::status::ServerMetrics;
@@ -94,7 +95,13 @@ impl Pace {
     async fn lead(&self, node: &mut ServerMetrics) -> Option<()> {
         let mut beat = interval(self.timers.heartbeat());
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let metrics = self.raft.metrics();
         while leads(node) {
+            // openraft forgets the last acknowledgement when this node steps down.
+            let acked = lease::since_quorum_ack(&metrics.borrow_watched());
+            if let Some(at) = acked.and_then(|ago| Instant::now().checked_sub(ago)) {
+                self.inbox.record_quorum_contact(at);
+            }
             tokio::select! {
                 changed = node.changed() => changed.ok()?,
                 _ = beat.tick() => self.raft.trigger().heartbeat().await.ok()?,

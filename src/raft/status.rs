@@ -9,6 +9,8 @@ use openraft::error::Fatal;
 use openraft::{Instant, RaftMetrics};
 
 use super::RaftError;
+use super::age::age;
+use super::config::Timers;
 use super::error::root_cause;
 use super::machine::Machine;
 use super::network::Inbox;
@@ -70,8 +72,8 @@ pub struct Status {
     pub membership_index: Option<u64>,
     /// Whether the configuration in `peers` is committed.
     pub is_membership_settled: bool,
-    /// Time since the node last heard from a leader. Zero on the leader; `None` if it has heard no
-    /// leader since starting.
+    /// Time since the node last heard from a leader that has a quorum or, on the leader, from a
+    /// quorum. Zero while a leader's lease is valid; `None` if there was no contact since starting.
     pub last_contact: Option<Duration>,
     /// Why raft has stopped, if it has.
     pub failure: Option<String>,
@@ -129,12 +131,12 @@ pub struct StatusWatch {
     metrics: Metrics,
     data: DataMetrics,
     inbox: Arc<Inbox>,
-    /// If the leader is silent or lacks a quorum for this long, the status reports that there is no
-    /// leader.
+    /// If the leader is silent or lacks a quorum for `contact_timeout`, the status reports that
+    /// there is no leader.
     ///
     /// openraft has no such timeout. It reports a dead leader until a new term begins, and without
     /// a quorum no new term can begin.
-    contact_timeout: Duration,
+    timers: Timers,
 }
 
 impl std::fmt::Debug for StatusWatch {
@@ -147,10 +149,10 @@ impl StatusWatch {
     pub(super) fn new(
         raft: &openraft::Raft<TypeConfig, Machine>,
         inbox: Arc<Inbox>,
-        contact_timeout: Duration,
+        timers: Timers,
     ) -> Self {
         Self {
-            contact_timeout,
+            timers,
             metrics: raft.metrics(),
             data: raft.data_metrics(),
             inbox,
@@ -169,7 +171,7 @@ impl StatusWatch {
         let mut status = to_status(&metrics);
         // `last_log` comes from openraft's data metrics, a separate channel from `metrics`.
         status.last_log = last_log;
-        let contact = Contact::new(&metrics, &self.inbox, self.contact_timeout);
+        let contact = Contact::new(&metrics, &self.inbox, self.timers);
         status.last_contact = contact.age;
         status.leader = status.leader.filter(|_| contact.leader.is_some());
         status
@@ -221,30 +223,29 @@ pub(crate) struct Contact {
     pub(crate) state: ServerState,
     /// The address of [`Status::leader`].
     pub(crate) leader: Option<SocketAddr>,
-    /// Time since the last contact with the leader; see [`Status::last_contact`].
+    /// See [`Status::last_contact`]. `None` means unknown, not fresh; `Raft::state_age` gives a
+    /// value that is safe to compare with a bound.
     pub(crate) age: Option<Duration>,
 }
 
 impl Contact {
-    pub(super) fn new(
-        metrics: &RaftMetrics<TypeConfig>,
-        inbox: &Inbox,
-        contact_timeout: Duration,
-    ) -> Self {
+    pub(super) fn new(metrics: &RaftMetrics<TypeConfig>, inbox: &Inbox, timers: Timers) -> Self {
         let (state, membership) = (state(metrics), &metrics.membership_config);
-        let is_fresh = |age: Option<Duration>| age.is_some_and(|age| age <= contact_timeout);
-        let (age, has_leader) = if state == ServerState::Leader {
+        let is_fresh =
+            |age: Option<Duration>| age.is_some_and(|age| age <= timers.contact_timeout());
+        let has_leader = if state == ServerState::Leader {
             let answers = |id: &RaftId| *id == metrics.id || is_fresh(last_answer(metrics, *id));
             let (answering, all) = membership.voter_ids().fold((0, 0), |(answering, all), id| {
                 (answering + usize::from(answers(&id)), all + 1)
             });
-            (Some(Duration::ZERO), answering * 2 > all)
+            answering * 2 > all
         } else {
-            let age = inbox.last_contact().map(|heard| heard.elapsed());
-            (age, is_fresh(age) && !inbox.leader_lacks_quorum())
+            let heard = inbox.last_contact().map(|heard| heard.elapsed());
+            is_fresh(heard) && !inbox.leader_lacks_quorum()
         };
         let leader = metrics.current_leader.filter(|_| has_leader);
         let leader = leader.and_then(|id| Some(membership.get_node(&id)?.rpc_addr));
+        let age = age(metrics, inbox, timers);
         Self { state, leader, age }
     }
 }

@@ -24,6 +24,7 @@ pub(in crate::raft) struct Inbox {
     storage: Storage,
     assembly: Mutex<Assembly>,
     last_contact: Mutex<Option<Instant>>,
+    last_quorum_contact: Mutex<Option<Instant>>,
     /// Whether the most recent leader reported that it cannot reach a quorum.
     leader_lacks_quorum: AtomicBool,
     /// The earliest time at which this node may vote after a restart.
@@ -44,6 +45,7 @@ impl Inbox {
             votes_from,
             assembly: Mutex::default(),
             last_contact: Mutex::new(None),
+            last_quorum_contact: Mutex::new(None),
             leader_lacks_quorum: AtomicBool::new(false),
         }
     }
@@ -52,6 +54,18 @@ impl Inbox {
     /// since startup.
     pub(in crate::raft) fn last_contact(&self) -> Option<Instant> {
         *lock(&self.last_contact)
+    }
+
+    /// The time at which this node last heard from a leader that has a quorum or, as leader, from a
+    /// quorum.
+    pub(in crate::raft) fn last_quorum_contact(&self) -> Option<Instant> {
+        *lock(&self.last_quorum_contact)
+    }
+
+    /// Records a contact for [`Self::last_quorum_contact`].
+    pub(in crate::raft) fn record_quorum_contact(&self, at: Instant) {
+        let mut last = lock(&self.last_quorum_contact);
+        *last = Some(at).max(*last);
     }
 
     /// Returns the earliest time at which this node may vote. A restarted node must wait, because a
@@ -134,6 +148,9 @@ impl Inbox {
             self.heard_leader();
             self.leader_lacks_quorum
                 .store(lacks_quorum, Ordering::Relaxed);
+            if !lacks_quorum {
+                self.record_quorum_contact(Instant::now());
+            }
         }
         Ok(Reply::Append(answer))
     }

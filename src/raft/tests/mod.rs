@@ -1,5 +1,6 @@
 //! Runs complete raft nodes in one process, over a network that tests can partition.
 
+mod age;
 mod bootstrap;
 mod durability;
 mod faults;
