@@ -356,6 +356,14 @@ dns_config {
   # takes it.
   max_stale = "87600h"
 
+  # Answer DNS queries from the agent's cache, which keeps working while no server can be
+  # reached. A reload takes it.
+  use_cache = false
+
+  # Maximum age of a cached result. An older one is read from a server again. 0 means no limit.
+  # A reload takes it.
+  cache_max_age = "0s"
+
   # TTL of a node's records: how long clients may cache them. A reload takes it.
   node_ttl = "0s"
 

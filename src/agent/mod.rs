@@ -26,5 +26,7 @@ pub(crate) use common::chain;
 pub use common::error::{AgentError, End};
 pub use lifecycle::Agent;
 pub use lifecycle::run::run;
+pub(crate) use lifecycle::run::run_agent;
 pub use running::reload::Reload;
+pub(crate) use running::reload::Reloader;
 pub use server::recover;

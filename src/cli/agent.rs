@@ -5,7 +5,7 @@ use quorate_providers::Query;
 use tracing::warn;
 
 use super::{Failure, World};
-use crate::agent::{Reload, chain};
+use crate::agent::{Reloader, chain};
 use crate::config::{self, Config, ConfigError, ConfigErrors, LogLevel, Mode};
 use crate::datadir::DataDir;
 use crate::host::raise_descriptor_limit;
@@ -14,7 +14,7 @@ use crate::telemetry::{self, Format, Level, Outputs};
 /// Loads and checks the configuration, prints the banner, and runs the agent. Nothing is written to
 /// disk until all checks have passed.
 pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, Failure> {
-    let loaded = config::load(matches, check_query).map_err(|errors| config_failure(&errors))?;
+    let loaded = config::load_agent(matches, check_query).map_err(|errors| config_failure(&errors))?;
     let config = loaded.config;
     if let Some(dir) = &config.data_dir {
         DataDir::check(dir).map_err(|error| Failure::new(format!("==> {}", chain(&error))))?;
@@ -34,16 +34,16 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
         warn!(target: "agent", "{warning}");
     }
     let again = matches.clone();
-    let reload = Reload {
+    let reload = Reloader {
         load: Box::new(move || {
-            let loaded = config::load(&again, check_query);
+            let loaded = config::load_agent(&again, check_query);
             loaded
                 .map(|loaded| loaded.config)
                 .map_err(|errors| in_one_line(&errors))
         }),
         set_log_level: Box::new(move |to| log_level.set(level(to))),
     };
-    let ended = crate::agent::run(config, reload).await;
+    let ended = crate::agent::run_agent(config, reload).await;
     ended.map_err(|failure| Failure::new(format!("==> Error starting agent: {}", chain(&failure))))
 }
 
@@ -72,7 +72,7 @@ pub(super) fn check_query(text: &str) -> Result<(), String> {
 ///
 /// Missing or conflicting settings are not reported, because a misspelt flag may have caused them.
 pub(super) fn invalid_values(matches: &ArgMatches) -> Vec<String> {
-    let errors = config::load(matches, check_query).err();
+    let errors = config::load_agent(matches, check_query).err();
     let errors = errors.iter().flat_map(ConfigErrors::iter);
     errors
         .filter(|error| matches!(error, ConfigError::Value { .. } | ConfigError::Shape { .. }))

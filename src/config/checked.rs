@@ -5,11 +5,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::macros::{with_unset, words};
 use super::{
-    ApiAddress, ApiPlace, ApiPort, Definitions, DnsConfig, GossipKey, HttpConfig, SETTINGS,
+    AgentConfig, ApiAddress, ApiPlace, ApiPort, Definitions, DnsConfig, GossipKey, HttpConfig,
     ScriptChecks, Setting, TelemetryConfig, TlsBlocks, TlsExtras, UiConfig, UnixSockets,
 };
 use crate::telemetry::{Facility, Rotation};
@@ -18,8 +18,9 @@ use crate::types::{AutopilotConfig, Datacenter, NodeId, NodeName};
 
 with_unset! {
     /// The configuration of an agent. Each field holds the setting of the same name. See
-    /// [`SETTINGS`] for flags and defaults. Future versions will add fields, so avoid struct
-    /// literals: get a `Config` from [`load`](super::load) and modify it.
+    /// [`SETTINGS`](super::SETTINGS) for flags and defaults. Get a `Config` from
+    /// [`load`](super::load) and modify it. It gains no more fields: settings that were added after
+    /// version 0.2 have their defaults in an agent that is started from it.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Config {
         /// Name of this node; by default the host name.
@@ -172,23 +173,13 @@ impl Config {
     /// Returns all settings and their values, structured like a JSON configuration file. Secrets
     /// and credentials are redacted.
     pub fn describe(&self) -> Value {
-        let mut shown = Map::new();
-        for setting in SETTINGS {
-            if let Some(show) = setting.show {
-                put(&mut shown, setting.key, show(self));
-            }
-        }
-        Value::Object(shown)
+        AgentConfig::from(self.clone()).describe()
     }
 
     /// Returns the settings whose values differ between `self` and `other`. Secret settings are
     /// compared too.
     pub fn differences(&self, other: &Self) -> Vec<&'static Setting> {
-        let differs = |setting: &&Setting| {
-            (setting.differs)(self, other)
-                || setting.show.is_some_and(|show| show(self) != show(other))
-        };
-        SETTINGS.iter().filter(differs).collect()
+        AgentConfig::from(self.clone()).differences(&other.clone().into())
     }
 
     /// The TLS settings for the server port: `tls.internal_rpc`, falling back to `tls.defaults`.
@@ -291,20 +282,6 @@ impl Config {
                 ApiPlace::Socket(_) => None,
             })
             .collect()
-    }
-}
-
-/// Inserts a value at a dotted path: `ports.http` becomes `{"ports": {"http": value}}`.
-fn put(shown: &mut Map<String, Value>, key: &str, value: Value) {
-    let Some((block, rest)) = key.split_once('.') else {
-        shown.insert(key.to_owned(), value);
-        return;
-    };
-    let block = shown
-        .entry(block)
-        .or_insert_with(|| Value::Object(Map::new()));
-    if let Value::Object(block) = block {
-        put(block, rest, value);
     }
 }
 

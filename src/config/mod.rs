@@ -8,6 +8,7 @@
 //!
 //! This module writes no files and opens no ports. It returns warnings instead of logging them.
 
+mod agent;
 mod checked;
 mod command;
 mod decode;
@@ -38,6 +39,7 @@ mod tls;
 
 pub use crate::types::duration::parse_unsigned as parse_duration;
 pub use crate::types::parse_switch;
+pub(crate) use agent::AgentConfig;
 pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
 pub use command::command;
 pub use dns::{DnsConfig, RecursorStrategy, Soa};
@@ -79,12 +81,31 @@ pub struct Loaded {
     pub warnings: Vec<String>,
 }
 
+/// Like [`Loaded`], with all settings.
+#[derive(Debug)]
+pub(crate) struct LoadedAgent {
+    pub(crate) config: AgentConfig,
+    pub(crate) warnings: Vec<String>,
+}
+
 /// Loads the configuration from the agent's flags and from the files named in those flags.
-/// `matches` is the result of parsing the arguments with [`command()`].
+/// `matches` is the result of parsing the arguments with [`command()`]. A setting for which
+/// [`Config`] has no field causes a warning.
 ///
 /// # Errors
 /// Every error in the configuration.
 pub fn load(matches: &ArgMatches, check_query: QueryCheck) -> Result<Loaded, ConfigErrors> {
+    let loaded = load_agent(matches, check_query)?;
+    let mut warnings = loaded.warnings;
+    let config = loaded.config.into_base(&mut warnings);
+    Ok(Loaded { config, warnings })
+}
+
+/// Like [`load`], with all settings.
+pub(crate) fn load_agent(
+    matches: &ArgMatches,
+    check_query: QueryCheck,
+) -> Result<LoadedAgent, ConfigErrors> {
     load_given(
         CommandLine::from_matches(matches),
         check_query,
@@ -127,14 +148,14 @@ pub fn load_services(paths: &[PathBuf]) -> Result<Vec<serde_json::Value>, Config
         ..CommandLine::default()
     };
     let (loaded, _merged) = load_given(given, |_| Ok(()), &Machine::any())?;
-    Ok(loaded.config.definitions.services)
+    Ok(loaded.config.base.definitions.services)
 }
 
 fn load_given(
     given: CommandLine,
     check_query: QueryCheck,
     machine: &Machine,
-) -> Result<(Loaded, Merged), ConfigErrors> {
+) -> Result<(LoadedAgent, Merged), ConfigErrors> {
     // A stray positional argument stops flag parsing, so any flags after it were not read. Report
     // the stray argument and stop. Validating without those flags could give misleading errors.
     if let Some(error) = given.extra_error() {
@@ -160,7 +181,7 @@ fn load_given(
     if config.auto_reload_config {
         config.config_paths = paths;
     }
-    Ok((Loaded { config, warnings }, merged))
+    Ok((LoadedAgent { config, warnings }, merged))
 }
 
 fn is_dev(text: Option<&str>, report: &mut Report) -> bool {

@@ -147,4 +147,7 @@ pub mod adr {
 
     #[doc = include_str!("adr/0024-watch-and-join.md")]
     pub mod adr_0024_watch_and_join {}
+
+    #[doc = include_str!("adr/0025-config-is-frozen.md")]
+    pub mod adr_0025_config_is_frozen {}
 }

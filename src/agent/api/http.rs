@@ -243,7 +243,7 @@ mod tests {
             load: Box::new(move || Ok(settings(&text("other")))),
             set_log_level: Box::new(|_| {}),
         };
-        agent.settings().reload(&reload).unwrap();
+        agent.settings().reload(&reload.into()).unwrap();
         ask("other-ca.pem").await.unwrap();
         ask("one-ca.pem").await.unwrap_err();
         agent.stop().await;

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::definition::{Seen, WatchDefinition};
 use crate::http::Api;
 use crate::services::hand_over;
@@ -21,7 +21,7 @@ const BACKOFF_STEP: Duration = Duration::from_secs(5);
 const BACKOFF_MAX: Duration = Duration::from_mins(3);
 
 /// Runs the watches of the current settings, and restarts them after a reload. Never returns.
-pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<Config>>) {
+pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<AgentConfig>>) {
     let mut blocks: Vec<Value> = Vec::new();
     let mut running = JoinSet::new();
     loop {

@@ -33,7 +33,7 @@ use crate::agent::common::{End, chain, publish};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::peers::ServerReason;
-use crate::config::Config;
+use crate::config::{AgentConfig, Config};
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
 use crate::host::Host;
@@ -54,7 +54,7 @@ use status::StatusTracker;
 /// The dependencies of a [`JoinDriver`].
 #[derive(Debug)]
 pub(crate) struct Inputs {
-    pub(crate) settings: watch::Receiver<Arc<Config>>,
+    pub(crate) settings: watch::Receiver<Arc<AgentConfig>>,
     pub(crate) lookup: Lookup,
     pub(crate) gossip: Gossip,
     pub(crate) raft: Option<Raft>,
@@ -103,7 +103,7 @@ pub(crate) struct JoinDriver {
     end: mpsc::Sender<End>,
     work: FuturesUnordered<BoxFuture<'static, Done>>,
     files: Files,
-    settings: watch::Receiver<Arc<Config>>,
+    settings: watch::Receiver<Arc<AgentConfig>>,
     server_status: watch::Receiver<ServerReason>,
     raft_view: watch::Receiver<RaftView>,
     tracker: StatusTracker,

@@ -25,7 +25,7 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let config = Arc::new(test_config(&["--dev"]));
+        let config = Arc::new(test_config(&["--dev"]).into());
         let (dir, host) = (DataDir::memory(), Arc::new(Real));
         let lookup = Lookup::new(quorate_providers::Io::real(), 8301);
         let (reported, server_status) = watch::channel(None);

@@ -53,7 +53,7 @@ impl Agent {
     /// # Errors
     /// See [`AgentError`].
     pub async fn start_on(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Self, AgentError> {
-        start::start(host, io, config).await
+        start::start(host, io, config.into()).await
     }
 
     /// The agent as its API sees it.

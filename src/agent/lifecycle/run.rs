@@ -3,16 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_providers::Io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::task::JoinError;
 use tracing::{error, info};
 
-use super::Agent;
 use super::systemd::Manager;
+use super::{Agent, start};
 use crate::agent::common::{AgentError, End};
-use crate::agent::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Settings};
-use crate::config::Config;
+use crate::agent::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
+use crate::config::{AgentConfig, Config};
+use crate::host::Real;
 
 /// How long a leave may take before the process exits anyway (as in Consul).
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -21,12 +23,17 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 ///
 /// # Errors
 /// When the agent cannot start; nothing is left running then.
-pub async fn run(mut config: Config, reload: Reload) -> Result<u8, AgentError> {
+pub async fn run(config: Config, reload: Reload) -> Result<u8, AgentError> {
+    run_agent(config.into(), reload.into()).await
+}
+
+/// Like [`run`], with all settings.
+pub(crate) async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Result<u8, AgentError> {
     let mut signals = Signals::new()?;
     let reload = Arc::new(reload);
     let manager = Manager::of_process();
     loop {
-        let agent = Agent::start(config.clone()).await?;
+        let agent = start::start(Arc::new(Real), Io::real(), config.clone()).await?;
         info!(target: "agent", "Quorate agent running!");
         if let Some(code) = supervise(agent, &mut config, &reload, &manager, &mut signals).await {
             info!(target: "agent", code, "exit code");
@@ -41,8 +48,8 @@ pub async fn run(mut config: Config, reload: Reload) -> Result<u8, AgentError> {
 /// loaded settings.
 async fn supervise(
     mut agent: Agent,
-    config: &mut Config,
-    reload: &Arc<Reload>,
+    config: &mut AgentConfig,
+    reload: &Arc<Reloader>,
     manager: &Manager,
     signals: &mut Signals,
 ) -> Option<u8> {
@@ -93,7 +100,7 @@ fn describe_end(end: &End) -> String {
 /// Never returns.
 async fn handle_reloads(
     settings: &Arc<Settings>,
-    reload: &Arc<Reload>,
+    reload: &Arc<Reloader>,
     manager: &Manager,
     reload_requests: &mut mpsc::Receiver<ReloadRequest>,
     hangup: &mut Signal,
@@ -120,7 +127,7 @@ async fn handle_reloads(
 /// Reloads on a blocking thread, so that slow file I/O does not delay signal handling.
 async fn reload_in_background(
     settings: &Arc<Settings>,
-    reload: &Arc<Reload>,
+    reload: &Arc<Reloader>,
 ) -> Result<(), String> {
     let (settings, reload) = (Arc::clone(settings), Arc::clone(reload));
     let reading = tokio::task::spawn_blocking(move || settings.reload(&reload));
@@ -232,10 +239,14 @@ mod tests {
 
     #[tokio::test]
     async fn an_agent_that_starts_again_goes_by_the_settings_that_were_read_last() {
-        let mut config = settings("a", OLD);
-        let agent = Agent::start(config.clone()).await.unwrap();
-        let reload = Arc::new(Reload {
-            load: Box::new(|| Ok(settings("b", NEW))),
+        let mut config = AgentConfig::from(settings("a", OLD));
+        let agent = Agent::start(config.base.clone()).await.unwrap();
+        let reload = Arc::new(Reloader {
+            load: Box::new(|| {
+                let mut next = AgentConfig::from(settings("b", NEW));
+                next.dns_cache.enabled = true;
+                Ok(next)
+            }),
             set_log_level: Box::new(|_| {}),
         });
         agent.settings().reload(&reload).unwrap();
@@ -244,6 +255,7 @@ mod tests {
         let code = supervise(agent, &mut config, &reload, &manager, &mut signals).await;
         assert_eq!(code, None);
         assert_eq!(config.node_meta["rack"], "b");
+        assert!(config.dns_cache.enabled);
         assert_eq!(config.encrypt, settings("b", NEW).encrypt);
     }
 
@@ -252,11 +264,11 @@ mod tests {
         let agent = Agent::start(settings("a", OLD)).await.unwrap();
         let (go_on, hangs) = mpsc::channel();
         let hangs = Mutex::new(hangs);
-        let reload = Arc::new(Reload {
+        let reload = Arc::new(Reloader {
             load: Box::new(move || {
                 let ended = hangs.lock().unwrap().recv_timeout(TIMEOUT);
                 ended.map_err(|error| error.to_string())?;
-                Ok(settings("b", OLD))
+                Ok(settings("b", OLD).into())
             }),
             set_log_level: Box::new(|_| {}),
         });

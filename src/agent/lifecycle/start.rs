@@ -24,7 +24,7 @@ use crate::agent::running::reload::Settings;
 use crate::agent::running::service_store::{self, DirKeeper};
 use crate::agent::server::bootstrap::{BootstrapDriver, Dependencies};
 use crate::agent::why::Why;
-use crate::config::{Config, Mode};
+use crate::config::{AgentConfig, Config, Mode};
 use crate::datadir::{DataDir, Home};
 use crate::dns::Ports;
 use crate::gossip::Gossip;
@@ -56,7 +56,7 @@ pub(crate) struct Base {
 pub(crate) async fn start(
     host: Arc<dyn Host>,
     io: Io,
-    config: Config,
+    config: AgentConfig,
 ) -> Result<Agent, AgentError> {
     let (sources, tls) = (Sources::parse(&config)?, Tls::load(&config.tls_of_rpc())?);
     let https = Tls::load(&config.tls_of_https())?;

@@ -22,7 +22,7 @@ use crate::agent::peers::Peers;
 use crate::agent::route::Router;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
 use crate::host::Host;
@@ -37,7 +37,7 @@ use reload::Settings;
 /// The components of a running agent, shared by its tasks.
 #[derive(Debug)]
 pub(crate) struct Parts {
-    pub(crate) config: Config,
+    pub(crate) config: AgentConfig,
     pub(crate) dir: DataDir,
     pub(crate) membership: Arc<Membership>,
     pub(crate) gossip: Gossip,

@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use super::Parts;
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::route::Router;
-use crate::config::Config;
+use crate::config::{AgentConfig, Config};
 use crate::gossip::Gossip;
 use crate::http::{Consistency, Found, NodeError, Read};
 use crate::raft::view::RaftView;
@@ -40,7 +40,7 @@ const SYNC_JITTER: Duration = Duration::from_secs(3);
 pub(crate) struct AgentCatalogue {
     router: Arc<Router>,
     gossip: Gossip,
-    settings: watch::Receiver<Arc<Config>>,
+    settings: watch::Receiver<Arc<AgentConfig>>,
     raft_view: watch::Receiver<RaftView>,
     /// Whether the leader refused to write services because an older server could not read them.
     was_refused: AtomicBool,
@@ -177,7 +177,10 @@ impl Catalogue for AgentCatalogue {
 
 /// Triggers a catalogue sync when the servers, the leader or the settings change, and passes
 /// reloaded service definitions to `services`.
-pub(crate) async fn sync_on_changes(parts: Arc<Parts>, mut settings: watch::Receiver<Arc<Config>>) {
+pub(crate) async fn sync_on_changes(
+    parts: Arc<Parts>,
+    mut settings: watch::Receiver<Arc<AgentConfig>>,
+) {
     let (services, mut view) = (&parts.services, parts.raft_view.clone());
     let servers = || {
         let mut servers: Vec<SocketAddr> = parts.router.servers();

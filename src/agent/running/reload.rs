@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{error, info, warn};
 
 use crate::agent::membership::gossip_keys;
-use crate::config::{Config, DnsConfig, HttpConfig, LogLevel, Setting};
+use crate::config::{AgentConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
 use crate::gossip::{Gossip, Keys};
 use crate::tls::Tls;
 
@@ -29,6 +29,26 @@ impl fmt::Debug for Reload {
     }
 }
 
+/// Like [`Reload`], with all settings.
+pub(crate) struct Reloader {
+    pub(crate) load: Box<dyn Fn() -> Result<AgentConfig, String> + Send + Sync>,
+    pub(crate) set_log_level: Box<dyn Fn(LogLevel) + Send + Sync>,
+}
+
+impl From<Reload> for Reloader {
+    fn from(
+        Reload {
+            load,
+            set_log_level,
+        }: Reload,
+    ) -> Self {
+        Self {
+            load: Box::new(move || load().map(AgentConfig::from)),
+            set_log_level,
+        }
+    }
+}
+
 /// Maximum number of queued reload requests. It slightly exceeds the number of API connections that
 /// one client address may open. A single reload serves all requests that are waiting.
 pub(crate) const RELOAD_QUEUE_MAX: usize = 256;
@@ -39,7 +59,7 @@ pub(crate) type ReloadRequest = oneshot::Sender<Result<(), String>>;
 /// The current settings, and the queue of reload requests.
 #[derive(Debug)]
 pub(crate) struct Settings {
-    now: watch::Sender<Arc<Config>>,
+    now: watch::Sender<Arc<AgentConfig>>,
     reload_requests: mpsc::Sender<ReloadRequest>,
     tls: Tls,
     /// The certificates of the API.
@@ -51,7 +71,7 @@ impl Settings {
     /// Creates the settings and the receiver for reload requests. `tls` holds the certificates of
     /// the server port, and `https` those of the API.
     pub(crate) fn new(
-        config: Config,
+        config: AgentConfig,
         (tls, https): (Tls, Tls),
         gossip: Gossip,
     ) -> (Self, mpsc::Receiver<ReloadRequest>) {
@@ -68,12 +88,12 @@ impl Settings {
     }
 
     /// The current settings.
-    pub(crate) fn now(&self) -> Arc<Config> {
+    pub(crate) fn now(&self) -> Arc<AgentConfig> {
         Arc::clone(&self.now.borrow())
     }
 
     /// Subscribes to changes of the settings.
-    pub(crate) fn watch(&self) -> watch::Receiver<Arc<Config>> {
+    pub(crate) fn watch(&self) -> watch::Receiver<Arc<AgentConfig>> {
         self.now.subscribe()
     }
 
@@ -99,7 +119,7 @@ impl Settings {
     ///
     /// # Errors
     /// If the settings are invalid or a file cannot be used. Nothing is applied then.
-    pub(crate) fn reload(&self, reload: &Reload) -> Result<(), String> {
+    pub(crate) fn reload(&self, reload: &Reloader) -> Result<(), String> {
         let Loaded {
             next,
             keys,
@@ -128,7 +148,11 @@ impl Settings {
         }
         (reload.set_log_level)(next.log_level);
         // Keep these fields in sync with the settings that are marked `is_reloaded`.
-        let mut now = Config {
+        let AgentConfig {
+            base: next,
+            dns_cache,
+        } = next;
+        let mut base = Config {
             log_level: next.log_level,
             node_meta: next.node_meta,
             definitions: next.definitions,
@@ -147,18 +171,19 @@ impl Settings {
                 max_conns_per_client: next.http.max_conns_per_client,
                 ..before.http.clone()
             },
-            ..(*before).clone()
+            ..before.base.clone()
         };
         if has_new_keys {
-            (now.encrypt, now.encrypt_accept) = (next.encrypt, next.encrypt_accept);
+            (base.encrypt, base.encrypt_accept) = (next.encrypt, next.encrypt_accept);
         }
-        self.now.send_replace(Arc::new(now));
+        self.now
+            .send_replace(Arc::new(AgentConfig { base, dns_cache }));
         info!(target: "agent", settings = names(&applied), "settings reloaded");
         Ok(())
     }
 
     /// Reads and validates everything, without applying it.
-    fn read(reload: &Reload) -> Result<Loaded, String> {
+    fn read(reload: &Reloader) -> Result<Loaded, String> {
         let next = (reload.load)()?;
         let keys = gossip_keys::of(&next).map_err(|error| error.to_string())?;
         let https = Tls::load(&next.tls_of_https());
@@ -175,7 +200,7 @@ impl Settings {
 
 /// A reloaded configuration, together with its gossip keys and TLS certificates.
 struct Loaded {
-    next: Config,
+    next: AgentConfig,
     keys: Option<Keys>,
     rpc: Tls,
     https: Tls,

@@ -17,8 +17,6 @@ const NO_SENDING: &str =
 const METRICS_AS_THEY_ARE: &str = "metrics are always at /v1/agent/metrics";
 const OWN_GOSSIP: &str = "the timing of gossip is fixed";
 const NO_CLOUD: &str = "there is no connection to HashiCorp's cloud";
-const NO_CACHE: &str =
-    "DNS answers are read from a server each time, so they are at least as fresh";
 const OWN_RATES: &str = "requests between agents have fixed limits";
 
 /// Consul settings that Quorate does not implement. They are recognized in files and flags, but not
@@ -94,8 +92,6 @@ pub(super) const ROWS: &[Setting] = &[
     row("ui_config.metrics_provider_options_json", Text, Idle("the web page has no graphs")),
     any("ui_config.metrics_proxy", Idle("the web page has no graphs")),
     row("ui_config.dashboard_url_templates", Map, Missing("the web page links to no dashboards")),
-    row("dns_config.use_cache", Switch, Idle(NO_CACHE)),
-    row("dns_config.cache_max_age", Duration, Idle(NO_CACHE)),
     row("dns_config.prefer_namespace", Switch, Idle(ENTERPRISE)),
     // Services, checks and others.
     row("disable_update_check", Switch, Idle("agents never check for updates")),

@@ -27,6 +27,13 @@ settings! {
     /// Maximum staleness of a follower's data. Beyond it, the query is sent to the leader.
     "dns_config.max_stale" => dns.max_stale, default("87600h"), reloaded;
 
+    /// Answer DNS queries from the agent's cache, which keeps working while no server can be
+    /// reached.
+    "dns_config.use_cache" => dns_cache.enabled, default("false"), reloaded;
+
+    /// Maximum age of a cached result. An older one is read from a server again. 0 means no limit.
+    "dns_config.cache_max_age" => dns_cache.max_age, default("0s"), reloaded;
+
     /// TTL of a node's records: how long clients may cache them.
     "dns_config.node_ttl" => dns.node_ttl, default("0s"), reloaded;
 

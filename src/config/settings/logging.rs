@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::reader::{COUNT_MAX, Reader};
-use crate::config::{Config, LogLevel};
+use crate::config::{AgentConfig, LogLevel};
 use crate::telemetry::Facility;
 
 /// Upper bound for the `log_rotate_bytes` setting: 16 TiB. No disk for logs will hold that much.
@@ -54,7 +54,7 @@ fn kept_files(it: &mut Reader<'_>) -> Option<usize> {
     (kept != 0).then(|| usize::try_from(kept).unwrap_or_default())
 }
 
-fn show_kept_files(config: &Config) -> Value {
+fn show_kept_files(config: &AgentConfig) -> Value {
     match config.log_rotation.kept {
         None => json!(0),
         Some(0) => json!(-1),

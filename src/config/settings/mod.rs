@@ -72,7 +72,7 @@ pub use setting::{Group, Kind, Setting};
 use super::machine::Machine;
 use super::merged::Merged;
 use super::report::Report;
-use super::{Config, QueryCheck};
+use super::{AgentConfig, Config, QueryCheck};
 use reader::Reader;
 
 /// One section of the settings table, as `(settings, group, heading)`. The `Group` is the broad
@@ -154,10 +154,10 @@ pub(super) fn read(
     check_query: QueryCheck,
     dev: bool,
     report: &mut Report,
-) -> Option<Config> {
+) -> Option<AgentConfig> {
     let mut reader = Reader {
         setting: SETTINGS.first()?,
-        config: Config::unset()?,
+        config: Config::unset()?.into(),
         merged,
         machine,
         check_query,

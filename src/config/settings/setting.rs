@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::field::Field;
 use super::reader::Reader;
-use crate::config::Config;
+use crate::config::AgentConfig;
 
 /// The type of a setting. A value of the wrong type is converted if possible. For example, `"8500"`
 /// is accepted as a number.
@@ -92,7 +92,7 @@ impl Group {
     }
 }
 
-type Show = fn(&Config) -> Value;
+type Show = fn(&AgentConfig) -> Value;
 
 /// A setting: its names, type and meaning.
 #[derive(Debug, Clone, Copy)]
@@ -144,7 +144,7 @@ pub struct Setting {
     pub(crate) show: Option<Show>,
     /// Returns whether the setting differs between two configurations. Comparing the displayed
     /// values is not enough, because secrets are masked for display.
-    pub(crate) differs: fn(&Config, &Config) -> bool,
+    pub(crate) differs: fn(&AgentConfig, &AgentConfig) -> bool,
     /// Parses and checks the value, and stores it in the configuration.
     pub(super) store: fn(&mut Reader<'_>),
 }
@@ -181,7 +181,7 @@ pub(super) const fn any(key: &'static str, verdict: Verdict) -> Setting {
 
 impl Setting {
     /// Declares a supported setting, and infers its `Kind` from the type of its `Config` field.
-    pub(super) const fn typed<T: Field>(key: &'static str, _field: fn(&Config) -> &T) -> Self {
+    pub(super) const fn typed<T: Field>(key: &'static str, _field: fn(&AgentConfig) -> &T) -> Self {
         row(key, T::KIND, Verdict::Works)
     }
 

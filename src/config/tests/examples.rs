@@ -4,9 +4,9 @@
 use serde_json::{Value, json};
 
 use super::{load_on, machine};
-use crate::config::Loaded;
+use crate::config::LoadedAgent;
 
-fn example(name: &str) -> Result<Loaded, String> {
+fn example(name: &str) -> Result<LoadedAgent, String> {
     let path = format!(
         "--config-file={}/src/config/tests/examples/{name}",
         env!("CARGO_MANIFEST_DIR")

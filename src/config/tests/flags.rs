@@ -117,6 +117,8 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("recursors", "[\"10.0.0.2\"]", "10.0.0.2:53"),
     ("dns_config.allow_stale", "false", ""),
     ("dns_config.max_stale", "\"1m\"", ""),
+    ("dns_config.use_cache", "true", ""),
+    ("dns_config.cache_max_age", "\"1m\"", ""),
     ("dns_config.node_ttl", "\"1s\"", ""),
     ("dns_config.service_ttl", "{ \"*\" = \"1s\" }", ""),
     ("dns_config.only_passing", "true", ""),

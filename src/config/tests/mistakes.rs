@@ -175,8 +175,8 @@ fn secrets_show_in_no_mistake_and_in_no_description() {
         "{shown}"
     );
     assert!(shown.contains("secret_access_key=hidden"), "{shown}");
-    assert_eq!(config.encrypt.unwrap().as_bytes(), b"hunter2hunter2hu");
-    assert_eq!(config.encrypt_accept[0].as_bytes(), b"hunter3hunter3hu");
+    assert_eq!(config.base.encrypt.unwrap().as_bytes(), b"hunter2hunter2hu");
+    assert_eq!(config.base.encrypt_accept[0].as_bytes(), b"hunter3hunter3hu");
 }
 
 #[test]

@@ -22,7 +22,7 @@ use tempfile::TempDir;
 use super::command::CommandLine;
 use super::machine::Machine;
 use super::template::{Flags, Interface};
-use super::{Config, ConfigErrors, Loaded, command, load_given};
+use super::{AgentConfig, ConfigErrors, LoadedAgent, command, load_given};
 
 /// Accepts strings of one provider with one key.
 fn check_query(text: &str) -> Result<(), String> {
@@ -53,19 +53,19 @@ fn machine_with(addrs: &[&str]) -> Machine {
     }
 }
 
-fn load_on(machine: &Machine, words: &[&str]) -> Result<Loaded, ConfigErrors> {
+fn load_on(machine: &Machine, words: &[&str]) -> Result<LoadedAgent, ConfigErrors> {
     let words = ["agent"].iter().chain(words);
     let matches = command().try_get_matches_from(words).unwrap();
     let given = CommandLine::from_matches(&matches);
     load_given(given, check_query, machine).map(|(loaded, _)| loaded)
 }
 
-fn load(words: &[&str]) -> Result<Loaded, ConfigErrors> {
+fn load(words: &[&str]) -> Result<LoadedAgent, ConfigErrors> {
     load_on(&machine(), words)
 }
 
 /// The configuration for a valid command line, to which a data directory is added.
-fn config(words: &[&str]) -> Config {
+fn config(words: &[&str]) -> AgentConfig {
     let words: Vec<&str> = ["--data-dir=/data"].iter().chain(words).copied().collect();
     load(&words)
         .map_err(|errors| errors.to_string())

@@ -19,7 +19,7 @@ fn definitions_of_all_files_are_united_in_both_spellings() {
                 "watches": [{"type": "nodes", "args": "a"}]}"#,
         ),
     ]);
-    let found = config(&[&files.flag("")]).definitions;
+    let found = config(&[&files.flag("")]).base.definitions;
     let services = json!([
         { "name": "a", "check": { "ttl": "1s" } }, { "name": "b" }, { "name": "c" },
         { "name": "d", "port": 80 },
@@ -104,6 +104,8 @@ fn a_definition_that_cannot_be_used_is_refused_with_its_reason() {
         assert!(told.to_string().contains(why), "{text}: {told}");
     }
     let script = "--hcl=check { name = \"a\" args = [\"true\"] interval = \"5s\" }";
-    let found = config(&["--enable-local-script-checks", script]).definitions;
+    let found = config(&["--enable-local-script-checks", script])
+        .base
+        .definitions;
     assert_eq!(found.checks.len(), 1);
 }

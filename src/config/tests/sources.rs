@@ -52,6 +52,7 @@ fn without_a_word_the_defaults_hold() {
         "domain": "consul.", "alt_domain": null, "recursors": [],
         "dns_config": {
             "allow_stale": true, "max_stale": "87600h", "node_ttl": "0s", "service_ttl": {},
+            "use_cache": false, "cache_max_age": "0s",
             "only_passing": false, "udp_answer_limit": 3, "a_record_limit": 0,
             "enable_truncate": false, "disable_compression": false, "recursor_timeout": "2s",
             "recursor_strategy": "sequential", "enable_additional_node_meta_txt": true,
@@ -80,6 +81,20 @@ fn without_a_word_the_defaults_hold() {
         }
     }"#;
     assert_eq!(shown, serde_json::from_str::<Value>(wanted).unwrap());
+}
+
+#[test]
+fn public_load_warns_about_settings_outside_config() {
+    let warnings = |text: &str| {
+        let words = ["agent", "--dev", &format!("--hcl={text}")];
+        let matches = crate::config::command().get_matches_from(words);
+        crate::config::load(&matches, |_| Ok(())).unwrap().warnings
+    };
+    assert_eq!(warnings("dns_config.use_cache = false"), [""; 0]);
+    assert_eq!(
+        warnings("dns_config.use_cache = true"),
+        ["dns_config.use_cache has no effect: only the command `quorate agent` supports it"]
+    );
 }
 
 #[test]

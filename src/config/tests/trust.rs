@@ -97,7 +97,7 @@ fn names_of_before_are_taken_with_a_warning() {
 #[test]
 fn where_both_names_of_a_setting_stand_in_a_file_the_one_of_today_wins() {
     let both = "tls { defaults { ca_file = \"new\" } }\nca_file = \"old\"";
-    let config = |words: &[&str]| config(words).tls.defaults.ca_file;
+    let config = |words: &[&str]| config(words).base.tls.defaults.ca_file;
     assert_eq!(config(&[&format!("--hcl={both}")]), Some("new".into()));
     let later = [&format!("--hcl={both}"), "--hcl=ca_file = \"later\""];
     assert_eq!(config(&later), Some("later".into()));

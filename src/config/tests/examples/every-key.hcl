@@ -69,6 +69,7 @@ alt_domain = "corp."
 recursors  = ["10.0.0.2:53", "{{ GetPrivateIP }}:5353"]
 dns_config {
   allow_stale = false max_stale = "6s" node_ttl = "30s" only_passing = true
+  use_cache = true cache_max_age = "7s"
   udp_answer_limit = 5 a_record_limit = 4 enable_truncate = true disable_compression = true
   recursor_timeout = "1.5s" recursor_strategy = "random" enable_additional_node_meta_txt = false
   service_ttl { "*" = "10s" "web*" = "2s" }

@@ -1,0 +1,97 @@
+//! All settings of an agent: the frozen [`Config`], and those that were added after version 0.2.
+
+use std::ops::{Deref, DerefMut};
+use std::time::Duration;
+
+use serde_json::{Map, Value};
+
+use super::{Config, SETTINGS, Setting};
+
+/// The configuration that an agent runs with. It dereferences to its [`Config`].
+///
+/// A new setting is a field here, because a new field of `Config` would break struct literals in
+/// other crates.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct AgentConfig {
+    pub(crate) base: Config,
+    pub(crate) dns_cache: DnsCache,
+}
+
+/// The cache for DNS lookups.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct DnsCache {
+    /// `dns_config.use_cache`.
+    pub(crate) enabled: bool,
+    /// `dns_config.cache_max_age`. Zero means no limit.
+    pub(crate) max_age: Duration,
+}
+
+/// The newer settings get their defaults.
+impl From<Config> for AgentConfig {
+    fn from(base: Config) -> Self {
+        Self {
+            base,
+            dns_cache: DnsCache::default(),
+        }
+    }
+}
+
+impl Deref for AgentConfig {
+    type Target = Config;
+
+    fn deref(&self) -> &Config {
+        &self.base
+    }
+}
+
+impl DerefMut for AgentConfig {
+    fn deref_mut(&mut self) -> &mut Config {
+        &mut self.base
+    }
+}
+
+impl AgentConfig {
+    /// Like [`Config::describe`], with the values of the newer settings.
+    pub(crate) fn describe(&self) -> Value {
+        let mut shown = Map::new();
+        for setting in SETTINGS {
+            if let Some(show) = setting.show {
+                put(&mut shown, setting.key, show(self));
+            }
+        }
+        Value::Object(shown)
+    }
+
+    /// Like [`Config::differences`], including the newer settings.
+    pub(crate) fn differences(&self, other: &Self) -> Vec<&'static Setting> {
+        let differs = |setting: &&Setting| {
+            (setting.differs)(self, other)
+                || setting.show.is_some_and(|show| show(self) != show(other))
+        };
+        SETTINGS.iter().filter(differs).collect()
+    }
+
+    /// Drops the newer settings, with a warning for each one that does not have its default.
+    pub(super) fn into_base(self, warnings: &mut Vec<String>) -> Config {
+        let reduced = Self::from(self.base.clone());
+        warnings.extend(self.differences(&reduced).iter().map(|setting| {
+            let key = setting.key;
+            format!("{key} has no effect: only the command `quorate agent` supports it")
+        }));
+        self.base
+    }
+}
+
+/// Inserts a value at a dotted path: `ports.http` becomes `{"ports": {"http": value}}`.
+fn put(shown: &mut Map<String, Value>, key: &str, value: Value) {
+    let Some((block, rest)) = key.split_once('.') else {
+        shown.insert(key.to_owned(), value);
+        return;
+    };
+    let block = shown
+        .entry(block)
+        .or_insert_with(|| Value::Object(Map::new()));
+    if let Value::Object(block) = block {
+        put(block, rest, value);
+    }
+}
