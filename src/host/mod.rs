@@ -6,6 +6,7 @@
 //! Timers and randomness are not part of this interface. The agent uses tokio's timers directly,
 //! since tests can pause them.
 
+mod closing;
 mod bind_error;
 mod descriptors;
 mod log_limit;
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub(crate) use closing::{WriteTimeout, drain};
 pub use bind_error::why_not_bound;
 pub use descriptors::{Refused, descriptor_share, raise_descriptor_limit};
 pub(crate) use log_limit::{LogLimiter, Refusal};

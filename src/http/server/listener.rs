@@ -9,8 +9,8 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::time::timeout;
 use tracing::debug;
 
-use crate::host::Stream;
-use crate::tls::{TLS_FIRST_BYTE, Tls, linger};
+use crate::host::{Stream, WriteTimeout, drain};
+use crate::tls::{TLS_FIRST_BYTE, Tls};
 
 /// The response to a plaintext request on a TLS port. Go's HTTP server sends the same response.
 const PLAINTEXT_REJECTION: &[u8] =
@@ -103,8 +103,8 @@ impl Connection {
 
     pub(in crate::http) fn into_stream(self) -> Stream {
         match self {
-            Self::Tcp(stream) => Box::new(stream),
-            Self::Unix(stream) => Box::new(stream),
+            Self::Tcp(stream) => Box::new(WriteTimeout::new(stream)),
+            Self::Unix(stream) => Box::new(WriteTimeout::new(stream)),
         }
     }
 
@@ -119,7 +119,7 @@ impl Connection {
             let first = stream.read_u8().await.ok()?;
             if first != TLS_FIRST_BYTE {
                 stream.write_all(PLAINTEXT_REJECTION).await.ok()?;
-                linger(&mut stream).await;
+                drain(&mut stream).await;
                 return None;
             }
             let accepted = tls.accept(stream).await;

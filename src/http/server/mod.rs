@@ -2,7 +2,7 @@
 //!
 //! The server limits the number of connections, both in total and per client address. Request
 //! headers have a size limit and a timeout; the `request` module enforces the limits for bodies.
-//! Graceful shutdown has a timeout too.
+//! A response that the client stops reading and a graceful shutdown have timeouts too.
 //!
 //! Only HTTP/1 is supported, because an idle HTTP/2 connection would never time out.
 
@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::{Request, Response};
+use axum::http::{HeaderValue, Request, Response, StatusCode, header};
 use futures_util::FutureExt as _;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
@@ -35,7 +35,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use crate::host::{Refused, Stream, descriptor_share, lock, propagate_panic};
+use crate::host::{Refused, Stream, descriptor_share, drain, lock, propagate_panic};
 use crate::http::node::Node;
 use crate::http::server::endpoint::Context;
 use crate::http::server::listener::{Connection, Listener, Origin};
@@ -198,8 +198,10 @@ impl Api {
                 Box::pin(connection.handshake(&tls, timeout)).await
             }
         };
-        if let Some(stream) = stream {
-            self.serve_http(stream, origin).await;
+        if let Some(mut stream) = stream
+            && self.serve_http(&mut stream, origin).await
+        {
+            Box::pin(self.stopping.run_until_cancelled(drain(&mut stream))).await;
         }
     }
 
@@ -227,8 +229,9 @@ impl Api {
         Some((slot, Some(permit)))
     }
 
-    /// Serves HTTP requests on an established stream.
-    async fn serve_http(&self, stream: Stream, origin: Origin) {
+    /// Serves HTTP requests on an established stream. Returns whether the client may have a last
+    /// response to read.
+    async fn serve_http(&self, stream: &mut Stream, origin: Origin) -> bool {
         let mut builder = Builder::new();
         builder
             .timer(TokioTimer::new())
@@ -238,7 +241,7 @@ impl Api {
             .title_case_headers(true);
         let service = service_fn(|request: Request<hyper::body::Incoming>| {
             let answer = self.context.answer(request.map(Body::new), origin);
-            answer.never_error()
+            answer.map(announce_close).never_error()
         });
         let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
         let ended = tokio::select! {
@@ -248,15 +251,23 @@ impl Api {
                 connection.await
             }
         };
-        if let Err(error) = ended {
-            debug!(%error, "http connection failed");
-        }
+        let ended = ended.inspect_err(|error| debug!(%error, "http connection failed"));
+        ended.err().is_none_or(|error| error.is_parse())
     }
 
     /// Handles an in-process request from another part of the agent.
     pub(super) async fn answer(&self, request: Request<Body>) -> Response<Body> {
         self.context.answer(request, Origin(None)).await
     }
+}
+
+/// Tells the client not to reuse a connection on which a request body was left unread.
+fn announce_close(mut response: Response<Body>) -> Response<Body> {
+    if response.status() == StatusCode::PAYLOAD_TOO_LARGE {
+        let close = HeaderValue::from_static("close");
+        response.headers_mut().insert(header::CONNECTION, close);
+    }
+    response
 }
 
 /// Counts the connections of each client address.

@@ -58,6 +58,26 @@ async fn a_length_that_is_only_claimed_is_refused_before_a_byte_of_it_arrives() 
 }
 
 #[tokio::test]
+async fn early_error_reaches_client_that_sends_before_reading() {
+    let served = serve_fake().await;
+    // More than the buffers of both sockets hold.
+    let body = vec![b'x'; 16 << 20];
+    for (line, wanted) in [
+        ("PUT /v1/kv/a HTTP/1.1", "Connection: close"),
+        ("PUT /v1/txn HTTP/1.1", "HTTP/1.1 413"),
+        ("PUT /v1/unknown HTTP/1.1", "HTTP/1.1 404"),
+        ("PUT /v1/kv/a HTTP/1.1\r\nmalformed", "HTTP/1.1 400"),
+    ] {
+        let mut stream = TcpStream::connect(served.addr).await.unwrap();
+        let head = format!("{line}\r\nContent-Length: {}\r\n\r\n", body.len());
+        stream.write_all(head.as_bytes()).await.unwrap();
+        stream.write_all(&body).await.expect(line);
+        let response = read_all(&mut stream).await;
+        assert!(response.contains(wanted), "{line}: {response}");
+    }
+}
+
+#[tokio::test]
 async fn a_head_that_is_too_long_is_refused() {
     let served = serve_fake().await;
     let mut stream = TcpStream::connect(served.addr).await.unwrap();

@@ -3,11 +3,14 @@
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tempfile::TempDir;
-use tokio::net::{TcpListener, UnixListener};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::host::Stream;
 use crate::http::fake::FakeNode;
 use crate::http::{Access, Api, Client, Listener};
 use crate::tls::make::{Ca, Wish};
@@ -170,4 +173,51 @@ async fn a_unix_socket_serves_the_api_and_one_that_is_not_there_is_named() {
     );
     let _serving = serve(UnixListener::bind(&path).unwrap().into());
     assert_eq!(ask(access()).await.as_deref(), Ok("\"192.0.2.1:8300\""));
+}
+
+#[tokio::test]
+async fn stalled_response_is_closed_on_every_listener() {
+    // More than the buffers of both sockets hold.
+    const BYTES: usize = 32 << 20;
+    let (files, node) = (Files::new(), Arc::new(FakeNode::default()));
+    node.set("big", &vec![0; BYTES]);
+    let (api, tls) = (Api::new(node), files.of_api(false));
+    let serve = |listener| tokio::spawn(api.clone().serve(listener, std::future::pending()));
+    let mut streams: Vec<Stream> = Vec::new();
+    for is_tls in [false, true] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        if is_tls {
+            serve(Listener::from(listener).with_tls(tls.clone()));
+            let caller = Caller {
+                skips_verify: true,
+                ..Caller::default()
+            };
+            let connector = tokio_rustls::TlsConnector::from(Arc::new(caller.config().unwrap()));
+            let connecting = connector.connect("localhost".try_into().unwrap(), stream);
+            streams.push(Box::new(connecting.await.unwrap()));
+        } else {
+            serve(listener.into());
+            streams.push(Box::new(stream));
+        }
+    }
+    serve(UnixListener::bind(files.path("api")).unwrap().into());
+    streams.push(Box::new(
+        UnixStream::connect(files.path("api")).await.unwrap(),
+    ));
+    for stream in &mut streams {
+        let request = b"GET /v1/kv/big?raw HTTP/1.1\r\nConnection: close\r\n\r\n";
+        stream.write_all(request).await.unwrap();
+        assert_eq!(stream.read_u8().await.unwrap(), b'H');
+    }
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_secs(90)).await;
+    for stream in &mut streams {
+        let mut rest = Vec::new();
+        // TLS reports the truncation as an error.
+        drop(stream.read_to_end(&mut rest).await);
+        assert!(rest.len() < BYTES);
+    }
 }
