@@ -16,9 +16,11 @@ const SERVER_SERVICE: &str = "consul";
 
 /// Maximum number of services in one command, so that log entries stay small.
 const SERVICES_MAX: usize = 64;
-/// Maximum number of checks in one command. At an estimated 4 KiB of output per check, a full
-/// command is 1 MiB in size.
+/// Maximum number of checks in one command.
 const CHECKS_MAX: usize = 256;
+/// Maximum size of a command in bytes, unless it has only one service and one check. This is a
+/// quarter of what a log entry may hold.
+const BYTES_MAX: usize = 1 << 20;
 
 /// Identifies an item in the local [`Table`]: the node, a service or a check. The item is marked as
 /// synced once its change has been written to the catalogue.
@@ -85,6 +87,7 @@ impl Table {
         if one_at_a_time {
             groups.truncate(1);
         }
+        truncate_to_bytes(&mut groups);
         if !self.node_sync.is_synced() {
             if groups.is_empty() {
                 groups.push((self.registration(), Vec::new()));
@@ -266,6 +269,29 @@ impl Table {
         self.gone_checks
             .retain(|id, _| remote_ids.contains(id.as_str()));
     }
+}
+
+/// Leaves what exceeds [`BYTES_MAX`] for later commands. A service is separated from its checks
+/// only if they do not fit into a command of their own, because it would look healthy without them.
+fn truncate_to_bytes(groups: &mut Vec<(Registration, Vec<Mark>)>) {
+    let mut bytes = 0_usize;
+    let fitting = groups.iter().take_while(|(registration, _)| {
+        bytes = bytes.saturating_add(encoded_len(registration));
+        bytes <= BYTES_MAX
+    });
+    let count = fitting.count();
+    groups.truncate(count.max(1));
+    if let Some((first, marks)) = groups.first_mut() {
+        while first.checks.len() > 1 && encoded_len(first) > BYTES_MAX {
+            first.checks.pop();
+            marks.pop();
+        }
+    }
+}
+
+fn encoded_len(registration: &Registration) -> usize {
+    let size = postcard::ser_flavors::Size::default();
+    postcard::serialize_with_flavor(registration, size).unwrap_or(usize::MAX)
 }
 
 /// Returns the new sync status of a local item after comparing it with the catalogue's copy. The

@@ -165,6 +165,10 @@ impl Catalogue for FakeCatalogue {
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>> {
         async move {
             self.check()?;
+            let bytes = postcard::to_stdvec(&command).unwrap().len();
+            if bytes > 4 << 20 {
+                return Err(format!("a command of {bytes} bytes is too large"));
+            }
             self.written.lock().unwrap().push(command.clone());
             Ok(self.apply(&command))
         }

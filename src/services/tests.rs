@@ -104,6 +104,42 @@ async fn a_service_is_in_the_catalogue_when_its_registration_is_done_and_gone_wi
 }
 
 #[tokio::test(start_paused = true)]
+async fn backlog_larger_than_a_log_entry_is_synced() {
+    for (services, checks, output_bytes) in [(80, 1, 60_000), (1, 80, 60_000), (1, 2, 5 << 20)] {
+        let world = World::new().await;
+        let rules = Rules {
+            output_max: usize::MAX,
+            ..RULES
+        };
+        world.services.configure(rules, Caller::default());
+        for n in 0..services {
+            let check = |c| json!({"CheckID": format!("{n}-{c}"), "TTL": "30s"});
+            let checks: Value = (0..checks).map(check).collect();
+            world
+                .register(json!({"Name": format!("web{n}"), "Checks": checks}))
+                .await;
+        }
+        *world.catalogue.failure.lock().unwrap() = Some("no leader".to_owned());
+        let output = "x".repeat(output_bytes);
+        for entry in world.items().checks {
+            let updating = world
+                .services
+                .update_ttl(&entry.check.id, Health::Warning, &output);
+            updating.await.unwrap();
+        }
+        *world.catalogue.failure.lock().unwrap() = None;
+        world.services.synced().await.unwrap();
+        let statuses: Vec<_> = world
+            .items()
+            .checks
+            .iter()
+            .map(|it| it.check.status)
+            .collect();
+        assert_eq!(statuses, vec![Health::Warning; services * checks]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_check_that_nobody_speaks_for_is_critical_after_its_time() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;

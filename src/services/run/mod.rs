@@ -81,6 +81,8 @@ struct Resources {
 /// Returns how many bytes of a check's output to keep. This is the lower of the agent-wide limit
 /// (`of_agent`) and the check's limit (`own`). If `own` is 0, only the agent-wide limit applies.
 pub(super) fn output_max(of_agent: usize, own: usize) -> usize {
+    // A check has to fit into one log entry of 4 MiB, even if invalid UTF-8 triples its output.
+    let of_agent = of_agent.min(1 << 20);
     if own == 0 {
         of_agent
     } else {
