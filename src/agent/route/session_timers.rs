@@ -8,13 +8,14 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
 
 use crate::host::lock;
-use crate::raft::Raft;
 use crate::raft::view::{RaftView, until};
+use crate::raft::{Raft, WriteError};
 use crate::state::{Answer, Command, Query, SessionsOf};
 use crate::types::{Session, SessionId};
 
@@ -24,6 +25,10 @@ const TTL_MULTIPLIER: u32 = 2;
 /// If an expired session cannot be deleted, the leader retries after this delay. This is also the
 /// minimum interval between scans for sessions that lack an expiry timer.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// How many expired sessions are ended at the same time, so that their entries share round trips
+/// and disk writes. Each entry has only a few bytes.
+const ENDING_MAX: usize = 512;
 
 /// The expiry deadline of each session that has a TTL.
 #[derive(Debug, Default)]
@@ -64,13 +69,16 @@ impl SessionTimers {
         }
     }
 
-    /// Returns the id of an expired session. If no session has expired, returns `Err` with the next
-    /// deadline, or `Err(None)` if no timer is running.
-    fn next(&self) -> Result<SessionId, Option<Instant>> {
-        match lock(&self.deadlines).in_order.first() {
-            Some((end, id)) if *end <= Instant::now() => Ok(*id),
-            first => Err(first.map(|(end, _)| *end)),
+    /// Returns the ids of up to [`ENDING_MAX`] expired sessions. If no session has expired, returns
+    /// `Err` with the next deadline, or `Err(None)` if no timer is running.
+    fn next(&self) -> Result<Vec<SessionId>, Option<Instant>> {
+        let (deadlines, now) = (lock(&self.deadlines), Instant::now());
+        let due = deadlines.in_order.iter().take_while(|(end, _)| *end <= now);
+        let ids: Vec<_> = due.take(ENDING_MAX).map(|(_, id)| *id).collect();
+        if ids.is_empty() {
+            return Err(deadlines.in_order.first().map(|(end, _)| *end));
         }
+        Ok(ids)
     }
 
     fn forget(&self, id: SessionId) {
@@ -116,7 +124,13 @@ async fn adopt(raft: &Raft, timers: &SessionTimers) {
 async fn lead(raft: &Raft, timers: &SessionTimers) {
     loop {
         match timers.next() {
-            Ok(id) => end(raft, timers, id).await,
+            Ok(ids) => {
+                let ended = join_all(ids.into_iter().map(|id| end(raft, timers, id))).await;
+                if let Some(error) = ended.into_iter().find_map(Result::err) {
+                    warn!(target: "agent.server", %error, "cannot end expired sessions, will retry");
+                    sleep(RETRY_DELAY).await;
+                }
+            }
             Err(Some(at)) => tokio::select! {
                 () = sleep_until(at) => {}
                 () = timers.changed.notified() => {}
@@ -126,15 +140,13 @@ async fn lead(raft: &Raft, timers: &SessionTimers) {
     }
 }
 
-async fn end(raft: &Raft, timers: &SessionTimers, id: SessionId) {
+async fn end(raft: &Raft, timers: &SessionTimers, id: SessionId) -> Result<(), WriteError> {
     if let Some(session) = sessions(raft, SessionsOf::Id(id)).pop() {
-        if let Err(error) = raft.write(Command::EndSession(id)).await {
-            warn!(target: "agent.server", session = %id, %error, "cannot end the expired session, will retry");
-            return sleep(RETRY_DELAY).await;
-        }
+        raft.write(Command::EndSession(id)).await?;
         info!(target: "agent.server", session = %id, node = session.node, "session expired");
     }
     timers.forget(id);
+    Ok(())
 }
 
 /// The sessions in this server's copy of the state.
@@ -176,15 +188,17 @@ mod tests {
         timers.renew(&session(1, Some(10)));
         assert_eq!(timers.next(), Err(Some(begun + Duration::from_secs(24))));
         sleep(Duration::from_secs(5)).await;
-        assert_eq!(timers.next(), Ok(SessionId::new(2)));
+        assert_eq!(timers.next(), Ok(vec![SessionId::new(2)]));
         timers.forget(SessionId::new(2));
         assert_eq!(timers.next(), Err(Some(begun + Duration::from_secs(39))));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_session_that_appears_after_the_election_expires_too() {
+    async fn sessions_created_after_election_expire_together() {
         let cluster = crate::raft::tests::Cluster::in_memory();
-        let nodes = cluster.found(&[crate::types::RaftId::new(1)]).await;
+        let nodes = cluster
+            .found(&[1, 2, 3].map(crate::types::RaftId::new))
+            .await;
         let raft = crate::raft::tests::leader(&nodes).await;
         tokio::spawn(run(raft.clone(), raft.view(), Arc::default()));
         sleep(RETRY_DELAY * 2).await;
@@ -195,13 +209,14 @@ mod tests {
             datacenter: "dc1".to_owned(),
             meta: Vec::new(),
         };
-        for command in [
-            Command::RegisterNode(node),
-            Command::BeginSession(session(1, Some(10))),
-        ] {
+        raft.write(Command::RegisterNode(node)).await.unwrap();
+        for id in 0..100 {
+            let command = Command::BeginSession(session(id, Some(10)));
             raft.write(command).await.unwrap();
         }
-        for (seconds, left) in [(19, 1), (3, 0)] {
+        // Ending them one by one would take 10 s.
+        cluster.set_round_trip(Duration::from_millis(100));
+        for (seconds, left) in [(19, 100), (3, 0)] {
             sleep(Duration::from_secs(seconds)).await;
             assert_eq!(sessions(&raft, SessionsOf::All).len(), left);
         }

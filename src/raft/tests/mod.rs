@@ -168,6 +168,11 @@ fn voters(ids: &[RaftId]) -> BTreeMap<RaftId, Peer> {
 }
 
 impl Cluster {
+    /// Sets the round-trip time of all later messages.
+    pub(crate) fn set_round_trip(&self, time: Duration) {
+        self.net.set_round_trip(time);
+    }
+
     pub(crate) fn in_memory() -> Self {
         Self {
             net: Arc::default(),
