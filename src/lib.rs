@@ -2,6 +2,7 @@
 //! Consul's API.
 
 pub mod agent;
+mod api;
 pub mod autopilot;
 pub mod bootstrap;
 pub mod cli;

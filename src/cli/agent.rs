@@ -14,7 +14,8 @@ use crate::telemetry::{self, Format, Level, Outputs};
 /// Loads and checks the configuration, prints the banner, and runs the agent. Nothing is written to
 /// disk until all checks have passed.
 pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, Failure> {
-    let loaded = config::load_agent(matches, check_query).map_err(|errors| config_failure(&errors))?;
+    let loaded =
+        config::load_agent(matches, check_query).map_err(|errors| config_failure(&errors))?;
     let config = loaded.config;
     if let Some(dir) = &config.data_dir {
         DataDir::check(dir).map_err(|error| Failure::new(format!("==> {}", chain(&error))))?;

@@ -6,8 +6,8 @@
 //! Timers and randomness are not part of this interface. The agent uses tokio's timers directly,
 //! since tests can pause them.
 
-mod closing;
 mod bind_error;
+mod closing;
 mod descriptors;
 mod log_limit;
 mod panics;
@@ -23,8 +23,8 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-pub(crate) use closing::{WriteTimeout, drain};
 pub use bind_error::why_not_bound;
+pub(crate) use closing::{WriteTimeout, drain};
 pub use descriptors::{Refused, descriptor_share, raise_descriptor_limit};
 pub(crate) use log_limit::{LogLimiter, Refusal};
 pub(crate) use panics::{lock, propagate_panic};

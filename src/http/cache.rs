@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::node::{Consistency, Found, Node, NodeError, Read};
+use crate::api::node::{Consistency, Found, Node, NodeError, Read};
 use crate::host::lock;
 use crate::state::Query;
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::filter::{Filter, FilterError};
-use super::node::{Consistency, Found, Read};
 use super::server::endpoint::Context;
 use super::server::reply::{HandlerResult, Refusal, Reply};
 use super::server::request::ApiRequest;
+use crate::api::node::{Consistency, Found, Read};
 use crate::state::{Answer, Query};
 use crate::types::Coordinate;
 

@@ -13,13 +13,17 @@ mod filter;
 mod json;
 mod listing;
 mod metrics;
-mod node;
 mod server;
 #[cfg(test)]
 mod tests;
 mod ui;
 mod v1;
 
+pub(crate) use crate::api::node::OWN_ADDRESS;
+pub use crate::api::node::{
+    Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,
+    PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,
+};
 pub(crate) use archive::{ARCHIVE_BYTES_MAX, Archive};
 pub use client::{Access, AccessError, Client, ClientError, Got, Token, plain_http};
 pub use json::agent::{
@@ -35,11 +39,6 @@ pub use json::why::{
     FoundJson, FoundingJson, GapJson, RefusedJson, ServerWhyJson, SourceJson, WhyJson,
 };
 pub(crate) use metrics::Metrics;
-pub(crate) use node::OWN_ADDRESS;
-pub use node::{
-    Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,
-    PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,
-};
 pub use server::listener::Listener;
 pub use server::request::VALUE_BYTES_MAX;
 pub use server::{Api, serve};

@@ -38,11 +38,12 @@ const MODULES: &[(&str, u8)] = &[
     ("raft", 2),
     ("rpc", 2),
     ("services", 2),
-    ("dns", 3),
-    ("http", 3),
-    ("agent", 4),
-    ("cli", 5),
-    ("main", 6),
+    ("api", 3),
+    ("dns", 4),
+    ("http", 4),
+    ("agent", 5),
+    ("cli", 6),
+    ("main", 7),
 ];
 
 /// Modules of the providers crate with their levels; any other is a provider.

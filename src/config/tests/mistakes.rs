@@ -176,7 +176,10 @@ fn secrets_show_in_no_mistake_and_in_no_description() {
     );
     assert!(shown.contains("secret_access_key=hidden"), "{shown}");
     assert_eq!(config.base.encrypt.unwrap().as_bytes(), b"hunter2hunter2hu");
-    assert_eq!(config.base.encrypt_accept[0].as_bytes(), b"hunter3hunter3hu");
+    assert_eq!(
+        config.base.encrypt_accept[0].as_bytes(),
+        b"hunter3hunter3hu"
+    );
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::http::node::{AutopilotServer, RaftPeer};
+use crate::api::node::{AutopilotServer, RaftPeer};
 use crate::types::{MemberStatus, NodeId};
 
 /// Voters are healthy, other servers have failed.

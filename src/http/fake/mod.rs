@@ -14,11 +14,11 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use tokio::sync::{Notify, watch};
 
-use crate::config::{HttpConfig, UiConfig};
-use crate::http::node::{
+use crate::api::node::{
     Abandoned, AutopilotReport, Found, Node, NodeError, Own, PeerName, RaftConfiguration, RaftPeer,
     Read,
 };
+use crate::config::{HttpConfig, UiConfig};
 use crate::services::Services;
 use crate::state::{Answer, Applied, Command, NodeRecord, Query, SessionEntry, SessionsOf, State};
 use crate::types::{

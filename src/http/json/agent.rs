@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::http::node::{Own, RaftConfiguration, RaftPeer, Stats};
+use crate::api::node::{Own, RaftConfiguration, RaftPeer, Stats};
 use crate::state::{KvEntry, LockedEntry, NodeEntry};
 use crate::types::{Announcement, CONSUL_VERSION, Member, NodeId, Role};
 

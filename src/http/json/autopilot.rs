@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::http::node::{AutopilotReport, AutopilotServer};
+use crate::api::node::{AutopilotReport, AutopilotServer};
 use crate::state::AutopilotEntry;
 use crate::telemetry::rfc3339;
 use crate::types::duration;

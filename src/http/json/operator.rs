@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::http::node::Abandoned;
+use crate::api::node::Abandoned;
 
 /// The response of `/v1/operator/raft/transfer-leader`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 //! minus the `consul.` prefix.
 
 use super::Gauge;
-use crate::http::node::{Node, Own};
+use crate::api::node::{Node, Own};
 use crate::types::{CONSUL_VERSION, MemberStatus};
 
 /// Gauges taken from the output of `quorate info`, as (gauge name, section, key in that section).

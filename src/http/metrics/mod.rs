@@ -7,7 +7,7 @@ mod formats;
 
 use std::collections::BTreeMap;
 
-use super::node::{Node, Stats};
+use crate::api::node::{Node, Stats};
 use crate::telemetry::series::{self, Series, Values};
 use crate::types::Reason;
 use crate::why::Report;

@@ -19,8 +19,8 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
+use crate::api::node::{Consistency, Found, Node, Read};
 use crate::http::cache::Cache;
-use crate::http::node::{Consistency, Found, Node, Read};
 use crate::http::server::compression;
 use crate::http::server::csrf::reject_cross_origin;
 use crate::http::server::endpoints::{ENDPOINTS, Endpoint};

@@ -35,8 +35,8 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
+use crate::api::node::Node;
 use crate::host::{Refused, Stream, descriptor_share, drain, lock, propagate_panic};
-use crate::http::node::Node;
 use crate::http::server::endpoint::Context;
 use crate::http::server::listener::{Connection, Listener, Origin};
 use crate::tls::Tls;

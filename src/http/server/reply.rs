@@ -13,8 +13,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
 
+use crate::api::node::{Consistency, Found, NodeError};
 use crate::definition::DefinitionError;
-use crate::http::node::{Consistency, Found, NodeError};
 use crate::http::server::request::{BodyLimit, Params};
 use crate::services::ServicesError;
 use crate::types::LooseError;

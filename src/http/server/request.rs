@@ -13,9 +13,9 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use serde_json::Value;
 
+use crate::api::node::Read;
 use crate::config::HttpConfig;
 use crate::http::Consistency;
-use crate::http::node::Read;
 use crate::http::server::reply::Refusal;
 use crate::state::Query;
 use crate::types::Loose;

@@ -15,7 +15,7 @@ use reqwest::Method;
 use reqwest::header::HeaderMap;
 
 use super::fake::{Served, serve_fake};
-use super::node::NodeError;
+use crate::api::node::NodeError;
 
 /// An HTTP response as the client receives it.
 #[derive(Debug)]

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::api::node::{NodeError, OWN_ADDRESS};
 use crate::http::json::agent::{MemberJson, SelfJson, VersionJson};
 use crate::http::listing;
-use crate::http::node::{NodeError, OWN_ADDRESS};
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;

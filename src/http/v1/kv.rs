@@ -7,8 +7,8 @@ use axum::http::Method;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
+use crate::api::node::{Consistency, Found};
 use crate::http::json::agent::LockedKvJson;
-use crate::http::node::{Consistency, Found};
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::{ApiRequest, BodyLimit, Params};

@@ -1,8 +1,8 @@
 //! `/v1/operator/`: reads and changes the raft configuration, and abandons a stuck bootstrap.
 
+use crate::api::node::PeerName;
 use crate::http::json::agent::RaftConfigurationJson;
 use crate::http::json::operator::{AbandonedJson, SuccessJson};
-use crate::http::node::PeerName;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;

@@ -12,8 +12,8 @@ use tokio::time::timeout;
 use tracing::info;
 
 use super::catalog::write;
+use crate::api::node::Found;
 use crate::http::archive::{ARCHIVE_BYTES_MAX, Archive};
-use crate::http::node::Found;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;

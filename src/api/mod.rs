@@ -1,0 +1,3 @@
+//! What the interfaces for programs need from the agent.
+
+pub(crate) mod node;
