@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use super::key::Key;
+use crate::types::SessionId;
 
 /// A part of the state that a blocking query can watch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -24,6 +25,8 @@ pub(crate) enum Topic {
     Checks,
     /// Any session.
     Sessions,
+    /// One session.
+    Session(SessionId),
     /// Any network coordinate.
     Coordinates,
     /// The user events.
@@ -56,5 +59,16 @@ pub(crate) struct Changes {
 impl Changes {
     pub(super) fn note(&mut self, topic: Topic) {
         self.topics.push(topic);
+    }
+
+    /// The current position, for [`Self::roll_back`].
+    pub(super) const fn mark(&self) -> (usize, usize) {
+        (self.topics.len(), self.lock_delays.len())
+    }
+
+    /// Forgets what was noted after [`Self::mark`].
+    pub(super) fn roll_back(&mut self, (topics, lock_delays): (usize, usize)) {
+        self.topics.truncate(topics);
+        self.lock_delays.truncate(lock_delays);
     }
 }

@@ -98,6 +98,29 @@ pub enum Command {
 }
 
 impl Command {
+    /// The keys that this command tries to lock, each with the position of its operation.
+    pub(crate) fn locks(&self) -> Vec<(u64, &str)> {
+        match self {
+            Self::KvLock {
+                key,
+                is_release: false,
+                ..
+            } => vec![(0, key)],
+            Self::Txn(ops) => {
+                let locks = (0..).zip(ops).filter_map(|(at, op)| match op {
+                    TxnOp::Kv {
+                        verb: KvVerb::Lock,
+                        key,
+                        ..
+                    } => Some((at, key.as_str())),
+                    _ => None,
+                });
+                locks.collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
     /// Enforces the lock delay: after a lock holder's session ends, the key cannot be locked again
     /// for a while. Returns the failure to report if this command tries to lock such a key.
     ///
@@ -107,25 +130,14 @@ impl Command {
         &self,
         is_delayed: impl Fn(&str) -> bool,
     ) -> Option<Applied> {
-        match self {
-            Self::KvLock {
-                key,
-                is_release: false,
-                ..
-            } => is_delayed(key).then_some(Applied::Mismatch),
-            Self::Txn(ops) => (0..).zip(ops).find_map(|(at, op)| match op {
-                TxnOp::Kv {
-                    verb: KvVerb::Lock,
-                    key,
-                    ..
-                } if is_delayed(key) => Some(Applied::Txn(TxnDone {
-                    results: Vec::new(),
-                    errors: vec![(at, format!("failed to lock key {key:?} due to lock delay"))],
-                })),
-                _ => None,
+        let (at, key) = self.locks().into_iter().find(|(_, key)| is_delayed(key))?;
+        Some(match self {
+            Self::Txn(_) => Applied::Txn(TxnDone {
+                results: Vec::new(),
+                errors: vec![(at, format!("failed to lock key {key:?} due to lock delay"))],
             }),
-            _ => None,
-        }
+            _ => Applied::Mismatch,
+        })
     }
 }
 
@@ -197,7 +209,8 @@ pub enum Applied {
     /// The `cas` condition did not hold, or the lock is not free; nothing changed.
     Mismatch,
     /// The command was refused, for example because its node or session does not exist. Nothing
-    /// changed. The error message matches Consul's.
+    /// changed, unless a transaction was refused only for the size of its results. The error message
+    /// matches Consul's.
     Refused(String),
     /// The result of a transaction.
     Txn(TxnDone),

@@ -34,6 +34,25 @@ where
     deserializer.deserialize_map(Entries(PhantomData))
 }
 
+/// Implements serde's traits for a table that has `#[serde(remote = "Self")]`. Loading it calls its
+/// method `reindexed`, which rebuilds the indexes that are not stored.
+macro_rules! reindex_on_load {
+    ($table:ty) => {
+        impl serde::Serialize for $table {
+            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                Self::serialize(self, serializer)
+            }
+        }
+
+        impl<'de> serde::Deserialize<'de> for $table {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                Self::deserialize(deserializer).map(Self::reindexed)
+            }
+        }
+    };
+}
+pub(super) use reindex_on_load;
+
 struct Entries<K, V>(PhantomData<(K, V)>);
 
 impl<'de, K, V> Visitor<'de> for Entries<K, V>

@@ -8,6 +8,7 @@ mod autopilot;
 mod catalog;
 mod changes;
 mod command;
+mod cost;
 mod events;
 mod key;
 mod kv;
@@ -21,7 +22,7 @@ mod restore;
 mod session;
 mod tables;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod txn;
 
 pub use autopilot::{Autopilot, AutopilotEntry};
@@ -37,6 +38,7 @@ pub use removed::{Removal, RemovalEntry, Removals};
 pub(crate) use restore::EXPORT_BYTES_MAX;
 pub use restore::RestoreStep;
 pub use tables::Tables;
+pub(crate) use txn::RESULTS_TOO_LARGE;
 pub use txn::{KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
 
 use serde::{Deserialize, Serialize};
@@ -103,7 +105,7 @@ impl State {
                     self.lock_key(index, (key, content), *session, changes)
                 };
             }
-            Command::Txn(ops) => return self.transact(index, ops, changes),
+            Command::Txn(ops) => return self.transact(index, ops, true, changes),
             Command::BeginSession(session) => return self.begin_session(index, session, changes),
             Command::EndSession(id) => self.end_session(index, *id, changes),
             Command::RemoveServer(removal) => return self.removals.note(index, removal),
@@ -123,6 +125,20 @@ impl State {
             | Command::SetCoordinates(_) => return self.apply_to_catalog(index, command, changes),
         }
         Applied::Done
+    }
+
+    /// Like `apply_noting`, for a command whose result no client waits for: on a follower, or when
+    /// the log is replayed. Builds no results of transactions.
+    pub(crate) fn replay(&mut self, index: u64, command: &Command, changes: &mut Changes) {
+        match command {
+            Command::Txn(ops) => self.transact(self.shifted(index), ops, false, changes),
+            _ => self.apply_noting(index, command, changes),
+        };
+    }
+
+    /// Returns the result that `command` would have now, and discards its writes.
+    pub(crate) fn dry_run(&self, command: &Command) -> Applied {
+        self.clone().apply(self.last_index() + 1, command)
     }
 
     fn apply_to_catalog(
@@ -231,7 +247,12 @@ impl State {
     /// Runs a query and returns `(index, answer)`. The raft index acts as the answer's version, so
     /// blocking queries can use it to detect changes.
     pub fn query(&self, query: &Query) -> (u64, Answer) {
-        let answer = match query {
+        (self.index_of(query), self.answer(query))
+    }
+
+    /// Runs a query.
+    pub(crate) fn answer(&self, query: &Query) -> Answer {
+        match query {
             Query::KvGet { key } => Answer::Entry(self.kv.get(key)),
             Query::KvList { prefix } => Answer::Entries(self.kv.list(prefix)),
             Query::KvKeys { prefix, separator } => {
@@ -254,18 +275,16 @@ impl State {
             Query::NodeItems { node } => Answer::NodeItems(self.node_items(node)),
             Query::Checks(of) => Answer::Checks(self.checks(of)),
             Query::Sessions(of) => Answer::Sessions(self.sessions(of)),
-            Query::Coordinates { node } => {
-                Answer::Coordinates(self.tables.coordinates.list(node.as_deref()))
-            }
+            Query::Coordinates { node } => Answer::Coordinates(self.coordinates(node.as_deref())),
             Query::ServiceNames => Answer::Services(self.services(&[])),
             Query::Txn(ops) => Answer::Txn(self.clone().transact(
                 self.last_index(),
                 ops,
+                true,
                 &mut Changes::default(),
             )),
             Query::Events => Answer::Events(self.tables.events.all()),
-        };
-        (self.index_of(query), answer)
+        }
     }
 
     /// Returns the raft index that acts as the version of a query's result. Blocking queries wait
@@ -335,6 +354,7 @@ impl State {
                 Interest::Topics(topics)
             }
             Query::Checks(ChecksOf::State(_)) => one(Topic::Checks),
+            Query::Sessions(SessionsOf::Id(id)) => one(Topic::Session(*id)),
             Query::Sessions(_) => one(Topic::Sessions),
             Query::Coordinates { .. } => one(Topic::Coordinates),
             Query::ServiceNames => one(Topic::Services),

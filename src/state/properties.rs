@@ -62,6 +62,8 @@ fn any_catalog_command() -> impl Strategy<Value = Command> {
             id: format!("{name}{number}"),
             name: name.to_owned(),
             port,
+            tags: vec![format!("v{port}")],
+            address: format!("10.1.0.{port}"),
             ..Service::default()
         },
     );
@@ -231,6 +233,23 @@ proptest! {
                     prop_assert_eq!(new.0, index, "{:?} changed", query);
                 }
             }
+        }
+    }
+
+    #[test]
+    fn indexes_agree_with_scans_of_the_tables(history in any_history()) {
+        let mut state = State::default();
+        for (index, (command, _)) in (2..).zip(&history) {
+            state.apply(index, command);
+            let tags = state.services(&[]).into_iter().map(|it| (it.name, it.tags));
+            prop_assert_eq!(state.service_tags(), tags.collect());
+            let mut critical = state.checks(&ChecksOf::State(None));
+            critical.retain(|entry| entry.check.status == Health::Critical);
+            prop_assert_eq!(state.checks(&ChecksOf::State(Some(Health::Critical))), critical);
+            // Loading rebuilds the indexes from the tables.
+            let bytes = postcard::to_allocvec(&(&state.nodes, state.tables())).unwrap();
+            let (nodes, tables): (Nodes, Tables) = postcard::from_bytes(&bytes).unwrap();
+            prop_assert_eq!((&nodes, &tables), (&state.nodes, state.tables()));
         }
     }
 

@@ -1,6 +1,7 @@
 //! Queries that read more than one table.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::catalog::lower;
@@ -9,7 +10,7 @@ use super::{
     CatalogNode, CheckEntry, ChecksOf, Instance, KvEntry, LockedEntry, NodeEntry, NodeInfo,
     NodeItems, ServiceSummary, SessionEntry, SessionsOf, State,
 };
-use crate::types::{Health, NodeId, Service};
+use crate::types::{Coordinate, Health, NodeId, Service};
 
 type NodeWithChecks = (Arc<CatalogNode>, Vec<CheckEntry>);
 
@@ -44,8 +45,13 @@ impl State {
         }
     }
 
+    /// The network coordinate of `node`, or those of all nodes.
+    pub(crate) fn coordinates(&self, node: Option<&str>) -> Vec<(String, Coordinate)> {
+        self.tables.coordinates.list(node)
+    }
+
     /// Every node, sorted by name.
-    pub(super) fn catalog_nodes(&self) -> Vec<CatalogNode> {
+    pub(crate) fn catalog_nodes(&self) -> Vec<CatalogNode> {
         let nodes = self.nodes.list().into_iter();
         nodes.map(|entry| self.catalog_node(entry)).collect()
     }
@@ -108,6 +114,52 @@ impl State {
         instances
     }
 
+    /// Like [`Self::instances`], but without checks. All services are sorted by node and id.
+    pub(crate) fn instances_without_checks(&self, service: Option<&str>) -> Vec<Instance> {
+        let (catalog, service) = (&self.tables.catalog, service.map(lower));
+        let rows: Vec<_> = if let Some(name) = &service {
+            let keys = catalog.instance_keys(name.as_str());
+            keys.filter_map(|(node, id)| Some((node, catalog.service(node, id.as_str())?)))
+                .collect()
+        } else {
+            catalog.services().collect()
+        };
+        let mut instances = Vec::with_capacity(rows.len());
+        for of_node in rows.chunk_by(|(one, _), (next, _)| one == next) {
+            let entry = of_node
+                .first()
+                .and_then(|(name, _)| self.nodes.get(name.as_str()));
+            let Some(entry) = entry else { continue };
+            let node = Arc::new(self.catalog_node(entry));
+            instances.extend(of_node.iter().map(|(_, service)| Instance {
+                node: Arc::clone(&node),
+                service: (*service).clone(),
+                checks: Vec::new(),
+            }));
+        }
+        instances
+    }
+
+    /// The name of each service, with the sorted tags of all its instances.
+    pub(crate) fn service_tags(&self) -> BTreeMap<String, Vec<String>> {
+        self.tables.catalog.tags()
+    }
+
+    /// The names of the nodes with this address, sorted.
+    pub(crate) fn nodes_at(&self, address: IpAddr) -> impl Iterator<Item = &str> {
+        let names = self.nodes.at(address).map(|node| node.record.name.as_str());
+        // The record of a node that has a host name holds a placeholder address.
+        names.filter(|name| {
+            let details = self.tables.catalog.details(lower(name).as_str());
+            details.is_none_or(|details| details.host.is_none())
+        })
+    }
+
+    /// The names of the services that have an instance with this address, sorted.
+    pub(crate) fn services_at(&self, address: IpAddr) -> impl Iterator<Item = &str> {
+        self.tables.catalog.services_at(address)
+    }
+
     /// Summarizes each service, sorted by name. Includes only instances whose node has all the
     /// pairs in `node_meta`.
     pub(super) fn services(&self, node_meta: &[(String, String)]) -> Vec<ServiceSummary> {
@@ -148,7 +200,7 @@ impl State {
         Some(NodeItems {
             node: self.catalog_node(entry),
             services: self.tables.catalog.services_of(&name).cloned().collect(),
-            checks: self.tables.catalog.checks(Some(&name)),
+            checks: self.tables.catalog.checks(&name),
         })
     }
 
@@ -164,7 +216,7 @@ impl State {
     pub(super) fn checks(&self, of: &ChecksOf) -> Vec<CheckEntry> {
         let catalog = &self.tables.catalog;
         match of {
-            ChecksOf::Node(node) => catalog.checks(Some(&self.node_key(node))),
+            ChecksOf::Node(node) => catalog.checks(&self.node_key(node)),
             ChecksOf::Service(name) => {
                 let name = lower(name);
                 let instance_keys = catalog.instance_keys(name.as_str());
@@ -172,11 +224,16 @@ impl State {
                     .flat_map(|(node, id)| catalog.checks_of(node, id.as_str()))
                     .collect()
             }
-            ChecksOf::State(state) => {
-                let is_asked = |found: Health| state.is_none_or(|state| state == found);
-                let mut all = catalog.checks(None);
-                all.retain(|entry| is_asked(entry.check.status));
-                all
+            ChecksOf::State(Some(status @ (Health::Warning | Health::Critical))) => {
+                let failing = catalog.failing(*status);
+                failing
+                    .filter_map(|(node, id)| catalog.check(node, id.as_str()))
+                    .collect()
+            }
+            ChecksOf::State(status) => {
+                let all = self.nodes.names().flat_map(|node| catalog.checks(node));
+                all.filter(|entry| status.is_none_or(|status| status == entry.check.status))
+                    .collect()
             }
         }
     }

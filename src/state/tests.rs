@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::*;
 use crate::types::{Check, Health, NodeId, Service, Session, SessionBehavior, SessionId};
 
-pub(super) fn set(key: &str, value: &str, cas: Option<u64>) -> Command {
+pub(crate) fn set(key: &str, value: &str, cas: Option<u64>) -> Command {
     Command::KvSet {
         key: key.to_owned(),
         value: Bytes::copy_from_slice(value.as_bytes()),
@@ -17,20 +17,20 @@ pub(super) fn set(key: &str, value: &str, cas: Option<u64>) -> Command {
     }
 }
 
-pub(super) fn delete(key: &str, cas: Option<u64>) -> Command {
+pub(crate) fn delete(key: &str, cas: Option<u64>) -> Command {
     Command::KvDelete {
         key: key.to_owned(),
         cas,
     }
 }
 
-pub(super) fn delete_tree(prefix: &str) -> Command {
+pub(crate) fn delete_tree(prefix: &str) -> Command {
     Command::KvDeleteTree {
         prefix: prefix.to_owned(),
     }
 }
 
-pub(super) fn register(id: u128, name: &str, last_byte: u8) -> Command {
+pub(crate) fn register(id: u128, name: &str, last_byte: u8) -> Command {
     Command::RegisterNode(NodeRecord {
         id: NodeId::new(id),
         name: name.parse().unwrap(),
@@ -41,7 +41,7 @@ pub(super) fn register(id: u128, name: &str, last_byte: u8) -> Command {
 }
 
 /// Registers a node without an id, along with its service and checks.
-pub(super) fn on_node(node: &str, service: Option<Service>, checks: Vec<Check>) -> Command {
+pub(crate) fn on_node(node: &str, service: Option<Service>, checks: Vec<Check>) -> Command {
     Command::Register(vec![Registration {
         node: NodeInfo {
             id: None,
@@ -62,7 +62,7 @@ pub(super) fn on_node(node: &str, service: Option<Service>, checks: Vec<Check>) 
     clippy::unnecessary_wraps,
     reason = "the service of a registration is optional"
 )]
-pub(super) fn service(id: &str, name: &str) -> Option<Service> {
+pub(crate) fn service(id: &str, name: &str) -> Option<Service> {
     Some(Service {
         id: id.to_owned(),
         name: name.to_owned(),
@@ -70,7 +70,7 @@ pub(super) fn service(id: &str, name: &str) -> Option<Service> {
     })
 }
 
-pub(super) fn check(id: &str, service_id: &str, status: Health) -> Check {
+pub(crate) fn check(id: &str, service_id: &str, status: Health) -> Check {
     Check {
         id: id.to_owned(),
         service_id: service_id.to_owned(),
@@ -79,7 +79,7 @@ pub(super) fn check(id: &str, service_id: &str, status: Health) -> Check {
     }
 }
 
-pub(super) fn session(id: u128, node: &str, checks: &[&str], deletes: bool) -> Command {
+pub(crate) fn session(id: u128, node: &str, checks: &[&str], deletes: bool) -> Command {
     Command::BeginSession(Session {
         id: SessionId::new(id),
         name: String::new(),
@@ -97,7 +97,7 @@ pub(super) fn session(id: u128, node: &str, checks: &[&str], deletes: bool) -> C
     })
 }
 
-pub(super) fn lock(key: &str, session: u128, is_release: bool) -> Command {
+pub(crate) fn lock(key: &str, session: u128, is_release: bool) -> Command {
     Command::KvLock {
         key: key.to_owned(),
         value: Bytes::from_static(b"locked"),
@@ -108,7 +108,7 @@ pub(super) fn lock(key: &str, session: u128, is_release: bool) -> Command {
 }
 
 /// The state after the commands, the first of them at index 11.
-pub(super) fn after(commands: &[Command]) -> State {
+pub(crate) fn after(commands: &[Command]) -> State {
     let mut state = State::default();
     for (index, command) in (11..).zip(commands) {
         state.apply(index, command);
@@ -536,4 +536,72 @@ fn a_transaction_that_fails_in_one_operation_changes_nothing() {
         })
         .collect();
     assert_eq!(values, [("a", 13, &b""[..]), ("there", 11, b"1")]);
+}
+
+/// An operation on a key or a prefix.
+pub(crate) fn key_op(verb: KvVerb, key: &str) -> TxnOp {
+    TxnOp::Kv {
+        verb,
+        key: key.to_owned(),
+        value: Bytes::from_static(b"txn"),
+        flags: 0,
+        index: 0,
+        session: None,
+    }
+}
+
+#[test]
+fn oversized_results_are_dropped_and_replay_writes_the_same() {
+    let mut state = after(&[set("k/large", &"x".repeat(1 << 20), None)]);
+    let mut ops = vec![key_op(KvVerb::GetTree, "k/"); 127];
+    ops.push(key_op(KvVerb::Set, "last"));
+    let (command, mut replayed) = (Command::Txn(ops), state.clone());
+    let refused = Applied::Refused(RESULTS_TOO_LARGE.to_owned());
+    assert_eq!(state.apply(20, &command), refused);
+    replayed.replay(20, &command, &mut Changes::default());
+    assert_eq!(
+        [&state, &replayed].map(|it| get_index(it, "last")),
+        [20, 20]
+    );
+    assert!(get(&replayed, "last").is_some());
+}
+
+#[test]
+fn unchanged_node_after_a_changed_one_keeps_its_index() {
+    let node = |name: &str, address: &str| {
+        let Command::Register(mut all) = on_node(name, None, Vec::new()) else {
+            panic!("no registration");
+        };
+        all[0].node.address = address.to_owned();
+        TxnOp::Node {
+            verb: TxnVerb::Set,
+            node: all.remove(0).node,
+            index: 0,
+        }
+    };
+    let state = after(&[
+        Command::Txn(vec![node("a", "10.0.0.1"), node("b", "10.0.0.2")]),
+        Command::Txn(vec![node("b", "10.0.0.3"), node("a", "10.0.0.1")]),
+    ]);
+    let index = |node: &str| state.index_of(&Query::NodeItems { node: node.into() });
+    assert_eq!([index("a"), index("b")], [11, 12]);
+}
+
+#[test]
+fn small_results_visit_few_rows_of_a_large_catalog() {
+    let mut commands = Vec::new();
+    for n in 0..300 {
+        let status = if n == 7 {
+            Health::Critical
+        } else {
+            Health::Passing
+        };
+        let checks = vec![check("c", "web", status)];
+        commands.push(on_node(&format!("n{n}"), service("web", "web"), checks));
+    }
+    let state = after(&commands);
+    let critical = Query::Checks(ChecksOf::State(Some(Health::Critical)));
+    assert_eq!(state.rows_read(&critical, usize::MAX), 1);
+    assert!(matches!(state.answer(&critical), Answer::Checks(all) if all[0].node == "n7"));
+    assert_eq!(state.rows_of_service_tags(), 1);
 }

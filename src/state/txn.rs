@@ -9,7 +9,14 @@ use super::changes::{Changes, Topic};
 use super::key::Key;
 use super::session::locking::KeyWrite;
 use super::{Applied, CatalogNode, CheckEntry, LockedEntry, NodeInfo, ServiceEntry, State};
-use crate::types::{Check, Service, SessionId};
+use crate::types::{Check, Service, SessionId, encoded_len};
+
+/// Maximum size of the results of one transaction, in bytes. They fit into one RPC frame.
+const RESULTS_BYTES_MAX: usize = 60 << 20;
+
+/// The error for results above [`RESULTS_BYTES_MAX`].
+pub(crate) const RESULTS_TOO_LARGE: &str =
+    "the results of the transaction exceed 60 MiB; read large trees with /v1/kv/?recurse";
 
 /// One operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,23 +131,72 @@ pub enum TxnResult {
 
 type Outcome = Result<Vec<TxnResult>, String>;
 
+/// Collects the results of a transaction, up to a limit in bytes.
+struct Results {
+    list: Vec<TxnResult>,
+    /// The bytes that are left; `None` once results are dropped.
+    room: Option<usize>,
+}
+
+impl Results {
+    /// Takes no more items from `results` than fit.
+    fn extend(&mut self, mut results: impl Iterator<Item = TxnResult>) {
+        while let Some(room) = self.room
+            && let Some(result) = results.next()
+        {
+            self.room = room.checked_sub(size_of::<TxnResult>() + encoded_len(&result));
+            self.list.push(result);
+        }
+    }
+}
+
 impl State {
-    pub(super) fn transact(&mut self, index: u64, ops: &[TxnOp], changes: &mut Changes) -> Applied {
-        let before = self.clone();
-        let noted = changes.clone();
-        let mut done = TxnDone::default();
+    /// Applies the operations, or none of them if one fails.
+    ///
+    /// Results that are too large give `Refused`, but do not undo the writes: servers of earlier
+    /// versions apply the same log entry without that limit.
+    pub(super) fn transact(
+        &mut self,
+        index: u64,
+        ops: &[TxnOp],
+        wants_results: bool,
+        changes: &mut Changes,
+    ) -> Applied {
+        let (before, mark) = (self.clone(), changes.mark());
+        let mut errors = Vec::new();
+        let mut results = Results {
+            list: Vec::new(),
+            room: wants_results.then_some(RESULTS_BYTES_MAX),
+        };
         for (at, op) in (0..).zip(ops) {
             match self.operate(index, op, changes) {
-                Ok(results) => done.results.extend(results),
-                Err(text) => done.errors.push((at, text)),
+                Ok(found) => results.extend(found.into_iter().chain(self.tree(op))),
+                Err(text) => errors.push((at, text)),
             }
         }
-        if !done.errors.is_empty() {
+        if !errors.is_empty() {
             *self = before;
-            *changes = noted;
-            done.results.clear();
+            changes.roll_back(mark);
+            results.list.clear();
+        } else if results.room.is_none() {
+            return Applied::Refused(RESULTS_TOO_LARGE.to_owned());
         }
-        Applied::Txn(done)
+        let results = results.list;
+        Applied::Txn(TxnDone { results, errors })
+    }
+
+    /// The results of `op` if it is `GetTree`. Each is built only when it is taken.
+    fn tree<'a>(&'a self, op: &'a TxnOp) -> impl Iterator<Item = TxnResult> {
+        let prefix = match op {
+            TxnOp::Kv {
+                verb: KvVerb::GetTree,
+                key,
+                ..
+            } => Some(key),
+            _ => None,
+        };
+        let rows = prefix.into_iter().flat_map(|prefix| self.kv.below(prefix));
+        rows.map(|row| TxnResult::Key(self.locked(row.entry())))
     }
 
     fn operate(&mut self, index: u64, op: &TxnOp, changes: &mut Changes) -> Outcome {
@@ -188,10 +244,8 @@ impl State {
         match verb {
             KvVerb::Get => return self.read_key(key, false),
             KvVerb::GetOrEmpty => return self.read_key(key, true),
-            KvVerb::GetTree => {
-                let result = |entry| TxnResult::Key(self.locked(entry));
-                return Ok(self.kv.list(key).into_iter().map(result).collect());
-            }
+            // See `Self::tree`.
+            KvVerb::GetTree => return Ok(Vec::new()),
             KvVerb::CheckIndex | KvVerb::CheckSession | KvVerb::CheckNotExists => {
                 self.compare_key(*verb, key, *cas, session.ok())?;
             }

@@ -19,6 +19,7 @@ mod name;
 mod reason;
 mod remedy;
 mod session;
+mod size;
 mod switch;
 
 pub use address::{Address, AddressError};
@@ -33,4 +34,5 @@ pub use name::{Datacenter, NameError, NodeName};
 pub use reason::{Reason, ReasonError, Stage};
 pub use remedy::remedy;
 pub use session::{Session, SessionBehavior};
+pub(crate) use size::encoded_len;
 pub use switch::parse_switch;

@@ -7,11 +7,12 @@
 
 pub(super) mod change_indexes;
 pub(super) mod coordinates;
+mod indexes;
 pub(super) mod nodes;
 pub(super) mod register;
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -20,11 +21,14 @@ use serde::{Deserialize, Serialize};
 use crate::state::catalog::change_indexes::ChangeIndexes;
 use crate::state::changes::{Changes, Topic};
 use crate::state::key::Key;
+use crate::state::map::reindex_on_load;
 use crate::state::{CheckEntry, ServiceEntry};
 use crate::types::{Check, Health, Locality, Service};
+use indexes::Indexes;
 
 /// Services and checks by node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub(super) struct Catalog {
     /// Maps each lower-case node name to the name as it was registered, such as `web-1` to `Web-1`.
     #[serde(with = "crate::state::map")]
@@ -47,7 +51,11 @@ pub(super) struct Catalog {
     checks_index: u64,
     by_service: ChangeIndexes,
     by_node: ChangeIndexes,
+    #[serde(skip)]
+    indexes: Indexes,
 }
+
+reindex_on_load!(Catalog);
 
 /// Extra attributes of a node, stored separately from its [`NodeRecord`](crate::state::NodeRecord).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +76,16 @@ struct CheckRow {
 }
 
 impl Catalog {
+    fn reindexed(mut self) -> Self {
+        for entry in self.services.values() {
+            self.indexes.replace_service(None, Some(&entry.service));
+        }
+        for (at, row) in &self.checks {
+            self.indexes.replace_check(at, None, Some(row.check.status));
+        }
+        self
+    }
+
     pub(super) fn details(&self, node: &str) -> Option<&NodeDetails> {
         self.details.get(node)
     }
@@ -132,6 +150,8 @@ impl Catalog {
                 self.forget_instance(index, &old_name, &at, changes);
             }
         }
+        let replaced = old.as_ref().map(|old| &*old.service);
+        self.indexes.replace_service(replaced, Some(service));
         let entry = ServiceEntry {
             service: Arc::new(service.clone()),
             create_index: old.map_or(index, |old| old.create_index),
@@ -164,6 +184,7 @@ impl Catalog {
         let Some(old) = self.services.remove(&at) else {
             return Vec::new();
         };
+        self.indexes.replace_service(Some(&old.service), None);
         let checks = self.check_ids(node, at.1.as_str());
         for check in &checks {
             self.remove_check(index, node, check.as_str(), changes);
@@ -223,6 +244,8 @@ impl Catalog {
             create_index: old.as_ref().map_or(index, |old| old.create_index),
             modify_index: index,
         };
+        let before = old.map(|old| old.check.status);
+        self.indexes.replace_check(&at, before, Some(check.status));
         self.checks.insert(at, row);
         self.check_changed(index, node, &check.service_id, changes);
         Ok(())
@@ -240,6 +263,8 @@ impl Catalog {
         let Some(old) = self.checks.remove(&at) else {
             return false;
         };
+        self.indexes
+            .replace_check(&at, Some(old.check.status), None);
         let of = lower(&old.check.service_id);
         self.checks_of.remove(&(at.0, of, at.1));
         self.check_changed(index, node, &old.check.service_id, changes);
@@ -287,10 +312,32 @@ impl Catalog {
         &'a self,
         node: &'a Key,
     ) -> impl Iterator<Item = &'a ServiceEntry> {
-        let from = (node.clone(), Key::from(""));
-        let rows = self.services.range(from..);
-        rows.take_while(move |((at, _), _)| at == node)
-            .map(|(_, entry)| entry)
+        rows_of(&self.services, node).map(|(_, entry)| entry)
+    }
+
+    /// Every service instance with its lower-case node name, sorted by node and id.
+    pub(super) fn services(&self) -> impl Iterator<Item = (&Key, &ServiceEntry)> {
+        self.services.iter().map(|((node, _), entry)| (node, entry))
+    }
+
+    /// The name of each service, with the sorted tags of all its instances.
+    pub(super) fn tags(&self) -> BTreeMap<String, Vec<String>> {
+        self.indexes.tags()
+    }
+
+    /// The number of names and tags that [`Self::tags`] returns.
+    pub(super) fn tag_count(&self) -> usize {
+        self.indexes.tag_count()
+    }
+
+    /// The names of the services that have an instance with this address.
+    pub(super) fn services_at(&self, address: IpAddr) -> impl Iterator<Item = &str> {
+        self.indexes.services_at(address)
+    }
+
+    /// The number of service instances and checks.
+    pub(super) fn len(&self) -> usize {
+        self.services.len() + self.checks.len()
     }
 
     /// The node and id of each instance of a service, sorted. `name` must be in lower case.
@@ -346,28 +393,33 @@ impl Catalog {
         Some(row.check.status)
     }
 
-    /// The checks of `node`, or of all nodes if `node` is `None`. They are sorted by node and id.
-    pub(super) fn checks(&self, node: Option<&Key>) -> Vec<CheckEntry> {
-        let from = node.map_or(Bound::Unbounded, |node| {
-            Bound::Included((node.clone(), Key::from("")))
-        });
-        let rows = self.checks.range((from, Bound::Unbounded));
-        rows.take_while(|((at, _), _)| node.is_none_or(|node| at == node))
-            .map(|((at, _), row)| self.entry(at, row))
-            .collect()
+    /// The ids of a node's checks.
+    pub(super) fn check_ids_of_node<'a>(&'a self, node: &'a Key) -> impl Iterator<Item = &'a Key> {
+        rows_of(&self.checks, node).map(|(id, _)| id)
+    }
+
+    /// The checks of `node`, sorted by id.
+    pub(super) fn checks(&self, node: &Key) -> Vec<CheckEntry> {
+        let name = self.names.get(node).unwrap_or(node).as_str();
+        // Searching the node's few services is several times faster than searching the table.
+        let services: Vec<_> = rows_of(&self.services, node).collect();
+        let service = |id: &str| {
+            let id = || id.bytes().map(|byte| byte.to_ascii_lowercase());
+            let at = services.binary_search_by(|(own, _)| own.as_str().bytes().cmp(id()));
+            Some(services.get(at.ok()?)?.1)
+        };
+        let rows = rows_of(&self.checks, node);
+        rows.map(|(_, row)| row.entry(name, service)).collect()
+    }
+
+    /// The node and id of each check that is warning or critical, sorted.
+    pub(super) fn failing(&self, status: Health) -> impl Iterator<Item = &(Key, Key)> {
+        self.indexes.failing(status)
     }
 
     fn entry(&self, node: &Key, row: &CheckRow) -> CheckEntry {
-        let service = Some(&row.check.service_id)
-            .filter(|id| !id.is_empty())
-            .and_then(|id| self.service(node, id));
-        CheckEntry {
-            node: self.names.get(node).unwrap_or(node).as_str().to_owned(),
-            check: Arc::clone(&row.check),
-            service: service.map(|entry| Arc::clone(&entry.service)),
-            create_index: row.create_index,
-            modify_index: row.modify_index,
-        }
+        let name = self.names.get(node).unwrap_or(node);
+        row.entry(name.as_str(), |id| self.service(node, id))
     }
 
     pub(super) const fn services_index(&self) -> u64 {
@@ -389,7 +441,38 @@ impl Catalog {
     }
 }
 
+impl CheckRow {
+    /// The row as queries return it. `service` looks up an instance of the same node by id.
+    fn entry<'a>(
+        &self,
+        node: &str,
+        service: impl Fn(&str) -> Option<&'a ServiceEntry>,
+    ) -> CheckEntry {
+        let id = Some(self.check.service_id.as_str()).filter(|id| !id.is_empty());
+        CheckEntry {
+            node: node.to_owned(),
+            check: Arc::clone(&self.check),
+            service: id.and_then(service).map(|entry| Arc::clone(&entry.service)),
+            create_index: self.create_index,
+            modify_index: self.modify_index,
+        }
+    }
+}
+
+/// A node's rows of a table that is keyed by node and id, with their ids.
+fn rows_of<'a, V>(
+    table: &'a OrdMap<(Key, Key), V>,
+    node: &'a Key,
+) -> impl Iterator<Item = (&'a Key, &'a V)> {
+    let rows = table.range((node.clone(), Key::from(""))..);
+    rows.map_while(move |((own, id), row)| (own == node).then_some((id, row)))
+}
+
 /// The lookup key for a name: names are case-insensitive.
 pub(super) fn lower(name: &str) -> Key {
-    Key::from(name.to_ascii_lowercase().as_str())
+    if name.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        Key::from(name.to_ascii_lowercase().as_str())
+    } else {
+        Key::from(name)
+    }
 }

@@ -4,31 +4,49 @@
 //! replaces the old node. An attempt to take a healthy node's name never reaches this module,
 //! because gossip and `State::set_node` refuse the attempt.
 
-use imbl::OrdMap;
+use std::net::IpAddr;
+
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use crate::state::key::Key;
+use crate::state::map::reindex_on_load;
 use crate::state::{NodeEntry, NodeRecord};
 use crate::types::NodeId;
 
 /// The nodes by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub(in crate::state) struct Nodes {
     /// The nodes keyed by lower-case name. Queries return them in this order.
     #[serde(with = "crate::state::map")]
     rows: OrdMap<Key, NodeEntry>,
     /// Raft index of the last change of any node.
     index: u64,
+    #[serde(skip)]
+    by_id: OrdSet<(NodeId, Key)>,
+    #[serde(skip)]
+    by_address: OrdSet<(IpAddr, Key)>,
 }
 
+reindex_on_load!(Nodes);
+
 impl Nodes {
-    /// Writes a node, replacing any node with the same id or name. Does nothing if an identical
+    fn reindexed(mut self) -> Self {
+        for (name, entry) in &self.rows {
+            self.by_id.insert((entry.record.id, name.clone()));
+            self.by_address.insert((entry.record.address, name.clone()));
+        }
+        self
+    }
+
+    /// Writes a node, replacing any node with the same id or name. Returns `false` if an identical
     /// record is already stored. A renamed node keeps its create index.
-    pub(in crate::state) fn register(&mut self, index: u64, record: &NodeRecord) {
+    pub(in crate::state) fn register(&mut self, index: u64, record: &NodeRecord) -> bool {
         let name = record.name.as_str().to_ascii_lowercase();
         let same_name = self.rows.get(name.as_str());
         if same_name.is_some_and(|old| old.record == *record) {
-            return;
+            return false;
         }
         let known = match same_name {
             Some(same_name) if same_name.record.id == record.id => None,
@@ -39,24 +57,31 @@ impl Nodes {
             .or(same_name)
             .map_or(index, |old| old.create_index);
         if let Some(renamed) = known.map(|(name, _)| name.clone()) {
-            self.rows.remove(renamed.as_str());
+            self.remove(index, renamed.as_str());
         }
+        self.remove(index, &name);
         let entry = NodeEntry {
             record: record.clone(),
             create_index,
             modify_index: index,
         };
-        self.rows.insert(Key::from(name.as_str()), entry);
+        let name = Key::from(name.as_str());
+        self.by_id.insert((record.id, name.clone()));
+        self.by_address.insert((record.address, name.clone()));
+        self.rows.insert(name, entry);
         self.index = index;
+        true
     }
 
     /// Removes a node by its lower-case name and returns whether it existed.
     pub(in crate::state) fn remove(&mut self, index: u64, name: &str) -> bool {
-        let was_there = self.rows.remove(name).is_some();
-        if was_there {
-            self.index = index;
-        }
-        was_there
+        let Some((name, old)) = self.rows.remove_with_key(name) else {
+            return false;
+        };
+        self.by_id.remove(&(old.record.id, name.clone()));
+        self.by_address.remove(&(old.record.address, name));
+        self.index = index;
+        true
     }
 
     /// Marks a node as modified at `index` without changing its record. Use this when related data
@@ -79,6 +104,17 @@ impl Nodes {
         self.rows.values().cloned().collect()
     }
 
+    /// The lower-case name of every node, sorted.
+    pub(in crate::state) fn names(&self) -> impl Iterator<Item = &Key> {
+        self.rows.keys()
+    }
+
+    /// The nodes with this address, sorted by name.
+    pub(in crate::state) fn at(&self, address: IpAddr) -> impl Iterator<Item = &NodeEntry> {
+        let names = self.by_address.range((address, Key::from(""))..);
+        names.map_while(move |(own, name)| self.rows.get(name).filter(|_| *own == address))
+    }
+
     /// Looks up a node by name, case-insensitively.
     pub(in crate::state) fn get(&self, name: &str) -> Option<NodeEntry> {
         self.rows.get(name.to_ascii_lowercase().as_str()).cloned()
@@ -91,13 +127,10 @@ impl Nodes {
 
     /// Finds a node by id. Returns `None` for the all-zero id, which is a placeholder for nodes
     /// that run no agent.
-    ///
-    /// A linear scan is fast enough, because most registrations change nothing and skip this
-    /// lookup.
     fn by_id(&self, id: NodeId) -> Option<(&Key, &NodeEntry)> {
-        let mut known = self.rows.iter();
-        let found = known.find(|(_, entry)| entry.record.id == id);
-        found.filter(|_| id != NodeId::default())
+        let (own, name) = self.by_id.range((id, Key::from(""))..).next()?;
+        let found = self.rows.get_key_value(name);
+        found.filter(|_| *own == id && id != NodeId::default())
     }
 
     pub(in crate::state) fn len(&self) -> usize {

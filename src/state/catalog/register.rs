@@ -26,13 +26,12 @@ impl State {
         changes: &mut Changes,
     ) -> Applied {
         let before = self.clone();
-        let (topics, lock_delays) = (changes.topics.len(), changes.lock_delays.len());
+        let mark = changes.mark();
         match self.try_register(index, registration, changes) {
             Ok(()) => Applied::Done,
             Err(text) => {
                 *self = before;
-                changes.topics.truncate(topics);
-                changes.lock_delays.truncate(lock_delays);
+                changes.roll_back(mark);
                 Applied::Refused(text)
             }
         }
@@ -117,11 +116,11 @@ impl State {
         is_changed: bool,
         changes: &mut Changes,
     ) {
-        self.nodes.register(index, record);
+        let is_written = self.nodes.register(index, record);
         if is_changed {
             self.nodes.touch(index, record.name.as_str());
         }
-        if self.nodes.index() == index {
+        if is_written || is_changed {
             changes.note(Topic::Nodes);
             let name = record.name.as_str();
             self.tables.catalog.node_changed(index, name, changes);
@@ -203,14 +202,7 @@ impl State {
 
     /// Ends every session on `node` that depends on `check`.
     fn end_dependent(&mut self, index: u64, node: &Key, check: &str, changes: &mut Changes) {
-        let sessions = self.tables.sessions.of_node(node).into_iter();
-        let relies = |ids: &[String]| ids.iter().any(|id| id.eq_ignore_ascii_case(check));
-        let ids: Vec<SessionId> = sessions
-            .map(|entry| &entry.session)
-            .filter(|session| relies(&session.node_checks) || relies(&session.service_checks))
-            .map(|session| session.id)
-            .collect();
-        for id in ids {
+        for id in self.tables.sessions.depending_on(node, check) {
             self.end_session(index, id, changes);
         }
     }

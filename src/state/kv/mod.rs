@@ -122,13 +122,21 @@ impl Kv {
     /// `a/` and separator `/`, the keys `a/b/c` and `a/b/d` yield the single name `a/b/`.
     pub(super) fn keys(&self, prefix: &str, separator: Option<&str>) -> Vec<String> {
         let separator = separator.filter(|text| !text.is_empty());
-        let mut names: Vec<&str> = self
-            .below(prefix)
-            .map(|row| cut(row.key(), prefix.len(), separator))
-            .collect();
-        // The keys are sorted, so equal truncated names are adjacent and `dedup` finds them all.
-        names.dedup();
-        names.into_iter().map(str::to_owned).collect()
+        let mut names = Vec::new();
+        let mut rows = self.rows_from(prefix.as_bytes());
+        while let Some(key) = rows.next().map(Row::key) {
+            if !key.starts_with(prefix) {
+                break;
+            }
+            let Some(folder) = folder(key, prefix.len(), separator) else {
+                names.push(key.to_owned());
+                continue;
+            };
+            names.push(folder.to_owned());
+            // No byte of UTF-8 is 0xFF, so this skips exactly the keys in the folder.
+            rows = self.rows_from(&[folder.as_bytes(), &[0xFF]].concat());
+        }
+        names
     }
 
     /// Returns the raft index at which `key` was last modified. If `key` does not exist, returns
@@ -156,11 +164,14 @@ impl Kv {
         }
     }
 
-    fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Row> {
-        let prefix = prefix.as_bytes();
-        let from = (Bound::Included(prefix), Bound::Unbounded);
-        let from_there = self.rows.0.range::<_, [u8]>(from);
-        from_there.take_while(move |row| row.key_bytes().starts_with(prefix))
+    pub(super) fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Row> {
+        let rows = self.rows_from(prefix.as_bytes());
+        rows.take_while(move |row| row.key_bytes().starts_with(prefix.as_bytes()))
+    }
+
+    fn rows_from<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Row> + use<'a> {
+        let from = (Bound::Included(key), Bound::Unbounded);
+        self.rows.0.range::<_, [u8]>(from)
     }
 
     /// Prunes the records of deleted keys if there are more than `limit`. This lets tests trigger
@@ -171,13 +182,10 @@ impl Kv {
     }
 }
 
-/// Truncates `name` just after the first separator, starting the search at byte `from`. For
-/// example, `cut("a/b/c", 2, Some("/"))` returns `a/b/`. If no separator is found, returns the
-/// whole name.
-fn cut<'a>(name: &'a str, from: usize, separator: Option<&str>) -> &'a str {
-    let end = separator.and_then(|separator| {
-        let at = name.get(from..)?.find(separator)?;
-        Some(from.saturating_add(at).saturating_add(separator.len()))
-    });
-    end.and_then(|end| name.get(..end)).unwrap_or(name)
+/// Truncates `key` just after the first separator, starting the search at byte `from`. For example,
+/// `folder("a/b/c", 2, Some("/"))` returns `a/b/`.
+fn folder<'a>(key: &'a str, from: usize, separator: Option<&str>) -> Option<&'a str> {
+    let separator = separator?;
+    let at = key.get(from..)?.find(separator)?;
+    key.get(..from + at + separator.len())
 }

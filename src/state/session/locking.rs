@@ -35,6 +35,7 @@ impl State {
         }
         self.tables.sessions.add(index, session);
         changes.note(Topic::Sessions);
+        changes.note(Topic::Session(session.id));
         Applied::Done
     }
 
@@ -49,6 +50,7 @@ impl State {
             return;
         };
         changes.note(Topic::Sessions);
+        changes.note(Topic::Session(id));
         for key in self.tables.locks.held_by(id) {
             match session.behavior {
                 SessionBehavior::Release => {
@@ -140,8 +142,9 @@ impl State {
         cas: Option<u64>,
         changes: &mut Changes,
     ) -> Applied {
+        let before = self.kv.len();
         let applied = self.kv.delete(index, key, cas);
-        if applied == Applied::Done && self.kv.index() == index {
+        if self.kv.len() < before {
             self.tables.locks.forget(key);
             changes.note(Topic::Key(Key::from(key)));
         }

@@ -1,18 +1,20 @@
-//! The sessions, indexed by id and by node.
+//! The sessions, indexed by id, by node and by check.
 
 pub(super) mod locking;
 pub(super) mod locks;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use crate::state::SessionEntry;
 use crate::state::catalog::lower;
 use crate::state::key::Key;
+use crate::state::map::reindex_on_load;
 use crate::types::{Session, SessionId};
 
 /// The sessions by id.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub(super) struct Sessions {
     #[serde(with = "crate::state::map")]
     rows: OrdMap<SessionId, SessionEntry>,
@@ -20,10 +22,23 @@ pub(super) struct Sessions {
     by_node: OrdMap<(Key, SessionId), ()>,
     /// Raft index of the last change of any session.
     index: u64,
+    /// The node, check and id of each check that a session depends on.
+    #[serde(skip)]
+    by_check: OrdSet<(Key, Key, SessionId)>,
 }
 
+reindex_on_load!(Sessions);
+
 impl Sessions {
+    fn reindexed(mut self) -> Self {
+        let sessions = self.rows.values().map(|entry| &entry.session);
+        self.by_check = sessions.flat_map(dependencies).collect();
+        self
+    }
+
     pub(super) fn add(&mut self, index: u64, session: &Session) {
+        self.remove(index, session.id);
+        self.by_check.extend(dependencies(session));
         let entry = SessionEntry {
             session: session.clone(),
             create_index: index,
@@ -37,6 +52,9 @@ impl Sessions {
     pub(super) fn remove(&mut self, index: u64, id: SessionId) -> Option<Session> {
         let entry = self.rows.remove(&id)?;
         self.by_node.remove(&(lower(&entry.session.node), id));
+        for dependency in dependencies(&entry.session) {
+            self.by_check.remove(&dependency);
+        }
         self.index = index;
         Some(entry.session)
     }
@@ -60,7 +78,23 @@ impl Sessions {
             .collect()
     }
 
+    /// The sessions that depend on a check. `node` must be in lower case.
+    pub(super) fn depending_on(&self, node: &Key, check: &str) -> Vec<SessionId> {
+        let at = |id| (node.clone(), lower(check), SessionId::new(id));
+        let rows = self.by_check.range(at(0)..=at(u128::MAX));
+        rows.map(|(_, _, id)| *id).collect()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.rows.len()
+    }
+
     pub(super) const fn index(&self) -> u64 {
         self.index
     }
+}
+
+fn dependencies(session: &Session) -> impl Iterator<Item = (Key, Key, SessionId)> {
+    let checks = session.node_checks.iter().chain(&session.service_checks);
+    checks.map(|check| (lower(&session.node), lower(check), session.id))
 }

@@ -1,0 +1,10 @@
+//! The size of a value on the wire and in the log.
+
+use serde::Serialize;
+
+/// Returns the length of the postcard encoding of `value`, without building that encoding. Returns
+/// `usize::MAX` if `value` cannot be serialized.
+pub(crate) fn encoded_len(value: &impl Serialize) -> usize {
+    postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())
+        .unwrap_or(usize::MAX)
+}
