@@ -1,3 +1,36 @@
-//! What the interfaces for programs need from the agent.
+//! The one path that requests take from HTTP, DNS and watches to the cluster.
+//!
+//! ```text
+//!  handler --> Reader --> cache --> equal reads share a request --> Source --> a server:
+//!  (query::*)  (caller)   (?cached)                                 (agent)    Selection::run
+//! ```
+//!
+//! A handler holds a [`Reader`], which is bound to one [`Caller`]. It builds a typed query, and gets
+//! a result that it may share with other handlers, together with its encodings. Work that is too
+//! large for an async task runs on [`Workers`].
 
+mod cache;
+mod caller;
+pub(crate) mod filter;
 pub(crate) mod node;
+pub(crate) mod query;
+mod reader;
+mod selected;
+mod selection;
+mod sharing;
+mod source;
+#[cfg(test)]
+mod tests;
+mod upstream;
+mod workers;
+
+pub(crate) use caller::Caller;
+pub(crate) use node::{Consistency, NodeError};
+pub(crate) use reader::{Options, Reader, Response};
+pub(crate) use selected::Selected;
+#[cfg(test)]
+pub(crate) use selection::Data;
+pub(crate) use selection::{Criteria, Selection, Usage};
+pub(crate) use sharing::{Slot, Slots};
+pub(crate) use source::{Outcome, Reading, Select, Source, select_by_queries};
+pub(crate) use workers::{INLINE_BYTES_MAX, OVERLOADED, ROW_BYTES, Workers, overloaded};

@@ -1,4 +1,4 @@
-//! What the HTTP API needs from the agent.
+//! What the HTTP API needs from the agent, as the released trait [`Node`].
 //!
 //! Agents also send many of these types to each other (see `agent/protocol`). The `postcard`
 //! encoding identifies fields and variants by position. Never add, remove or reorder fields. Add
@@ -82,7 +82,7 @@ pub struct Found {
     pub index: u64,
     /// Whether the responding server knows a leader.
     pub known_leader: bool,
-    /// Milliseconds since the responding server heard from its leader; 0 on the leader.
+    /// Milliseconds since the responding server last had contact with the quorum.
     pub last_contact_ms: u64,
 }
 

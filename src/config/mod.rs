@@ -39,7 +39,7 @@ mod tls;
 
 pub use crate::types::duration::parse_unsigned as parse_duration;
 pub use crate::types::parse_switch;
-pub(crate) use agent::AgentConfig;
+pub(crate) use agent::{AgentConfig, DnsCache};
 pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
 pub use command::command;
 pub use dns::{DnsConfig, RecursorStrategy, Soa};

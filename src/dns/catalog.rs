@@ -3,8 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
+use crate::api::node::{self, Read};
+use crate::api::{
+    Caller, Consistency, NodeError, Outcome, Reader, Select, Source, Workers, select_by_queries,
+};
 use crate::state::{Answer, Query};
 
 /// The result of a catalogue query, with its staleness.
@@ -25,4 +30,58 @@ pub trait Catalog: Send + Sync + 'static {
 
     /// The wall clock, in milliseconds since the Unix epoch.
     fn now_ms(&self) -> u64;
+}
+
+/// What the DNS server needs from the agent.
+#[derive(Clone)]
+pub(crate) struct Backend {
+    pub(crate) reader: Reader,
+    /// The wall clock, in milliseconds since the Unix epoch.
+    pub(crate) now_ms: Arc<dyn Fn() -> u64 + Send + Sync>,
+}
+
+impl From<Arc<dyn Catalog>> for Backend {
+    fn from(catalog: Arc<dyn Catalog>) -> Self {
+        let source = CatalogSource {
+            catalog: Arc::clone(&catalog),
+            workers: Workers::default(),
+        };
+        Self {
+            reader: Reader::new(Arc::new(source)),
+            now_ms: Arc::new(move || catalog.now_ms()),
+        }
+    }
+}
+
+/// Makes a source of any implementation of the public trait.
+struct CatalogSource {
+    catalog: Arc<dyn Catalog>,
+    workers: Workers,
+}
+
+impl Source for CatalogSource {
+    fn select<'a>(&'a self, _caller: &'a Caller, select: Select) -> BoxFuture<'a, Outcome> {
+        let read = async |read: Read| {
+            let found = self
+                .catalog
+                .find(read.query, read.consistency == Consistency::Stale);
+            let found = found.await.map_err(NodeError::Failed)?;
+            Ok(node::Found {
+                answer: Arc::unwrap_or_clone(found.answer),
+                index: 1,
+                known_leader: true,
+                last_contact_ms: u64::try_from(found.age.as_millis()).unwrap_or(u64::MAX),
+            })
+        };
+        select_by_queries(select, &self.workers, read).boxed()
+    }
+
+    /// The trait has no indexes, so its results cannot be shared.
+    fn is_local(&self, _consistency: Consistency) -> bool {
+        true
+    }
+
+    fn workers(&self) -> &Workers {
+        &self.workers
+    }
 }

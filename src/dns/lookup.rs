@@ -2,7 +2,6 @@
 //! may have an external host name as its address. Such names are resolved through the upstream DNS
 //! servers (recursors).
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -15,7 +14,9 @@ use tracing::debug;
 use super::records::{self, Question, Records};
 use super::responder::Responder;
 use super::target::{self, Target};
-use crate::state::{Answer, Instance, Query};
+use crate::api::query::{self, Typed};
+use crate::api::{Consistency, Options, Response};
+use crate::state::Instance;
 
 /// The service name under which the cluster's servers are registered in the catalogue.
 const SERVERS: &str = "consul";
@@ -46,8 +47,8 @@ impl Responder {
 
     /// Answers an SOA or NS query. Succeeds even if no server of the cluster is reachable.
     async fn authority(&self, question: &Question<'_>) -> Records {
-        let answer = self.instances(SERVERS).await.ok();
-        let servers = answer.as_deref().map(|answer| self.served(answer, None));
+        let answer = self.find(query::instances(SERVERS.to_owned())).await.ok();
+        let servers = answer.as_ref().map(|answer| self.served(answer, None));
         let servers = servers.unwrap_or_default();
         let ttl = seconds(self.settings.node_ttl);
         let mut records = records::name_servers(&servers, &Question { ttl, ..*question });
@@ -71,15 +72,15 @@ impl Responder {
             Target::Address(address) => {
                 Ok(records::of_address(address, &Question { ttl, ..*question }))
             }
-            Target::Node(node) => match &*self.find(Query::NodeItems { node }).await? {
-                Answer::NodeItems(Some(items)) => {
+            Target::Node(node) => match self.find(query::node(node)).await?.value() {
+                Ok(Some(items)) => {
                     let node = &items.node.info;
                     Ok(records::of_node(node, &Question { ttl, ..*question }))
                 }
                 _ => Err(ResponseCode::NXDomain),
             },
             Target::Service { name, tag } => {
-                let answer = self.instances(&name).await?;
+                let answer = self.find(query::instances(name.clone())).await?;
                 let instances = self.served(&answer, tag.as_deref());
                 if instances.is_empty() {
                     return Err(ResponseCode::NXDomain);
@@ -102,15 +103,14 @@ impl Responder {
         }
     }
 
-    async fn instances(&self, service: &str) -> Result<Arc<Answer>, ResponseCode> {
-        let service = Some(service.to_owned());
-        self.find(Query::Instances { service }).await
-    }
-
     /// Selects the service instances for a DNS response: those that are healthy and match `tag`.
     /// Returns them in random order.
-    fn served<'a>(&self, answer: &'a Answer, tag: Option<&str>) -> Vec<&'a Instance> {
-        let Answer::Instances(instances) = answer else {
+    fn served<'a>(
+        &self,
+        answer: &'a Response<Vec<Instance>>,
+        tag: Option<&str>,
+    ) -> Vec<&'a Instance> {
+        let Ok(instances) = answer.value() else {
             return Vec::new();
         };
         let only_passing = self.settings.only_passing;
@@ -121,19 +121,23 @@ impl Responder {
     }
 
     /// Queries the catalogue. Retries on the leader if the result is older than `max_stale`.
-    pub(super) async fn find(&self, query: Query) -> Result<Arc<Answer>, ResponseCode> {
-        let is_stale = self.settings.allow_stale;
-        let mut found = self.catalog.find(query.clone(), is_stale).await;
-        if is_stale && matches!(&found, Ok(found) if found.age > self.settings.max_stale) {
-            found = self.catalog.find(query, false).await;
-        }
-        match found {
-            Ok(found) => Ok(found.answer),
-            Err(error) => {
+    pub(super) async fn find<T>(&self, query: Typed<T>) -> Result<Response<T>, ResponseCode> {
+        let max_stale = self.settings.allow_stale.then_some(self.settings.max_stale);
+        let max_age = Some(self.cache.max_age).filter(|age| self.cache.enabled && !age.is_zero());
+        let options = Options {
+            consistency: max_stale.map_or(Consistency::Default, |_| Consistency::Stale),
+            max_stale: max_stale.into_iter().chain(max_age).min(),
+            is_cached: self.cache.enabled,
+            ..Options::default()
+        };
+        self.backend
+            .reader
+            .read(query, options)
+            .await
+            .map_err(|error| {
                 debug!(%error, "dns catalogue lookup failed");
-                Err(ResponseCode::ServFail)
-            }
-        }
+                ResponseCode::ServFail
+            })
     }
 
     /// Looks up the IP addresses of any host names that `records` points to, and adds the results

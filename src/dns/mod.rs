@@ -24,6 +24,7 @@ mod tests;
 mod udp;
 mod zone;
 
+pub(crate) use catalog::Backend;
 pub use catalog::{Catalog, Found};
 pub use ports::{DnsError, Ports};
 

@@ -12,8 +12,8 @@ use tokio::task::JoinSet;
 use super::datagrams::Datagrams;
 use super::responder::Responder;
 use super::zone::Zone;
-use super::{Catalog, tcp, udp};
-use crate::config::DnsConfig;
+use super::{Backend, Catalog, tcp, udp};
+use crate::config::{DnsCache, DnsConfig};
 use crate::host::{propagate_panic, why_not_bound};
 use crate::types::Datacenter;
 
@@ -118,11 +118,26 @@ impl Ports {
         reloads: impl Stream<Item = DnsConfig>,
         stop: impl Future<Output = ()>,
     ) {
-        let make = |settings| {
-            let (zones, catalog) = (self.zones.clone(), Arc::clone(&catalog));
-            Arc::new(Responder::new(settings, &self.datacenter, zones, catalog))
+        let reloads = reloads.map(|settings| (settings, DnsCache::default()));
+        self.serve_with(catalog.into(), DnsCache::default(), reloads, stop)
+            .await;
+    }
+
+    /// Like [`Self::serve`], with the settings that `DnsConfig` has no fields for.
+    pub(crate) async fn serve_with(
+        self,
+        backend: Backend,
+        cache: DnsCache,
+        reloads: impl Stream<Item = (DnsConfig, DnsCache)>,
+        stop: impl Future<Output = ()>,
+    ) {
+        let make = |(settings, cache)| {
+            let (zones, backend) = (self.zones.clone(), backend.clone());
+            let mut responder = Responder::new(settings, &self.datacenter, zones, backend);
+            responder.cache = cache;
+            Arc::new(responder)
         };
-        let responder = Arc::new(ArcSwap::new(make(self.settings)));
+        let responder = Arc::new(ArcSwap::new(make((self.settings, cache))));
         let reloading = async {
             let mut reloads = std::pin::pin!(reloads);
             while let Some(settings) = reloads.next().await {

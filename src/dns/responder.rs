@@ -1,8 +1,6 @@
 //! Answers a DNS message: finds the records and puts the response together.
 
-use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use hickory_proto::op::{Edns, Message, ResponseCode};
 use hickory_proto::rr::rdata::PTR;
@@ -13,11 +11,11 @@ use super::encode::{self, Limits};
 use super::records::{Question, Records};
 use super::recursors::Recursors;
 use super::request::{self, Fault};
-use super::reverse::{self, Names};
+use super::reverse;
 use super::zone::Zone;
-use super::{Catalog, Transport};
-use crate::config::DnsConfig;
-use crate::state::{Answer, Query};
+use super::{Backend, Transport};
+use crate::api::query;
+use crate::config::{DnsCache, DnsConfig};
 use crate::types::Datacenter;
 
 /// Answers queries.
@@ -27,9 +25,9 @@ pub(super) struct Responder {
     /// The DNS zones that this agent serves: one for the `domain` setting, and one for `alt_domain`
     /// if that is set.
     zones: Vec<Zone>,
-    pub(super) catalog: Arc<dyn Catalog>,
+    pub(super) backend: Backend,
+    pub(super) cache: DnsCache,
     pub(super) recursors: Recursors,
-    names: Names,
 }
 
 impl Responder {
@@ -37,15 +35,15 @@ impl Responder {
         settings: DnsConfig,
         datacenter: &Datacenter,
         zones: Vec<Zone>,
-        catalog: Arc<dyn Catalog>,
+        backend: Backend,
     ) -> Self {
         Self {
             recursors: Recursors::new(&settings),
             settings,
             datacenter: datacenter.to_string(),
             zones,
-            catalog,
-            names: Names::default(),
+            backend,
+            cache: DnsCache::default(),
         }
     }
 
@@ -126,7 +124,7 @@ impl Responder {
     }
 
     pub(super) fn soa(&self, zone: &Zone) -> Record {
-        zone.soa(&self.settings.soa, self.catalog.now_ms())
+        zone.soa(&self.settings.soa, (self.backend.now_ms)())
     }
 
     /// Looks up the name of an IP address. Returns `None` if the query should be forwarded to the
@@ -140,7 +138,7 @@ impl Responder {
             return None;
         }
         let found = match reverse::address(name) {
-            Some(address) => self.names.get(address, self.all_names()).await,
+            Some(address) => self.name_of(address).await,
             None => Ok(None),
         };
         let owner = match found {
@@ -157,17 +155,14 @@ impl Responder {
         Some(Ok(records))
     }
 
-    /// Reads all nodes and service instances from the catalogue, and maps their IP addresses to DNS
-    /// names.
-    async fn all_names(&self) -> Result<HashMap<IpAddr, Name>, ResponseCode> {
-        let nodes = self.find(Query::CatalogNodes).await?;
-        let instances = self.find(Query::Instances { service: None }).await?;
-        match (&*nodes, &*instances, self.zones.first()) {
-            (Answer::CatalogNodes(nodes), Answer::Instances(instances), Some(zone)) => {
-                Ok(reverse::names(nodes, instances, zone))
-            }
-            _ => Ok(HashMap::new()),
-        }
+    /// The name of the node or else of the service that has an address.
+    async fn name_of(&self, address: IpAddr) -> Result<Option<Name>, ResponseCode> {
+        let found = self.find(query::owners(address)).await?;
+        let (Ok(owners), Some(zone)) = (found.value(), self.zones.first()) else {
+            return Ok(None);
+        };
+        let node = owners.nodes.iter().find_map(|name| zone.node(name));
+        Ok(node.or_else(|| owners.services.iter().find_map(|name| zone.service(name))))
     }
 
     /// Forwards a query to the upstream DNS servers. Used for names outside the agent's own domain.

@@ -1,15 +1,13 @@
 //! The Consul-compatible HTTP API: paths, parameters, headers, JSON and error messages.
 //!
-//! This module parses requests, enforces limits and formats responses. It gets its data from the
-//! agent through the [`Node`] trait. The CLI's [`Client`] is here too, so that server and client
+//! This module parses requests, enforces limits and formats responses. It reads through `api`, and
+//! asks the agent for everything else through the [`Node`] trait. The CLI's [`Client`] is here too, so that server and client
 //! share the JSON types.
 
 mod archive;
-mod cache;
 mod client;
 #[cfg(test)]
 pub(crate) mod fake;
-mod filter;
 mod json;
 mod listing;
 mod metrics;

@@ -75,7 +75,6 @@ impl Raft {
     /// Returns once this server has had no contact with the quorum for four leases (2 s by
     /// default). Returns at once if that is so already, or if there has been no contact since
     /// startup. An ordinary change of leader is too short to trigger it.
-    #[cfg_attr(not(test), expect(dead_code, reason = "blocking queries will use it"))]
     pub(crate) async fn lost_quorum(&self) {
         let inner = &self.inner;
         let mut lost = inner.lost.clone();

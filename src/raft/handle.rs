@@ -28,7 +28,7 @@ use super::view::{self, RaftView};
 use super::watchers::Watch;
 use super::{RaftConfig, age, compaction, lease};
 use crate::host::Storage;
-use crate::state::{Answer, Applied, Command, Query, State};
+use crate::state::{Applied, Command, Query, State};
 use crate::types::RaftId;
 
 /// How long a leader waits for an entry to commit. This is long enough for five elections, so a
@@ -331,15 +331,9 @@ impl Raft {
         Contact::new(&metrics, &self.inner.inbox, self.inner.timers)
     }
 
-    /// Returns the raft index of the query's result, without cloning [`Self::state`]. A blocking
-    /// query watches this index to detect that the result has changed.
-    pub(crate) fn index_of(&self, query: &Query) -> u64 {
-        self.inner.published.index_of(query)
-    }
-
-    /// Answers a query from [`Self::state`], without cloning the state.
-    pub(crate) fn query(&self, query: &Query) -> (u64, Answer) {
-        self.inner.published.query(query)
+    /// Like [`Self::state`], but cheaper for a reader that changes nothing.
+    pub(crate) fn shared_state(&self) -> Arc<State> {
+        self.inner.published.shared_state()
     }
 
     /// Watches the leader and the configuration. The receiver wakes only for later changes.

@@ -6,6 +6,7 @@
 //! reads under its lease.
 
 use std::io;
+use std::mem::take;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -18,12 +19,16 @@ use super::delays::LockDelays;
 use super::snapshot::{SnapshotError, SnapshotStore};
 use super::type_config::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use super::watchers::{Watch, Watchers};
-use crate::state::{Answer, Applied, Changes, Command, Query, State};
+use crate::state::{Applied, Changes, Query, State};
 
 /// Maximum number of entries to apply before making the new state visible and responding to the
 /// writers. Without a limit, the first write in a large batch would have to wait for the whole
 /// batch.
 const APPLY_BATCH: usize = 256;
+
+/// A command that visits this many rows takes milliseconds. It is applied on a blocking thread, so
+/// that it delays no heartbeat. Smaller commands yield to other tasks after as many rows.
+const INLINE_ROWS_MAX: usize = 1_024;
 
 /// The part of the state machine that is shared with readers.
 #[derive(Debug)]
@@ -56,12 +61,9 @@ impl Published {
         self.lock_delays.is_active(key)
     }
 
-    pub(super) fn query(&self, query: &Query) -> (u64, Answer) {
-        self.state.load().query(query)
-    }
-
-    pub(super) fn index_of(&self, query: &Query) -> u64 {
-        self.state.load().index_of(query)
+    /// Like [`Self::state`], but shared instead of cloned.
+    pub(super) fn shared_state(&self) -> Arc<State> {
+        self.state.load_full()
     }
 
     /// The number of keys in the published state.
@@ -82,6 +84,7 @@ pub(super) struct Machine {
     state: State,
     applied: Option<LogId>,
     membership: StoredMembership,
+    rows_since_yield: usize,
     published: Arc<Published>,
     snapshots: Arc<SnapshotStore>,
     /// Dropping this sender signals that the state machine has stopped, even after a panic.
@@ -103,6 +106,7 @@ impl Machine {
             state: State::default(),
             applied: None,
             membership: StoredMembership::default(),
+            rows_since_yield: 0,
             published: Arc::clone(&published),
             snapshots,
             _running: running,
@@ -110,28 +114,40 @@ impl Machine {
         (machine, published, ended)
     }
 
-    async fn apply_one(&mut self, entry: Entry, changes: &mut Changes) -> Applied {
+    /// Applies an entry. The result is meaningful only if `is_awaited`.
+    async fn apply_one(
+        &mut self,
+        entry: Entry,
+        is_awaited: bool,
+        changes: &mut Changes,
+    ) -> Applied {
         let index = entry.log_id.index();
         self.applied = Some(entry.log_id);
         match entry.payload {
             EntryPayload::Blank => Applied::Done,
-            EntryPayload::Normal(proposal) if matches!(*proposal.0, Command::Restore { .. }) => {
-                // This command restores a snapshot that an operator uploaded. Apply it on a
-                // blocking thread, because decoding a large state on the async runtime would delay
-                // heartbeats.
-                let (mut state, mut noted) = (Box::new(self.state.clone()), changes.clone());
-                let work = move || {
-                    (
-                        state.apply_noting(index, &proposal.0, &mut noted),
-                        state,
-                        noted,
-                    )
+            EntryPayload::Normal(proposal) => {
+                let rows = self.state.rows_written(&proposal.0, INLINE_ROWS_MAX);
+                let apply = move |state: &mut State, changes: &mut Changes| {
+                    if is_awaited {
+                        return state.apply_noting(index, &proposal.0, changes);
+                    }
+                    state.replay(index, &proposal.0, changes);
+                    Applied::Done
                 };
+                if rows < INLINE_ROWS_MAX {
+                    self.rows_since_yield += rows;
+                    if self.rows_since_yield >= INLINE_ROWS_MAX {
+                        self.rows_since_yield = 0;
+                        tokio::task::yield_now().await;
+                    }
+                    return apply(&mut self.state, changes);
+                }
+                let (mut state, mut noted) = (Box::new(self.state.clone()), take(changes));
+                let work = move || (apply(&mut state, &mut noted), state, noted);
                 let (applied, state, noted) = self.snapshots.storage().work(work).await;
                 (self.state, *changes) = (*state, noted);
                 applied
             }
-            EntryPayload::Normal(proposal) => self.state.apply_noting(index, &proposal.0, changes),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership);
                 Applied::Done
@@ -158,7 +174,9 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let mut changes = Changes::default();
             for item in batch {
                 let (entry, responder) = item?;
-                let applied = self.apply_one(entry, &mut changes).await;
+                let applied = self
+                    .apply_one(entry, responder.is_some(), &mut changes)
+                    .await;
                 answers.extend(responder.map(|responder| (responder, applied)));
             }
             self.published.lock_delays.record(&changes);

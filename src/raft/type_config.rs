@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::ErrorMessage;
 use crate::state::{Applied, Command, State};
+pub(super) use crate::types::encoded_len;
 use crate::types::{NodeId, RaftId};
 
 /// A node's details in the raft configuration. The configuration maps each raft id to a `Peer`.
@@ -72,13 +73,6 @@ pub(super) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfi
 pub(super) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 /// A snapshot's metadata and state. Cheap to clone.
 pub(super) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, State>;
-
-/// Returns the length of the postcard encoding of `value`, without building that encoding. Returns
-/// `usize::MAX` if `value` cannot be serialized.
-pub(super) fn encoded_len(value: &impl Serialize) -> usize {
-    postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())
-        .unwrap_or(usize::MAX)
-}
 
 pub(super) fn index_and_term(log_id: &LogId) -> (u64, u64) {
     (log_id.index(), log_id.committed_leader_id().term)

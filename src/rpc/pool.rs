@@ -57,6 +57,16 @@ impl Pool {
         }
     }
 
+    /// Creates an empty pool with the same settings, for traffic that must not delay this pool's.
+    pub(crate) fn sibling(&self) -> Self {
+        let shared = &self.shared;
+        Self::on(
+            Arc::clone(&shared.host),
+            shared.identity.clone(),
+            shared.limits,
+        )
+    }
+
     /// Sends a request to the agent at `addr` and waits for the response. `deadline` limits the
     /// total time, including connecting. A request that may have run is never retried.
     ///

@@ -12,7 +12,7 @@ use crate::support::{World, eventually};
 const PORT: u16 = 8600;
 
 /// Queries the addresses of a name once; `None` without an answer.
-async fn ask(at: Ipv4Addr, name: &str) -> Option<Message> {
+pub(super) async fn ask(at: Ipv4Addr, name: &str) -> Option<Message> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.ok()?;
     socket.connect((at, PORT)).await.ok()?;
     let mut question = Message::query();

@@ -28,6 +28,7 @@ mod operator;
 mod pair;
 mod partition;
 mod plain_sources;
+mod reads;
 mod recovery;
 mod recovery_faults;
 mod recovery_peers;

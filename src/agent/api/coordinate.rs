@@ -57,7 +57,9 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
         };
         // Skip this round if the node is not in the catalogue yet, or if a server runs version 0.1.
         // That version can neither read nor store coordinates.
-        if upgrade::has_older(&parts.gossip.members()) || !*parts.registered.borrow() {
+        if upgrade::has_server_before(upgrade::V0_2, &parts.gossip.members())
+            || !*parts.registered.borrow()
+        {
             continue;
         }
         match update(&node, parts.config.node_name.as_str(), own).await {

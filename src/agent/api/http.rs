@@ -15,8 +15,10 @@ use tracing::{info, warn};
 use super::node::AgentNode;
 use super::{statsd, watches};
 use crate::agent::common::AgentError;
+use crate::agent::common::runtime;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::running::Parts;
+use crate::api::Reader;
 use crate::config::{ApiPlace, Config, UnixSockets};
 use crate::host::why_not_bound;
 use crate::http::{Api, Listener};
@@ -147,10 +149,18 @@ fn set_owner_and_mode(path: &Path, owner: &UnixSockets) -> io::Result<()> {
 pub(crate) fn serve(
     opened: Vec<ApiListener>,
     parts: &Arc<Parts>,
+    reader: Reader,
     tasks: &Tasks,
 ) -> Option<SocketAddr> {
     let first = opened.iter().find_map(|one| one.plain);
-    let api = Api::new(Arc::new(AgentNode::new(Arc::clone(parts))));
+    let node = AgentNode::new(Arc::clone(parts));
+    tasks.spawn("statsd", statsd::run(node.clone()));
+    let api = Api::with_backend(
+        reader,
+        Box::new(move |caller| Arc::new(node.for_caller(caller))),
+    );
+    let users = runtime::for_users();
+    let _spawns_there = users.enter();
     for one in opened {
         let network = if one.socket.is_some() { "unix" } else { "tcp" };
         let protocol = if one.is_tls { "https" } else { "http" };
@@ -162,7 +172,6 @@ pub(crate) fn serve(
         });
     }
     tasks.spawn("watches", watches::run(api, parts.settings.watch()));
-    tasks.spawn("statsd", statsd::run(AgentNode::new(Arc::clone(parts))));
     first
 }
 

@@ -8,4 +8,6 @@ pub(crate) mod server_port;
 mod snapshot;
 pub(crate) mod stats;
 pub(crate) mod statsd;
+#[cfg(test)]
+mod tests;
 pub(crate) mod watches;

@@ -7,10 +7,12 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
 use super::stats;
-use crate::agent::protocol::{call, upgrade};
+use crate::agent::protocol::call::{self, Call};
+use crate::agent::protocol::upgrade;
 use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::why;
+use crate::api::{Caller, Outcome, Select, Source, Workers, select_by_queries};
 use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
 use crate::gossip::{KeyChange, MemberKeys};
 use crate::http::{
@@ -22,15 +24,54 @@ use crate::state::{Applied, Command, SessionEntry};
 use crate::types::{Coordinate, Member, SessionId};
 use crate::why::{Details, Report, ServerWord};
 
-/// Implements [`Node`], the backend of the HTTP API, for a running agent.
+/// A running agent as the backend of HTTP and DNS. Its requests to servers name one caller.
 #[derive(Debug, Clone)]
 pub(crate) struct AgentNode {
     parts: Arc<Parts>,
+    caller: Caller,
 }
 
 impl AgentNode {
-    pub(crate) const fn new(parts: Arc<Parts>) -> Self {
-        Self { parts }
+    /// The agent for the anonymous caller.
+    pub(crate) fn new(parts: Arc<Parts>) -> Self {
+        let caller = Caller::default();
+        Self { parts, caller }
+    }
+
+    pub(crate) fn for_caller(&self, caller: Caller) -> Self {
+        let parts = Arc::clone(&self.parts);
+        Self { parts, caller }
+    }
+
+    fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
+        self.parts.router.ask_for(self.caller.clone(), call)
+    }
+}
+
+impl Source for AgentNode {
+    fn select<'a>(&'a self, caller: &'a Caller, select: Select) -> BoxFuture<'a, Outcome> {
+        async move {
+            match self.parts.router.select(caller, select.clone()).await {
+                Err(NodeError::Failed(text)) if text.starts_with(upgrade::TOO_OLD) => {
+                    let node = self.for_caller(caller.clone());
+                    Box::pin(select_by_queries(select, self.workers(), |read| {
+                        node.read(read)
+                    }))
+                    .await
+                }
+                outcome => outcome,
+            }
+        }
+        .boxed()
+    }
+
+    fn is_local(&self, consistency: Consistency) -> bool {
+        let local = self.parts.router.local();
+        local.is_some_and(|local| consistency == Consistency::Stale || local.is_leader())
+    }
+
+    fn workers(&self) -> &Workers {
+        self.parts.router.workers()
     }
 }
 
@@ -54,14 +95,14 @@ impl Node for AgentNode {
             // Report no leader until this node is registered: an API client that sees a leader may
             // expect to find this node in the catalogue.
             let is_listed = *self.parts.registered.borrow();
-            let leader = self.parts.router.ask(call::leader()).await?;
+            let leader = self.ask(call::leader()).await?;
             Ok(leader.filter(|_| is_listed))
         }
         .boxed()
     }
 
     fn peers(&self) -> BoxFuture<'_, Result<Vec<SocketAddr>, NodeError>> {
-        self.parts.router.ask(call::peers()).boxed()
+        self.ask(call::peers()).boxed()
     }
 
     fn join<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<usize, NodeError>> {
@@ -86,16 +127,16 @@ impl Node for AgentNode {
     }
 
     fn apply(&self, command: Command) -> BoxFuture<'_, Result<Applied, NodeError>> {
-        self.parts.router.ask(call::write(command)).boxed()
+        self.ask(call::write(command)).boxed()
     }
 
     fn read(&self, mut read: Read) -> BoxFuture<'_, Result<Found, NodeError>> {
         let Some(older) = upgrade::for_older(&read.query, &self.parts.gossip.members()) else {
-            return self.parts.router.ask(call::read(read)).boxed();
+            return self.ask(call::read(read)).boxed();
         };
         read.query = older;
         async {
-            let mut found = self.parts.router.ask(call::read(read)).await?;
+            let mut found = self.ask(call::read(read)).await?;
             found.answer = upgrade::from_older(found.answer);
             Ok(found)
         }
@@ -106,33 +147,27 @@ impl Node for AgentNode {
         &self,
         id: SessionId,
     ) -> BoxFuture<'_, Result<Option<SessionEntry>, NodeError>> {
-        self.parts.router.ask(call::renew_session(id)).boxed()
+        self.ask(call::renew_session(id)).boxed()
     }
 
     fn raft_configuration(
         &self,
         stale: bool,
     ) -> BoxFuture<'_, Result<RaftConfiguration, NodeError>> {
-        self.parts
-            .router
-            .ask(call::raft_configuration(stale))
-            .boxed()
+        self.ask(call::raft_configuration(stale)).boxed()
     }
 
     fn autopilot(&self) -> BoxFuture<'_, Result<AutopilotReport, NodeError>> {
-        self.parts.router.ask(call::autopilot()).boxed()
+        self.ask(call::autopilot()).boxed()
     }
 
     fn remove_peer(&self, peer: PeerName) -> BoxFuture<'_, Result<(), NodeError>> {
         let through = self.parts.config.node_name.clone();
-        self.parts
-            .router
-            .ask(call::remove_server(peer, through))
-            .boxed()
+        self.ask(call::remove_server(peer, through)).boxed()
     }
 
     fn transfer_leader(&self, to: Option<String>) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.parts.router.ask(call::transfer_leader(to)).boxed()
+        self.ask(call::transfer_leader(to)).boxed()
     }
 
     fn reload(&self) -> BoxFuture<'_, Result<(), NodeError>> {

@@ -5,27 +5,28 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, ready};
+use tokio_util::task::AbortOnDropHandle;
 
-use crate::agent::common::chain;
+use crate::agent::common::{chain, runtime};
 use crate::agent::peers::Peers;
 use crate::agent::protocol::generations::Generations;
-use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response};
+use crate::agent::protocol::{self, RaftAnswer, RaftMessage, Request, Response};
 use crate::agent::route::Router;
-use crate::agent::route::local::Local;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::bootstrap::Speech;
+use crate::host::propagate_panic;
 use crate::http::NodeError;
 use crate::peers::Table;
 use crate::raft::Raft;
 use crate::rpc::{Caller, Refusal, Service};
+use crate::state::Command;
 use crate::tls::{Fault, Tls};
 
 /// The server port of one server.
 #[derive(Debug)]
 pub(crate) struct ServerPort {
     pub(crate) raft: Raft,
-    pub(crate) local: Local,
     pub(crate) router: Arc<Router>,
     pub(crate) bootstrap: Arc<BootstrapDriver>,
     pub(crate) generations: Generations,
@@ -40,7 +41,7 @@ impl ServerPort {
     /// Each request type has its own boxed future, because a single future for all types would be
     /// larger. Size matters because blocking queries stay in memory for minutes.
     fn start(&self, caller: &Caller, payload: &[u8]) -> Result<Reply<'_>, Refusal> {
-        let envelope: Envelope = protocol::decode(payload).map_err(malformed)?;
+        let (user, envelope) = protocol::decode_request(payload).map_err(malformed)?;
         let party = &caller.remote.party;
         Ok(match envelope.request.bounded() {
             Request::Raft(message) => {
@@ -64,17 +65,21 @@ impl ServerPort {
                 })
             }
             Request::Why => reply(ready(Ok(Response::Why(self.why.said().into())))),
-            request if envelope.is_last_hop => {
-                self.peers.table(|table, _| table.note_request());
-                reply(async move { Ok(self.local.answer(&request).await) })
+            request => {
+                if envelope.is_last_hop {
+                    self.peers.table(|table, _| table.note_request());
+                }
+                // Thousands of these may wake at once, or their results may be large.
+                let is_heavy = request.is_poll()
+                    || matches!(request, Request::Read(_) | Request::Write(Command::Txn(_)));
+                let router = Arc::clone(&self.router);
+                let served = reply(serve(router, user, envelope.is_last_hop, request));
+                if is_heavy {
+                    on_user_threads(served)
+                } else {
+                    served
+                }
             }
-            request => reply(self.router.forward(request).map(|forwarded| {
-                Ok(match forwarded {
-                    Ok(response) => response,
-                    Err(NodeError::NoLeader) if self.router.is_stopping() => Response::NotLeader,
-                    Err(error) => Response::Failed(error),
-                })
-            })),
         })
     }
 
@@ -119,6 +124,36 @@ impl Service for ServerPort {
         let started = self.start(&caller, &payload);
         started.unwrap_or_else(|refusal| ready(Err(refusal)).boxed())
     }
+}
+
+/// Answers a request on behalf of `user`, or forwards it to the leader.
+async fn serve(
+    router: Arc<Router>,
+    user: crate::api::Caller,
+    is_last_hop: bool,
+    request: Request,
+) -> Result<Response, Refusal> {
+    let local = router
+        .local()
+        .ok_or_else(|| Refusal::new("this agent is no server"))?;
+    let response = if is_last_hop {
+        local.answer(&request).await
+    } else {
+        match Box::pin(router.forward(user, request)).await {
+            Ok(response) => response,
+            Err(NodeError::NoLeader) if router.is_stopping() => Response::NotLeader,
+            Err(error) => Response::Failed(error),
+        }
+    };
+    Ok(local.for_wire(response).await)
+}
+
+/// Runs a request away from the threads of raft and gossip.
+fn on_user_threads(reply: Reply<'static>) -> Reply<'static> {
+    let task = AbortOnDropHandle::new(runtime::for_users().spawn(reply));
+    let stopped = || Err(Refusal::new("this server is stopping"));
+    task.map(move |ended| propagate_panic(ended).unwrap_or_else(stopped))
+        .boxed()
 }
 
 /// The encoded response to a request.

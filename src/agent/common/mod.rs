@@ -2,6 +2,7 @@
 
 pub(crate) mod error;
 pub(crate) mod members;
+pub(crate) mod runtime;
 pub(crate) mod tasks;
 
 use std::error::Error;

@@ -61,6 +61,11 @@ impl Agent {
         Arc::new(AgentNode::new(Arc::clone(&self.parts)))
     }
 
+    #[cfg(test)]
+    pub(crate) fn source(&self) -> impl crate::api::Source + use<> {
+        AgentNode::new(Arc::clone(&self.parts))
+    }
+
     /// Returns the address of the plain HTTP listener, or `None` if there is no such listener.
     pub const fn http_addr(&self) -> Option<SocketAddr> {
         self.http_addr

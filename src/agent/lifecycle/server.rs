@@ -60,7 +60,8 @@ pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentEr
         checking.await?;
     }
     let transport = RpcTransport {
-        pool: base.pool.clone(),
+        // Votes must not wait behind the requests that this server forwards to the leader.
+        pool: base.pool.sibling(),
         speech: ledger_store.speech(),
         generations: base.generations.clone(),
     };

@@ -106,7 +106,6 @@ pub(super) fn server(
     tasks.spawn("bootstrap", Arc::clone(bootstrap).run());
     let port = Arc::new(ServerPort {
         raft: raft.clone(),
-        local: local.clone(),
         router: Arc::clone(&parts.router),
         bootstrap: Arc::clone(bootstrap),
         generations,

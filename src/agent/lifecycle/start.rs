@@ -8,6 +8,7 @@ use quorate_providers::Io;
 use tokio::sync::{mpsc, watch};
 
 use super::{Agent, gossip, server, spawn, write_pid};
+use crate::agent::api::node::AgentNode;
 use crate::agent::api::{dns, http};
 use crate::agent::common::AgentError;
 use crate::agent::common::tasks::Tasks;
@@ -24,6 +25,7 @@ use crate::agent::running::reload::Settings;
 use crate::agent::running::service_store::{self, DirKeeper};
 use crate::agent::server::bootstrap::{BootstrapDriver, Dependencies};
 use crate::agent::why::Why;
+use crate::api::Reader;
 use crate::config::{AgentConfig, Config, Mode};
 use crate::datadir::{DataDir, Home};
 use crate::dns::Ports;
@@ -126,8 +128,9 @@ pub(crate) async fn start(
         tls,
         config,
     });
-    let http_addr = http::serve(api, &parts, &tasks);
-    let dns_addr = dns::serve(dns, &parts, &tasks);
+    let reader = Reader::new(Arc::new(AgentNode::new(Arc::clone(&parts))));
+    let http_addr = http::serve(api, &parts, reader.clone(), &tasks);
+    let dns_addr = dns::serve(dns, &parts, reader, &tasks);
     if let Some(listener) = listener {
         spawn::server(&parts, &tasks, listener, base.generations);
     }

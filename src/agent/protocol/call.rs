@@ -5,7 +5,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{Envelope, RaftAnswer, RaftMessage, Request, Response, WireError, decode, encode};
+use super::{
+    Envelope, Payload, RaftAnswer, RaftMessage, Request, Response, WireError, decode, encode,
+};
+use crate::api::{Reading, Select};
 use crate::bootstrap;
 use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
@@ -100,6 +103,12 @@ calls! {
     }
     read(read: Read) -> Found {
         Request::Read(read), Response::Found(found) => found
+    }
+    select(select: Select) -> Reading<Payload> {
+        Request::Select(select), Response::Selected(reading) => reading
+    }
+    chunk(id: u64, offset: usize) -> bytes::Bytes {
+        Request::Chunk { id, offset }, Response::Chunk(chunk) => chunk
     }
     leader() -> Option<SocketAddr> {
         Request::Leader, Response::Leader(leader) => leader

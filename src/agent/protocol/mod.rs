@@ -10,11 +10,13 @@ pub(crate) mod transport;
 pub(crate) mod upgrade;
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::api::{Caller, Reading, Select, Selected};
 use crate::bootstrap;
 use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
@@ -36,7 +38,7 @@ pub(crate) enum Request {
     Founding(bootstrap::Message),
     /// A write. Handled only by the leader.
     Write(Command),
-    /// A read with a given consistency.
+    /// A plain read. The API uses it only with servers before version 0.3.
     Read(Read),
     /// Asks for the leader's address.
     Leader,
@@ -72,6 +74,17 @@ pub(crate) enum Request {
     /// Requests the next chunk of the snapshot with this id. Must be sent to the server that took
     /// the snapshot.
     SnapshotChunk(u64),
+    /// Names the caller of the request that follows in the same frame; see [`encode_request`].
+    From(Caller),
+    /// A read that the server filters.
+    Select(Select),
+    /// Requests a part of a [`Payload::Stored`].
+    Chunk {
+        /// Identifies the payload.
+        id: u64,
+        /// How many bytes have been received.
+        offset: usize,
+    },
 }
 
 /// A raft message, and the cluster that it belongs to.
@@ -105,9 +118,7 @@ impl Request {
     /// Caps the wait time of a blocking read at the API's maximum, since the sender is not trusted
     /// to do so.
     pub(crate) fn bounded(mut self) -> Self {
-        if let Self::Read(read) = &mut self {
-            read.wait = read.wait.min(WAIT_MAX);
-        }
+        self.limit_wait(WAIT_MAX);
         self
     }
 
@@ -122,20 +133,23 @@ impl Request {
         )
     }
 
-    /// Copies the request, and limits the copy's blocking time to `wait`. A retry uses this to wait
-    /// only for the time that is left.
-    pub(crate) fn within(&self, wait: Duration) -> Self {
-        let mut request = self.clone();
-        if let Self::Read(read) = &mut request {
-            read.wait = read.wait.min(wait);
+    /// Limits the time that a read blocks. A retry uses this to wait only for the time that is left.
+    pub(crate) fn limit_wait(&mut self, max: Duration) {
+        if let Self::Read(Read { wait, .. }) | Self::Select(Select { wait, .. }) = self {
+            *wait = max.min(*wait);
         }
-        request
+    }
+
+    /// Whether this is a blocking `Select`. Its sender retries it, so no router does.
+    pub(crate) const fn is_poll(&self) -> bool {
+        matches!(self, Self::Select(select) if select.min_index.is_some())
     }
 
     /// How long the server may block before it responds; zero except for blocking reads.
     pub(crate) const fn wait(&self) -> Duration {
         match self {
             Self::Read(read) if read.min_index.is_some() => read.wait,
+            Self::Select(select) if select.min_index.is_some() => select.wait,
             _ => Duration::ZERO,
         }
     }
@@ -188,6 +202,31 @@ pub(crate) enum Response {
     Snapshot(SocketAddr, u64, SavedSnapshot),
     /// The next chunk of a snapshot download. Empty once all chunks have been sent.
     SnapshotChunk(Bytes),
+    /// The response to `Select`.
+    Selected(Reading<Payload>),
+    /// The response to `Chunk`.
+    Chunk(Bytes),
+}
+
+/// The result of a `Select`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Payload {
+    /// The sender of the request already has it.
+    Known,
+    /// A small result, encoded.
+    Inline(Bytes),
+    /// A large result, to be fetched with `Request::Chunk`.
+    Stored {
+        /// The server that holds it.
+        at: SocketAddr,
+        /// Identifies it there.
+        id: u64,
+        /// Its encoded size in bytes.
+        len: usize,
+    },
+    /// A result of this server. It is encoded only if it goes to another agent.
+    #[serde(skip)]
+    Local(Arc<Selected>),
 }
 
 /// The wire format of a readiness status. The reason code is a string, so that newer versions can
@@ -236,6 +275,39 @@ pub(crate) fn encode<T: Serialize>(message: &T) -> Result<Bytes, WireError> {
         .map_err(WireError)
 }
 
+/// Encodes a request with its caller.
+///
+/// A caller with a token is a variant of its own before the request. It is no trailing field,
+/// because a server that does not know callers would skip that and run the request unchecked.
+pub(crate) fn encode_request(
+    is_last_hop: bool,
+    caller: &Caller,
+    request: &Request,
+) -> Result<Bytes, WireError> {
+    if caller.is_anonymous() {
+        return encode(&Envelope {
+            is_last_hop,
+            request,
+        });
+    }
+    let envelope = Envelope {
+        is_last_hop,
+        request: Request::From(caller.clone()),
+    };
+    encode(&(envelope, request))
+}
+
+/// Reads what [`encode_request`] wrote.
+pub(crate) fn decode_request(payload: &[u8]) -> Result<(Caller, Envelope), WireError> {
+    let (mut envelope, rest): (Envelope, _) =
+        postcard::take_from_bytes(payload).map_err(WireError)?;
+    let Request::From(caller) = envelope.request else {
+        return Ok((Caller::default(), envelope));
+    };
+    envelope.request = decode(rest)?;
+    Ok((caller, envelope))
+}
+
 /// Decodes a message. The RPC layer has already enforced the size limit.
 pub(crate) fn decode<'a, T: Deserialize<'a>>(payload: &'a [u8]) -> Result<T, WireError> {
     postcard::from_bytes(payload).map_err(WireError)
@@ -246,9 +318,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn caller_travels_before_its_request_and_stays_out_of_debug_output() {
+        let caller = Caller::with_token("s3cret");
+        let bytes = encode_request(true, &caller, &Request::Leader).unwrap();
+        let (decoded, envelope) = decode_request(&bytes).unwrap();
+        assert_eq!(decoded, caller);
+        assert!(envelope.is_last_hop && matches!(envelope.request, Request::Leader));
+        let first: Envelope = decode(&bytes).unwrap();
+        assert_eq!(format!("{:?}", first.request), "From(****)");
+    }
+
+    #[test]
     fn the_bytes_of_requests_and_responses_are_pinned() {
         crate::formats::pin::<Envelope>("server-request");
         crate::formats::pin::<Response>("server-response");
+        crate::formats::pin::<crate::api::Data>("selected");
         crate::formats::pin::<Command>("command");
         crate::formats::pin::<crate::types::Health>("health");
         crate::formats::pin::<SocketAddr>("socket-address");

@@ -1,12 +1,14 @@
 //! Version checks for rolling upgrades, when some servers may not understand new commands yet.
 //!
-//! Every server in the raft configuration applies every log entry, and cannot continue past a
-//! command that it does not know. So the leader writes a new kind of command only if all servers
-//! are new enough.
+//! Each command and each query has a minimum version. Every server in the raft configuration
+//! applies every log entry, and cannot continue past a command that it does not know. So the leader
+//! writes a command only if all servers are new enough for it.
 //!
 //! Servers announce their version by gossip. A failed server is judged by the version that it last
 //! announced, because it will come back and read the log. A server that gossip has never seen is
 //! treated as too old.
+
+use std::net::SocketAddr;
 
 use crate::agent::common::members::{alive_servers, has_raft_id};
 use crate::http::NodeError;
@@ -14,54 +16,100 @@ use crate::raft::PeerStatus;
 use crate::state::{Answer, CatalogNode, Command, LockedEntry, Query};
 use crate::types::{Announcement, Member, RaftId};
 
-/// The oldest (major, minor) version that can read every current command. When adding the first new
-/// command after a release, raise both this value and the version in `Cargo.toml`.
-const READS_ALL_SINCE: (u64, u64) = (0, 2);
+/// A major and a minor version.
+pub(crate) type Version = (u64, u64);
+
+/// Keys, nodes and autopilot.
+const V0_1: Version = (0, 1);
+/// Adds services, checks, sessions, transactions, coordinates, events and backups.
+pub(crate) const V0_2: Version = (0, 2);
+/// Adds reads that the server filters, and the caller of a request.
+pub(crate) const V0_3: Version = (0, 3);
 
 /// Prefix of the error message returned when a server is too old.
 pub(crate) const TOO_OLD: &str = "servers of an earlier version cannot read this yet";
 
-/// Returns whether all raft peers are new enough to decode every command that this build can write.
-pub(crate) fn all_read_format(members: &[Member], peers: &[PeerStatus]) -> bool {
-    outdated(members, peers).is_empty()
+/// The first version that can apply a command.
+const fn command_since(command: &Command) -> Version {
+    match command {
+        Command::KvSet { .. }
+        | Command::KvDelete { .. }
+        | Command::KvDeleteTree { .. }
+        | Command::RegisterNode(_)
+        | Command::DeregisterNode { .. }
+        | Command::RemoveServer(_)
+        | Command::SetAutopilot { .. } => V0_1,
+        Command::Register(_)
+        | Command::Deregister(_)
+        | Command::BeginSession(_)
+        | Command::EndSession(_)
+        | Command::KvLock { .. }
+        | Command::Txn(_)
+        | Command::SetCoordinates(_)
+        | Command::FireEvent(_)
+        | Command::Restore { .. } => V0_2,
+    }
 }
 
-/// Like [`all_read_format`], but returns an error that names the outdated servers.
+/// The first version that can answer a query.
+const fn query_since(query: &Query) -> Version {
+    match query {
+        Query::KvGet { .. }
+        | Query::KvList { .. }
+        | Query::KvKeys { .. }
+        | Query::Nodes
+        | Query::Autopilot
+        | Query::Node { .. } => V0_1,
+        Query::Key { .. }
+        | Query::Tree { .. }
+        | Query::CatalogNodes
+        | Query::Services { .. }
+        | Query::Instances { .. }
+        | Query::NodeItems { .. }
+        | Query::Checks(_)
+        | Query::Sessions(_)
+        | Query::Coordinates { .. }
+        | Query::Events
+        | Query::ServiceNames
+        | Query::Txn(_) => V0_2,
+    }
+}
+
+/// Whether servers of every version can apply a command, so that [`check`] is not needed.
+pub(crate) fn is_universal(command: &Command) -> bool {
+    command_since(command) == V0_1
+}
+
+/// Whether all raft peers run at least `version`.
+pub(crate) fn all_run(version: Version, members: &[Member], peers: &[PeerStatus]) -> bool {
+    outdated(version, members, peers).is_empty()
+}
+
+/// Checks that all raft peers can apply a command.
 ///
 /// # Errors
 /// `Failed`, with the servers that have to be upgraded first.
-pub(crate) fn check(members: &[Member], peers: &[PeerStatus]) -> Result<(), NodeError> {
-    if all_read_format(members, peers) {
+pub(crate) fn check(
+    command: &Command,
+    members: &[Member],
+    peers: &[PeerStatus],
+) -> Result<(), NodeError> {
+    let names = outdated(command_since(command), members, peers).join(", ");
+    if names.is_empty() {
         return Ok(());
     }
-    let names = outdated(members, peers).join(", ");
     Err(NodeError::Failed(format!(
         "{TOO_OLD}; upgrade {names} first"
     )))
 }
 
-/// Whether this command was added after version 0.1.
-pub(crate) const fn is_new(command: &Command) -> bool {
-    // These are the commands that version 0.1 understands. Do not add newer commands here.
-    !matches!(
-        command,
-        Command::KvSet { .. }
-            | Command::KvDelete { .. }
-            | Command::KvDeleteTree { .. }
-            | Command::RegisterNode(_)
-            | Command::DeregisterNode { .. }
-            | Command::RemoveServer(_)
-            | Command::SetAutopilot { .. }
-    )
-}
-
-/// Rewrites a query into a form that servers running Quorate 0.1 understand. Returns `None` if no
-/// live server runs 0.1, or if the query has no older form.
+/// Rewrites a query into a form that older servers understand. Returns `None` if every
+/// live server can answer it, or if the query has no older form.
 ///
 /// The older forms return less data. For example, results show no locks until all servers are
 /// upgraded.
 pub(crate) fn for_older(query: &Query, members: &[Member]) -> Option<Query> {
-    if !has_older(members) {
+    if !has_server_before(query_since(query), members) {
         return None;
     }
     match query {
@@ -74,15 +122,22 @@ pub(crate) fn for_older(query: &Query, members: &[Member]) -> Option<Query> {
     }
 }
 
-/// Whether a live server runs version 0.1.
-pub(crate) fn has_older(members: &[Member]) -> bool {
-    alive_servers(members).any(|(member, _)| !reads_all(&member.says))
+/// Whether a live server runs a version before `version`.
+pub(crate) fn has_server_before(version: Version, members: &[Member]) -> bool {
+    alive_servers(members).any(|(member, _)| !runs(version, &member.says))
 }
 
-/// Returns whether an agent is new enough to decode every raft command that this build can write.
-/// `says` is that agent's gossip announcement.
-fn reads_all(says: &Announcement) -> bool {
-    version(&says.build).is_some_and(|version| version >= READS_ALL_SINCE)
+/// Whether the server with this address is known to run at least `version`.
+pub(crate) fn server_runs(version: Version, addr: SocketAddr, members: &[Member]) -> bool {
+    let all = members.iter().map(|member| &*member.says);
+    let there = all.filter(|says| says.server().is_some_and(|role| role.rpc_addr == addr));
+    let latest = there.max_by_key(|says| (says.generation, says.version));
+    latest.is_some_and(|says| runs(version, says))
+}
+
+/// Whether an agent announces at least the version `wanted`.
+fn runs(wanted: Version, says: &Announcement) -> bool {
+    version(&says.build).is_some_and(|version| version >= wanted)
 }
 
 /// Converts an answer from the format of version 0.1 to the current format. Use this for queries
@@ -103,10 +158,9 @@ pub(crate) fn from_older(answer: Answer) -> Answer {
     }
 }
 
-/// Returns the names of the raft peers whose version is unknown or too old to read all current
-/// commands.
-fn outdated<'a>(members: &[Member], peers: &'a [PeerStatus]) -> Vec<&'a str> {
-    let is_current = |id| last_announcement(members, id).is_some_and(reads_all);
+/// Returns the names of the raft peers whose version is unknown or before `version`.
+fn outdated<'a>(version: Version, members: &[Member], peers: &'a [PeerStatus]) -> Vec<&'a str> {
+    let is_current = |id| last_announcement(members, id).is_some_and(|says| runs(version, says));
     let outdated = peers.iter().filter(|peer| !is_current(peer.id));
     outdated.map(|peer| peer.peer.name.as_str()).collect()
 }
@@ -121,7 +175,7 @@ fn last_announcement(members: &[Member], id: RaftId) -> Option<&Announcement> {
 }
 
 /// Major and minor version of a build such as `0.2.0-rc1`.
-fn version(build: &str) -> Option<(u64, u64)> {
+fn version(build: &str) -> Option<Version> {
     let mut parts = build.split('.');
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
 }
@@ -140,6 +194,10 @@ mod tests {
         let mut member = server(number, &format!("s{number}"), status);
         Arc::make_mut(&mut member.says).build = build.to_owned();
         member
+    }
+
+    fn end_session() -> Command {
+        Command::EndSession(crate::types::SessionId::new(1))
     }
 
     fn peer(number: u8) -> PeerStatus {
@@ -167,22 +225,33 @@ mod tests {
             [first, second, running(3, build, status)]
         };
         let (alive, failed) = (MemberStatus::Alive, MemberStatus::Failed);
-        assert!(all_read_format(&with_third("0.2.0", alive), &peers));
-        assert!(all_read_format(&with_third("0.10.1", failed), &peers));
+        assert!(all_run(V0_2, &with_third("0.2.0", alive), &peers));
+        assert!(all_run(V0_2, &with_third("0.10.1", failed), &peers));
         for build in ["0.1.0", "0.1.9-dev+a1", "unknown", ""] {
             for status in [alive, failed] {
                 let members = with_third(build, status);
-                let refused = check(&members, &peers).unwrap_err().to_string();
+                let refused = check(&end_session(), &members, &peers)
+                    .unwrap_err()
+                    .to_string();
                 assert!(refused.ends_with("upgrade s3 first"), "{refused}");
-                assert!(all_read_format(&members, &peers[..2]), "s3 is no peer");
+                assert!(all_run(V0_2, &members, &peers[..2]), "s3 is no peer");
             }
         }
     }
 
     #[test]
+    fn upgrade_from_0_2_keeps_its_commands_and_queries() {
+        let alive = MemberStatus::Alive;
+        let members = [running(1, "0.3.0", alive), running(2, "0.2.0", alive)];
+        assert_eq!(check(&end_session(), &members, &[peer(1), peer(2)]), Ok(()));
+        assert_eq!(for_older(&Query::CatalogNodes, &members), None);
+        assert!(has_server_before(V0_3, &members));
+    }
+
+    #[test]
     fn a_server_that_gossip_does_not_know_may_be_of_any_version() {
         let members = [running(1, "0.2.0", MemberStatus::Alive)];
-        assert!(!all_read_format(&members, &[peer(1), peer(2)]));
+        assert!(!all_run(V0_2, &members, &[peer(1), peer(2)]));
     }
 
     #[test]
@@ -191,9 +260,12 @@ mod tests {
         let new = running(1, "0.2.0", alive);
         let query = Query::Key { key: "a".into() };
         assert_eq!(for_older(&query, std::slice::from_ref(&new)), None);
-        assert!(!has_older(&[running(2, "0.1.0", MemberStatus::Failed)]));
+        assert!(!has_server_before(
+            V0_2,
+            &[running(2, "0.1.0", MemberStatus::Failed)]
+        ));
         let mixed = [new, running(2, "0.1.0", alive)];
-        assert!(has_older(&mixed));
+        assert!(has_server_before(V0_2, &mixed));
         assert_eq!(
             for_older(&query, &mixed),
             Some(Query::KvGet { key: "a".into() })
@@ -205,6 +277,6 @@ mod tests {
     #[test]
     fn this_program_reads_its_own_commands() {
         let own = version(env!("CARGO_PKG_VERSION")).unwrap();
-        assert!(own >= READS_ALL_SINCE, "{own:?}");
+        assert!(own >= V0_3, "{own:?}");
     }
 }

@@ -2,26 +2,27 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use super::reads::{Reads, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
+use super::transfers::Transfers;
 use super::voters;
+use super::writes::Writes;
 use crate::agent::common::millis;
-use crate::agent::protocol::upgrade;
-use crate::agent::protocol::{Request, Response};
+use crate::agent::protocol::{Payload, Request, Response};
+use crate::api::{Workers, overloaded};
 use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::http::{
-    Archive, AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, RaftPeer,
-    Read, SavedSnapshot,
+    Archive, AutopilotReport, Consistency, NodeError, PeerName, RaftConfiguration, RaftPeer,
+    SavedSnapshot,
 };
-use crate::raft::{Freshness, Raft, ReadError, ServerState, Status, WriteError};
-use crate::state::{Answer, Applied, Command, Query, Removal, SessionsOf, State};
+use crate::raft::{Freshness, Raft, ServerState, Status};
+use crate::state::{Answer, Applied, Command, Query, Removal, SessionsOf};
 use crate::types::{NodeName, RaftId, SessionId};
 
 /// The request handler for this server's own raft node.
@@ -36,6 +37,10 @@ pub(crate) struct Local {
     /// When sessions expire, while this server leads.
     timers: Arc<SessionTimers>,
     snapshots: Arc<Snapshots>,
+    workers: Workers,
+    reads: Arc<Reads>,
+    writes: Arc<Writes>,
+    transfers: Transfers,
 }
 
 impl Local {
@@ -47,7 +52,12 @@ impl Local {
         host: Arc<dyn Host>,
         stopping: CancellationToken,
     ) -> Self {
+        let workers = Workers::default();
         Self {
+            reads: Arc::new(Reads::new(raft.clone(), workers.clone(), stopping.clone())),
+            writes: Arc::new(Writes::new(raft.clone(), gossip.clone(), workers.clone())),
+            transfers: Transfers::default(),
+            workers,
             raft,
             gossip,
             host,
@@ -56,6 +66,16 @@ impl Local {
             timers: Arc::default(),
             snapshots: Arc::default(),
         }
+    }
+
+    /// The threads for large work.
+    pub(super) const fn workers(&self) -> &Workers {
+        &self.workers
+    }
+
+    /// Whether this server is the leader, as far as it knows.
+    pub(crate) fn is_leader(&self) -> bool {
+        self.raft.contact().state == ServerState::Leader
     }
 
     /// The session expiry timers.
@@ -104,7 +124,15 @@ impl Local {
         // future, and every read would pay for allocating and moving it.
         match request {
             Request::Write(command) => Box::pin(self.write(command.clone())).await,
-            Request::Read(read) => self.read(read).await,
+            Request::Select(select) => self.reads.select(select).await.unwrap_or_else(|it| *it),
+            Request::Read(read) => Box::pin(self.reads.read(read))
+                .await
+                .unwrap_or_else(|it| *it),
+            Request::Chunk { id, offset } => match self.transfers.chunk(*id, *offset) {
+                Some(chunk) => Response::Chunk(chunk),
+                None if !self.is_leader() => Response::NotLeader,
+                None => Response::Failed(overloaded("a large result was not fetched in time")),
+            },
             Request::Leader => Response::Leader(self.leader()),
             Request::Peers => Response::Peers(addresses(&self.raft.status())),
             Request::RaftConfiguration { stale } => self.configuration(*stale),
@@ -123,10 +151,23 @@ impl Local {
             Request::TransferLeader(to) => {
                 Box::pin(voters::transfer(&self.raft, to.as_deref())).await
             }
-            Request::Raft(_) | Request::Founding(_) | Request::Why => {
+            Request::Raft(_) | Request::Founding(_) | Request::Why | Request::From(_) => {
                 Response::Failed(NodeError::Invalid("unexpected request type".to_owned()))
             }
         }
+    }
+
+    /// Prepares a response for another agent: encodes a result of this server.
+    pub(crate) async fn for_wire(&self, mut response: Response) -> Response {
+        if let Response::Selected(reading) = &mut response
+            && let Payload::Local(data) = &reading.data
+        {
+            match data.to_wire(&self.workers).await {
+                Ok(bytes) => reading.data = self.transfers.offer(bytes, || self.addr()),
+                Err(error) => return Response::Failed(error),
+            }
+        }
+        response
     }
 
     async fn remove(&self, peer: &PeerName, through: Option<NodeName>) -> Response {
@@ -148,81 +189,16 @@ impl Local {
         Response::Removal(said.filter(|_| !is_in))
     }
 
-    /// Checks whether `command` may be appended to the raft log. Returns `None` if so, and
-    /// otherwise the response that rejects it.
-    ///
-    /// A command is rejected in two cases: some server is too old to read it, or the command tries
-    /// to lock a key during the key's lock delay. The lock delay is a waiting period after the
-    /// previous holder's session ends.
-    fn refusal(&self, command: &Command) -> Option<Response> {
-        if !upgrade::is_new(command) {
-            return None;
-        }
-        let status = self.raft.status();
-        if !status.is_leader() {
-            return Some(Response::NotLeader);
-        }
-        if let Err(error) = upgrade::check(&self.gossip.members(), &status.peers) {
-            return Some(Response::Failed(error));
-        }
-        let refused = command.refusal_by_lock_delay(|key| self.raft.is_lock_delayed(key));
-        refused.map(Response::Written)
-    }
-
     async fn write(&self, command: Command) -> Response {
-        if let Some(refused) = self.refusal(&command) {
-            return refused;
-        }
         let begun = match &command {
             Command::BeginSession(session) => Some(session.clone()),
             _ => None,
         };
-        match self.raft.write(command).await {
-            Ok(applied) => {
-                if let Some(session) = begun.filter(|_| applied == Applied::Done) {
-                    self.timers.renew(&session);
-                }
-                Response::Written(applied)
-            }
-            Err(WriteError::NotLeader { .. }) => Response::NotLeader,
-            Err(error) => Response::Failed(NodeError::Failed(error.to_string())),
+        let response = self.writes.write(command).await;
+        if let (Some(session), Response::Written(Applied::Done)) = (begun, &response) {
+            self.timers.renew(&session);
         }
-    }
-
-    async fn read(&self, read: &Read) -> Response {
-        let barrier = match read.consistency {
-            Consistency::Default => Some(Freshness::Lease),
-            Consistency::Consistent => Some(Freshness::Quorum),
-            Consistency::Stale => None,
-        };
-        match barrier {
-            Some(barrier) => {
-                if let Err(response) = self.barrier(barrier).await {
-                    return response;
-                }
-            }
-            // A server that has never heard from a leader has no state to serve, even for a stale
-            // read.
-            None if self.raft.state_age().is_none() => return Response::NotLeader,
-            None => {}
-        }
-        if self.stopping.is_cancelled() {
-            return Response::NotLeader;
-        }
-        let Some(min) = read.min_index else {
-            return Response::Found(self.find(read));
-        };
-        Box::pin(self.wait_for_change(read, min)).await;
-        if self.stopping.is_cancelled() {
-            return Response::NotLeader;
-        }
-        // Leadership may have been lost while the read waited.
-        if let Some(barrier) = barrier
-            && let Err(response) = self.barrier(barrier).await
-        {
-            return response;
-        }
-        Response::Found(self.find(read))
+        response
     }
 
     /// This server's advertised RPC address.
@@ -232,13 +208,14 @@ impl Local {
 
     async fn save_snapshot(&self, consistency: Consistency) -> Response {
         if consistency != Consistency::Stale
-            && let Err(response) = self.barrier(Freshness::Quorum).await
+            && let Err(response) = barrier(&self.raft, Freshness::Quorum).await
         {
-            return response;
+            return *response;
         }
-        let (Some((state, age)), Some(addr)) = (self.state(), self.addr()) else {
+        let (Some(age), Some(addr)) = (self.raft.state_age(), self.addr()) else {
             return Response::NotLeader;
         };
+        let state = self.raft.state();
         let (status, now_ms) = (self.raft.status(), self.host.now_ms());
         let saved = SavedSnapshot {
             index: state.last_index(),
@@ -253,8 +230,8 @@ impl Local {
 
     /// Renews a session, if it still exists.
     async fn renew(&self, id: SessionId) -> Response {
-        if let Err(response) = self.barrier(Freshness::Lease).await {
-            return response;
+        if let Err(response) = barrier(&self.raft, Freshness::Lease).await {
+            return *response;
         }
         let query = Query::Sessions(SessionsOf::Id(id));
         let (_, Answer::Sessions(mut found)) = self.raft.state().query(&query) else {
@@ -265,62 +242,6 @@ impl Local {
             self.timers.renew(&entry.session);
         }
         Response::Session(entry)
-    }
-
-    async fn barrier(&self, barrier: Freshness) -> Result<(), Response> {
-        // Fast path for followers: raft would return the same error, but only after a round trip to
-        // its task.
-        if self.raft.contact().state == ServerState::Follower {
-            return Err(Response::NotLeader);
-        }
-        self.raft
-            .read_barrier(barrier)
-            .await
-            .map_err(|error| match error {
-                ReadError::NotLeader { .. } => Response::NotLeader,
-                // Return a retryable error: quorum may be restored or a new leader elected shortly.
-                ReadError::NoQuorum => Response::Failed(NodeError::NoLeader),
-                error @ ReadError::Stopped { .. } => {
-                    Response::Failed(NodeError::Failed(error.to_string()))
-                }
-            })
-    }
-
-    /// Blocks a read until its result has changed after raft index `min`. Returns early if
-    /// `read.wait` elapses or the agent stops.
-    async fn wait_for_change(&self, read: &Read, min: u64) {
-        let watch = self.raft.watch(&read.query);
-        let changed = async || {
-            while self.raft.index_of(&read.query) <= min {
-                watch.changed().await;
-            }
-        };
-        tokio::select! {
-            biased;
-            () = changed() => {}
-            () = sleep(read.wait) => {}
-            () = self.stopping.cancelled() => {}
-        }
-    }
-
-    /// Returns this server's copy of the replicated state, and the time since the server last heard
-    /// from the leader. Returns `None` if the server has no state yet.
-    pub(crate) fn state(&self) -> Option<(State, Duration)> {
-        let age = self.raft.state_age()?;
-        Some((self.raft.state(), age))
-    }
-
-    /// Runs the query against this server's copy of the state.
-    fn find(&self, read: &Read) -> Found {
-        let (index, answer) = self.raft.query(&read.query);
-        let contact = self.raft.contact();
-        let last_contact = contact.age.unwrap_or_default();
-        Found {
-            answer,
-            index,
-            known_leader: contact.leader.is_some(),
-            last_contact_ms: millis(last_contact),
-        }
     }
 
     fn autopilot(&self) -> Response {

@@ -6,11 +6,14 @@
 //! overwrite another client's later write.
 
 pub(crate) mod local;
+mod reads;
 pub(crate) mod session_timers;
 mod snapshots;
 #[cfg(test)]
 pub(crate) mod tests;
+mod transfers;
 pub(crate) mod voters;
+mod writes;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,10 +22,12 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::agent::common::chain;
 use crate::agent::common::members::alive_servers;
 use crate::agent::peers::Peers;
 use crate::agent::protocol::call::Call;
-use crate::agent::protocol::{self, Envelope, Request, Response};
+use crate::agent::protocol::{self, Request, Response, upgrade};
+use crate::api::{Caller, INLINE_BYTES_MAX, Workers, overloaded};
 use crate::gossip::Gossip;
 use crate::http::NodeError;
 use crate::peers::Probe;
@@ -50,6 +55,9 @@ const CHECK_MAX: Duration = Duration::from_secs(30);
 pub(crate) struct Router {
     gossip: Gossip,
     pool: Pool,
+    /// Connections for large requests and responses, so that those delay no session renewal.
+    bulk: Pool,
+    workers: Workers,
     local: Option<Local>,
     hold: Duration,
     peers: Arc<Peers>,
@@ -77,6 +85,12 @@ impl Router {
     ) -> Self {
         Self {
             gossip,
+            bulk: pool.sibling(),
+            workers: local
+                .as_ref()
+                .map(Local::workers)
+                .cloned()
+                .unwrap_or_default(),
             pool,
             local,
             hold,
@@ -90,25 +104,39 @@ impl Router {
     /// `NoServers` immediately if this client knows no server. Otherwise the error of the last
     /// attempt, once `rpc_hold_timeout` has expired.
     pub(crate) fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
+        self.ask_for(Caller::default(), call)
+    }
+
+    /// Like [`Self::ask`], on behalf of a caller.
+    pub(crate) fn ask_for<T>(
+        &self,
+        caller: Caller,
+        call: Call<T>,
+    ) -> impl Future<Output = Result<T, NodeError>> {
         series::CLIENT_RPC.count();
         // This is not an `async fn`, in order to save memory. The future of an `async fn` would
         // hold a second copy of the request for the whole duration of a blocking query.
         let Call { request, answer } = call;
-        self.forward(request).map(move |response| {
+        self.forward(caller, request).map(move |response| {
             answer(response.inspect_err(|_| series::CLIENT_RPC_FAILED.count())?)
         })
     }
 
     /// Routes a request like [`Self::ask`] does, but returns the raw response. The response can
     /// then be relayed to the agent that sent the request.
-    pub(crate) async fn forward(&self, mut request: Request) -> Result<Response, NodeError> {
+    pub(crate) async fn forward(
+        &self,
+        caller: Caller,
+        mut request: Request,
+    ) -> Result<Response, NodeError> {
         let deadline = Instant::now() + self.hold + request.wait();
         let mut pause = PAUSE_MIN;
         loop {
             let leader = self.local.as_ref().and_then(Local::leader);
-            let last = match self.attempt(&request, deadline).await {
+            let last = match self.attempt(&caller, &request, deadline).await {
                 Attempt::Answer(response) => return Ok(response),
                 Attempt::Fatal(error) => return Err(error),
+                Attempt::Retry(_) if request.is_poll() => return Err(NodeError::NoLeader),
                 Attempt::Retry(error) => error,
             };
             if Instant::now() + pause >= deadline || self.is_stopping() {
@@ -116,14 +144,18 @@ impl Router {
             }
             Box::pin(self.wait(pause, leader)).await;
             pause = (pause * 2).min(PAUSE_MAX);
-            request =
-                request.within(deadline.saturating_duration_since(Instant::now() + self.hold));
+            request.limit_wait(deadline.saturating_duration_since(Instant::now() + self.hold));
         }
     }
 
     /// This server's own raft node and state; `None` on a client.
     pub(crate) const fn local(&self) -> Option<&Local> {
         self.local.as_ref()
+    }
+
+    /// The threads for large work.
+    pub(crate) const fn workers(&self) -> &Workers {
+        &self.workers
     }
 
     /// The connections to other agents.
@@ -153,16 +185,18 @@ impl Router {
         let _either_is_fine = timeout_at(until, changed).await;
     }
 
-    async fn attempt(&self, request: &Request, deadline: Instant) -> Attempt {
+    async fn attempt(&self, caller: &Caller, request: &Request, deadline: Instant) -> Attempt {
         let Some(local) = &self.local else {
-            return Box::pin(self.attempt_as_client(request, deadline)).await;
+            return Box::pin(self.attempt_as_client(caller, request, deadline)).await;
         };
         match local.answer(request).await {
             Response::NotLeader => {}
             response => return classify(response),
         }
         match local.leader() {
-            Some(leader) => Box::pin(self.ask_leader(local, leader, request, deadline)).await,
+            Some(leader) => {
+                Box::pin(self.ask_leader(local, leader, (caller, request), deadline)).await
+            }
             None => Attempt::Retry(NodeError::NoLeader),
         }
     }
@@ -171,19 +205,24 @@ impl Router {
         &self,
         local: &Local,
         leader: SocketAddr,
-        request: &Request,
+        (caller, request): (&Caller, &Request),
         deadline: Instant,
     ) -> Attempt {
         // Reads are safe to retry, so abandon this attempt as soon as the leader changes.
         tokio::select! {
-            tried = self.send(leader, request, true, deadline) => tried,
+            tried = self.send(leader, (caller, request), true, deadline) => tried,
             () = local.leader_changed(Some(leader)), if !request.is_change() => {
                 Attempt::Retry(NodeError::NoLeader)
             }
         }
     }
 
-    async fn attempt_as_client(&self, request: &Request, deadline: Instant) -> Attempt {
+    async fn attempt_as_client(
+        &self,
+        caller: &Caller,
+        request: &Request,
+        deadline: Instant,
+    ) -> Attempt {
         let Some(server) = self.peers.table(|table, _| table.servers().next()) else {
             return Attempt::Fatal(NodeError::NoServers);
         };
@@ -191,11 +230,17 @@ impl Router {
         // probes. Reads are safe to retry.
         let is_read = !request.is_change();
         let tried = tokio::select! {
-            tried = self.send(server.addr, request, false, deadline) => tried,
+            tried = self.send(server.addr, (caller, request), false, deadline) => tried,
             () = self.gone(server.addr), if is_read => Attempt::Retry(NodeError::NoLeader),
             () = self.silent(server), if is_read => Attempt::Retry(NodeError::NoLeader),
         };
-        if !matches!(tried, Attempt::Answer(_)) {
+        let is_good_server = match &tried {
+            // A stale read succeeded, but another server may have newer data.
+            Attempt::Answer(Response::Selected(reading)) => reading.known_leader,
+            Attempt::Answer(_) | Attempt::Fatal(NodeError::Invalid(_)) => true,
+            Attempt::Retry(_) | Attempt::Fatal(_) => false,
+        };
+        if !is_good_server {
             self.peers.table(|table, _| table.demote(server.to));
         }
         tried
@@ -253,14 +298,19 @@ impl Router {
     async fn send(
         &self,
         to: SocketAddr,
-        request: &Request,
+        (caller, request): (&Caller, &Request),
         is_last_hop: bool,
         deadline: Instant,
     ) -> Attempt {
-        let encoded = protocol::encode(&Envelope {
-            is_last_hop,
-            request,
-        });
+        let is_select = matches!(request, Request::Select(_));
+        let is_too_old = (is_select || !caller.is_anonymous())
+            && !upgrade::server_runs(upgrade::V0_3, to, &self.gossip.members());
+        if is_too_old && is_select {
+            return Attempt::Fatal(NodeError::Failed(upgrade::TOO_OLD.to_owned()));
+        }
+        let anonymous = Caller::default();
+        let caller = if is_too_old { &anonymous } else { caller };
+        let encoded = protocol::encode_request(is_last_hop, caller, request);
         let payload = match encoded {
             Ok(payload) => payload,
             Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
@@ -270,7 +320,9 @@ impl Router {
         // request, wait longer still, because the error has two hops to travel back.
         let slack = PAUSE_MAX * if is_last_hop { 1 } else { 3 };
         let timeout = deadline.saturating_duration_since(Instant::now()) + slack;
-        let answer = match self.pool.call(to, payload, timeout).await {
+        let is_bulk = payload.len() > INLINE_BYTES_MAX || matches!(request, Request::Chunk { .. });
+        let pool = if is_bulk { &self.bulk } else { &self.pool };
+        let answer = match pool.call(to, payload, timeout).await {
             Ok(answer) => answer,
             Err(error) => return after_failure(request, to, &error),
         };
@@ -296,8 +348,13 @@ fn classify(response: Response) -> Attempt {
 
 /// Decides whether a request may be retried after an RPC error.
 fn after_failure(request: &Request, to: SocketAddr, error: &RpcError) -> Attempt {
-    let text = NodeError::Failed(format!("rpc error making call to {to}: {error}"));
+    let text = NodeError::Failed(format!("rpc error making call to {to}: {}", chain(error)));
     match (error.outcome(), request) {
+        _ if matches!(error, RpcError::Busy { .. }) => {
+            Attempt::Retry(overloaded(&error.to_string()))
+        }
+        // Another attempt would get the same refusal.
+        (Outcome::Answered, _) => Attempt::Fatal(text),
         (Outcome::NotSent, _) => Attempt::Retry(NodeError::NoLeader),
         (Outcome::Unknown, Request::Write(_)) => Attempt::Fatal(NodeError::Failed(format!(
             "the write may or may not have been done: {to} stopped responding during the request \

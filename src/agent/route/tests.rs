@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::*;
+use crate::agent::protocol::Envelope;
 use crate::gossip::{GossipConfig, Tuning};
 use crate::host::Real;
 use crate::rpc::{Caller, Identity, Listener, Refusal, Service};
@@ -228,7 +229,7 @@ async fn a_question_to_a_server_that_is_gone_is_asked_elsewhere() {
         servers[0].gossip.stop().await;
     };
     let (answer, ()) = within(futures_util::future::join(
-        router.forward(Request::Leader),
+        router.forward(crate::api::Caller::default(), Request::Leader),
         leave,
     ))
     .await;
@@ -244,7 +245,9 @@ async fn a_server_that_does_not_answer_a_question_is_asked_last_from_then_on() {
     let router = router(&gossip, LONG);
     prefer(&router.peers, &servers[0]);
     for _ in 0..5 {
-        within(router.forward(write())).await.unwrap();
+        within(router.forward(crate::api::Caller::default(), write()))
+            .await
+            .unwrap();
     }
     assert_eq!([servers[0].count(), servers[1].count()], [1, 5]);
 }
@@ -255,7 +258,7 @@ async fn while_nobody_leads_a_request_is_held_for_its_time_and_no_longer() {
     let hold = Duration::from_millis(400);
     let short = router(&gossip, hold);
     let began = Instant::now();
-    let refused = within(short.forward(write())).await;
+    let refused = within(short.forward(crate::api::Caller::default(), write())).await;
     assert!(matches!(refused, Err(NodeError::NoLeader)), "{refused:?}");
     assert!(
         began.elapsed() >= hold.saturating_sub(PAUSE_MAX),
@@ -270,7 +273,7 @@ async fn while_nobody_leads_a_request_is_held_for_its_time_and_no_longer() {
         *servers[0].script.act.lock().unwrap() = IS_LED;
     };
     let (answer, ()) = within(futures_util::future::join(
-        patient.forward(write()),
+        patient.forward(crate::api::Caller::default(), write()),
         election,
     ))
     .await;
@@ -289,7 +292,11 @@ async fn a_change_that_was_under_way_when_its_server_died_is_in_doubt_and_not_ma
             asked.wait_for(|asked| *asked > 0).await.unwrap();
             servers[0].die().await;
         };
-        let (answer, ()) = within(futures_util::future::join(router.forward(change), death)).await;
+        let (answer, ()) = within(futures_util::future::join(
+            router.forward(crate::api::Caller::default(), change),
+            death,
+        ))
+        .await;
         let text = answer.unwrap_err().to_string();
         assert!(text.contains("may or may not have been"), "{text}");
         assert_eq!(servers[1].count(), 0);
@@ -301,7 +308,7 @@ async fn a_read_at_a_server_that_hangs_is_asked_elsewhere() {
     let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
     let router = router(&gossip, LONG);
     prefer(&router.peers, &servers[0]);
-    let told = within(router.forward(Request::Peers)).await;
+    let told = within(router.forward(crate::api::Caller::default(), Request::Peers)).await;
     assert!(matches!(told, Ok(Response::Peers(_))), "{told:?}");
     assert_eq!(servers[0].count(), 3, "the read and two probes");
     assert_eq!(first(&router.peers).addr, servers[1].addr);

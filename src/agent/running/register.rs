@@ -133,7 +133,7 @@ impl Catalogue for AgentCatalogue {
             // not enough, because a newly started agent may not know all servers yet.
             let mut members = self.gossip.watch();
             let older = members
-                .wait_for(|members| upgrade::has_older(members))
+                .wait_for(|members| upgrade::has_server_before(upgrade::V0_2, members))
                 .map(|seen| seen.is_ok());
             let found = tokio::select! {
                 biased;
@@ -165,7 +165,7 @@ impl Catalogue for AgentCatalogue {
     fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>> {
         async {
             let was_refused = self.was_refused.swap(false, Ordering::Relaxed);
-            if !was_refused && !upgrade::has_older(&self.gossip.members()) {
+            if !was_refused && !upgrade::has_server_before(upgrade::V0_2, &self.gossip.members()) {
                 return Ok(false);
             }
             let entered = self.enter_node().await;

@@ -119,8 +119,9 @@ impl Fake {
         let zones = domains.map(|domain| Zone::new(domain, &datacenter).unwrap());
         let (zones, catalog) = (zones.collect(), Arc::new(self));
         let shared = Arc::clone(&catalog);
+        let catalog: Arc<dyn Catalog> = catalog;
         (
-            Responder::new(settings, &datacenter, zones, catalog),
+            Responder::new(settings, &datacenter, zones, catalog.into()),
             shared,
         )
     }

@@ -249,12 +249,6 @@ impl From<&Instance> for ServiceNodeJson {
     }
 }
 
-impl ServiceNodeJson {
-    pub(in crate::http) fn into_name_and_tags(self) -> (String, Vec<String>) {
-        (self.service_name, self.service_tags)
-    }
-}
-
 impl CheckJson {
     /// Replaces an empty `ServiceTags` list with null, to match the format of transaction results.
     pub(in crate::http) fn in_txn(mut self) -> Self {

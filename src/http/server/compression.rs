@@ -6,13 +6,12 @@ use std::io::Write as _;
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH};
 use axum::http::{HeaderMap, HeaderValue, Response};
-use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
 /// Minimum body size to compress, in bytes, as in Consul. A smaller body fits into one packet
 /// anyway.
-const BYTES_MIN: u64 = 1_400;
+pub(in crate::http) const BYTES_MIN: usize = 1_400;
 
 /// Bodies up to this size are compressed on the async task. Compressing such a body should take
 /// about a millisecond. Larger bodies are compressed on the blocking thread pool.
@@ -31,7 +30,7 @@ pub(in crate::http) fn accepts_gzip(headers: &HeaderMap) -> bool {
 
 /// Compresses a response, unless it is small, streamed or already encoded.
 pub(in crate::http) async fn compress(response: Response<Body>) -> Response<Body> {
-    let is_long = response.body().size_hint().exact() >= Some(BYTES_MIN);
+    let is_long = response.body().size_hint().exact() >= u64::try_from(BYTES_MIN).ok();
     if !is_long || response.headers().contains_key(CONTENT_ENCODING) {
         return response;
     }
@@ -57,8 +56,8 @@ pub(in crate::http) async fn compress(response: Response<Body>) -> Response<Body
 }
 
 /// Compresses at the fastest level, because the client is usually on the same host or network.
-fn encode(whole: &[u8]) -> Option<Bytes> {
+pub(in crate::http) fn encode(whole: &[u8]) -> Option<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::with_capacity(whole.len() / 4), Compression::fast());
     encoder.write_all(whole).ok()?;
-    Some(encoder.finish().ok()?.into())
+    encoder.finish().ok()
 }

@@ -7,11 +7,10 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::header::{ALLOW, VARY, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{ALLOW, AUTHORIZATION, VARY, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response};
 use futures_util::future::{BoxFuture, ready};
 use futures_util::{FutureExt as _, TryFutureExt as _};
@@ -19,8 +18,8 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::api::node::{Consistency, Found, Node, Read};
-use crate::http::cache::Cache;
+use crate::api::node::Node;
+use crate::api::{Caller, Reader};
 use crate::http::server::compression;
 use crate::http::server::csrf::reject_cross_origin;
 use crate::http::server::endpoints::{ENDPOINTS, Endpoint};
@@ -32,32 +31,47 @@ use crate::http::ui::Page;
 use crate::services::Services;
 use crate::types::Announcement;
 
-/// A cheaply cloneable handle to the state that all handlers share.
+/// Returns the agent as it acts for one caller.
+pub(crate) type NodeFor = Box<dyn Fn(Caller) -> Arc<dyn Node> + Send + Sync>;
+
+/// What a handler works with. Cheap to clone.
 #[derive(Clone)]
-pub(in crate::http) struct Context(Arc<Shared>);
+pub(in crate::http) struct Context(Arc<Backend>);
 
 impl Deref for Context {
-    type Target = Shared;
+    type Target = Backend;
 
-    fn deref(&self) -> &Shared {
+    fn deref(&self) -> &Backend {
         &self.0
     }
 }
 
-/// The contents of a [`Context`].
-pub(in crate::http) struct Shared {
-    /// The agent.
+/// The agent, bound to the caller of one request. A handler has no other way to the cluster.
+pub(in crate::http) struct Backend {
+    /// Writes, and everything else that is no read of the state.
     pub(in crate::http) node: Arc<dyn Node>,
+    /// Reads of the state.
+    pub(in crate::http) reader: Reader,
+    shared: Arc<Shared>,
+}
+
+impl Deref for Backend {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.shared
+    }
+}
+
+/// What is the same for all callers.
+pub(in crate::http) struct Shared {
+    node_for: NodeFor,
     /// A copy of this agent's gossip metadata, taken at startup. Use it only for the node name and
     /// datacenter, because those two never change. The copy avoids calls to [`Node::own`], a slow
     /// method that serialises every setting.
     pub(in crate::http) own: Announcement,
-    /// Held while a `?filter` is evaluated, so that concurrent filters cannot occupy every CPU.
-    pub(in crate::http) filtering: Mutex<()>,
     /// Held while a snapshot is restored.
     pub(in crate::http) restoring: Arc<Mutex<()>>,
-    /// Cached results for requests with `?cached`.
-    pub(in crate::http) cache: Arc<Cache>,
     /// The settings of the API.
     pub(in crate::http) rules: Rules,
     page: Page,
@@ -67,17 +81,36 @@ pub(in crate::http) struct Shared {
 
 impl Context {
     /// Creates the handlers' shared state. Cancel `stopping` when the agent is about to stop.
-    pub(in crate::http) fn new(node: Arc<dyn Node>, stopping: CancellationToken) -> Self {
+    pub(in crate::http) fn new(
+        reader: Reader,
+        node_for: NodeFor,
+        stopping: CancellationToken,
+    ) -> Self {
+        let node = node_for(Caller::default());
         let own = node.own().says;
-        Self(Arc::new(Shared {
+        let shared = Arc::new(Shared {
             page: Page::new(&node.ui(), own.datacenter.as_str()),
             rules: Rules::new(node.http()),
-            node,
+            node_for,
             own,
-            filtering: Mutex::default(),
             restoring: Arc::default(),
-            cache: Arc::default(),
             stopping,
+        });
+        Self(Arc::new(Backend {
+            node,
+            reader,
+            shared,
+        }))
+    }
+
+    fn for_caller(&self, caller: Caller) -> Self {
+        if caller.is_anonymous() {
+            return self.clone();
+        }
+        Self(Arc::new(Backend {
+            node: (self.node_for)(caller.clone()),
+            reader: self.reader.for_caller(caller),
+            shared: Arc::clone(&self.shared),
         }))
     }
 
@@ -107,44 +140,6 @@ impl Context {
             } else {
                 answer
             }
-        }
-    }
-
-    /// Like [`Self::read`], but limits how old the result of a stale read may be. If the responding
-    /// server has not heard from the leader within `max_stale`, the read is repeated on the leader.
-    pub(in crate::http) fn read_with_max_stale(
-        &self,
-        read: Read,
-        max_stale: Option<Duration>,
-    ) -> impl Future<Output = Result<Found, Refusal>> {
-        let Some(max) = max_stale.filter(|_| read.consistency == Consistency::Stale) else {
-            return self.read(read).left_future();
-        };
-        let reading = async move {
-            let found = self.read(read.clone()).await?;
-            if Duration::from_millis(found.last_contact_ms) <= max {
-                return Ok(found);
-            }
-            self.read(Read {
-                consistency: Consistency::Default,
-                min_index: None,
-                ..read
-            })
-            .await
-        };
-        Box::pin(reading).right_future()
-    }
-
-    /// Performs a read. A blocking query fails as soon as the agent starts to shut down, so that it
-    /// does not delay the shutdown.
-    pub(in crate::http) fn read(&self, read: Read) -> impl Future<Output = Result<Found, Refusal>> {
-        let is_blocking = read.min_index.is_some();
-        let reading = self.node.read(read);
-        async move {
-            if !is_blocking {
-                return Ok(reading.await?);
-            }
-            Ok(self.unless_stopping(reading).await??)
         }
     }
 
@@ -209,8 +204,9 @@ fn serve(
     let replying = match check(endpoint, context, &request, origin) {
         Ok(params) => {
             let rest = path.strip_prefix(endpoint.path).unwrap_or_default();
+            let context = context.for_caller(caller_of(&params, request.headers()));
             let request = ApiRequest::new(request, rest.to_owned(), params, rand::random());
-            endpoint.handler.call(context.clone(), request)
+            endpoint.handler.call(context, request)
         }
         Err(refusal) => ready(Err(refusal)).boxed(),
     };
@@ -222,6 +218,18 @@ fn serve(
     replying
         .map_ok_or_else(refuse, Reply::into_response)
         .boxed()
+}
+
+/// Finds the request's token where Consul looks for it.
+fn caller_of(params: &Params, headers: &HeaderMap) -> Caller {
+    let header = |name| headers.get(name)?.to_str().ok().filter(|it| !it.is_empty());
+    let bearer = || {
+        let (scheme, token) = header(AUTHORIZATION)?.split_once(' ')?;
+        scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+    };
+    let token = params.non_empty("token");
+    let token = token.or_else(|| header(HeaderName::from_static("x-consul-token")));
+    Caller::with_token(token.or_else(bearer).unwrap_or_default())
 }
 
 /// Validates a request and returns its query parameters. Fails if the request is a forbidden write,

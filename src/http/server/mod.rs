@@ -36,8 +36,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use crate::api::node::Node;
+use crate::api::{Reader, Workers};
 use crate::host::{Refused, Stream, descriptor_share, drain, lock, propagate_panic};
-use crate::http::server::endpoint::Context;
+use crate::http::server::endpoint::{Context, NodeFor};
 use crate::http::server::listener::{Connection, Listener, Origin};
 use crate::tls::Tls;
 
@@ -104,9 +105,15 @@ impl fmt::Debug for Api {
 impl Api {
     /// Creates the API of an agent.
     pub fn new(node: Arc<dyn Node>) -> Self {
+        let reader = Reader::new(Arc::new((Arc::clone(&node), Workers::default())));
+        Self::with_backend(reader, Box::new(move |_caller| Arc::clone(&node)))
+    }
+
+    /// Creates the API of an agent that knows its callers.
+    pub(crate) fn with_backend(reader: Reader, node_for: NodeFor) -> Self {
         let stopping = CancellationToken::new();
         Self {
-            context: Context::new(node, stopping.clone()),
+            context: Context::new(reader, node_for, stopping.clone()),
             stopping,
             slots: Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptor_share()))),
             clients: Arc::default(),

@@ -6,15 +6,16 @@
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::header::{AGE, CONTENT_TYPE, HeaderName};
+use axum::http::header::{AGE, CONTENT_ENCODING, CONTENT_TYPE, HeaderName};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use serde::Serialize;
-use serde_json::ser::{PrettyFormatter, Serializer};
 
-use crate::api::node::{Consistency, Found, NodeError};
+use crate::api::node::{Consistency, NodeError};
+use crate::api::{OVERLOADED, Reading};
 use crate::definition::DefinitionError;
+use crate::http::json::Style;
 use crate::http::server::request::{BodyLimit, Params};
 use crate::services::ServicesError;
 use crate::types::LooseError;
@@ -31,9 +32,8 @@ const X_CONSUL_KNOWN_LEADER: HeaderName = HeaderName::from_static("x-consul-know
 const X_CONSUL_LAST_CONTACT: HeaderName = HeaderName::from_static("x-consul-lastcontact");
 const X_CONSUL_CONSISTENCY: HeaderName = HeaderName::from_static("x-consul-effective-consistency");
 
-/// Initial capacities, large enough that a small response needs no reallocation.
+/// Large enough that an ordinary response needs no reallocation.
 const HEADERS_CAPACITY: usize = 12;
-const BODY_CAPACITY: usize = 512;
 
 pub(in crate::http) type HandlerResult = Result<Reply, Refusal>;
 
@@ -104,11 +104,6 @@ impl Refusal {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, text)
     }
 
-    /// 500: the state machine returned the wrong kind of result for the query.
-    pub(in crate::http) fn mismatch() -> Self {
-        Self::failed("the result does not match the query")
-    }
-
     /// 405. The caller adds the allowed methods.
     pub(in crate::http) fn not_allowed(text: impl Into<String>) -> Self {
         Self::new(StatusCode::METHOD_NOT_ALLOWED, text)
@@ -168,13 +163,19 @@ impl Refusal {
 }
 
 impl From<NodeError> for Refusal {
-    /// Maps an agent error to an HTTP error. An invalid request gets status 400. As in Consul,
-    /// everything else gets 500, even a request that names an unknown member.
+    /// Maps an agent error to an HTTP error. An invalid request gets status 400, and overload 429. As
+    /// in Consul, everything else gets 500, even a request that names an unknown member.
     fn from(error: NodeError) -> Self {
         let reason = match &error {
             NodeError::NoLeader => Some("no-leader"),
             NodeError::NoServers => Some("no-servers"),
             NodeError::Invalid(text) => return Self::bad(text),
+            NodeError::Failed(text) if text.starts_with(OVERLOADED) => {
+                return Self {
+                    reason: Some("overloaded"),
+                    ..Self::new(StatusCode::TOO_MANY_REQUESTS, text)
+                };
+            }
             NodeError::NotFound(_) | NodeError::Failed(_) => None,
         };
         Self {
@@ -247,18 +248,16 @@ impl Reply {
         params: &Params,
         value: &T,
     ) -> Result<Self, Refusal> {
-        let mut body = Vec::with_capacity(BODY_CAPACITY);
-        let written = if params.has("pretty") {
-            let indent = PrettyFormatter::with_indent(b"    ");
-            let written = value.serialize(&mut Serializer::with_formatter(&mut body, indent));
-            body.push(b'\n');
-            written
-        } else {
-            serde_json::to_writer(&mut body, value)
-        };
-        written
-            .map_err(|error| Refusal::failed(format!("cannot serialise the response: {error}")))?;
+        let body = Style::of(params.has("pretty")).value(value)?;
         Ok(Self::with_body(JSON, body))
+    }
+
+    /// 200 with JSON that is already encoded.
+    pub(in crate::http) fn encoded_json(body: Bytes, is_gzip: bool) -> Self {
+        let mut reply = Self::with_body(JSON, body);
+        let gzip = (CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+        reply.headers.extend(is_gzip.then_some(gzip));
+        reply
     }
 
     /// 200 with a body that is streamed while it is being produced.
@@ -348,7 +347,11 @@ impl Reply {
     ///
     /// `X-Consul-Index` is never 0. Clients send the value back as `?index` to wait for a change. A
     /// request with `?index=0` returns immediately, so a 0 would make clients busy-loop.
-    pub(in crate::http) fn with_freshness(mut self, found: &Found, asked: Consistency) -> Self {
+    pub(in crate::http) fn with_freshness<D>(
+        mut self,
+        found: &Reading<D>,
+        asked: Consistency,
+    ) -> Self {
         let effective = match asked {
             Consistency::Default => "leader",
             Consistency::Consistent => "consistent",
@@ -377,13 +380,12 @@ impl Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::Answer;
 
     #[test]
     fn an_index_of_zero_is_shown_as_one() {
         for (index, shown) in [(0, "1"), (1, "1"), (2, "2")] {
-            let found = Found {
-                answer: Answer::Keys(Vec::new()),
+            let found = Reading {
+                data: (),
                 index,
                 known_leader: true,
                 last_contact_ms: 0,

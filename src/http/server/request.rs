@@ -13,11 +13,10 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use serde_json::Value;
 
-use crate::api::node::Read;
+use crate::api::Options;
 use crate::config::HttpConfig;
 use crate::http::Consistency;
 use crate::http::server::reply::Refusal;
-use crate::state::Query;
 use crate::types::Loose;
 use crate::types::duration;
 
@@ -197,17 +196,18 @@ impl Params {
         Ok(wait.saturating_add(jitter))
     }
 
-    /// Builds a `Read` from `query` and the request's consistency and blocking parameters. `random`
-    /// sets the timeout's jitter; see [`Self::wait`].
-    pub(in crate::http) fn read(&self, query: Query, random: f64) -> Result<Read, Refusal> {
+    /// The request's consistency and blocking parameters. `random` sets the timeout's jitter; see
+    /// [`Self::wait`].
+    pub(in crate::http) fn options(&self, random: f64) -> Result<Options, Refusal> {
         let consistency = self.consistency()?;
         let wait = self.wait(random)?;
         let index = match self.non_empty("index") {
             None => 0,
             Some(text) => parse_u64(text).ok_or_else(|| Refusal::bad("Invalid index"))?,
         };
-        Ok(Read {
-            query,
+        Ok(Options {
+            max_stale: self.max_stale()?,
+            is_cached: false,
             consistency,
             min_index: (index > 0).then_some(index),
             wait,
@@ -236,6 +236,8 @@ pub(in crate::http) struct ApiRequest {
     /// hyper's read buffer. Holding on to the original would force hyper to allocate a second 8 KiB
     /// buffer.
     pub(in crate::http) accept: Option<Box<str>>,
+    /// Whether the client accepts gzip.
+    pub(in crate::http) accepts_gzip: bool,
     /// The request body. The mutex is never contended. Its only purpose is to make the request
     /// `Sync`, so that the request can be borrowed across an `await`.
     body: Mutex<Body>,
@@ -258,6 +260,7 @@ impl ApiRequest {
             params,
             random,
             accept: accept.and_then(|value| value.to_str().ok()).map(Box::from),
+            accepts_gzip: super::compression::accepts_gzip(&parts.headers),
             body: Mutex::new(body),
         }
     }

@@ -246,7 +246,7 @@ async fn a_transaction_answers_409_with_every_operation_that_failed() {
     assert_eq!(status, 409);
     assert_eq!(
         body,
-        r#"{"Errors":[{"OpIndex":1,"What":"key \"x\" doesn't exist"}],"Results":null}"#
+        r#"{"Results":null,"Errors":[{"OpIndex":1,"What":"key \"x\" doesn't exist"}]}"#
     );
     let many = vec![get("a"); 129];
     let (status, text) = write(&served, "PUT /v1/txn", &json!(many)).await;

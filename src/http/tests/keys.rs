@@ -6,9 +6,9 @@ use axum::http::Uri;
 use proptest::prelude::*;
 
 use super::{assert_rows, get, send};
+use crate::http::Consistency;
 use crate::http::fake::serve_fake;
 use crate::http::server::request::{Params, decode_path, is_printable};
-use crate::http::{Consistency, Read};
 use crate::state::Query;
 
 #[tokio::test]
@@ -224,9 +224,9 @@ async fn a_blocking_read_returns_the_same_when_its_time_is_over() {
     );
 }
 
-fn read(query: &str, random: f64) -> Option<Read> {
+fn read(query: &str, random: f64) -> Option<crate::api::Options> {
     let uri: Uri = format!("/v1/kv/a?{query}").parse().unwrap();
-    Params::new(&uri).read(Query::Nodes, random).ok()
+    Params::new(&uri).options(random).ok()
 }
 
 #[test]
@@ -260,7 +260,7 @@ proptest! {
         let params = Params::new(&uri);
         let _sorted = params.sorted();
         let _number = params.number("cas");
-        if let Ok(read) = params.read(Query::Nodes, random) {
+        if let Ok(read) = params.options(random) {
             prop_assert!(read.wait <= Duration::from_millis(637_500));
             prop_assert!(!read.wait.is_zero());
         }

@@ -9,6 +9,7 @@ mod listeners;
 mod rules;
 mod services;
 mod shapes;
+mod sharing;
 mod why;
 
 use reqwest::Method;

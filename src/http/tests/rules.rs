@@ -105,10 +105,10 @@ async fn questions_wait_as_long_as_is_set_and_discovery_may_be_stale_unasked() {
         get(served, path).await;
         served.node.reads.lock().unwrap().pop().unwrap()
     };
-    let read = asked(&served, "/v1/kv/none").await;
+    let read = asked(&served, "/v1/kv/none?index=1").await;
     assert!((16..=17).contains(&read.wait.as_secs()), "{:?}", read.wait);
     assert_eq!(read.consistency, Consistency::Default);
-    let read = asked(&served, "/v1/kv/none?wait=10m").await;
+    let read = asked(&served, "/v1/kv/none?index=1&wait=10m").await;
     assert!((32..=34).contains(&read.wait.as_secs()), "{:?}", read.wait);
     let read = asked(&served, "/v1/catalog/nodes").await;
     assert_eq!(read.consistency, Consistency::Stale);

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use crate::api::filter::fields::fields;
+use crate::api::filter::matching::{number, text, text_map};
 use crate::api::node::{NodeError, OWN_ADDRESS};
 use crate::http::json::agent::{MemberJson, SelfJson, VersionJson};
 use crate::http::listing;
@@ -41,8 +43,24 @@ pub(in crate::http) async fn version(context: Context, request: ApiRequest) -> H
 pub(in crate::http) async fn members(context: Context, request: ApiRequest) -> HandlerResult {
     let members = context.node.members();
     let members = members.iter().map(MemberJson::from).collect();
-    let members = listing::apply_filter(&context, &request, members).await?;
+    let members = listing::apply_filter(&context, &request, members, member_fields).await?;
     Reply::json(&request.params, &members)
+}
+
+fields! {
+    fn member_fields(it: MemberJson) {
+        "Name" => text(it.name),
+        "Addr" => text(it.addr),
+        "Port" => number(it.port.into()),
+        "Tags" => text_map(it.tags),
+        "Status" => number(it.status.into()),
+        "ProtocolMin" => number(it.protocol_min.into()),
+        "ProtocolMax" => number(it.protocol_max.into()),
+        "ProtocolCur" => number(it.protocol_cur.into()),
+        "DelegateMin" => number(it.delegate_min.into()),
+        "DelegateMax" => number(it.delegate_max.into()),
+        "DelegateCur" => number(it.delegate_cur.into()),
+    }
 }
 
 /// Reloads the settings.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 
 use super::agent_services::reply_after_sync;
+use crate::api::filter::fields;
 use crate::definition::CheckDefinition;
 use crate::http::json::catalog::CheckJson;
 use crate::http::json::services::{AgentServiceJson, AggregatedStatus, ServiceHealthJson};
@@ -19,11 +20,8 @@ use crate::types::{Health, Service};
 /// Lists this agent's checks, keyed by id.
 pub(in crate::http) async fn checks(context: Context, request: ApiRequest) -> HandlerResult {
     let checks = context.services()?.checks();
-    let shown = checks.iter().map(CheckJson::from).collect();
-    let kept = listing::apply_filter(&context, &request, shown).await?;
-    let by_id = kept
-        .into_iter()
-        .map(|check| (check.check_id.clone(), check));
+    let kept = listing::apply_filter(&context, &request, checks, fields::check).await?;
+    let by_id = kept.iter().map(|it| (&it.check.id, CheckJson::from(it)));
     Reply::json(&request.params, &by_id.collect::<BTreeMap<_, _>>())
 }
 

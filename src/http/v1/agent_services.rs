@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use tracing::error;
 
+use crate::api::filter::fields::{fields, service as service_fields};
+use crate::api::filter::matching::text;
 use crate::config::parse_switch;
 use crate::definition::ServiceDefinition;
 use crate::http::json::services::AgentServiceJson;
@@ -12,19 +14,34 @@ use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::{ApiRequest, Params};
 use crate::services::Services;
-use crate::state::Query;
+use crate::state::ServiceEntry;
+use crate::types::Datacenter;
 
 /// All services by id.
 pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
     let datacenter = context.own.datacenter.clone();
     let services = context.services()?.services();
-    let services = services.values();
-    let shown = services.map(|service| AgentServiceJson::new(service, datacenter.as_str()));
-    let kept = listing::apply_filter(&context, &request, shown.collect()).await?;
-    let by_id = kept
-        .into_iter()
-        .map(|service| (service.id.clone(), service));
+    let entries = services.into_values().map(|service| {
+        let entry = ServiceEntry {
+            service,
+            create_index: 0,
+            modify_index: 0,
+        };
+        (entry, datacenter.clone())
+    });
+    let kept = listing::apply_filter(&context, &request, entries.collect(), local_fields).await?;
+    let by_id = kept.iter().map(|(entry, _)| {
+        let shown = AgentServiceJson::new(&entry.service, datacenter.as_str());
+        (&entry.service.id, shown)
+    });
     Reply::json(&request.params, &by_id.collect::<BTreeMap<_, _>>())
+}
+
+fields! {
+    fn local_fields(it: (ServiceEntry, Datacenter)) {
+        "Datacenter" => text(it.1.as_str()),
+        _ => service_fields(it.0),
+    }
 }
 
 /// Returns one service. With `?hash`, blocks until the service's content hash differs from that
@@ -38,7 +55,7 @@ pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> H
         Some(AgentServiceJson::new(&service, datacenter.as_str()).hashed(&service))
     };
     if let Some(known) = known {
-        let wait = request.params.read(Query::Events, request.random)?.wait;
+        let wait = request.params.wait(request.random)?;
         let mut changes = services.changes();
         let other = async {
             while look().is_some_and(|(_, hash)| hash == known) && changes.changed().await.is_ok() {

@@ -2,11 +2,13 @@
 
 use axum::http::{Method, StatusCode};
 
+use crate::api::query;
 use crate::http::json::autopilot::{AutopilotConfigJson, AutopilotStateJson, HealthJson};
+use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::{ApiRequest, BodyLimit};
-use crate::state::{Answer, Applied, Command, Query};
+use crate::state::{Applied, Command};
 
 /// Returns or changes the settings.
 pub(in crate::http) async fn configuration(context: Context, request: ApiRequest) -> HandlerResult {
@@ -18,17 +20,13 @@ pub(in crate::http) async fn configuration(context: Context, request: ApiRequest
 }
 
 async fn show(context: Context, request: ApiRequest) -> HandlerResult {
-    let read = request.params.read(Query::Autopilot, request.random)?;
-    let consistency = read.consistency;
-    let found = context.read(read).await?;
-    match &found.answer {
-        Answer::Autopilot(Some(entry)) => {
-            let shape = AutopilotConfigJson::from(entry.clone());
-            Ok(Reply::json(&request.params, &shape)?.with_freshness(&found, consistency))
-        }
-        Answer::Autopilot(None) => Err(Refusal::failed("autopilot config not initialized yet")),
-        _ => Err(Refusal::mismatch()),
-    }
+    let options = request.params.options(request.random)?;
+    let found = listing::read_with(&context, query::autopilot(), options).await?;
+    let Some(entry) = found.value()? else {
+        return Err(Refusal::failed("autopilot config not initialized yet"));
+    };
+    let reply = Reply::json(&request.params, &AutopilotConfigJson::from(entry.clone()))?;
+    Ok(reply.with_freshness(&found.reading, options.consistency))
 }
 
 async fn change(context: Context, request: ApiRequest) -> HandlerResult {

@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::catalog::write;
+use crate::api::{Consistency, Options, query};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
-use crate::state::{Answer, Command, Query};
+use crate::state::Command;
 use crate::types::{Coordinate, MemberStatus, Real};
 
 /// How many dimensions Consul's coordinates have.
@@ -83,7 +84,13 @@ fn check_enabled(context: &Context) -> Result<(), Refusal> {
 /// here. Quorate has only one datacenter, so it returns the LAN coordinates.
 pub(in crate::http) async fn datacenters(context: Context, request: ApiRequest) -> HandlerResult {
     check_enabled(&context)?;
-    let stored = listing::coordinates(&context).await?;
+    // A stale read is enough, because distances are only estimates.
+    let options = Options {
+        consistency: Consistency::Stale,
+        ..Options::default()
+    };
+    let found = listing::read_with(&context, query::coordinates(None), options).await?;
+    let stored = found.value()?;
     let datacenter = context.own.datacenter.clone();
     let members = context.node.members();
     let servers = members
@@ -120,16 +127,14 @@ pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> Hand
 async fn list(context: Context, request: ApiRequest, node: Option<String>) -> HandlerResult {
     check_enabled(&context)?;
     let is_one = node.is_some();
-    let (answer, found) = listing::read(&context, &request, Query::Coordinates { node }).await?;
-    let Answer::Coordinates(coordinates) = answer else {
-        return Err(Refusal::mismatch());
-    };
-    if is_one && coordinates.is_empty() {
+    let found = listing::read(&context, &request, query::coordinates(node)).await?;
+    if is_one && found.value()?.is_empty() {
         return Ok(Reply::nothing());
     }
-    let coordinates = coordinates.into_iter();
-    let coordinates: Vec<NodeCoordinateJson> = coordinates.map(NodeCoordinateJson::from).collect();
-    found.reply(&request, &coordinates)
+    listing::reply(&context, &request, &found, |all, json| {
+        json.list(all, |one| NodeCoordinateJson::from(one.clone()))
+    })
+    .await
 }
 
 /// Writes the coordinate of a node.

@@ -10,11 +10,12 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::catalog::write;
-use crate::api::node::Read;
+use crate::api::{Options, query};
+use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::{ApiRequest, BodyLimit};
-use crate::state::{Answer, Command, Query, UserEvent};
+use crate::state::{Command, UserEvent};
 use crate::types::{EventId, Service};
 
 /// Maximum size of an event's payload in bytes. The limit comes from Consul, which cannot gossip
@@ -97,20 +98,18 @@ pub(in crate::http) async fn fire(context: Context, request: ApiRequest) -> Hand
 /// It is not a raft index. A blocking query returns as soon as the header's value would differ from
 /// `?index`.
 pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> HandlerResult {
-    let asked = request.params.read(Query::Events, request.random)?;
+    let asked = request.params.options(request.random)?;
     let known = asked.min_index;
     let name = request.params.non_empty("name");
-    let mut read = Read {
+    let mut read = Options {
         min_index: None,
-        ..asked.clone()
+        ..asked
     };
     let (node, until) = (context.own.name.clone(), Instant::now() + asked.wait);
     loop {
         let waited_at = read.min_index;
-        let found = context.read(read).await?;
-        let Answer::Events(mut events) = found.answer else {
-            return Err(Refusal::mismatch());
-        };
+        let found = listing::read_with(&context, query::events(), read).await?;
+        let (mut events, found) = (found.value()?.clone(), found.reading);
         events.retain(|(_, event)| name.is_none_or(|name| event.name == name));
         let services = context.services()?.services();
         events.retain(|(_, event)| is_for(event, node.as_str(), &services));
@@ -122,10 +121,10 @@ pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> Hand
             let events: Vec<EventJson> = events.collect();
             return Ok(Reply::json(&request.params, &events)?.with_index(index));
         }
-        read = Read {
+        read = Options {
             min_index: Some(found.index),
             wait,
-            ..asked.clone()
+            ..asked
         };
     }
 }

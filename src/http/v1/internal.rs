@@ -3,12 +3,13 @@
 
 use serde::Serialize;
 
+use crate::api::query;
 use crate::http::json::catalog::{CatalogNodeJson, CheckJson, NodeServiceJson};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::reply::{HandlerResult, Reply};
 use crate::http::server::request::ApiRequest;
-use crate::state::{Answer, Query, ServiceSummary};
+use crate::state::ServiceSummary;
 use crate::types::Health;
 
 /// A summary of one service for the web UI, including how many of its instances are healthy.
@@ -43,18 +44,14 @@ struct NodeJson {
 /// Lists all services, with counts of their passing, warning and critical instances.
 pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
     let datacenter = context.own.datacenter.to_string();
-    let query = Query::Services {
-        node_meta: request.params.node_meta(),
-    };
-    let shape = |answer| match answer {
-        Answer::Services(services) => {
-            let services = services.into_iter();
-            let shown = services.map(|service| summary(service, datacenter.clone()));
-            Ok(shown.collect::<Vec<_>>())
-        }
-        _ => Err(Refusal::mismatch()),
-    };
-    listing::answer(context, &request, query, shape).await
+    let query = query::service_summaries(request.params.node_meta());
+    listing::serve(&context, &request, query, move |services, json| {
+        let shown = services
+            .iter()
+            .map(|service| summary(service.clone(), datacenter.clone()));
+        json.value(&shown.collect::<Vec<_>>())
+    })
+    .await
 }
 
 fn summary(service: ServiceSummary, datacenter: String) -> SummaryJson {
@@ -74,18 +71,17 @@ fn summary(service: ServiceSummary, datacenter: String) -> SummaryJson {
 
 /// Returns a node with its services and checks. Responds with 404 if the node does not exist.
 pub(in crate::http) async fn node(context: Context, request: ApiRequest) -> HandlerResult {
-    let query = super::catalog::node_query(&request)?;
-    let (answer, found) = listing::read(&context, &request, query).await?;
-    match answer {
-        Answer::NodeItems(Some(items)) => {
-            let shown = NodeJson {
-                node: (&items.node).into(),
-                services: items.services.iter().map(Into::into).collect(),
-                checks: items.checks.iter().map(Into::into).collect(),
-            };
-            found.reply(&request, &shown)
-        }
-        Answer::NodeItems(None) => Ok(Reply::nothing()),
-        _ => Err(Refusal::mismatch()),
+    let query = query::node(request.require_rest("node name")?.to_owned());
+    let found = listing::read(&context, &request, query).await?;
+    if found.value()?.is_none() {
+        return Ok(Reply::nothing());
     }
+    listing::reply(&context, &request, &found, |items, json| {
+        json.value(&items.as_ref().map(|items| NodeJson {
+            node: (&items.node).into(),
+            services: items.services.iter().map(Into::into).collect(),
+            checks: items.checks.iter().map(Into::into).collect(),
+        }))
+    })
+    .await
 }

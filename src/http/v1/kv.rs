@@ -7,12 +7,13 @@ use axum::http::Method;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::api::node::{Consistency, Found};
+use crate::api::query;
 use crate::http::json::agent::LockedKvJson;
+use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::{ApiRequest, BodyLimit, Params};
-use crate::state::{Answer, Applied, Command, LockedEntry, Query};
+use crate::state::{Applied, Command};
 use crate::types::SessionId;
 
 /// Handles GET, PUT and DELETE of a key.
@@ -27,67 +28,51 @@ pub(in crate::http) fn serve(
         put(context, request).boxed()
     } else if request.method == Method::DELETE {
         delete(context, request).boxed()
+    } else if request.params.has("keys") {
+        keys(context, request).boxed()
     } else {
         async move { get(&context, &request).await }.boxed()
     }
 }
 
+/// Returns one key, or all keys under the prefix with `?recurse`. If there is none, the response is
+/// an empty 404.
 async fn get(context: &Context, request: &ApiRequest) -> HandlerResult {
-    let query = query_of(request)?;
-    let read = request.params.read(query, request.random)?;
-    let consistency = read.consistency;
-    let max_stale = request.params.max_stale()?;
-    let found = context.read_with_max_stale(read, max_stale).await?;
-    let is_root = request.rest.is_empty();
-    answer(found, consistency, &request.params, is_root)
-}
-
-/// Builds the query for a GET request: key names with `?keys`, all entries under the prefix with
-/// `?recurse`, otherwise one key.
-fn query_of(request: &ApiRequest) -> Result<Query, Refusal> {
-    let key = request.rest.clone();
-    if request.params.has("keys") {
-        // Consul still accepts the misspelling `seperator` from its early versions.
-        let separator = request.params.value("separator");
-        let separator = separator.or_else(|| request.params.value("seperator"));
-        let separator = separator.filter(|text| !text.is_empty());
-        return Ok(Query::KvKeys {
-            prefix: key,
-            separator: separator.map(str::to_owned),
-        });
-    }
-    if request.params.recurses() {
-        return Ok(Query::Tree { prefix: key });
-    }
-    request.require_rest("key name")?;
-    Ok(Query::Key { key })
-}
-
-/// Builds the response to a KV read. If no key matches, the response is an empty 404. As in Consul,
-/// `/v1/kv/?keys` is an exception and returns an empty list.
-fn answer(
-    mut found: Found,
-    consistency: Consistency,
-    params: &Params,
-    is_root: bool,
-) -> HandlerResult {
-    let reply = match &mut found.answer {
-        Answer::Locked(entries) if entries.is_empty() => Reply::nothing(),
-        Answer::Keys(keys) if keys.is_empty() && !is_root => Reply::nothing(),
-        Answer::Locked(entries) if params.has("raw") && !params.recurses() => {
-            let value = entries.pop().map(|locked| locked.entry.value);
-            Reply::raw(value.unwrap_or_default())
-        }
-        Answer::Locked(entries) => list(params, entries.drain(..))?,
-        Answer::Keys(keys) => Reply::json(params, keys)?,
-        _ => return Err(Refusal::mismatch()),
+    let is_tree = request.params.recurses();
+    let query = if is_tree {
+        query::tree(request.rest.clone())
+    } else {
+        query::key(request.require_rest("key name")?.to_owned())
     };
-    Ok(reply.with_freshness(&found, consistency))
+    let options = request.params.options(request.random)?;
+    let found = listing::read_with(context, query, options).await?;
+    let reply = match found.value()?.first() {
+        None => Reply::nothing(),
+        Some(one) if request.params.has("raw") && !is_tree => Reply::raw(one.entry.value.clone()),
+        Some(_) => {
+            let reply = listing::reply(context, request, &found, |entries, json| {
+                json.list(entries, |entry| LockedKvJson::from(entry.clone()))
+            });
+            return reply.await;
+        }
+    };
+    Ok(reply.with_freshness(&found.reading, options.consistency))
 }
 
-fn list(params: &Params, entries: impl Iterator<Item = LockedEntry>) -> HandlerResult {
-    let entries: Vec<LockedKvJson> = entries.map(LockedKvJson::from).collect();
-    Reply::json(params, &entries)
+/// Lists the names under a prefix. As in Consul, only `/v1/kv/?keys` returns an empty list instead
+/// of 404.
+async fn keys(context: Context, request: ApiRequest) -> HandlerResult {
+    // Consul still accepts the misspelling `seperator` from its early versions.
+    let separator = request.params.value("separator");
+    let separator = separator.or_else(|| request.params.value("seperator"));
+    let separator = separator.filter(|text| !text.is_empty()).map(str::to_owned);
+    let options = request.params.options(request.random)?;
+    let query = query::keys(request.rest.clone(), separator);
+    let found = listing::read_with(&context, query, options).await?;
+    if found.value()?.is_empty() && !request.rest.is_empty() {
+        return Ok(Reply::nothing().with_freshness(&found.reading, options.consistency));
+    }
+    listing::reply(&context, &request, &found, |keys, json| json.value(keys)).await
 }
 
 async fn put(context: Context, request: ApiRequest) -> HandlerResult {

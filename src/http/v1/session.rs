@@ -1,13 +1,14 @@
 //! `/v1/session/`: sessions, which hold locks.
 
 use super::catalog::write;
+use crate::api::query;
 use crate::http::json::catalog::SessionJson;
 use crate::http::json::catalog_body;
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
-use crate::state::{Answer, Command, Query, SessionsOf};
+use crate::state::{Command, SessionsOf};
 use crate::types::SessionId;
 
 /// Creates a session, and returns its id.
@@ -64,17 +65,10 @@ pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> Hand
 }
 
 async fn sessions(context: Context, request: ApiRequest, of: SessionsOf) -> HandlerResult {
-    let shape = |answer| match answer {
-        Answer::Sessions(sessions) => Ok(sessions.iter().map(SessionJson::from).collect()),
-        _ => Err(Refusal::mismatch()),
-    };
-    listing::list(
-        context,
-        &request,
-        Query::Sessions(of),
-        |one| &one.node,
-        shape,
-    )
+    let query = query::sessions(of).with(listing::criteria(&context, &request));
+    listing::serve(&context, &request, query, |all, json| {
+        json.list(all, SessionJson::from)
+    })
     .await
 }
 

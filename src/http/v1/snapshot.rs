@@ -12,12 +12,11 @@ use tokio::time::timeout;
 use tracing::info;
 
 use super::catalog::write;
-use crate::api::node::Found;
 use crate::http::archive::{ARCHIVE_BYTES_MAX, Archive};
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
-use crate::state::{Answer, Command, RestoreStep};
+use crate::state::{Command, RestoreStep};
 
 /// A restore writes the snapshot to the raft log in chunks of this many bytes. A chunk is small
 /// enough not to delay heartbeats. Its size equals the default limit for a KV value.
@@ -39,8 +38,8 @@ pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> Han
 async fn save(context: Context, request: ApiRequest) -> HandlerResult {
     let consistency = request.params.consistency()?;
     let (saved, chunks) = context.node.save_snapshot(consistency).await?;
-    let found = Found {
-        answer: Answer::Keys(Vec::new()),
+    let found = crate::api::Reading {
+        data: (),
         index: saved.index,
         known_leader: saved.known_leader,
         last_contact_ms: saved.last_contact_ms,

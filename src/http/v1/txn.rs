@@ -4,16 +4,21 @@ use axum::http::StatusCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::api::{Options, query};
 use crate::http::json::agent::LockedKvJson;
 use crate::http::json::catalog::{CatalogNodeJson, CheckJson, NodeServiceJson};
 use crate::http::json::catalog_body::{check_of, node_of, service_of};
+use crate::http::json::{Each, Encoded, Style};
+use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::{ApiRequest, BodyLimit, Params, parse_json};
-use crate::state::{Answer, Applied, Command, KvVerb, Query, TxnDone, TxnOp, TxnResult, TxnVerb};
-use crate::types::{Loose, Service};
+use crate::state::{
+    Applied, Command, KvVerb, RESULTS_TOO_LARGE, TxnDone, TxnOp, TxnResult, TxnVerb,
+};
+use crate::types::{Loose, Service, encoded_len};
 
 /// Maximum number of operations in one transaction. Consul has the same limit.
 const OPS_MAX: usize = 128;
@@ -46,29 +51,45 @@ pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> Han
     let ops = ops?;
     check_values(&ops, value_max)?;
     if !ops.iter().all(is_read) {
-        return reply(&params, context.node.apply(Command::Txn(ops)).await?);
+        let applied = context.node.apply(Command::Txn(ops)).await?;
+        let (status, done) = outcome(&applied)?;
+        let reply = reply(&context, &params, status, done.clone()).await;
+        // Not 429: a client would repeat the writes.
+        return reply
+            .map_err(|error| Refusal::failed(format!("the transaction ran, but: {error}")));
     }
-    let mut read = params.read(Query::Txn(ops), 0.0)?;
-    read.min_index = None;
-    let consistency = read.consistency;
-    let found = context
-        .read_with_max_stale(read, params.max_stale()?)
-        .await?;
-    let Answer::Txn(applied) = &found.answer else {
-        return Err(Refusal::mismatch());
+    let options = Options {
+        min_index: None,
+        ..params.options(0.0)?
     };
-    Ok(reply(&params, applied.clone())?.with_freshness(&found, consistency))
+    let found = listing::read_with(&context, query::txn(ops), options).await?;
+    let (status, done) = outcome(found.value()?)?;
+    let reply = reply(&context, &params, status, done.clone()).await?;
+    Ok(reply.with_freshness(&found.reading, options.consistency))
 }
 
-fn reply(params: &Params, applied: Applied) -> HandlerResult {
+fn outcome(applied: &Applied) -> Result<(StatusCode, &TxnDone), Refusal> {
     match applied {
-        Applied::Txn(done) if done.errors.is_empty() => Reply::json(params, &shape(done)),
-        Applied::Txn(done) => {
-            Ok(Reply::json(params, &shape(done))?.with_status(StatusCode::CONFLICT))
-        }
+        Applied::Txn(done) if done.errors.is_empty() => Ok((StatusCode::OK, done)),
+        Applied::Txn(done) => Ok((StatusCode::CONFLICT, done)),
+        Applied::Refused(text) if text == RESULTS_TOO_LARGE => Err(Refusal::too_many(text)),
         Applied::Refused(text) => Err(Refusal::failed(text)),
-        _ => Err(Refusal::mismatch()),
+        _ => Err(Refusal::failed("unexpected result of a transaction")),
     }
+}
+
+async fn reply(
+    context: &Context,
+    params: &Params,
+    status: StatusCode,
+    done: TxnDone,
+) -> HandlerResult {
+    let (bytes, json) = (encoded_len(&done), Style::of(params.has("pretty")));
+    let body = context
+        .reader
+        .workers()
+        .encode(bytes, move || encode(&done, json));
+    Ok(Reply::encoded_json(body.await?, false).with_status(status))
 }
 
 /// Whether an operation is read-only. Read-only transactions need no raft log entry.
@@ -223,28 +244,34 @@ fn unknown_verb(verb: &str) -> Refusal {
     Refusal::bad(format!("unknown verb {verb:?}"))
 }
 
-/// Builds the response body. Exactly one of `Results` and `Errors` is non-null.
-fn shape(done: TxnDone) -> Value {
-    let results: Vec<Value> = done.results.into_iter().map(result).collect();
-    let errors: Vec<Value> = done
-        .errors
-        .into_iter()
-        .map(|(at, text)| json!({"OpIndex": at, "What": text}))
-        .collect();
-    json!({
-        "Results": errors.is_empty().then_some(results),
-        "Errors": Some(errors).filter(|errors| !errors.is_empty()),
-    })
+/// The response body. Exactly one of the fields is not null.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct DoneJson<'a> {
+    results: Option<Each<'a, TxnResult, ResultJson>>,
+    errors: Option<Each<'a, (u64, String), Value>>,
 }
 
-fn result(result: TxnResult) -> Value {
-    fn named<T: Serialize>(name: &str, shaped: &T) -> Value {
-        json!({ name: shaped })
-    }
-    match result {
-        TxnResult::Key(key) => named("KV", &LockedKvJson::from(key)),
-        TxnResult::Node(node) => named("Node", &CatalogNodeJson::from(&node)),
-        TxnResult::Service(service) => named("Service", &NodeServiceJson::from(&service)),
-        TxnResult::Check(check) => named("Check", &CheckJson::from(&check).in_txn()),
-    }
+#[derive(Serialize)]
+enum ResultJson {
+    #[serde(rename = "KV")]
+    Key(LockedKvJson),
+    Node(CatalogNodeJson),
+    Service(NodeServiceJson),
+    Check(CheckJson),
+}
+
+fn encode(done: &TxnDone, json: Style) -> Encoded {
+    let result = |result: &TxnResult| match result {
+        TxnResult::Key(key) => ResultJson::Key(key.clone().into()),
+        TxnResult::Node(node) => ResultJson::Node(node.into()),
+        TxnResult::Service(service) => ResultJson::Service(service.into()),
+        TxnResult::Check(check) => ResultJson::Check(CheckJson::from(check).in_txn()),
+    };
+    let error = |(at, text): &(u64, String)| serde_json::json!({"OpIndex": at, "What": text});
+    let is_done = done.errors.is_empty();
+    json.value(&DoneJson {
+        results: is_done.then_some(Each(&done.results, result)),
+        errors: (!is_done).then_some(Each(&done.errors, error)),
+    })
 }

@@ -25,6 +25,29 @@ impl Agent {
         .await
     }
 
+    /// One header of the response to a request; empty if it is missing.
+    pub(crate) async fn header(&self, path: &str, name: &str) -> String {
+        let response = self.client.get(self.url(path)).send().await.unwrap();
+        let value = response.headers().get(name);
+        value.map_or("", |value| value.to_str().unwrap()).to_owned()
+    }
+
+    /// How many requests this agent has made to servers.
+    pub(crate) async fn requests_to_servers(&self) -> u64 {
+        let (_, metrics) = self.get("/v1/agent/metrics?format=prometheus").await;
+        let count = metrics
+            .lines()
+            .find_map(|line| line.strip_prefix("consul_client_rpc "));
+        count.unwrap().parse().unwrap()
+    }
+
+    /// How many files and sockets the process has open.
+    pub(crate) fn open_descriptors(&self) -> usize {
+        std::fs::read_dir(format!("/proc/{}/fd", self.pid()))
+            .unwrap()
+            .count()
+    }
+
     /// Requests JSON. The status must be 200.
     pub(crate) async fn get_json(&self, path: &str) -> Value {
         let (status, body) = self.get(path).await;

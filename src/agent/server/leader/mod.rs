@@ -78,7 +78,7 @@ impl Reconciler {
                 self.reconcile(cluster, &mut stability).await;
                 let members = self.gossip.members();
                 stale_nodes.sweep(&self.raft, &members).await;
-                if upgrade::all_read_format(&members, &self.raft.status().peers) {
+                if upgrade::all_run(upgrade::V0_2, &members, &self.raft.status().peers) {
                     member_nodes.sweep(&self.raft, &members).await;
                 }
             }

@@ -6,8 +6,9 @@ use std::vec::IntoIter;
 use regex_lite::{Regex, RegexBuilder};
 
 use super::lexer::Token;
+use super::matching::Condition;
 use super::{
-    DEPTH_MAX, Expression, FilterError, GROUPS_MAX, Match, PATTERNS_BYTES, PATTERNS_MAX, Test,
+    DEPTH_MAX, Expression, FilterError, GROUPS_MAX, PATTERN_BYTES_MAX, PATTERNS_MAX, Test,
 };
 
 /// Parses the tokens as one expression, and rejects trailing tokens.
@@ -19,7 +20,6 @@ pub(super) fn parse(tokens: Vec<Token>) -> Result<Expression, FilterError> {
     }
     let mut parser = Parser {
         tokens: tokens.into_iter().peekable(),
-        pattern_bytes_max: PATTERNS_BYTES.checked_div(patterns).unwrap_or_default(),
     };
     let expression = parser.any(0)?;
     match parser.tokens.next() {
@@ -30,8 +30,6 @@ pub(super) fn parse(tokens: Vec<Token>) -> Result<Expression, FilterError> {
 
 struct Parser {
     tokens: Peekable<IntoIter<Token>>,
-    /// Maximum size of each compiled regular expression, in bytes.
-    pattern_bytes_max: usize,
 }
 
 impl Parser {
@@ -67,7 +65,7 @@ impl Parser {
     }
 
     /// Parses one comparison, such as `Name == web` or `primary in Tags`.
-    fn matching(&mut self) -> Result<Match, FilterError> {
+    fn matching(&mut self) -> Result<Condition, FilterError> {
         let first = self.tokens.next();
         let mut selector = match &first {
             Some(Token::Bare(_) | Token::Quoted(_)) => self.selector(first.clone())?,
@@ -97,20 +95,20 @@ impl Parser {
             };
             (test, is_negated)
         };
-        Ok(Match {
-            selector,
-            test,
-            is_negated,
-        })
+        Ok(Condition::new(selector, test, is_negated))
     }
 
-    /// Parses a selector such as `a.b[0]`. The selector's first token has already been consumed.
+    /// Parses a selector such as `a["b"].c`. The selector's first token has already been consumed.
     fn selector(&mut self, first: Option<Token>) -> Result<Vec<String>, FilterError> {
         let text = text_of(first)?;
         let mut names: Vec<String> = text.split('.').map(str::to_owned).collect();
         while self.tokens.next_if_eq(&Token::OpenIndex).is_some() {
             names.push(self.value()?);
             self.expect(&Token::CloseIndex, "`]`")?;
+            let continues = |token: &Token| matches!(token, Token::Bare(it) if it.starts_with('.'));
+            if let Some(Token::Bare(rest)) = self.tokens.next_if(continues) {
+                names.extend(rest.split('.').skip(1).map(str::to_owned));
+            }
         }
         Ok(names)
     }
@@ -130,7 +128,7 @@ impl Parser {
     fn pattern(&mut self) -> Result<Regex, FilterError> {
         let pattern = self.value()?;
         let mut builder = RegexBuilder::new(&pattern);
-        let compiled = builder.size_limit(self.pattern_bytes_max).build();
+        let compiled = builder.size_limit(PATTERN_BYTES_MAX).build();
         match compiled {
             Ok(compiled) if compiled.captures_len() > GROUPS_MAX => Err(FilterError::Pattern {
                 pattern,

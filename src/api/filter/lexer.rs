@@ -94,7 +94,7 @@ fn raw(rest: &str) -> Result<(Token, &str), FilterError> {
 }
 
 fn bare(rest: &str) -> Result<(Token, &str), FilterError> {
-    let is_end = |c: char| c.is_whitespace() || "()[]=!\"`".contains(c);
+    let is_end = |c: char| c.is_whitespace() || "()[]=!\"`'".contains(c);
     let (text, after) = match rest.find(is_end) {
         Some(at) => rest.split_at_checked(at).unwrap_or((rest, "")),
         None => (rest, ""),
@@ -102,7 +102,7 @@ fn bare(rest: &str) -> Result<(Token, &str), FilterError> {
     if text.is_empty() {
         let found = rest.chars().next().map(String::from).unwrap_or_default();
         return Err(FilterError::Unexpected {
-            expected: "a selector, an operator or a value",
+            expected: "a selector, an operator, or a value in double quotes or backticks",
             found: format!("`{found}`"),
         });
     }

@@ -1,22 +1,79 @@
 //! Expressions, and the objects that they match.
 
+use std::collections::BTreeMap;
+
 use proptest::prelude::*;
-use serde_json::json;
 
+use super::fields::{self, fields};
+use super::matching::{number, text, text_map, texts};
 use super::*;
+use crate::state::ServiceEntry;
+use crate::types::{Service, ServiceAddress};
 
-fn member() -> Value {
-    json!({
-        "Name": "web-1",
-        "Port": 8301,
-        "Status": 4,
-        "Tags": {"role": "node", "dc": "dc1", "note": "", "a.b": "dots"},
-        "Ids": ["x", "y"],
-    })
+fields! {
+    fn member(it: BTreeMap<String, String>) {
+        "Name" => text("web-1"),
+        "Status" => number(4),
+        "Tags" => text_map(*it),
+        "Ids" => texts(["x", "y"].map(str::to_owned)),
+    }
 }
 
 fn matches(text: &str) -> Result<bool, FilterError> {
-    Filter::new(text)?.matches(&member())
+    let tags = [("role", "node"), ("note", ""), ("a.b", "dots")];
+    let mut members = vec![tags.map(|(a, b)| (a.to_owned(), b.to_owned())).into()];
+    retain(&mut members, text, member).map(|()| !members.is_empty())
+}
+
+#[test]
+fn wrong_selector_is_an_error_even_for_an_empty_list() {
+    for text in [
+        "canary not in Service.Tag",
+        "Service.meta.env != dev",
+        "Service.Meta.env == 'prod'",
+        "Service.Meta.env.x != dev",
+        "Service.Proxy.Destination != db",
+        "Service.TaggedAddresses.wan.Host != a",
+        "Service.EnableTagOverride == maybe",
+        "Checks.State != passing",
+        "Checks contains passing",
+        "Node is empty",
+    ] {
+        let result = retain(&mut Vec::new(), text, fields::health_instance);
+        assert!(result.is_err(), "{text}");
+    }
+}
+
+#[test]
+fn nested_and_absent_fields_match_as_in_consul() {
+    let wan = ServiceAddress {
+        address: "1.1.1.1".to_owned(),
+        port: 1,
+    };
+    let service = Service {
+        tagged_addresses: [("wan".to_owned(), wan)].into(),
+        proxy: r#"{"upstreams": [{"destination_name": "db"}]}"#.to_owned(),
+        ..Service::default()
+    };
+    let entry = ServiceEntry {
+        service: service.into(),
+        create_index: 1,
+        modify_index: 1,
+    };
+    for (text, expected) in [
+        (r#"TaggedAddresses["wan"].Address == "1.1.1.1""#, 1),
+        ("TaggedAddresses.lan.Port == 1", 0),
+        (r#"Proxy.DestinationServiceID == """#, 1),
+        ("Proxy.Upstreams.DestinationName == db", 1),
+        ("Proxy.Expose.Paths.Path != x", 0),
+        ("Connect.Native == true", 0),
+        (r#"Meta.env matches ".*""#, 1),
+        ("Port == -1", 0),
+    ] {
+        let mut services = vec![entry.clone()];
+        retain(&mut services, text, fields::service).unwrap();
+        assert_eq!(services.len(), expected, "{text}");
+    }
 }
 
 #[test]
@@ -75,7 +132,7 @@ fn what_is_no_expression_says_where_it_is_wrong() {
     let deep = format!("{}Status == 4{}", "(".repeat(40), ")".repeat(40));
     let long = format!("Name == {}", "x".repeat(BYTES_MAX));
     for (text, tokens) in [
-        ("", "expected a selector, found the end"),
+        (" ", "expected a selector, found the end"),
         ("Name", "expected an operator"),
         ("Name ==", "expected a value, found the end"),
         ("Name == \"x", "unterminated quoted string"),
@@ -112,7 +169,7 @@ fn what_is_no_expression_says_where_it_is_wrong() {
 }
 
 #[test]
-fn what_regular_expressions_are_compiled_to_is_bounded_for_all_of_them_together() {
+fn regular_expressions_are_limited_in_size_and_number() {
     let times = |count: usize, pattern: &str| {
         let parts = vec![format!("Name matches `{pattern}`"); count];
         matches(&parts.join(" or "))
@@ -122,7 +179,7 @@ fn what_regular_expressions_are_compiled_to_is_bounded_for_all_of_them_together(
     for (count, pattern, expected) in [
         (1, "(a?){60000}b", Err("exceeded size limit")),
         (1, fits, Ok(true)),
-        (16, fits, Err("exceeded size limit")),
+        (16, "^[a-z0-9.-]{1,253}$", Ok(true)),
         (16, r"^(db|web|cache)-\d", Ok(true)),
         (1, &"()".repeat(32), Err("more than 32 groups")),
         (17, "^web", Err("`matches` is used 17 times, at most 16")),

@@ -1,0 +1,181 @@
+//! Reads and writes of a real server, below HTTP.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::poll;
+
+use crate::agent::Agent;
+use crate::agent::common::dev_config;
+use crate::api::{Caller, Consistency, Criteria, Select, Selection, Source as _, query};
+use crate::state::tests::{check, key_op, lock, on_node, service, session, set};
+use crate::state::{
+    Answer, Applied, ChecksOf, Command, KvVerb, Query, RESULTS_TOO_LARGE, SessionsOf,
+};
+use crate::types::{Health, Service, SessionId};
+
+async fn server() -> Agent {
+    let config = dev_config(&["--dns-port=-1", "--http-port=-1"]);
+    let agent = Agent::start(config).await.unwrap();
+    // The agent's own registration would wake queries, so wait for it.
+    let own = query::instances("consul".to_owned()).into_selection();
+    let mut min_index = None;
+    loop {
+        let found = agent
+            .source()
+            .select(&Caller::default(), select(&own, min_index))
+            .await;
+        match found {
+            Ok(found) if found.data.as_ref().is_some_and(|data| !data.is_empty()) => return agent,
+            found => min_index = found.ok().map(|found| found.index),
+        }
+    }
+}
+
+fn select(selection: &Selection, min_index: Option<u64>) -> Select {
+    Select {
+        selection: selection.clone(),
+        consistency: Consistency::Default,
+        min_index,
+        wait: Duration::from_mins(1),
+        known_index: None,
+    }
+}
+
+/// Registers the service `web` with a check on the node `a`.
+fn web(port: u16, tag: &str, status: Health) -> Command {
+    let web = Service {
+        port,
+        tags: vec![tag.to_owned()],
+        ..service("web", "web").unwrap()
+    };
+    on_node("a", Some(web), vec![check("c", "web", status)])
+}
+
+#[tokio::test]
+async fn blocking_reads_wake_only_for_data_that_they_show() {
+    let agent = server().await;
+    let (node, source, caller) = (agent.node(), agent.source(), Caller::default());
+    let filter = |text: &str| Criteria {
+        filter: text.to_owned(),
+        ..Criteria::default()
+    };
+    let only_web = || filter("ServiceName == web");
+    let (failing, moved) = (
+        web(80, "v1", Health::Warning),
+        web(81, "v1", Health::Passing),
+    );
+    let tagged = web(80, "v2", Health::Passing);
+    let other = on_node("b", service("db", "db"), Vec::new());
+    let checks = || query::checks(ChecksOf::State(None)).with(only_web());
+    let own_session = query::sessions(SessionsOf::Id(SessionId::new(1))).into_selection();
+    let (new_session, awaited) = (session(2, "a", &[], false), session(1, "a", &[], false));
+    for (selection, invisible, visible) in [
+        (
+            query::service_tags().with(only_web()).into_selection(),
+            &moved,
+            &tagged,
+        ),
+        (
+            query::service_tags().with(only_web()).into_selection(),
+            &other,
+            &tagged,
+        ),
+        (
+            query::registrations("web".into()).into_selection(),
+            &failing,
+            &moved,
+        ),
+        (
+            query::node_services("a".into()).into_selection(),
+            &failing,
+            &moved,
+        ),
+        (checks().into_selection(), &moved, &failing),
+        (own_session, &new_session, &awaited),
+    ] {
+        node.apply(web(80, "v1", Health::Passing)).await.unwrap();
+        let index = source
+            .select(&caller, select(&selection, None))
+            .await
+            .unwrap()
+            .index;
+        let mut waiting = source.select(&caller, select(&selection, Some(index)));
+        assert!(poll!(&mut waiting).is_pending(), "{selection:?}");
+        node.apply(invisible.clone()).await.unwrap();
+        assert!(
+            poll!(&mut waiting).is_pending(),
+            "{selection:?} after {invisible:?}"
+        );
+        node.apply(visible.clone()).await.unwrap();
+        assert!(waiting.await.unwrap().data.is_some(), "{selection:?}");
+    }
+    agent.stop().await;
+}
+
+#[tokio::test]
+async fn equal_blocking_reads_of_different_callers_share_one_computation() {
+    let agent = server().await;
+    let (node, source) = (agent.node(), agent.source());
+    for n in 0..300 {
+        node.apply(set(&format!("k/{n}"), "v", None)).await.unwrap();
+    }
+    let (tree, callers) = (
+        query::tree("k/".into()).into_selection(),
+        ["a", "b"].map(Caller::with_token),
+    );
+    let index = source
+        .select(&callers[0], select(&tree, None))
+        .await
+        .unwrap()
+        .index;
+    let [one, other] = callers
+        .each_ref()
+        .map(|caller| source.select(caller, select(&tree, Some(index))));
+    let (one, other, _) = tokio::join!(one, other, node.apply(set("k/new", "v", None)));
+    assert!(Arc::ptr_eq(
+        &one.unwrap().data.unwrap(),
+        &other.unwrap().data.unwrap()
+    ));
+    agent.stop().await;
+}
+
+#[tokio::test]
+async fn lock_delay_holds_while_the_end_of_the_session_is_being_committed() {
+    let agent = server().await;
+    let node = agent.node();
+    node.apply(on_node("a", None, Vec::new())).await.unwrap();
+    for id in 1..=3 {
+        node.apply(session(id, "a", &[], false)).await.unwrap();
+    }
+    assert_eq!(node.apply(lock("held", 1, false)).await, Ok(Applied::Done));
+    let end = |id| node.apply(Command::EndSession(SessionId::new(id)));
+    let (_, taken) = tokio::join!(biased; end(1), node.apply(lock("held", 2, false)));
+    assert_eq!(taken, Ok(Applied::Mismatch));
+    // Here the holder's own attempt is still being committed too.
+    let attempt = |id| node.apply(lock("free", id, false));
+    let (first, _, second) = tokio::join!(biased; attempt(3), end(3), attempt(2));
+    assert_eq!((first, second), (Ok(Applied::Done), Ok(Applied::Mismatch)));
+    agent.stop().await;
+}
+
+#[tokio::test]
+async fn transaction_with_oversized_results_is_refused_before_it_writes() {
+    let agent = server().await;
+    let node = agent.node();
+    node.apply(set("k/large", &"x".repeat(1 << 20), None))
+        .await
+        .unwrap();
+    let mut ops = vec![key_op(KvVerb::GetTree, "k/"); 127];
+    ops.push(key_op(KvVerb::Set, "last"));
+    let refused = Applied::Refused(RESULTS_TOO_LARGE.to_owned());
+    assert_eq!(node.apply(Command::Txn(ops)).await, Ok(refused));
+    let read = crate::http::Read {
+        query: Query::KvGet { key: "last".into() },
+        consistency: Consistency::Default,
+        min_index: None,
+        wait: Duration::ZERO,
+    };
+    assert_eq!(node.read(read).await.unwrap().answer, Answer::Entry(None));
+    agent.stop().await;
+}

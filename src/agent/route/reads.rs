@@ -1,0 +1,286 @@
+//! Answers reads from this server's own state.
+//!
+//! Equal reads share one computation. A blocking read returns when its result has changed, and
+//! leaves this server when the server has lost its quorum.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::future::select_all;
+use tokio::time::{Instant, sleep, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use crate::agent::common::millis;
+use crate::agent::protocol::{Payload, Response};
+use crate::api::{
+    INLINE_BYTES_MAX, ROW_BYTES, Reading, Select, Selected, Selection, Slot, Slots, Workers,
+};
+use crate::host::lock;
+use crate::http::{Consistency, Found, NodeError, Read};
+use crate::raft::{Freshness, Raft, ReadError, ServerState};
+use crate::state::State;
+
+/// A read of up to this many rows runs on the caller's task.
+const INLINE_ROWS_MAX: usize = INLINE_BYTES_MAX / ROW_BYTES;
+
+/// How long a stale blocking read may stay at a server without a quorum. Without it, such reads
+/// would move from server to server in a busy loop while there is no leader anywhere.
+const STALE_STAY: Duration = Duration::from_secs(2);
+
+/// How many bytes of looked-up services are kept although no read waits for them.
+const LOOKUP_BYTES_MAX: usize = 8 << 20;
+
+/// The response that ends a request early.
+pub(super) type Rejection = Box<Response>;
+
+/// A result and its index.
+type Versioned = (u64, Arc<Selected>);
+
+/// The reads of one server.
+#[derive(Debug)]
+pub(super) struct Reads {
+    raft: Raft,
+    workers: Workers,
+    stopping: CancellationToken,
+    slots: Slots,
+    /// Keeps the results for recently looked-up services, and counts their bytes. The same services
+    /// are asked for again and again, and rarely change.
+    lookups: Mutex<(Vec<Arc<Slot>>, usize)>,
+}
+
+impl Reads {
+    pub(super) fn new(raft: Raft, workers: Workers, stopping: CancellationToken) -> Self {
+        Self {
+            raft,
+            workers,
+            stopping,
+            slots: Slots::default(),
+            lookups: Mutex::default(),
+        }
+    }
+
+    /// Answers a read that the server filters.
+    pub(super) async fn select(&self, select: &Select) -> Result<Response, Rejection> {
+        self.admit(select.consistency).await?;
+        let (index, data) = if let Some(min) = select.min_index {
+            let changed = self.next(select, min);
+            Box::pin(self.block(select.consistency, changed)).await?
+        } else {
+            let (index, data) = self.current(&select.selection).await.map_err(failed)?;
+            (
+                index,
+                Some(data).filter(|_| select.known_index != Some(index)),
+            )
+        };
+        let payload = data.map_or(Payload::Known, Payload::Local);
+        Ok(Response::Selected(self.reading(index, payload)))
+    }
+
+    /// Answers a plain read. It wakes at every change of its index.
+    pub(super) async fn read(&self, read: &Read) -> Result<Response, Rejection> {
+        self.admit(read.consistency).await?;
+        if let Some(min) = read.min_index {
+            let (watch, deadline) = (self.raft.watch(&read.query), Instant::now() + read.wait);
+            let changed = async {
+                while self.raft.shared_state().index_of(&read.query) <= min
+                    && timeout_at(deadline, watch.changed()).await.is_ok()
+                {}
+                Ok(())
+            };
+            self.block(read.consistency, changed).await?;
+        }
+        let (state, query) = (self.raft.shared_state(), read.query.clone());
+        let bytes = ROW_BYTES * state.rows_read(&query, Workers::ROWS_MAX);
+        let found = self.workers.run(bytes, move || Ok(state.query(&query)));
+        let (index, answer) = found.await.map_err(failed)?;
+        let reading = self.reading(index, ());
+        Ok(Response::Found(Found {
+            answer,
+            index,
+            known_leader: reading.known_leader,
+            last_contact_ms: reading.last_contact_ms,
+        }))
+    }
+
+    /// Checks that this server may answer with this consistency.
+    async fn admit(&self, consistency: Consistency) -> Result<(), Rejection> {
+        match consistency {
+            Consistency::Default => barrier(&self.raft, Freshness::Lease).await?,
+            Consistency::Consistent => barrier(&self.raft, Freshness::Quorum).await?,
+            // A server that has never heard from a leader has no state to serve.
+            Consistency::Stale if self.raft.state_age().is_none() => {
+                return Err(Response::NotLeader.into());
+            }
+            Consistency::Stale => {}
+        }
+        if self.stopping.is_cancelled() {
+            return Err(Response::NotLeader.into());
+        }
+        Ok(())
+    }
+
+    /// Awaits `changed`, unless this server stops or can no longer learn of changes.
+    async fn block<T>(
+        &self,
+        consistency: Consistency,
+        changed: impl Future<Output = Result<T, NodeError>>,
+    ) -> Result<T, Rejection> {
+        let cut_off = async {
+            if consistency == Consistency::Stale {
+                sleep(STALE_STAY).await;
+            }
+            self.raft.lost_quorum().await;
+        };
+        let changed = tokio::select! {
+            biased;
+            changed = changed => changed.map_err(failed)?,
+            () = self.stopping.cancelled() => return Err(Response::NotLeader.into()),
+            () = cut_off => return Err(Response::NotLeader.into()),
+        };
+        // Leadership may have been lost while the read waited.
+        self.admit(consistency).await?;
+        Ok(changed)
+    }
+
+    /// Waits until the result differs from the one at the index `min`. Returns no result if it is
+    /// still the same after `select.wait`.
+    async fn next(
+        &self,
+        select: &Select,
+        min: u64,
+    ) -> Result<(u64, Option<Arc<Selected>>), NodeError> {
+        let (selection, deadline) = (&select.selection, Instant::now() + select.wait);
+        let slot = self.slots.get(selection);
+        let watches = selection
+            .dependencies()
+            .map(|query| self.raft.watch(&query));
+        let watches: Vec<_> = watches.collect();
+        let (mut seen, mut is_over) = (None, false);
+        loop {
+            let (index, data) = self.shared(&slot, selection).await?;
+            // An index covers more than a result shows. For example, a check's output moves the
+            // index of its service, but not the list of the service's addresses.
+            let is_same = seen.is_some_and(|seen| Arc::ptr_eq(&seen, &data));
+            if index > min && (!is_same || selection.wakes_at_every_write()) {
+                return Ok((index, Some(data)));
+            }
+            if is_over {
+                return Ok((index, None));
+            }
+            seen = Some(data);
+            let changed = select_all(watches.iter().map(|watch| Box::pin(watch.changed())));
+            is_over = timeout_at(deadline, changed).await.is_err();
+        }
+    }
+
+    /// The current result.
+    async fn current(&self, selection: &Selection) -> Result<Versioned, NodeError> {
+        if selection.is_single() {
+            let state = self.raft.shared_state();
+            if selection.rows(&state, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
+                return Ok((selection.index(&state), selection.run(&state)?));
+            }
+        }
+        let slot = self.slots.get(selection);
+        let is_first_lookup = selection.is_lookup() && slot.latest().is_none();
+        let (index, data) = self.shared(&slot, selection).await?;
+        // Keep only services that exist. Otherwise, made-up names would displace them.
+        if is_first_lookup && !data.is_empty() {
+            let (kept, bytes) = &mut *lock(&self.lookups);
+            if *bytes > LOOKUP_BYTES_MAX {
+                (*kept, *bytes) = Default::default();
+            }
+            *bytes += data.size() + ROW_BYTES;
+            kept.push(slot);
+        }
+        Ok((index, data))
+    }
+
+    /// The current result, computed once for all holders of `slot`.
+    async fn shared(
+        &self,
+        slot: &Arc<Slot>,
+        selection: &Selection,
+    ) -> Result<Versioned, NodeError> {
+        let state = self.raft.shared_state();
+        if !selection.is_prefix()
+            && selection.is_versioned()
+            && let Some(latest) = slot
+                .latest()
+                .filter(|(at, _)| *at == selection.index(&state))
+        {
+            return Ok(latest);
+        }
+        if selection.rows(&state, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
+            return refresh(slot, selection, &state);
+        }
+        drop(state);
+        let compute = || {
+            let (raft, workers) = (self.raft.clone(), self.workers.clone());
+            let (slot, selection) = (Arc::clone(slot), selection.clone());
+            let reading = self.reading(0, ());
+            async move {
+                let bytes = selection.rows(&raft.shared_state(), Workers::ROWS_MAX);
+                let bytes = bytes.saturating_mul(ROW_BYTES);
+                let work = move || refresh(&slot, &selection, &raft.shared_state());
+                let (index, data) = workers.run(bytes, work).await?;
+                Ok(Reading {
+                    index,
+                    ..reading.with(Some(data))
+                })
+            }
+        };
+        let computed = slot.batch(compute).outcome().await?;
+        Ok((computed.index, computed.data.ok_or(NodeError::NoLeader)?))
+    }
+
+    fn reading<D>(&self, index: u64, data: D) -> Reading<D> {
+        let contact = self.raft.contact();
+        let age = contact.age.or_else(|| self.raft.state_age());
+        Reading {
+            data,
+            index,
+            known_leader: contact.leader.is_some(),
+            last_contact_ms: millis(age.unwrap_or_default()),
+        }
+    }
+}
+
+/// Brings the slot up to date. A result that shows the same as before stays the same object, so that
+/// waiting reads compare only pointers, and its encodings remain.
+fn refresh(slot: &Slot, selection: &Selection, state: &State) -> Result<Versioned, NodeError> {
+    let (index, is_versioned) = (selection.index(state), selection.is_versioned());
+    let data = match slot.latest() {
+        Some((at, old)) if at == index && is_versioned => old,
+        latest => {
+            let new = selection.run(state)?;
+            latest
+                .map(|(_, old)| old)
+                .filter(|old| old.equals(&new))
+                .unwrap_or(new)
+        }
+    };
+    let recorded = slot.record(index, Arc::clone(&data));
+    Ok((index, if is_versioned { recorded } else { data }))
+}
+
+/// Waits until the state has every write that was acknowledged before this call.
+pub(super) async fn barrier(raft: &Raft, freshness: Freshness) -> Result<(), Rejection> {
+    // Fast path for followers: raft would return the same error, but only after a round trip to its
+    // task.
+    if raft.contact().state == ServerState::Follower {
+        return Err(Response::NotLeader.into());
+    }
+    raft.read_barrier(freshness)
+        .await
+        .map_err(|error| match error {
+            ReadError::NotLeader { .. } => Response::NotLeader.into(),
+            // Return a retryable error: quorum may be restored or a new leader elected shortly.
+            ReadError::NoQuorum => failed(NodeError::NoLeader),
+            error @ ReadError::Stopped { .. } => failed(NodeError::Failed(error.to_string())),
+        })
+}
+
+pub(super) fn failed(error: NodeError) -> Rejection {
+    Response::Failed(error).into()
+}

@@ -1,0 +1,108 @@
+//! Brings the result of a read from a server to the agent that asked.
+//!
+//! A large result stays at the server, and the agent fetches it in chunks over a second connection.
+//! So it can have any size, and no small response waits behind it.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::Router;
+use crate::agent::protocol::Payload;
+use crate::agent::protocol::call::{self, CallError};
+use crate::api::{Caller, INLINE_BYTES_MAX, NodeError, Outcome, Select, Selected};
+use crate::host::lock;
+
+/// The size of a chunk. At 3 Mbit/s it still arrives within `rpc_hold_timeout`.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// A result is dropped if no chunk of it is requested for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+
+type Stored = HashMap<u64, (Bytes, AbortOnDropHandle<()>)>;
+
+/// The large results that agents are fetching from this server, each with the timer that drops it.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Transfers(Arc<Mutex<Stored>>);
+
+impl Transfers {
+    /// Wraps an encoded result. `own` is this server's address.
+    pub(super) fn offer(&self, bytes: Bytes, own: impl FnOnce() -> Option<SocketAddr>) -> Payload {
+        let Some(at) = (bytes.len() > INLINE_BYTES_MAX).then(own).flatten() else {
+            return Payload::Inline(bytes);
+        };
+        let (id, len) = (rand::random(), bytes.len());
+        self.store(id, bytes);
+        Payload::Stored { at, id, len }
+    }
+
+    /// The bytes from `offset` on; `None` if there is no such result. The last chunk drops it.
+    pub(super) fn chunk(&self, id: u64, offset: usize) -> Option<Bytes> {
+        let (bytes, _timer) = lock(&self.0).remove(&id)?;
+        let end = offset.saturating_add(CHUNK_BYTES).min(bytes.len());
+        let chunk = (offset < end).then(|| bytes.slice(offset..end));
+        if end < bytes.len() {
+            self.store(id, bytes);
+        }
+        chunk
+    }
+
+    fn store(&self, id: u64, bytes: Bytes) {
+        let stored = Arc::downgrade(&self.0);
+        let timer = tokio::spawn(async move {
+            tokio::time::sleep(IDLE_TIMEOUT).await;
+            drop(
+                stored
+                    .upgrade()
+                    .and_then(|stored| lock(&stored).remove(&id)),
+            );
+        });
+        lock(&self.0).insert(id, (bytes, AbortOnDropHandle::new(timer)));
+    }
+}
+
+impl Router {
+    /// Routes a read, and fetches its result.
+    pub(crate) async fn select(&self, caller: &Caller, select: Select) -> Outcome {
+        let reading = self.ask_for(caller.clone(), call::select(select)).await?;
+        let shown = reading.with(());
+        Ok(shown.with(match reading.data {
+            Payload::Known => None,
+            Payload::Local(data) => Some(data),
+            Payload::Inline(bytes) => Some(Selected::from_wire(&bytes)?),
+            Payload::Stored { at, id, len } => Some(Box::pin(self.fetch(at, id, len)).await?),
+        }))
+    }
+
+    async fn fetch(&self, at: SocketAddr, id: u64, len: usize) -> Result<Arc<Selected>, NodeError> {
+        let _held = self.workers.reserve(len)?;
+        let (mut bytes, mut is_reachable) = (Vec::new(), true);
+        while bytes.len() < len {
+            let next = call::chunk(id, bytes.len());
+            let chunk = if is_reachable {
+                match next.send(&self.bulk, at, self.hold).await {
+                    Ok(chunk) => chunk,
+                    Err(CallError::Failed(error)) => return Err(error),
+                    // This agent may reach the leader only through another server.
+                    Err(CallError::Rpc(_) | CallError::Wire(_)) => {
+                        is_reachable = false;
+                        continue;
+                    }
+                }
+            } else {
+                self.ask(next).await?
+            };
+            if chunk.is_empty() {
+                return Err(NodeError::Failed(format!("{at} sent an incomplete result")));
+            }
+            bytes.extend_from_slice(&chunk);
+        }
+        self.workers
+            .run(len, move || Selected::from_wire(&bytes))
+            .await
+    }
+}

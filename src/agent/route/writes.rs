@@ -1,0 +1,118 @@
+//! Decides at the leader whether a command may enter the raft log, and writes it.
+
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
+use tokio::sync::{Mutex, MutexGuard};
+
+use super::reads::{Rejection, barrier, failed};
+use crate::agent::protocol::{Response, upgrade};
+use crate::api::{NodeError, ROW_BYTES, Workers};
+use crate::gossip::Gossip;
+use crate::raft::{Freshness, Raft, WriteError};
+use crate::state::{Applied, Command, KvVerb, RESULTS_TOO_LARGE, TxnOp};
+
+/// The writes of one server.
+#[derive(Debug)]
+pub(super) struct Writes {
+    raft: Raft,
+    gossip: Gossip,
+    workers: Workers,
+    /// Lets one attempt to lock a key be in the log at a time. Indexed by a hash of the key.
+    turns: [Mutex<()>; 256],
+}
+
+impl Writes {
+    pub(super) fn new(raft: Raft, gossip: Gossip, workers: Workers) -> Self {
+        Self {
+            raft,
+            gossip,
+            workers,
+            turns: std::array::from_fn(|_| Mutex::default()),
+        }
+    }
+
+    /// Writes a command, and responds when it is applied.
+    pub(super) async fn write(&self, command: Command) -> Response {
+        let _turns = if upgrade::is_universal(&command) {
+            Vec::new()
+        } else {
+            match Box::pin(self.admit(&command)).await {
+                Ok(turns) => turns,
+                Err(response) => return *response,
+            }
+        };
+        match self.raft.write(command).await {
+            // The keys grew after the dry run.
+            Ok(Applied::Refused(text)) if text == RESULTS_TOO_LARGE => Response::Failed(
+                NodeError::Failed(format!("the transaction was applied, but {text}")),
+            ),
+            Ok(applied) => Response::Written(applied),
+            Err(WriteError::NotLeader { .. }) => Response::NotLeader,
+            Err(error) => Response::Failed(NodeError::Failed(error.to_string())),
+        }
+    }
+
+    /// Rejects a command that some server is too old for, whose results are too large, or that would
+    /// take a lock during its lock delay. The returned guards must be held until it is applied.
+    ///
+    /// A lock delay starts when the end of the holder's session is applied, and that entry may be in
+    /// the log already. So an attempt enters the log only if it would succeed in the applied state,
+    /// and no other attempt on the key is on its way. Then no holder can precede it.
+    async fn admit(&self, command: &Command) -> Result<Vec<MutexGuard<'_, ()>>, Rejection> {
+        let status = self.raft.status();
+        if !status.is_leader() {
+            return Err(Response::NotLeader.into());
+        }
+        upgrade::check(command, &self.gossip.members(), &status.peers).map_err(failed)?;
+        let (mut turns, locks) = (Vec::new(), command.locks());
+        if locks.is_empty() && !returns_values(command) {
+            return Ok(turns);
+        }
+        barrier(&self.raft, Freshness::Lease).await?;
+        let hash = |key| {
+            BuildHasherDefault::<DefaultHasher>::default()
+                .hash_one(key)
+                .to_le_bytes()[0]
+        };
+        // Sorted, so that two transactions cannot wait for each other.
+        let hashes: BTreeSet<u8> = locks.iter().map(|(_, key)| hash(key)).collect();
+        for turn in hashes
+            .into_iter()
+            .filter_map(|at| self.turns.get(usize::from(at)))
+        {
+            turns.push(turn.lock().await);
+        }
+        // Take the state before looking at the delays, which are recorded before it is published.
+        let (state, copy) = (self.raft.shared_state(), command.clone());
+        if let Some(refused) = command.refusal_by_lock_delay(|key| self.raft.is_lock_delayed(key)) {
+            return Err(Response::Written(refused).into());
+        }
+        let bytes = ROW_BYTES * state.rows_written(command, Workers::ROWS_MAX);
+        let failure = self.workers.run(bytes, move || {
+            Ok(match state.dry_run(&copy) {
+                Applied::Done => None,
+                Applied::Txn(done) if done.errors.is_empty() => None,
+                failure => Some(failure),
+            })
+        });
+        match failure.await.map_err(failed)? {
+            Some(failure) => Err(Response::Written(failure).into()),
+            None => Ok(turns),
+        }
+    }
+}
+
+/// Whether the results of a command can be much larger than the command.
+fn returns_values(command: &Command) -> bool {
+    let is_get = |op: &TxnOp| {
+        matches!(
+            op,
+            TxnOp::Kv {
+                verb: KvVerb::Get | KvVerb::GetOrEmpty | KvVerb::GetTree,
+                ..
+            }
+        )
+    };
+    matches!(command, Command::Txn(ops) if ops.iter().any(is_get))
+}

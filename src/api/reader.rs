@@ -1,0 +1,123 @@
+//! The handle through which handlers read the cluster's state.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::cache::Cache;
+use super::query::{Pick, Typed};
+use super::selection::Data;
+use super::source::mismatch;
+use super::upstream::Upstream;
+use super::{Caller, Consistency, NodeError, Reading, Slots, Source, Workers};
+
+/// How to read.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Options {
+    pub(crate) consistency: Consistency,
+    /// How old a stale or cached result may be. An older one is replaced by a read at the leader.
+    pub(crate) max_stale: Option<Duration>,
+    /// If set, the read blocks until the result differs from the one at this index.
+    pub(crate) min_index: Option<u64>,
+    /// The timeout of a blocking read.
+    pub(crate) wait: Duration,
+    /// Whether the agent's cache may answer.
+    pub(crate) is_cached: bool,
+}
+
+/// Reads the cluster's state on behalf of one caller.
+#[derive(Clone)]
+pub(crate) struct Reader {
+    caller: Caller,
+    source: Arc<dyn Source>,
+    slots: Slots,
+    cache: Arc<Cache>,
+}
+
+impl Reader {
+    /// The reader for the anonymous caller.
+    pub(crate) fn new(source: Arc<dyn Source>) -> Self {
+        Self {
+            caller: Caller::default(),
+            source,
+            slots: Slots::default(),
+            cache: Arc::default(),
+        }
+    }
+
+    /// The reader of the same agent for another caller.
+    pub(crate) fn for_caller(&self, caller: Caller) -> Self {
+        Self {
+            caller,
+            ..self.clone()
+        }
+    }
+
+    /// The threads for large work.
+    pub(crate) fn workers(&self) -> &Workers {
+        self.source.workers()
+    }
+
+    /// Performs a read.
+    pub(crate) fn read<T>(
+        &self,
+        query: Typed<T>,
+        options: Options,
+    ) -> impl Future<Output = Result<Response<T>, NodeError>> {
+        let upstream = Upstream {
+            source: Arc::clone(&self.source),
+            slots: self.slots.clone(),
+            caller: self.caller.clone(),
+            selection: query.selection,
+            consistency: options.consistency,
+        };
+        let pick = query.pick;
+        async move {
+            let (reading, cache_age) = if options.is_cached {
+                Box::pin(self.cache.read(&upstream, options)).await?
+            } else if let Some(index) = options.min_index {
+                let next = upstream.next(index, options.wait, options.max_stale);
+                (Box::pin(next).await?, None)
+            } else {
+                (upstream.current(options.max_stale).await?, None)
+            };
+            Ok(Response {
+                reading,
+                cache_age,
+                pick,
+            })
+        }
+    }
+}
+
+/// The result of a [`Typed<T>`].
+pub(crate) struct Response<T> {
+    pub(crate) reading: Reading,
+    /// On a cache hit, how long the result may have been out of date.
+    pub(crate) cache_age: Option<Duration>,
+    pick: Pick<T>,
+}
+
+impl<T: 'static> Response<T> {
+    /// The result.
+    ///
+    /// # Errors
+    /// A server sent the result of another query.
+    pub(crate) fn value(&self) -> Result<&T, NodeError> {
+        (self.pick)(&self.reading.data.data).ok_or_else(mismatch)
+    }
+
+    /// Encodes the result once for all callers that pass the same closure and `variant`. So what
+    /// the closure returns may depend on nothing else but the result.
+    pub(crate) async fn encode(
+        &self,
+        workers: &Workers,
+        variant: bool,
+        encode: impl FnOnce(&T) -> Result<Vec<u8>, NodeError> + Send + 'static,
+    ) -> Result<Bytes, NodeError> {
+        let pick = self.pick;
+        let encode = move |data: &Data| encode(pick(data).ok_or_else(mismatch)?);
+        self.reading.data.encode(workers, variant, encode).await
+    }
+}

@@ -1,0 +1,114 @@
+//! The result of a read, shared by all callers together with its encodings.
+
+use std::any::TypeId;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::OnceCell;
+
+use super::selection::Data;
+use super::{INLINE_BYTES_MAX, NodeError, Workers};
+use crate::host::lock;
+use crate::types::encoded_len;
+
+/// How long a large encoding is kept for further callers. The watchers of one change arrive within
+/// this time; afterwards a result that is only watched holds no large buffer.
+const LARGE_LIFETIME: Duration = Duration::from_secs(2);
+
+/// Names an encoding: the type of the function that makes it, and a variant such as `?pretty`.
+type Encoding = (TypeId, bool);
+
+/// The result of a [`Selection`](super::Selection).
+#[derive(Debug)]
+pub(crate) struct Selected {
+    pub(super) data: Data,
+    /// The size of `data` on the wire.
+    size: usize,
+    encodings: Mutex<Vec<(Encoding, Arc<OnceCell<Bytes>>)>>,
+}
+
+impl Selected {
+    pub(super) fn new(data: Data) -> Arc<Self> {
+        Arc::new(Self {
+            size: encoded_len(&data),
+            data,
+            encodings: Mutex::default(),
+        })
+    }
+
+    /// The size on the wire, in bytes.
+    pub(crate) const fn size(&self) -> usize {
+        self.size
+    }
+
+    /// Whether the result is an empty list, or nothing. That takes two tags and a zero.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.size <= 3
+    }
+
+    /// Whether both results show the same.
+    pub(crate) fn equals(&self, other: &Self) -> bool {
+        self.size == other.size && self.data == other.data
+    }
+
+    /// Decodes the result of [`Self::to_wire`].
+    pub(crate) fn from_wire(bytes: &[u8]) -> Result<Arc<Self>, NodeError> {
+        let data = postcard::from_bytes(bytes);
+        data.map(Self::new).map_err(|error| {
+            NodeError::Failed(format!("cannot decode the result from a server: {error}"))
+        })
+    }
+
+    /// Encodes the result for another agent.
+    pub(crate) async fn to_wire(self: &Arc<Self>, workers: &Workers) -> Result<Bytes, NodeError> {
+        let size = self.size;
+        let encode = move |data: &Data| {
+            let encoded = postcard::to_extend(data, Vec::with_capacity(size));
+            encoded.map_err(|error| NodeError::Failed(format!("cannot encode the result: {error}")))
+        };
+        self.encode(workers, false, encode).await
+    }
+
+    /// Runs `encode` once for all callers that pass the same closure and `variant`. So what the
+    /// closure returns may depend on nothing else but the data.
+    pub(super) async fn encode<F>(
+        self: &Arc<Self>,
+        workers: &Workers,
+        variant: bool,
+        encode: F,
+    ) -> Result<Bytes, NodeError>
+    where
+        F: FnOnce(&Data) -> Result<Vec<u8>, NodeError> + Send + 'static,
+    {
+        if Arc::strong_count(self) == 1 && self.size <= INLINE_BYTES_MAX {
+            return encode(&self.data).map(Bytes::from);
+        }
+        let name = (TypeId::of::<F>(), variant);
+        let make = || {
+            let (own, weak) = (Arc::clone(self), Arc::downgrade(self));
+            Box::pin(async move {
+                let bytes = workers.encode(own.size, move || encode(&own.data)).await?;
+                if self.size > INLINE_BYTES_MAX {
+                    tokio::spawn(async move {
+                        tokio::time::sleep(LARGE_LIFETIME).await;
+                        let Some(own) = weak.upgrade() else { return };
+                        lock(&own.encodings).retain(|(own, _)| *own != name);
+                    });
+                }
+                Ok(bytes)
+            })
+        };
+        self.cell(name).get_or_try_init(make).await.cloned()
+    }
+
+    fn cell(&self, name: Encoding) -> Arc<OnceCell<Bytes>> {
+        let mut encodings = lock(&self.encodings);
+        if let Some((_, cell)) = encodings.iter().find(|(own, _)| *own == name) {
+            return Arc::clone(cell);
+        }
+        let cell = Arc::default();
+        encodings.push((name, Arc::clone(&cell)));
+        cell
+    }
+}

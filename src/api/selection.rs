@@ -1,0 +1,381 @@
+//! What a read asks for, and how a server computes it from the state.
+//!
+//! These types are sent between agents. Add variants only at the end, and never change a field.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::filter::{self, fields};
+use super::{NodeError, Selected};
+use crate::state::{Answer, CatalogNode, CheckEntry, ChecksOf, Instance, Query, State};
+use crate::types::{Coordinate, Health, Service};
+
+/// How many names a reverse lookup returns of each kind. DNS uses the first that is a valid name.
+const OWNERS_MAX: usize = 8;
+
+/// A subject, and the criteria that select and order its items.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Selection {
+    pub(super) subject: Subject,
+    pub(super) criteria: Criteria,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) enum Subject {
+    /// The result of a query.
+    Query(Query),
+    /// The name and the tags of every service.
+    ServiceTags,
+    /// The instances of a service, without checks.
+    Registrations(String),
+    /// A node and its services, without checks.
+    NodeServices(String),
+    /// The nodes and services with an address.
+    Owners(IpAddr),
+    /// The numbers of nodes and instances.
+    Usage,
+}
+
+/// The query parameters that select and order items. A subject ignores those that do not apply.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Criteria {
+    /// A filter expression; empty for none.
+    pub(crate) filter: String,
+    /// An item's node has all of these pairs.
+    pub(crate) node_meta: Vec<(String, String)>,
+    /// An instance has all of these tags, in any case.
+    pub(crate) tags: Vec<String>,
+    /// All checks of an instance pass.
+    pub(crate) is_passing: bool,
+    /// Sorts by the estimated round-trip time from this node.
+    pub(crate) near: Option<String>,
+}
+
+/// The result for each [`Subject`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Data {
+    Answer(Answer),
+    ServiceTags(BTreeMap<String, Vec<String>>),
+    Owners(Owners),
+    Usage(Usage),
+}
+
+/// The first few names of nodes and of services that have an address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Owners {
+    pub(crate) nodes: Vec<String>,
+    pub(crate) services: Vec<String>,
+}
+
+/// The size of the catalog.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Usage {
+    pub(crate) nodes: usize,
+    /// The number of instances by service name and kind.
+    pub(crate) instances: BTreeMap<(String, String), usize>,
+    /// The number of instances with `Connect.Native`.
+    pub(crate) native: usize,
+}
+
+/// The results of the queries that a selection is made from.
+pub(super) struct Inputs {
+    /// The result of [`Selection::query`].
+    pub(super) answer: Answer,
+    /// All nodes, if [`Selection::needs_nodes`].
+    pub(super) nodes: Vec<CatalogNode>,
+    /// All coordinates, if the selection is sorted by distance.
+    pub(super) coordinates: Vec<(String, Coordinate)>,
+}
+
+impl Selection {
+    /// The query whose result holds the items.
+    pub(super) fn query(&self) -> Query {
+        match &self.subject {
+            Subject::Query(query) => query.clone(),
+            Subject::ServiceTags if self.is_unfiltered() => Query::ServiceNames,
+            Subject::ServiceTags | Subject::Owners(_) | Subject::Usage => {
+                Query::Instances { service: None }
+            }
+            Subject::Registrations(name) => Query::Instances {
+                service: Some(name.clone()),
+            },
+            Subject::NodeServices(node) => Query::NodeItems { node: node.clone() },
+        }
+    }
+
+    /// The queries whose indexes cover every change of the result.
+    pub(crate) fn dependencies(&self) -> impl Iterator<Item = Query> + use<> {
+        let (main, has_nodes) = match &self.subject {
+            Subject::ServiceTags => (Query::ServiceNames, !self.is_unfiltered()),
+            Subject::Owners(_) | Subject::Usage => (Query::ServiceNames, true),
+            _ => (self.query(), self.needs_nodes()),
+        };
+        std::iter::once(main).chain(has_nodes.then_some(Query::CatalogNodes))
+    }
+
+    /// The version of the result: it increases whenever the items change, and may also without.
+    pub(crate) fn index(&self, state: &State) -> u64 {
+        let indexes = self.dependencies().map(|query| state.index_of(&query));
+        indexes.max().unwrap_or(1)
+    }
+
+    /// Whether a blocking read returns at every write in its scope, even if the result stays the
+    /// same. Programs watch the names under a prefix to learn that a value has changed.
+    pub(crate) const fn wakes_at_every_write(&self) -> bool {
+        matches!(self.subject, Subject::Query(Query::KvKeys { .. }))
+    }
+
+    /// Whether two results with the same index are equal. Distances change without the index.
+    pub(crate) const fn is_versioned(&self) -> bool {
+        self.criteria.near.is_none()
+    }
+
+    /// Whether [`Self::index`] has to visit every key under a prefix.
+    pub(crate) const fn is_prefix(&self) -> bool {
+        matches!(
+            self.subject,
+            Subject::Query(Query::Tree { .. } | Query::KvKeys { .. })
+        )
+    }
+
+    /// Whether computing the result again costs less than finding callers to share it with.
+    pub(crate) const fn is_single(&self) -> bool {
+        matches!(
+            self.subject,
+            Subject::Query(Query::Key { .. } | Query::Txn(_))
+        )
+    }
+
+    /// Whether this is the plain lookup of one service, which DNS repeats all the time.
+    pub(crate) fn is_lookup(&self) -> bool {
+        let is_service = matches!(
+            self.subject,
+            Subject::Query(Query::Instances { service: Some(_) })
+        );
+        is_service && self.is_unfiltered() && self.is_versioned()
+    }
+
+    /// Estimates the rows that [`Self::run`] visits, counting no further than about `limit`.
+    pub(crate) fn rows(&self, state: &State, limit: usize) -> usize {
+        let mut rows = match &self.subject {
+            Subject::ServiceTags if self.is_unfiltered() => state.rows_of_service_tags(),
+            Subject::Owners(_) => return OWNERS_MAX,
+            Subject::Query(query) => state.rows_read(query, limit),
+            _ => state.rows_read(&self.query(), limit),
+        };
+        if self.needs_nodes() || self.criteria.near.is_some() {
+            rows += state.rows_read(&Query::Nodes, limit);
+        }
+        rows.saturating_mul(filter::cost_factor(&self.criteria.filter))
+    }
+
+    /// Computes the result.
+    ///
+    /// # Errors
+    /// `Invalid`, for a wrong filter.
+    pub(crate) fn run(&self, state: &State) -> Result<Arc<Selected>, NodeError> {
+        let answer = match &self.subject {
+            Subject::ServiceTags if self.is_unfiltered() => {
+                return Ok(Selected::new(Data::ServiceTags(state.service_tags())));
+            }
+            Subject::Owners(address) => {
+                let owners = owners(state.nodes_at(*address), state.services_at(*address));
+                return Ok(Selected::new(owners));
+            }
+            Subject::ServiceTags | Subject::Usage => {
+                Answer::Instances(state.instances_without_checks(None))
+            }
+            Subject::Registrations(name) => {
+                Answer::Instances(state.instances_without_checks(Some(name)))
+            }
+            Subject::Query(query) => state.answer(query),
+            Subject::NodeServices(_) => state.answer(&self.query()),
+        };
+        let nodes = self.needs_nodes().then(|| state.catalog_nodes());
+        let coordinates = self.criteria.near.as_ref().map(|_| state.coordinates(None));
+        self.narrow(Inputs {
+            answer,
+            nodes: nodes.unwrap_or_default(),
+            coordinates: coordinates.unwrap_or_default(),
+        })
+    }
+
+    /// Whether the result needs nodes that [`Self::query`] does not return.
+    pub(super) fn needs_nodes(&self) -> bool {
+        match &self.subject {
+            Subject::Query(Query::Checks(of)) => {
+                !matches!(of, ChecksOf::Node(_)) && !self.criteria.node_meta.is_empty()
+            }
+            subject => matches!(subject, Subject::Owners(_) | Subject::Usage),
+        }
+    }
+
+    const fn is_unfiltered(&self) -> bool {
+        self.criteria.filter.is_empty() && self.criteria.node_meta.is_empty()
+    }
+
+    /// Applies the criteria, and drops what the subject does not show.
+    pub(super) fn narrow(&self, inputs: Inputs) -> Result<Arc<Selected>, NodeError> {
+        let Inputs {
+            mut answer,
+            nodes,
+            coordinates,
+        } = inputs;
+        self.retain(&mut answer, &nodes)?;
+        if let Some(near) = &self.criteria.near {
+            sort_by_distance(&mut answer, near, &coordinates);
+        }
+        Ok(Selected::new(match (&self.subject, answer) {
+            (Subject::ServiceTags, Answer::Services(services)) => {
+                Data::ServiceTags(services.into_iter().map(|it| (it.name, it.tags)).collect())
+            }
+            (Subject::ServiceTags, Answer::Instances(instances)) => service_tags(&instances),
+            (Subject::Usage, Answer::Instances(instances)) => usage(nodes.len(), &instances),
+            (Subject::Owners(address), Answer::Instances(instances)) => {
+                let is_it = |text: &str| text.parse() == Ok(*address);
+                let nodes = nodes
+                    .iter()
+                    .map(|it| &it.info)
+                    .filter(|it| is_it(&it.address));
+                let services = services_of(&instances).filter(|it| is_it(&it.address));
+                owners(
+                    nodes.map(|it| it.name.as_str()),
+                    services.map(|it| &*it.name),
+                )
+            }
+            (_, answer) => Data::Answer(answer),
+        }))
+    }
+
+    fn retain(&self, answer: &mut Answer, nodes: &[CatalogNode]) -> Result<(), NodeError> {
+        let (criteria, text) = (&self.criteria, self.criteria.filter.as_str());
+        let shows_checks = matches!(self.subject, Subject::Query(_));
+        match answer {
+            Answer::CatalogNodes(nodes) => {
+                nodes.retain(|node| criteria.accepts_node(node));
+                filter::retain(nodes, text, fields::node)?;
+            }
+            Answer::Instances(instances) if shows_checks => {
+                instances.retain(|instance| criteria.accepts(instance));
+                filter::retain(instances, text, fields::health_instance)?;
+            }
+            Answer::Instances(instances) => {
+                instances.retain(|instance| criteria.accepts(instance));
+                filter::retain(instances, text, fields::catalog_instance)?;
+            }
+            Answer::NodeItems(None) => filter::retain(&mut Vec::new(), text, fields::service)?,
+            Answer::NodeItems(Some(items)) => {
+                items.checks.retain(|_| shows_checks);
+                filter::retain(&mut items.services, text, fields::service)?;
+            }
+            Answer::Checks(checks) => {
+                if self.needs_nodes() {
+                    let nodes = nodes.iter().filter(|node| criteria.accepts_node(node));
+                    let names: BTreeSet<&str> = nodes.map(|it| it.info.name.as_str()).collect();
+                    checks.retain(|check| names.contains(check.node.as_str()));
+                }
+                filter::retain(checks, text, fields::check)?;
+                keep_names_and_tags(checks);
+            }
+            Answer::Sessions(sessions) => filter::retain(sessions, text, fields::session)?,
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+impl Criteria {
+    fn accepts_node(&self, node: &CatalogNode) -> bool {
+        let mut wanted = self.node_meta.iter();
+        wanted.all(|(name, value)| node.info.meta.get(name) == Some(value))
+    }
+
+    fn accepts(&self, instance: &Instance) -> bool {
+        let own = &instance.service.service.tags;
+        let has = |tag: &String| own.iter().any(|own| own.eq_ignore_ascii_case(tag));
+        self.tags.iter().all(has)
+            && self.accepts_node(&instance.node)
+            && (!self.is_passing || instance.health() == Health::Passing)
+    }
+}
+
+/// Reduces each check's service to what a list of checks shows of it. So a new port is no change.
+fn keep_names_and_tags(checks: &mut [CheckEntry]) {
+    let mut last: HashMap<String, Arc<Service>> = HashMap::new();
+    for service in checks.iter_mut().filter_map(|check| check.service.as_mut()) {
+        if let Some(same) = last.get(&service.name).filter(|it| it.tags == service.tags) {
+            *service = Arc::clone(same);
+            continue;
+        }
+        *service = Arc::new(Service {
+            name: service.name.clone(),
+            tags: service.tags.clone(),
+            ..Service::default()
+        });
+        last.insert(service.name.clone(), Arc::clone(service));
+    }
+}
+
+fn services_of(instances: &[Instance]) -> impl Iterator<Item = &Service> {
+    instances.iter().map(|instance| &*instance.service.service)
+}
+
+fn service_tags(instances: &[Instance]) -> Data {
+    let mut tags: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
+    for service in services_of(instances) {
+        tags.entry(&service.name).or_default().extend(&service.tags);
+    }
+    let owned = |(name, tags): (&str, BTreeSet<&String>)| {
+        (name.to_owned(), tags.into_iter().cloned().collect())
+    };
+    Data::ServiceTags(tags.into_iter().map(owned).collect())
+}
+
+fn owners<'a>(
+    nodes: impl Iterator<Item = &'a str>,
+    services: impl Iterator<Item = &'a str>,
+) -> Data {
+    Data::Owners(Owners {
+        nodes: nodes.take(OWNERS_MAX).map(str::to_owned).collect(),
+        services: services.take(OWNERS_MAX).map(str::to_owned).collect(),
+    })
+}
+
+fn usage(nodes: usize, instances: &[Instance]) -> Data {
+    let mut usage = Usage {
+        nodes,
+        ..Usage::default()
+    };
+    for service in services_of(instances) {
+        let key = (service.name.clone(), service.kind.clone());
+        *usage.instances.entry(key).or_default() += 1;
+        let is_native = |connect: serde_json::Value| connect.get("Native") == Some(&true.into());
+        usage.native += usize::from(serde_json::from_str(&service.connect).is_ok_and(is_native));
+    }
+    Data::Usage(usage)
+}
+
+/// Sorts items by their estimated round-trip time from the node `near`. Items whose node has no
+/// network coordinate come last, in their original order. Does nothing if `near` has no coordinate.
+fn sort_by_distance(answer: &mut Answer, near: &str, coordinates: &[(String, Coordinate)]) {
+    let known = coordinates
+        .iter()
+        .map(|(name, it)| (name.to_ascii_lowercase(), it));
+    let known: HashMap<_, _> = known.collect();
+    let find = |node: &str| known.get(&node.to_ascii_lowercase());
+    let Some(from) = find(near) else { return };
+    let key = |node: &str| {
+        let distance = find(node).and_then(|to| from.distance(to));
+        (distance.is_none(), distance)
+    };
+    match answer {
+        Answer::CatalogNodes(all) => all.sort_by_cached_key(|it| key(it.info.name.as_str())),
+        Answer::Instances(all) => all.sort_by_cached_key(|it| key(it.node.info.name.as_str())),
+        Answer::Checks(all) => all.sort_by_cached_key(|it| key(&it.node)),
+        Answer::Sessions(all) => all.sort_by_cached_key(|it| key(&it.session.node)),
+        _ => {}
+    }
+}

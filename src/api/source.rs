@@ -1,0 +1,141 @@
+//! Where reads go: the agent's way to a server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+
+use super::node::{Found, Node, Read};
+use super::selection::Inputs;
+use super::{Caller, Consistency, NodeError, Selected, Selection, Workers};
+use crate::state::{Answer, Query};
+use crate::types::encoded_len;
+
+/// A read, as a server gets it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Select {
+    pub(crate) selection: Selection,
+    pub(crate) consistency: Consistency,
+    /// If set, the read blocks until the result differs from the one at this index.
+    pub(crate) min_index: Option<u64>,
+    /// The timeout of a blocking read.
+    pub(crate) wait: Duration,
+    /// The index of a result that the sender already has.
+    pub(crate) known_index: Option<u64>,
+}
+
+/// A result with its index and staleness.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Reading<D = Arc<Selected>> {
+    pub(crate) data: D,
+    /// The raft index of the data; never below 1.
+    pub(crate) index: u64,
+    /// Whether the responding server knows a leader.
+    pub(crate) known_leader: bool,
+    /// Milliseconds since the responding server's last contact with the quorum.
+    pub(crate) last_contact_ms: u64,
+}
+
+impl<D> Reading<D> {
+    /// The same index and staleness with other data.
+    pub(crate) const fn with<T>(&self, data: T) -> Reading<T> {
+        Reading {
+            data,
+            index: self.index,
+            known_leader: self.known_leader,
+            last_contact_ms: self.last_contact_ms,
+        }
+    }
+}
+
+/// The response to a [`Select`]. It has no data if the sender knows it already: a blocking read
+/// timed out, or the index is `known_index`.
+pub(crate) type Outcome = Result<Reading<Option<Arc<Selected>>>, NodeError>;
+
+/// Answers reads.
+pub(crate) trait Source: Send + Sync + 'static {
+    /// Performs a read. A blocking read may fail with `NoLeader` as soon as its server cannot go on.
+    fn select<'a>(&'a self, caller: &'a Caller, select: Select) -> BoxFuture<'a, Outcome>;
+
+    /// Whether this agent answers such a read from its own state, so that sharing saves no request.
+    fn is_local(&self, _consistency: Consistency) -> bool {
+        false
+    }
+
+    /// The threads for large work.
+    fn workers(&self) -> &Workers;
+}
+
+/// Makes a source of any implementation of the public trait.
+impl Source for (Arc<dyn Node>, Workers) {
+    fn select<'a>(&'a self, _caller: &'a Caller, select: Select) -> BoxFuture<'a, Outcome> {
+        select_by_queries(select, &self.1, |read| self.0.read(read)).boxed()
+    }
+
+    fn workers(&self) -> &Workers {
+        &self.1
+    }
+}
+
+/// Performs a read with plain queries, and applies its criteria here. This serves servers before
+/// version 0.3, and backends that implement only the public traits.
+pub(crate) async fn select_by_queries<F: Future<Output = Result<Found, NodeError>>>(
+    select: Select,
+    workers: &Workers,
+    read: impl Fn(Read) -> F,
+) -> Outcome {
+    let Select {
+        selection,
+        consistency,
+        min_index,
+        wait,
+        ..
+    } = select;
+    let ask = |query, consistency, min_index| {
+        read(Read {
+            query,
+            consistency,
+            min_index,
+            wait,
+        })
+    };
+    let found = ask(selection.query(), consistency, min_index).await?;
+    let mut reading = Reading {
+        data: None,
+        index: found.index,
+        known_leader: found.known_leader,
+        last_contact_ms: found.last_contact_ms,
+    };
+    if min_index.is_some_and(|min| found.index <= min) {
+        return Ok(reading);
+    }
+    let mut inputs = Inputs {
+        answer: found.answer,
+        nodes: Vec::new(),
+        coordinates: Vec::new(),
+    };
+    if selection.needs_nodes()
+        && let Answer::CatalogNodes(nodes) =
+            ask(Query::CatalogNodes, consistency, None).await?.answer
+    {
+        inputs.nodes = nodes;
+    }
+    // A stale read is enough, because distances are only estimates.
+    let all = Query::Coordinates { node: None };
+    if selection.criteria.near.is_some()
+        && let Answer::Coordinates(all) = ask(all, Consistency::Stale, None).await?.answer
+    {
+        inputs.coordinates = all;
+    }
+    let factor = super::filter::cost_factor(&selection.criteria.filter);
+    let bytes = encoded_len(&inputs.answer).saturating_mul(factor);
+    reading.data = Some(workers.run(bytes, move || selection.narrow(inputs)).await?);
+    Ok(reading)
+}
+
+/// The error for a result of the wrong kind.
+pub(super) fn mismatch() -> NodeError {
+    NodeError::Failed("the result does not match the query".to_owned())
+}

@@ -1,0 +1,109 @@
+//! Selections, computed from the state and from plain queries.
+
+use std::time::Duration;
+
+use super::*;
+use crate::state::tests::{after, check, on_node, service};
+use crate::state::{Answer, ChecksOf, Command, State};
+use crate::types::{Coordinate, Health, Real, Service};
+
+fn catalog() -> Vec<Command> {
+    let at = |node: &str, x: f64| {
+        let coordinate = Coordinate {
+            vec: vec![Real(x)],
+            ..Coordinate::default()
+        };
+        (node.to_owned(), coordinate)
+    };
+    let db = Service {
+        address: "10.0.0.7".to_owned(),
+        tags: vec!["primary".to_owned()],
+        ..service("db", "db").unwrap()
+    };
+    vec![
+        on_node(
+            "here",
+            service("web", "web"),
+            vec![check("c", "web", Health::Critical)],
+        ),
+        on_node("far", service("web", "web"), Vec::new()),
+        on_node("new", Some(db), Vec::new()),
+        on_node("close", service("web", "web"), Vec::new()),
+        Command::SetCoordinates(vec![at("here", 0.0), at("far", 0.9), at("close", 0.1)]),
+    ]
+}
+
+#[tokio::test]
+async fn older_servers_give_the_same_results_through_plain_queries() {
+    let state = &after(&catalog());
+    let filter = |text: &str| Criteria {
+        filter: text.to_owned(),
+        ..Criteria::default()
+    };
+    let near = Criteria {
+        near: Some("far".to_owned()),
+        ..Criteria::default()
+    };
+    let in_rack = Criteria {
+        node_meta: vec![("rack".into(), "a".into())],
+        ..Criteria::default()
+    };
+    for selection in [
+        query::service_tags().into_selection(),
+        query::service_tags()
+            .with(filter("primary in ServiceTags"))
+            .into_selection(),
+        query::instances("web".into()).with(near).into_selection(),
+        query::checks(ChecksOf::State(None))
+            .with(in_rack)
+            .into_selection(),
+        query::owners([10, 0, 0, 7].into()).into_selection(),
+        query::owners([10, 0, 0, 9].into()).into_selection(),
+        query::usage().into_selection(),
+    ] {
+        let expected = selection.run(state).unwrap();
+        let select = Select {
+            selection,
+            consistency: Consistency::Default,
+            min_index: None,
+            wait: Duration::ZERO,
+            known_index: None,
+        };
+        let read = async |read: node::Read| {
+            let (index, answer) = state.query(&read.query);
+            Ok(node::Found {
+                answer,
+                index,
+                known_leader: true,
+                last_contact_ms: 0,
+            })
+        };
+        let found = select_by_queries(select, &Workers::default(), read).await;
+        assert_eq!(found.unwrap().data.unwrap().data, expected.data);
+    }
+}
+
+#[test]
+fn near_sorts_by_distance_with_unknown_nodes_last() {
+    let state: State = after(&catalog());
+    let sorted = |near: &str| {
+        let criteria = Criteria {
+            near: Some(near.to_owned()),
+            ..Criteria::default()
+        };
+        let found = query::nodes()
+            .with(criteria)
+            .into_selection()
+            .run(&state)
+            .unwrap();
+        let Data::Answer(Answer::CatalogNodes(nodes)) = &found.data else {
+            panic!("{found:?}")
+        };
+        nodes
+            .iter()
+            .map(|node| node.info.name.to_string())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(sorted("nobody"), ["close", "far", "here", "new"]);
+    assert_eq!(sorted("HERE"), ["here", "close", "far", "new"]);
+}

@@ -1,0 +1,148 @@
+//! Sends one read to the source, sharing requests with equal reads of the same caller.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::sharing::Flight;
+use super::source::mismatch;
+use super::{
+    Caller, Consistency, NodeError, OVERLOADED, Outcome, Reading, Select, Selection, Slot, Slots,
+    Source,
+};
+
+/// The pause after a blocking read has failed, so that a persistent failure is no busy loop.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// One read of one caller, which can be sent any number of times.
+#[derive(Clone)]
+pub(super) struct Upstream {
+    pub(super) source: Arc<dyn Source>,
+    pub(super) slots: Slots,
+    pub(super) caller: Caller,
+    pub(super) selection: Selection,
+    pub(super) consistency: Consistency,
+}
+
+impl Upstream {
+    pub(super) fn slot(&self) -> Arc<Slot> {
+        let key = (&self.caller, &self.selection, self.consistency);
+        self.slots.get(&key)
+    }
+
+    /// Reads the current result. If a stale one is older than `max_stale`, asks the leader instead.
+    pub(super) async fn current(&self, max_stale: Option<Duration>) -> Result<Reading, NodeError> {
+        let reading = self.read().await?;
+        if !self.is_too_old(&reading, max_stale) {
+            return Ok(reading);
+        }
+        let leader = Self {
+            consistency: Consistency::Default,
+            ..self.clone()
+        };
+        Box::pin(async move { leader.read().await }).await
+    }
+
+    fn is_too_old(&self, reading: &Reading, max_stale: Option<Duration>) -> bool {
+        let age = Duration::from_millis(reading.last_contact_ms);
+        self.consistency == Consistency::Stale && max_stale.is_some_and(|max| age > max)
+    }
+
+    async fn read(&self) -> Result<Reading, NodeError> {
+        let reading = if self.selection.is_single() || self.source.is_local(self.consistency) {
+            let select = self.select(None, Duration::ZERO);
+            self.source.select(&self.caller, select).await?
+        } else {
+            let slot = self.slot();
+            let send = || self.clone().send(Arc::clone(&slot), None, Duration::ZERO);
+            slot.batch(send).outcome().await?
+        };
+        let shown = reading.with(());
+        Ok(shown.with(reading.data.ok_or_else(mismatch)?))
+    }
+
+    /// Joins or starts a blocking read. Also returns whether this call started it.
+    pub(super) fn poll(&self, slot: &Arc<Slot>, index: u64, wait: Duration) -> (Arc<Flight>, bool) {
+        slot.poll(index, || {
+            self.clone().send(Arc::clone(slot), Some(index), wait)
+        })
+    }
+
+    /// Returns the result once it differs from the one at `index`, or after `wait`. Keeps waiting
+    /// through elections and overload.
+    pub(super) async fn next(
+        &self,
+        mut index: u64,
+        wait: Duration,
+        max_stale: Option<Duration>,
+    ) -> Result<Reading, NodeError> {
+        let (slot, deadline) = (self.slot(), Instant::now() + wait);
+        loop {
+            let (flight, is_own) = self.poll(&slot, index, wait);
+            match timeout_at(deadline, flight.outcome()).await {
+                Ok(Ok(polled)) => match polled.data.clone().map(|data| polled.with(data)) {
+                    // The request of another caller timed out. The result is still the same.
+                    None if Instant::now() < deadline => index = index.max(polled.index),
+                    // A caller that joined a request may have seen a write that its result lacks.
+                    // So only a stale read can take that result without asking again.
+                    Some(reading)
+                        if (is_own || self.consistency == Consistency::Stale)
+                            && !self.is_too_old(&reading, max_stale) =>
+                    {
+                        return Ok(reading);
+                    }
+                    _ => break,
+                },
+                Ok(Err(error)) if is_temporary(&error) => {
+                    Box::pin(sleep(RETRY_PAUSE)).await;
+                    let current = Box::pin(self.current(max_stale)).await;
+                    let is_final = match &current {
+                        Ok(reading) => reading.index > index,
+                        Err(error) => !is_temporary(error),
+                    };
+                    if is_final || Instant::now() >= deadline {
+                        return current;
+                    }
+                }
+                Ok(Err(error)) => return Err(error),
+                Err(_elapsed) => break,
+            }
+        }
+        Box::pin(self.current(max_stale)).await
+    }
+
+    async fn send(self, slot: Arc<Slot>, min_index: Option<u64>, wait: Duration) -> Outcome {
+        let is_versioned = self.selection.is_versioned();
+        let known = slot
+            .latest()
+            .filter(|_| is_versioned && min_index.is_none());
+        let select = Select {
+            known_index: known.as_ref().map(|(index, _)| *index),
+            ..self.select(min_index, wait)
+        };
+        let mut reading = self.source.select(&self.caller, select).await?;
+        reading.data = match reading.data {
+            Some(data) if is_versioned => Some(slot.record(reading.index, data)),
+            data => data.or_else(|| known.map(|(_, data)| data)),
+        };
+        Ok(reading)
+    }
+
+    fn select(&self, min_index: Option<u64>, wait: Duration) -> Select {
+        Select {
+            selection: self.selection.clone(),
+            consistency: self.consistency,
+            min_index,
+            wait,
+            known_index: None,
+        }
+    }
+}
+
+fn is_temporary(error: &NodeError) -> bool {
+    match error {
+        NodeError::Failed(text) => text.starts_with(OVERLOADED),
+        _ => *error == NodeError::NoLeader,
+    }
+}
