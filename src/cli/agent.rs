@@ -8,7 +8,7 @@ use super::{Failure, World};
 use crate::agent::{Reloader, chain};
 use crate::config::{self, Config, ConfigError, ConfigErrors, LogLevel, Mode};
 use crate::datadir::DataDir;
-use crate::host::raise_descriptor_limit;
+use crate::host::{is_disk_full, raise_descriptor_limit};
 use crate::telemetry::{self, Format, Level, Outputs};
 
 /// Loads and checks the configuration, prints the banner, and runs the agent. Nothing is written to
@@ -16,7 +16,7 @@ use crate::telemetry::{self, Format, Level, Outputs};
 pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, Failure> {
     let loaded =
         config::load_agent(matches, check_query).map_err(|errors| config_failure(&errors))?;
-    let config = loaded.config;
+    let (config, mut warnings) = (loaded.config, loaded.warnings);
     if let Some(dir) = &config.data_dir {
         DataDir::check(dir).map_err(|error| Failure::new(format!("==> {}", chain(&error))))?;
     }
@@ -28,10 +28,11 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
     if !config.log_json {
         banner(&config, world);
     }
-    let log_level = telemetry::init_to(level(config.log_level), format, outputs(&config)?)
+    let outputs = outputs(&config, &mut warnings)?;
+    let log_level = telemetry::init_to(level(config.log_level), format, outputs)
         .map_err(|error| Failure::new(format!("==> {error}")))?;
     raise_descriptor_limit();
-    for warning in loaded.warnings {
+    for warning in warnings {
         warn!(target: "agent", "{warning}");
     }
     let again = matches.clone();
@@ -48,12 +49,15 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
     ended.map_err(|failure| Failure::new(format!("==> Error starting agent: {}", chain(&failure))))
 }
 
-/// Opens the configured log file and syslog output.
-fn outputs(config: &Config) -> Result<Outputs, Failure> {
+/// Opens the configured log file and syslog output. A full disk only causes a warning.
+fn outputs(config: &Config, warnings: &mut Vec<String>) -> Result<Outputs, Failure> {
     let mut outputs = Outputs::default();
     if let Some(path) = &config.log_file {
-        let opened = outputs.with_file(path, config.log_rotation);
-        outputs = opened.map_err(|error| Failure::new(format!("==> {}", chain(&error))))?;
+        match Outputs::default().with_file(path, config.log_rotation) {
+            Ok(with_file) => outputs = with_file,
+            Err(error) if is_disk_full(&error) => warnings.push(chain(&error)),
+            Err(error) => return Err(Failure::new(format!("==> {}", chain(&error)))),
+        }
     }
     if config.enable_syslog {
         outputs = outputs.with_syslog(config.syslog_facility);

@@ -6,6 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use super::DataDirError;
+use crate::host::is_disk_full;
 
 /// Maximum size of a file that this module reads or writes (1 MiB). The limit keeps a stray file
 /// from exhausting memory. Valid files are far smaller, even if they list ten thousand addresses.
@@ -94,10 +95,14 @@ pub(super) fn lock(dir: &Path) -> Result<File, DataDirError> {
         .open(&path)
         .map_err(refused(dir, &path, "open"))?;
     try_lock(&file, dir)?;
-    file.set_len(0)
-        .and_then(|()| writeln!(file, "{}", std::process::id()))
-        .map_err(failed("write", &path))?;
-    Ok(file)
+    let written = file
+        .set_len(0)
+        .and_then(|()| writeln!(file, "{}", std::process::id()));
+    match written {
+        // The process id only improves an error message; the lock holds without it.
+        Err(error) if !is_disk_full(&error) => Err(failed("write", &path)(error)),
+        _ => Ok(file),
+    }
 }
 
 /// Locks an existing directory without writing to it. Returns `None`, and takes no lock, if the

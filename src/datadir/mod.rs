@@ -227,10 +227,19 @@ impl DataDir {
     ///
     /// As [`DataDir::load`] and [`DataDir::store`].
     pub fn generation(&self, now_ms: u64) -> Result<u64, DataDirError> {
-        let last: Option<u64> = self.load(GENERATION)?;
-        let generation = last.map_or(now_ms, |last| now_ms.max(last.saturating_add(1)));
-        self.store(GENERATION, &generation)?;
+        let generation = self.next_generation(now_ms)?;
+        self.store_generation(generation)?;
         Ok(generation)
+    }
+
+    /// Like [`DataDir::generation`], but stores nothing.
+    pub(crate) fn next_generation(&self, now_ms: u64) -> Result<u64, DataDirError> {
+        let last: Option<u64> = self.load(GENERATION)?;
+        Ok(last.map_or(now_ms, |last| now_ms.max(last.saturating_add(1))))
+    }
+
+    pub(crate) fn store_generation(&self, generation: u64) -> Result<(), DataDirError> {
+        self.store(GENERATION, &generation)
     }
 
     /// The ids and addresses of the last known servers; empty at the first start.

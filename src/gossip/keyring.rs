@@ -84,6 +84,15 @@ impl Keyring {
         Ok(self.managed.clone().or(Some(keys)))
     }
 
+    /// Like [`Self::configure`], but leaves the file as it is. The next start derives the same keys
+    /// from the file and the configuration.
+    pub(crate) fn configure_unsaved(&mut self, keys: Option<Keys>) -> Result<Option<Keys>, String> {
+        let file = self.file.take();
+        let keys = self.configure(keys);
+        self.file = file;
+        keys
+    }
+
     /// Handles an edit of the keys in the configuration, by making the same edit to `managed`.
     /// `managed` holds the keys that were set with `quorate keyring`. Discarding those keys during
     /// a key rotation could cut this agent off from its peers.

@@ -101,6 +101,18 @@ pub trait Datagrams: fmt::Debug + Send + Sync {
     ) -> BoxFuture<'a, io::Result<(usize, SocketAddr)>>;
 }
 
+/// Whether an error or one of its causes is a full disk or an exceeded quota.
+pub(crate) fn is_disk_full(error: &(dyn std::error::Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |error| error.source())
+        .filter_map(|error| error.downcast_ref().map(io::Error::kind))
+        .any(|kind| {
+            matches!(
+                kind,
+                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+            )
+        })
+}
+
 /// A stream between two agents.
 pub type Stream = Box<dyn Duplex>;
 

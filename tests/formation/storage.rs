@@ -323,3 +323,39 @@ async fn a_data_directory_removed_under_a_running_server_ends_it_before_it_ackno
         "{line}"
     );
 }
+
+#[tokio::test]
+async fn client_with_full_disk_restarts_and_serves() {
+    const KEY: &str = "-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";
+    const OTHER_KEY: &str = "ZmVkY2JhOTg3NjU0MzIxMA==";
+    let world = World::new();
+    let disk = FaultyDisk::new(&world);
+    let _server = world.agent(1, &["-server", "-bootstrap", KEY]);
+    let join = world.list([1]).remove(0);
+    let mut client = world.agent(2, &[&join, KEY]);
+    client.write("before", "v").await;
+    let service = r#"{"Name": "web"}"#;
+    assert_eq!(
+        client.put("/v1/agent/service/register", service).await.0,
+        200
+    );
+    let install = ["keyring", "-install", OTHER_KEY];
+    let installed = quorate(&install, Some(client.url(""))).await;
+    assert_eq!(installed.code, Some(0), "{installed:?}");
+    client.logged("joined cluster").await;
+    client.kill().await;
+
+    let data = world.path("data-2");
+    let [pid, log] = ["pid", "log"].map(|it| format!("-{it}-file={}/{it}", data.display()));
+    // With another primary key, the agent rewrites its keyring file.
+    let key = format!("-encrypt={OTHER_KEY}");
+    let flags = [&join, &pid, &log, &key].map(String::as_str);
+    for (class, part) in [("write", "data-2"), ("open", "data-2/log")] {
+        disk.fail(class, Errno::Full, part);
+        let mut client = world.agent_on(&disk, 2, &flags);
+        client.logged("No space left on device").await;
+        client.write("during", part).await;
+        assert_eq!(client.get("/v1/agent/service/web").await.0, 200);
+        client.kill().await;
+    }
+}

@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use quorate_providers::Io;
 use tokio::sync::{mpsc, watch};
+use tracing::warn;
 
 use super::{Agent, gossip, server, spawn, write_pid};
 use crate::agent::api::node::AgentNode;
 use crate::agent::api::{dns, http};
-use crate::agent::common::AgentError;
 use crate::agent::common::tasks::Tasks;
+use crate::agent::common::{AgentError, chain};
 use crate::agent::join::Sources;
 use crate::agent::join::lookup::Lookup;
 use crate::agent::membership::cluster_id::Membership;
@@ -30,7 +31,7 @@ use crate::config::{AgentConfig, Config, Mode};
 use crate::datadir::{DataDir, Home};
 use crate::dns::Ports;
 use crate::gossip::Gossip;
-use crate::host::{Host, Storage, why_not_bound};
+use crate::host::{Host, Storage, is_disk_full, why_not_bound};
 use crate::rpc::{Identity, Limits, Pool};
 use crate::services::Services;
 use crate::tls::Tls;
@@ -71,7 +72,7 @@ pub(crate) async fn start(
         Mode::Client => None,
     };
     let gossip = gossip::start(&config, &base, server.as_ref().map(|it| &it.role)).await?;
-    write_pid(&config)?;
+    unless_disk_full(write_pid(&config), config.mode)?;
     let (tasks, panics) = Tasks::new();
     let (end, ends) = mpsc::channel(4);
     let (evidence, seen) = watch::channel(sources.initial_evidence());
@@ -172,13 +173,15 @@ async fn open_base(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Bas
     let dir = open_dir(&*host, config).await?;
     let (node_id, now_ms) = (config.node_id, host.now_ms());
     let derives_id = node_id.is_none() && !config.disable_host_node_id;
-    let rejoins = config.rejoin_after_leave;
+    let (rejoins, mode) = (config.rejoin_after_leave, config.mode);
     let read = dir.work(move |dir| {
         let node_id = match derives_id.then(crate::config::host_node_id).flatten() {
             Some(derived) => dir.stored_node_id(derived)?,
             None => dir.node_id(node_id)?,
         };
-        let generation = dir.generation(now_ms)?;
+        let generation = dir.next_generation(now_ms)?;
+        // The stored value matters only if the clock goes back before the next start.
+        unless_disk_full(dir.store_generation(generation).map_err(Into::into), mode)?;
         Ok::<_, AgentError>((
             node_id,
             generation,
@@ -208,6 +211,18 @@ async fn open_base(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Bas
         former,
         remembered,
     })
+}
+
+/// Lets a client start although its disk is full, so that its machine keeps DNS and the API. A
+/// server could not write its log anyway.
+fn unless_disk_full(written: Result<(), AgentError>, mode: Mode) -> Result<(), AgentError> {
+    match written {
+        Err(error) if mode == Mode::Client && is_disk_full(&error) => {
+            warn!(target: "agent", error = %chain(&error), "disk is full, starting without this file");
+            Ok(())
+        }
+        written => written,
+    }
 }
 
 async fn open_dir(host: &dyn Host, config: &Config) -> Result<DataDir, AgentError> {

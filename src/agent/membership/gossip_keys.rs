@@ -1,8 +1,10 @@
 //! Loads the gossip encryption keys from the configuration and from the keyring file in the data
 //! directory.
 
+use tracing::warn;
+
 use crate::agent::common::{AgentError, chain};
-use crate::config::Config;
+use crate::config::{Config, Mode};
 use crate::datadir::DataDir;
 use crate::gossip::{Key, KeyError, Keyring, KeyringFile, Keys, StoredKeyring};
 
@@ -32,14 +34,22 @@ pub(crate) async fn open(
     dir: &DataDir,
 ) -> Result<(Keyring, Option<Keys>), AgentError> {
     let (configured, has_file) = (of(config)?, !config.disable_keyring_file);
+    let is_client = config.mode == Mode::Client;
     let opening = dir.work(move |dir| {
         let mut keyring = if has_file {
             Keyring::with_file(Box::new(dir.clone()), dir.load(RECORD)?)
         } else {
             Keyring::default()
         };
-        let keys = keyring.configure(configured).map_err(AgentError::Keyring)?;
-        Ok((keyring, keys))
+        let keys = match keyring.configure(configured.clone()) {
+            // A client has to start even if its disk is full.
+            Err(error) if is_client => {
+                warn!(target: "agent", error, "cannot update the keyring file");
+                keyring.configure_unsaved(configured)
+            }
+            keys => keys,
+        };
+        Ok((keyring, keys.map_err(AgentError::Keyring)?))
     });
     opening.await
 }
