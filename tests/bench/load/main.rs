@@ -12,6 +12,7 @@
     reason = "a benchmark prints, and panics after an unexpected result"
 )]
 
+#[path = "../client.rs"]
 mod client;
 #[path = "../rows.rs"]
 #[expect(dead_code, reason = "other benches use more of it than this one")]
