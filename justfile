@@ -87,7 +87,7 @@ dist *ARGS:
 package *ARGS: (dist ARGS)
     config/debian/build "${CARGO_TARGET_DIR:-target}/dist/quorate" "${CARGO_TARGET_DIR:-target}/debian"
 
-# Measure how long forming and recovery take: medians of 20 runs with real processes.
+# Measure how long forming and recovery take: medians of 20 runs with real processes: just bench 5 --beside PROGRAM
 bench *ARGS:
     cargo bench {{small}} --bench formation -- {{ARGS}}
 
@@ -102,6 +102,10 @@ life *ARGS:
 # Measure three servers under load: keys, services, DNS, blocking queries, memory: just load 3 --beside PROGRAM
 load *ARGS:
     cargo bench --profile dist {{small}} --bench load -- {{ARGS}}
+
+# Measure large catalogs, thousands of watchers and large snapshots: just scale --size 20000 --only reads --beside PROGRAM
+scale *ARGS:
+    cargo bench --profile dist {{small}} --bench scale -- {{ARGS}}
 
 # Measure the time from the repair of a fault until all agents are ready: just cure 3 --only port
 cure *ARGS:

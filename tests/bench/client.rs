@@ -1,7 +1,9 @@
 //! Minimal HTTP and DNS clients. They share CPUs with the servers, so the overhead of a full client
 //! library would mask differences between the programs under test.
 
+use std::borrow::Cow;
 use std::cell::Cell;
+use std::io;
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
@@ -21,6 +23,8 @@ pub(crate) trait Client {
 pub(crate) struct Http {
     stream: TcpStream,
     answer: Vec<u8>,
+    /// The length of the answer's head, once it has arrived.
+    head_len: usize,
 }
 
 impl Http {
@@ -38,32 +42,65 @@ impl Http {
 
     /// Reads one answer, which must have this status.
     pub(crate) async fn receive(&mut self, status: &str) {
-        self.answer.clear();
-        while !self.is_complete() {
-            let read = self.stream.read_buf(&mut self.answer).await.unwrap();
-            assert_ne!(read, 0, "the agent closed the connection");
-        }
-        let answer = self.text();
-        assert_eq!(answer.split(' ').nth(1), Some(status), "{answer}");
+        self.read_answer().await.unwrap();
+        assert_eq!(self.status(), status, "{}", self.text());
+    }
+
+    /// Sends a request, and returns whether it succeeded.
+    pub(crate) async fn try_call(&mut self, request: &[u8]) -> bool {
+        self.stream.write_all(request).await.is_ok()
+            && self.read_answer().await.is_ok()
+            && self.status() == "200"
+    }
+
+    /// A blocking query at the index of the last answer.
+    pub(crate) fn blocking(&self, path: &str) -> Vec<u8> {
+        let index = self.header("X-Consul-Index: ").unwrap_or(0);
+        Self::request("GET", &format!("{path}?index={index}"), "")
+    }
+
+    /// The last answer, with its head.
+    pub(crate) fn text(&self) -> Cow<'_, str> {
+        String::from_utf8_lossy(&self.answer)
     }
 
     /// A numeric header of the last answer; `name` includes the colon and the space.
-    pub(crate) fn header(&self, name: &str) -> Option<usize> {
-        let mut lines = self.text().lines();
+    fn header(&self, name: &str) -> Option<usize> {
+        let mut lines = self.head().lines();
         lines.find_map(|line| line.strip_prefix(name)?.parse().ok())
     }
 
-    fn text(&self) -> &str {
-        str::from_utf8(&self.answer).unwrap()
+    fn head(&self) -> &str {
+        str::from_utf8(&self.answer[..self.head_len]).unwrap()
     }
 
-    fn is_complete(&self) -> bool {
-        let Some((_, body)) = self.text().split_once("\r\n\r\n") else {
-            return false;
+    fn status(&self) -> &str {
+        self.head().split(' ').nth(1).unwrap()
+    }
+
+    async fn read_answer(&mut self) -> io::Result<()> {
+        self.answer.clear();
+        self.head_len = 0;
+        while self.head_len == 0 {
+            self.read_more().await?;
+            let end = self.answer.windows(4).position(|it| it == b"\r\n\r\n");
+            self.head_len = end.map_or(0, |at| at + 4);
+        }
+        let len = self.header("Content-Length: ").map(|it| self.head_len + it);
+        let is_complete = |answer: &[u8]| match len {
+            Some(len) => answer.len() >= len,
+            None => answer.ends_with(b"\r\n0\r\n\r\n"),
         };
-        match self.header("Content-Length: ") {
-            Some(length) => body.len() >= length,
-            None => body.ends_with("0\r\n\r\n"),
+        while !is_complete(&self.answer) {
+            self.read_more().await?;
+        }
+        Ok(())
+    }
+
+    async fn read_more(&mut self) -> io::Result<()> {
+        match self.stream.read_buf(&mut self.answer).await? {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok(()),
         }
     }
 }
@@ -73,7 +110,11 @@ impl Client for Http {
         let stream = TcpStream::connect((agent, 8500)).await.unwrap();
         stream.set_nodelay(true).unwrap();
         let answer = Vec::with_capacity(1024);
-        Self { stream, answer }
+        Self {
+            stream,
+            answer,
+            head_len: 0,
+        }
     }
 
     async fn call(&mut self, request: &[u8]) {

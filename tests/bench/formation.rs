@@ -2,7 +2,8 @@
 //! settings.
 //!
 //! `cargo bench --bench formation` prints the median of 20 runs for each row. `-- 5` runs five
-//! times, and `-- --only restarted` selects the rows that contain "restarted".
+//! times, and `-- --only restarted` selects the rows that contain "restarted". `--beside consul`
+//! adds two columns for Consul: with its defaults, and as it is advised for production.
 
 #![expect(
     clippy::unwrap_used,
@@ -31,62 +32,69 @@ use rows::{Row, Wish, until};
 use support::{Agent, World};
 
 /// Runs a scenario once and returns the measured time in seconds.
-type Run = fn() -> LocalBoxFuture<'static, f64>;
+type Run = fn(World) -> LocalBoxFuture<'static, f64>;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let wish = Wish::of_command_line(20);
+    let mut wish = Wish::of_command_line(20);
     let all: [(&str, f64, Run); 6] = [
         (
             "three servers started at once, to a write through each",
             0.6,
-            || at_once().boxed_local(),
+            |world| at_once(world).boxed_local(),
         ),
         (
             "third server 7 s late, from its start to a write through each",
             0.4,
-            || late().boxed_local(),
+            |world| late(world).boxed_local(),
         ),
         (
             "leader killed, to a write through every survivor",
             1.5,
-            || killed().boxed_local(),
+            |world| killed(world).boxed_local(),
         ),
         (
             "all killed and restarted, to a write through each",
             1.5,
-            || restarted().boxed_local(),
+            |world| restarted(world).boxed_local(),
         ),
-        ("client started, to its name in the catalogue", 0.15, || {
-            client().boxed_local()
-        }),
+        (
+            "client started, to its name in the catalogue",
+            0.15,
+            |world| client(world).boxed_local(),
+        ),
         (
             "three servers restarted one by one under writes, longest wait",
             0.15,
-            || rolling().boxed_local(),
+            |world| rolling(world).boxed_local(),
         ),
     ];
+    if let Some(beside) = wish.programs.get(1) {
+        let flag = "-hcl=performance { raft_multiplier = 1 }";
+        wish.programs
+            .push(beside.with("beside, raft_multiplier = 1", flag));
+    }
     println!("before: {}", rows::load());
     let mut rows = Vec::new();
     for (what, target, run) in all.into_iter().filter(|(what, ..)| wish.takes(what)) {
         let mut row = Row::new(what, "s", target);
         for _ in 0..wish.runs {
-            row.add(0, run().await);
+            for (at, program) in wish.programs.iter().enumerate() {
+                row.add(at, run(program.world()).await);
+            }
         }
         rows.push(row);
     }
-    rows::print(&rows, &["Quorate"]);
+    rows::print(&rows, &wish.names());
 }
 
-async fn at_once() -> f64 {
-    let world = World::new();
+async fn at_once(world: World) -> f64 {
     let started = Instant::now();
     let servers = world.servers(3, &[]);
     write_through(&servers, started).await
 }
 
-async fn late() -> f64 {
-    let world = World::new();
+async fn late(world: World) -> f64 {
     let list = world.list(1..=3);
     let mut flags = vec!["-server", "-bootstrap-expect=3"];
     flags.extend(list.iter().map(String::as_str));
@@ -97,8 +105,7 @@ async fn late() -> f64 {
     write_through(&servers, started).await
 }
 
-async fn killed() -> f64 {
-    let world = World::new();
+async fn killed(world: World) -> f64 {
     let mut servers = formed(&world).await;
     let leader = servers[0].led().await;
     let is_it = |s: &Agent| leader == format!("{}:8300", s.addr());
@@ -109,8 +116,7 @@ async fn killed() -> f64 {
     write_through(&servers, killed).await
 }
 
-async fn restarted() -> f64 {
-    let world = World::new();
+async fn restarted(world: World) -> f64 {
     let mut servers = formed(&world).await;
     for server in &mut servers {
         server.kill().await;
@@ -122,8 +128,7 @@ async fn restarted() -> f64 {
     write_through(&servers, restarted).await
 }
 
-async fn client() -> f64 {
-    let world = World::new();
+async fn client(world: World) -> f64 {
     let _servers = formed(&world).await;
     let started = Instant::now();
     let newcomer = world.agent(9, &[&world.list([1])[0]]);
@@ -136,8 +141,7 @@ async fn client() -> f64 {
 
 /// Stops and restarts each server, while a client agent writes continuously. Returns the longest
 /// time between two acknowledgements.
-async fn rolling() -> f64 {
-    let world = World::new();
+async fn rolling(world: World) -> f64 {
     let mut servers = formed(&world).await;
     let client = world.agent(9, &[&world.list([1])[0]]);
     client.write("before", "x").await;
@@ -145,12 +149,12 @@ async fn rolling() -> f64 {
     let write = async {
         let (mut gap, mut last) = (Duration::ZERO, Instant::now());
         while !end.get() {
-            let (status, body) = client.put("/v1/kv/rolling", "x").await;
-            assert_eq!(status, 200, "{body}");
-            gap = gap.max(last.elapsed());
-            last = Instant::now();
+            if client.put("/v1/kv/rolling", "x").await.0 == 200 {
+                gap = gap.max(last.elapsed());
+                last = Instant::now();
+            }
         }
-        gap.as_secs_f64()
+        gap.max(last.elapsed()).as_secs_f64()
     };
     let restart = async {
         for at in 0..servers.len() {

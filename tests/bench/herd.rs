@@ -28,7 +28,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use rows::{Row, Wish, quantile, until_every};
+use rows::{Program, Row, Wish, quantile, until_every};
 use support::{Agent, World};
 
 /// The number of clients.
@@ -64,7 +64,7 @@ async fn main() {
     ];
     println!("before: {}", rows::load());
     for _ in 0..wish.runs {
-        for (row, value) in rows.iter_mut().zip(one_herd().await) {
+        for (row, value) in rows.iter_mut().zip(one_herd(&wish.programs[0]).await) {
             row.add(0, value);
         }
     }
@@ -78,8 +78,8 @@ struct Reads {
     failed: f64,
 }
 
-async fn one_herd() -> [f64; 9] {
-    let world = World::new();
+async fn one_herd(program: &Program) -> [f64; 9] {
+    let world = program.world();
     let servers = start_servers(&world);
     for server in &servers {
         server.write("herd", "x").await;

@@ -2,8 +2,8 @@
 //! restarts and stops.
 //!
 //! `cargo bench --bench life` prints the median of three runs; `-- 5` makes five. `-- --beside
-//! consul --with '-hcl=disable_update_check = true'` also measures a second program, with the same
-//! flags and one more. Fifty agents of Consul need 6 GiB.
+//! consul` also measures a second program, with the same flags; `--with` adds one for it alone.
+//! Fifty agents of Consul need 6 GiB.
 
 #![expect(
     clippy::unwrap_used,
@@ -29,8 +29,8 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use rows::{Row, Wish, until, until_every};
-use support::{Agent, OURS, World};
+use rows::{Program, Row, Wish, cpu_time, until, until_every};
+use support::{Agent, World};
 use waits::{ALIVE, LOOK_EVERY, longest_wait, name_of, seen_failed, write_through};
 
 /// The number of clients, excluding the one whose join is timed separately.
@@ -46,13 +46,10 @@ const IDLE: Duration = Duration::from_mins(1);
 async fn main() {
     let wish = Wish::of_command_line(3);
     let mut rows = empty_rows();
-    let mut programs = vec![("Quorate", OURS, None)];
-    let beside = wish.beside.as_deref();
-    programs.extend(beside.map(|program| ("beside", program, wish.with.as_deref())));
     println!("before: {}", rows::load());
     for _ in 0..wish.runs {
-        for (at, (_, program, flag)) in programs.iter().enumerate() {
-            let mut life = Life::new(program, *flag);
+        for (at, program) in wish.programs.iter().enumerate() {
+            let mut life = Life::new(program);
             let mut row = rows.iter_mut();
             let living = life.live(|value| row.next().unwrap().add(at, value));
             let lived = AssertUnwindSafe(living).catch_unwind().await;
@@ -63,8 +60,7 @@ async fn main() {
             }
         }
     }
-    let names: Vec<&str> = programs.iter().map(|(name, ..)| *name).collect();
-    rows::print(&rows, &names);
+    rows::print(&rows, &wish.names());
 }
 
 /// The rows, in the order in which they are measured.
@@ -109,39 +105,20 @@ fn empty_rows() -> Vec<Row> {
     ]
 }
 
-/// The CPU time of all threads of an agent so far.
-fn cpu_time(agent: &Agent) -> Duration {
-    let stat = std::fs::read_to_string(format!("/proc/{}/stat", agent.pid())).unwrap();
-    // After the program's name, the 12th and 13th fields are user and system time in ticks of 10 ms.
-    let times = stat
-        .rsplit(") ")
-        .next()
-        .unwrap()
-        .split(' ')
-        .skip(11)
-        .take(2);
-    times
-        .map(|ticks| Duration::from_millis(10) * ticks.parse::<u32>().unwrap())
-        .sum()
-}
-
 /// The cluster used throughout one benchmark run.
 struct Life {
     world: World,
     servers: Vec<Agent>,
     clients: Vec<Agent>,
-    /// An additional flag for every agent.
-    flag: Option<String>,
 }
 
 impl Life {
-    fn new(program: &str, flag: Option<&str>) -> Self {
-        let world = World::of(program);
-        let servers = world.servers(3, flag.as_slice());
+    fn new(program: &Program) -> Self {
+        let world = program.world();
+        let servers = world.servers(3, &[]);
         Self {
             world,
             servers,
-            flag: flag.map(str::to_owned),
             clients: Vec::new(),
         }
     }
@@ -167,8 +144,7 @@ impl Life {
 
     /// Starts clients. Returns the time until all are in the catalogue.
     async fn start(&mut self, numbers: impl IntoIterator<Item = u8>) -> f64 {
-        let mut joins = self.world.list(1..=3);
-        joins.extend(self.flag.clone());
+        let joins = self.world.list(1..=3);
         let joins: Vec<&str> = joins.iter().map(String::as_str).collect();
         let started = Instant::now();
         for n in numbers {

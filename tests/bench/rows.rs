@@ -1,7 +1,10 @@
 //! Shared parts of the benchmarks: the command line, waiting, and printing tables.
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::time::{Duration, Instant};
+
+use crate::support::{Agent, OURS, World};
 
 /// The polling interval: 1% of the shortest target time.
 const LOOK_EVERY: Duration = Duration::from_millis(1);
@@ -9,36 +12,66 @@ const LOOK_EVERY: Duration = Duration::from_millis(1);
 /// The timeout for one measurement.
 const HOPELESS: Duration = Duration::from_mins(2);
 
-/// Command-line options.
+/// Flags for every measured program. Logging is not what is compared, and Consul must not ask for
+/// newer versions.
+const QUIET: [&str; 2] = ["-log-level=error", "-hcl=disable_update_check = true"];
+
+/// A program that is measured: one column of the table.
+#[derive(Debug, Clone)]
+pub(crate) struct Program {
+    pub(crate) name: &'static str,
+    path: String,
+    flags: Vec<String>,
+}
+
+impl Program {
+    /// Addresses and directories for one cluster of this program.
+    pub(crate) fn world(&self) -> World {
+        World::with_flags(&self.path, &self.flags)
+    }
+
+    /// Another column: the same program with one more flag.
+    pub(crate) fn with(&self, name: &'static str, flag: &str) -> Self {
+        let mut other = Self {
+            name,
+            ..self.clone()
+        };
+        other.flags.push(flag.to_owned());
+        other
+    }
+}
+
+/// Command-line options: `[RUNS] [--program PATH] [--beside PATH] [--with FLAG] [--only WORD]`.
 #[derive(Debug)]
 pub(crate) struct Wish {
     /// The number of runs.
     pub(crate) runs: usize,
-    /// `--beside`: a program to compare against, shown in its own column.
-    pub(crate) beside: Option<String>,
-    /// `--with`: an extra flag for the comparison program.
-    pub(crate) with: Option<String>,
+    /// Quorate, or the build of it that `--program` names. Then the program of `--beside`, if any,
+    /// with the flag of `--with`.
+    pub(crate) programs: Vec<Program>,
     /// `--only`: run only the rows whose name contains this word.
     only: Option<String>,
 }
 
 impl Wish {
-    /// Parses `[RUNS] [--beside PROGRAM] [--with FLAG] [--only WORD]`. Other arguments come from
-    /// `cargo bench` and are ignored.
+    /// Parses the command line. Other arguments come from `cargo bench` and are ignored.
     pub(crate) fn of_command_line(runs: usize) -> Self {
-        let words: Vec<String> = std::env::args().skip(1).collect();
-        let after = |name: &str| {
-            let at = words.iter().position(|word| word == name)?;
-            words.get(at + 1).cloned()
+        let words: Vec<String> = std::env::args().collect();
+        let mut plain = words
+            .windows(2)
+            .filter(|pair| pair[0] == "--bench" || !pair[0].starts_with("--"));
+        let program = |name, path, flag| Program {
+            name,
+            path,
+            flags: QUIET.map(String::from).into_iter().chain(flag).collect(),
         };
+        let ours = option("--program").unwrap_or_else(|| OURS.to_owned());
+        let mut programs = vec![program("Quorate", ours, None)];
+        programs.extend(option("--beside").map(|path| program("beside", path, option("--with"))));
         Self {
-            runs: words
-                .iter()
-                .find_map(|word| word.parse().ok())
-                .unwrap_or(runs),
-            beside: after("--beside"),
-            with: after("--with"),
-            only: after("--only"),
+            runs: plain.find_map(|pair| pair[1].parse().ok()).unwrap_or(runs),
+            programs,
+            only: option("--only"),
         }
     }
 
@@ -46,7 +79,53 @@ impl Wish {
     pub(crate) fn takes(&self, what: &str) -> bool {
         self.only.as_ref().is_none_or(|word| what.contains(word))
     }
+
+    /// The names of the columns.
+    pub(crate) fn names(&self) -> Vec<&str> {
+        self.programs.iter().map(|program| program.name).collect()
+    }
+
+    /// Measures the programs in turn, and prints the medians of the runs and their ratio.
+    pub(crate) async fn compare(&self, measure: impl AsyncFn(&Program) -> Figures) {
+        let mut columns = [Figures::new(), Figures::new()];
+        println!("before: {}", load());
+        for run in 1..=self.runs {
+            println!("run {run} of {}", self.runs);
+            for (program, column) in self.programs.iter().zip(&mut columns) {
+                column.extend(measure(program).await);
+            }
+        }
+        println!("| work | Quorate | beside | ratio |\n|---|---|---|---|");
+        let mut printed = BTreeSet::new();
+        for (what, _) in columns
+            .iter()
+            .flatten()
+            .filter(|row| printed.insert(&row.0))
+        {
+            let [ours, beside] = columns.each_ref().map(|column| {
+                let values = column.iter().filter(|row| row.0 == *what);
+                let values: Vec<f64> = values.map(|row| row.1).collect();
+                (!values.is_empty()).then(|| median(&values))
+            });
+            let ratio = ours.zip(beside).map(|(ours, beside)| ours / beside);
+            let [ours, beside, ratio] = [ours, beside, ratio].map(|value| match value {
+                Some(value) if value.fract() == 0.0 || value >= 100.0 => format!("{value:.0}"),
+                Some(value) if value.is_finite() => format!("{value:.2}"),
+                _ => "-".to_owned(),
+            });
+            println!("| {what} | {ours} | {beside} | {ratio} |");
+        }
+        println!("\nafter: {}\n", load());
+    }
 }
+
+/// The value of an option on the command line.
+pub(crate) fn option(name: &str) -> Option<String> {
+    std::env::args().skip_while(|word| word != name).nth(1)
+}
+
+/// Named measurements, in the order of the table.
+pub(crate) type Figures = Vec<(String, f64)>;
 
 /// A measured quantity.
 #[derive(Debug)]
@@ -130,6 +209,22 @@ pub(crate) fn load() -> String {
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let averages: Vec<&str> = load.split_whitespace().take(3).collect();
     format!("load averages {}", averages.join(" "))
+}
+
+/// The CPU time of all threads of an agent so far, including those that have ended.
+pub(crate) fn cpu_time(agent: &Agent) -> Duration {
+    let stat = std::fs::read_to_string(format!("/proc/{}/stat", agent.pid())).unwrap();
+    // After the program's name, the 12th and 13th fields are user and system time in ticks of 10 ms.
+    let times = stat
+        .rsplit(") ")
+        .next()
+        .unwrap()
+        .split(' ')
+        .skip(11)
+        .take(2);
+    times
+        .map(|ticks| Duration::from_millis(10) * ticks.parse::<u32>().unwrap())
+        .sum()
 }
 
 /// The median; zero for an empty list.

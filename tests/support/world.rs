@@ -20,6 +20,8 @@ pub(crate) struct World {
     dir: TempDir,
     /// The program that its agents run.
     program: String,
+    /// Flags that all its agents get.
+    shared_flags: Vec<String>,
 }
 
 /// Doubles the election timeouts, for tests that must not mistake a busy machine for a lost leader.
@@ -50,12 +52,18 @@ impl World {
 
     /// A world whose agents run another program with the same flags.
     pub(crate) fn of(program: &str) -> Self {
+        Self::with_flags(program, &[])
+    }
+
+    /// Like [`Self::of`], with more flags for every agent.
+    pub(crate) fn with_flags(program: &str, shared_flags: &[String]) -> Self {
         let (net, taken) = (0..PAIRS).find_map(|_| take_pair()).unwrap();
         Self {
             net,
             _taken: taken,
             dir: tempfile::tempdir().unwrap(),
             program: program.to_owned(),
+            shared_flags: shared_flags.to_vec(),
         }
     }
 
@@ -81,13 +89,14 @@ impl World {
     pub(crate) fn flags(&self, n: u8) -> Vec<String> {
         let addr = self.addr(n);
         let data = self.path(&format!("data-{n}"));
-        vec![
+        let own = vec![
             "agent".to_owned(),
             format!("-node=n{n}"),
             format!("-bind={addr}"),
             format!("-client={addr}"),
             format!("-data-dir={}", path_text(&data)),
-        ]
+        ];
+        [own, self.shared_flags.clone()].concat()
     }
 
     /// Starts the n-th agent with more flags.

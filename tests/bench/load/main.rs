@@ -13,6 +13,7 @@
 )]
 
 #[path = "../client.rs"]
+#[expect(dead_code, reason = "other benches use more of it than this one")]
 mod client;
 #[path = "../rows.rs"]
 #[expect(dead_code, reason = "other benches use more of it than this one")]
@@ -30,9 +31,9 @@ use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use client::{Client as _, Dns, Http, drive, millis_since};
-use rows::{Wish, median, quantile, until};
+use rows::{Figures, Program, Wish, quantile, until};
 use serde_json::{Value, json};
-use support::{Agent, OURS, World};
+use support::{Agent, World};
 
 /// How long each rate is measured.
 const WINDOW: Duration = Duration::from_secs(3);
@@ -47,40 +48,18 @@ const SERVICE_NAMES: u32 = 1_000;
 /// Blocking queries that are woken one by one.
 const WOKEN_ALONE: u32 = 300;
 
-/// The named figures of one run, in the order of the table.
-type Figures = Vec<(String, f64)>;
-
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     quorate::host::raise_descriptor_limit();
     let wish = Wish::of_command_line(3);
-    let (mut ours, mut beside) = (Vec::new(), Vec::new());
-    println!("before: {}", rows::load());
-    for run in 1..=wish.runs {
-        println!("run {run} of {}", wish.runs);
-        ours.push(measure(&wish, OURS, None).await);
-        if let Some(program) = &wish.beside {
-            beside.push(measure(&wish, program, wish.with.as_deref()).await);
-        }
-    }
-    println!("| work | Quorate | beside | ratio |\n|---|---|---|---|");
-    for (row, (what, _)) in ours[0].iter().enumerate() {
-        let of = |runs: &[Figures]| median(&runs.iter().map(|run| run[row].1).collect::<Vec<_>>());
-        let (our, other) = (of(&ours), of(&beside));
-        let digits = usize::from(our < 100.0);
-        if beside.is_empty() {
-            println!("| {what} | {our:.digits$} | | |");
-        } else {
-            let ratio = our / other;
-            println!("| {what} | {our:.digits$} | {other:.digits$} | {ratio:.2} |");
-        }
-    }
+    wish.compare(async |program| measure(&wish, program).await)
+        .await;
 }
 
-async fn measure(wish: &Wish, program: &str, flag: Option<&str>) -> Figures {
+async fn measure(wish: &Wish, program: &Program) -> Figures {
     let mut figures = Figures::new();
     if wish.takes("keys") {
-        let cluster = Cluster::start(program, flag).await;
+        let cluster = Cluster::start(program).await;
         let empty = cluster.resident_mib();
         cluster.fill(0..FEW_KEYS).await;
         figures.extend(cluster.keys(FEW_KEYS).await);
@@ -91,7 +70,7 @@ async fn measure(wish: &Wish, program: &str, flag: Option<&str>) -> Figures {
         figures.push(("memory per key of 100 bytes, bytes".into(), per_key));
     }
     if wish.takes("services") {
-        let cluster = Cluster::start(program, flag).await;
+        let cluster = Cluster::start(program).await;
         figures.extend(cluster.services().await);
         figures.extend(cluster.blocking_queries().await);
     }
@@ -105,10 +84,9 @@ struct Cluster {
 }
 
 impl Cluster {
-    async fn start(program: &str, flag: Option<&str>) -> Self {
-        let world = World::of(program);
-        let mut flags = vec!["-hcl=limits { http_max_conns_per_client = 10000 }"];
-        flags.extend(flag);
+    async fn start(program: &Program) -> Self {
+        let world = program.world();
+        let flags = ["-hcl=limits { http_max_conns_per_client = 10000 }"];
         let mut servers = world.servers(3, &flags);
         for server in &servers {
             let writes = || async { server.try_put("/v1/kv/bench", "x").await == Some(200) };
@@ -214,7 +192,7 @@ impl Cluster {
             let path = format!("/v1/kv/{}", key(n));
             let mut reader = Http::connect(server.addr()).await;
             reader.call(&Http::request("GET", &path, "")).await;
-            block(&mut reader, &path).await;
+            reader.send(&reader.blocking(&path)).await;
             waiting.push((reader, path));
         }
         let memory = self.resident_mib();
@@ -225,7 +203,7 @@ impl Cluster {
             writer.call(&Http::request("PUT", path, "new")).await;
             reader.receive("200").await;
             alone.push(millis_since(written));
-            block(reader, path).await;
+            reader.send(&reader.blocking(path)).await;
         }
         let written = Instant::now();
         writer
@@ -247,13 +225,6 @@ impl Cluster {
             ("10000 blocking queries: all wake, ms".into(), all),
         ]
     }
-}
-
-/// Starts a blocking query at the index of the reader's last response.
-async fn block(reader: &mut Http, path: &str) {
-    let index = reader.header("X-Consul-Index: ").unwrap();
-    let path = format!("{path}?index={index}");
-    reader.send(&Http::request("GET", &path, "")).await;
 }
 
 fn key(n: u32) -> String {

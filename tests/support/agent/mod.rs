@@ -85,9 +85,13 @@ impl Agent {
 
     /// The resident memory of the process in KiB.
     pub(crate) fn resident_kib(&self) -> u64 {
-        let path = format!("/proc/{}/status", self.child.id().unwrap());
-        let status = std::fs::read_to_string(path).unwrap();
-        let line = status.lines().find(|line| line.starts_with("VmRSS:"));
+        self.status_kib("VmRSS:")
+    }
+
+    /// A size in `/proc/PID/status`, in KiB.
+    pub(crate) fn status_kib(&self, name: &str) -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).unwrap();
+        let line = status.lines().find(|line| line.starts_with(name));
         let digits = line.unwrap().split_whitespace().nth(1).unwrap();
         digits.parse().unwrap()
     }
