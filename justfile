@@ -33,12 +33,16 @@ walk RUNS="20":
     cargo build --release --bin quorate
     tests/walk.sh "${CARGO_TARGET_DIR:-target}/release/quorate" {{RUNS}}
 
-# Upgrade three servers and a client of the released program one at a time, while a client writes.
-upgrade:
-    QUORATE_RELEASED="$(tests/released/build)" cargo test {{small}} --test main released::upgrade -- --ignored --nocapture
+# Upgrade three servers and a client of a release one at a time, while a client writes: just upgrade [c5d092a]
+upgrade COMMIT="286fcc0e":
+    QUORATE_RELEASED="$(tests/released/build {{COMMIT}})" cargo test {{small}} --test main released::upgrade -- --ignored --nocapture
+
+# Compare the public items of both crates with the lists in tests/released/public-api; `--update` lists the new ones. Needs Python 3.10.
+public-api *ARGS:
+    tests/released/public-api/check {{small}} {{ARGS}}
 
 # Check that programs written for a released commit compile with the current providers; needs `cargo install cargo-semver-checks`.
-semver COMMIT="c5d092a":
+semver COMMIT="286fcc0e":
     cargo semver-checks --package quorate-providers --baseline-rev {{COMMIT}} --release-type minor --only-explicit-features --features conformance
 
 # Test network cuts, in separate network namespaces; needs root and `ip`.

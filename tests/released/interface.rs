@@ -1,5 +1,5 @@
-//! The commands, flags and routes of version 0.1 still exist. Lines are never removed from the two
-//! lists.
+//! The commands, flags and routes of every release still exist. Lines are never removed from the
+//! two lists.
 
 use crate::support::{World, quorate};
 

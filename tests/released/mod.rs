@@ -1,9 +1,9 @@
 //! Compatibility with released versions: data that an earlier version stored can be opened,
 //! programs that were written for it compile, and a cluster can be upgraded one agent at a time.
 //!
-//! `COMMIT.tar.gz` has the data that version 0.1 at that commit stored: the data directories of
+//! `COMMIT.tar.gz` has the data that the release at that commit stored: the data directories of
 //! three servers and a client that were stopped with TERM, with snapshots and later log entries,
-//! and every key as the API returned it then.
+//! and what the API returned then. That of version 0.2 also has a backup of the same state.
 
 mod interface;
 mod paths;
@@ -16,22 +16,21 @@ use std::path::PathBuf;
 use serde_json::Value;
 use tokio::process::Command;
 
-use crate::support::{Agent, World, eventually};
+use crate::support::{Agent, World, eventually, quorate};
 
 /// The stored data are older than the default of `server_rejoin_age_max`.
 const ANY_AGE: &str = "-hcl=server_rejoin_age_max = \"876000h\"";
 
 /// Unpacks the data of a released commit into the data directories of a test's agents. Returns the
-/// keys.
-async fn unpacked(world: &World, commit: &str) -> Value {
+/// JSON file `responses` that is packed with them.
+async fn unpacked(world: &World, commit: &str, responses: &str) -> Value {
     let file = format!("tests/released/{commit}.tar.gz");
     let packed: PathBuf = [env!("CARGO_MANIFEST_DIR"), &file].iter().collect();
     let into = world.path("");
     let mut unpacking = Command::new("tar");
     unpacking.arg("xzf").arg(packed).arg("-C").arg(into);
     assert!(unpacking.status().await.unwrap().success());
-    let keys = std::fs::read(world.path("kv.json")).unwrap();
-    serde_json::from_slice(&keys).unwrap()
+    serde_json::from_slice(&std::fs::read(world.path(responses)).unwrap()).unwrap()
 }
 
 /// All keys except those that a test wrote, once the agent serves.
@@ -48,7 +47,7 @@ async fn keys(at: &Agent) -> Value {
 #[tokio::test]
 async fn what_version_0_1_stored_is_served_whole_and_can_be_written_to() {
     let world = World::new();
-    let before = unpacked(&world, "c5d092a").await;
+    let before = unpacked(&world, "c5d092a", "kv.json").await;
     assert_eq!(before.as_array().map(Vec::len), Some(22));
     let mut servers = world.servers(3, &[ANY_AGE]);
     let mut client = world.agent(4, &[&world.list([1])[0]]);
@@ -74,4 +73,73 @@ async fn what_version_0_1_stored_is_served_whole_and_can_be_written_to() {
             agent.restart();
         }
     }
+}
+
+/// Whether `now` equals `before`, except for fields that were added to objects.
+fn includes(now: &Value, before: &Value) -> bool {
+    match (now, before) {
+        (Value::Object(now), Value::Object(before)) => before
+            .iter()
+            .all(|(key, before)| now.get(key).is_some_and(|now| includes(now, before))),
+        (Value::Array(now), Value::Array(before)) => {
+            now.len() == before.len() && now.iter().zip(before).all(|(a, b)| includes(a, b))
+        }
+        _ => now == before,
+    }
+}
+
+/// Checks that an agent gives the recorded response for each path.
+async fn assert_responses(agent: &Agent, recorded: &Value) {
+    for (path, before) in recorded.as_object().unwrap() {
+        let now = agent.get_json(path).await;
+        assert!(includes(&now, before), "{path}: {now:#}\nwas {before:#}");
+    }
+}
+
+/// Checks that a recorded session still holds its lock, and ends with the check that it depends on.
+async fn assert_session_follows_its_check(agent: &Agent) {
+    const LOCK: &str = "/v1/kv/data/in-snapshot/lock";
+    assert!(agent.get_json(LOCK).await[0]["Session"].is_string());
+    let check = r#"{"Node": "in-snapshot", "CheckID": "up"}"#;
+    assert_eq!(agent.put("/v1/catalog/deregister", check).await.0, 200);
+    assert_eq!(agent.get_json(LOCK).await[0]["Session"], Value::Null);
+}
+
+#[tokio::test]
+async fn data_directories_of_version_0_2_open_whole() {
+    let world = World::new();
+    let recorded = unpacked(&world, "286fcc0e", "responses.json").await;
+    let mut agents = world.servers(3, &[ANY_AGE]);
+    agents.push(world.agent(4, &[&world.list([1])[0]]));
+    // After a restart, the agents must read what they added to the old data.
+    for is_restart in [false, true] {
+        for agent in agents.iter_mut().filter(|_| is_restart) {
+            agent.kill().await;
+            agent.restart();
+        }
+        for agent in &agents {
+            agent.write("after-the-upgrade", "x").await;
+            assert_responses(agent, &recorded["cluster"]).await;
+        }
+        assert_responses(&agents[3], &recorded["client"]).await;
+    }
+    assert_session_follows_its_check(&agents[3]).await;
+}
+
+#[tokio::test]
+async fn backup_of_version_0_2_restores_whole() {
+    let world = World::new();
+    let mut recorded = unpacked(&world, "286fcc0e", "responses.json").await;
+    let server = world.agent(9, &["-server", "-bootstrap"]);
+    server.write("before", "x").await;
+    let file = world.path("backup.snap");
+    for command in ["inspect", "restore"] {
+        let words = ["snapshot", command, file.to_str().unwrap()];
+        let output = quorate(&words, Some(server.url(""))).await;
+        assert_eq!(output.code, Some(0), "{output:?}");
+    }
+    // A restore does not fire events again.
+    recorded["cluster"]["/v1/event/list"] = Value::Array(Vec::new());
+    assert_responses(&server, &recorded["cluster"]).await;
+    assert_session_follows_its_check(&server).await;
 }

@@ -1,5 +1,6 @@
-//! Public types keep the fields and variants of version 0.1. The compiler checks this: the patterns
-//! have no `..` and no catch-all arm. Do not extend them; put new data in a new type.
+//! Public types keep their released fields and variants. The compiler checks this: the patterns
+//! have no `..` and no catch-all arm. Do not extend them; put new data in a new type, and a new
+//! setting in `AgentConfig`.
 
 use quorate::config::{Config, Group, Kind, Loaded, Ports, TlsBlock, TlsBlocks};
 use quorate::http::{ClientError, SourceJson, WhyJson};
@@ -12,6 +13,17 @@ macro_rules! has_fields {
     };
 }
 
+has_fields!(Config: node_name, node_id, datacenter, node_meta, data_dir, pid_file,
+    disable_host_node_id, auto_reload_config, config_paths, dev, mode, bootstrap, bootstrap_expect,
+    bootstrap_safety, retry_join, retry_interval, retry_max, start_join, rejoin_after_leave,
+    reconnect_timeout, encrypt, encrypt_accept, encrypt_verify_incoming, encrypt_verify_outgoing,
+    disable_keyring_file, disable_coordinates, tls, tls_extras, bind_addr, serf_lan_addr,
+    advertise_addr, tagged_addresses, client_addrs, http_addrs, https_addrs, unix_sockets, ports,
+    https_port, dns, http, ui, definitions, script_checks, check_update_interval,
+    check_output_max_size, discard_check_output, enable_agent_tls_for_checks, session_ttl_min,
+    raft_multiplier, rpc_hold_timeout, raft_snapshot_threshold, raft_trailing_logs, autopilot,
+    leave_drain_time, server_rejoin_age_max, leave_on_terminate, skip_leave_on_interrupt, log_level,
+    log_json, log_file, log_rotation, enable_syslog, syslog_facility, telemetry);
 has_fields!(Loaded: config, warnings);
 has_fields!(Ports: server, serf_lan, http);
 has_fields!(TlsBlock: ca_file, cert_file, key_file, min_version, verify_incoming, verify_outgoing,
@@ -57,20 +69,3 @@ const _: fn(Group) = |group| match group {
     | Group::Leaving
     | Group::Logging => {}
 };
-
-/// Compiles only if the struct has at least these fields and allows `..base`, which a private field
-/// or `#[non_exhaustive]` would forbid.
-macro_rules! keeps_fields {
-    ($name:ident: $($field:ident),+) => {
-        const _: fn($name, $name) -> $name =
-            |$name { $($field,)+ .. }, base| $name { $($field,)+ ..base };
-    };
-}
-
-// The one exception to the rule above: `Config` gains a field for each new setting.
-keeps_fields!(Config: node_name, node_id, datacenter, node_meta, data_dir, pid_file, dev, mode,
-    bootstrap, bootstrap_expect, bootstrap_safety, retry_join, retry_interval, retry_max,
-    start_join, rejoin_after_leave, reconnect_timeout, encrypt, encrypt_accept, tls, bind_addr,
-    advertise_addr, client_addrs, ports, raft_multiplier, rpc_hold_timeout, raft_snapshot_threshold,
-    raft_trailing_logs, autopilot, leave_drain_time, server_rejoin_age_max, leave_on_terminate,
-    skip_leave_on_interrupt, log_level, log_json);

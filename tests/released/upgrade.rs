@@ -1,9 +1,11 @@
 //! Upgrades a cluster of the released program one agent at a time, while a client writes.
 //!
-//! `just upgrade` builds the released program and runs this test.
+//! `just upgrade` builds the released programs and runs this test with each.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
 
 use crate::support::{Agent, OURS, World, eventually};
 
@@ -46,10 +48,65 @@ async fn write(through: &[String], round: &str, end: &Cell<bool>, count: &Cell<u
     written
 }
 
+/// Creates a session on an external node, which outlives the restart of any agent, and locks a key
+/// with it. Returns the session's id.
+async fn lock(agent: &Agent, key: &str) -> String {
+    let service = json!({"ID": key, "Service": "external"});
+    let node = json!({"Node": "external", "Address": "192.0.2.1", "Service": service});
+    put(agent, "/v1/catalog/register", &node).await;
+    let session = json!({"Node": "external", "NodeChecks": [], "TTL": "10m"});
+    let session = put(agent, "/v1/session/create", &session).await;
+    let id = session["ID"].as_str().unwrap();
+    assert_eq!(
+        put(agent, &format!("/v1/kv/{key}?acquire={id}"), &json!(1)).await,
+        true
+    );
+    id.to_owned()
+}
+
+async fn put(agent: &Agent, path: &str, body: &Value) -> Value {
+    let (status, response) = agent.put(path, &body.to_string()).await;
+    assert_eq!(status, 200, "{path} at {}: {response}", agent.addr());
+    serde_json::from_str(&response).unwrap_or_default()
+}
+
+/// Uses what version 0.2 added: sessions, locks and registrations. `holder` is the session that has
+/// held the key `held` from the start.
+async fn use_sessions_and_services(agent: &Agent, holder: &str) {
+    put(agent, &format!("/v1/session/renew/{holder}"), &Value::Null).await;
+    assert_eq!(agent.get_json("/v1/kv/held").await[0]["Session"], holder);
+    let name = format!("s{}", rand::random::<u64>());
+    let session = lock(agent, &name).await;
+    let taken = put(agent, &format!("/v1/kv/held?acquire={session}"), &json!(1)).await;
+    assert_eq!(taken, false);
+    put(
+        agent,
+        &format!("/v1/session/destroy/{session}"),
+        &Value::Null,
+    )
+    .await;
+    let service = json!({"Name": name, "Check": {"TTL": "10m", "Status": "passing"}});
+    put(agent, "/v1/agent/service/register", &service).await;
+    let found = agent.get_json(&format!("/v1/health/service/{name}")).await;
+    assert_eq!(found[0]["Service"]["ID"], name);
+    put(
+        agent,
+        &format!("/v1/agent/service/deregister/{name}"),
+        &Value::Null,
+    )
+    .await;
+}
+
 /// Stops each agent and starts it with this program. Before the next one, waits until it serves and
-/// the writer has made progress.
-async fn restart_each(agents: &mut [Agent], program: &str, writes: &Cell<u32>) {
-    for agent in agents {
+/// the writer has made progress, and with a `holder` uses sessions and services through every agent.
+async fn restart_each(
+    agents: &mut [Agent],
+    program: &str,
+    writes: &Cell<u32>,
+    holder: Option<&str>,
+) {
+    for at in 0..agents.len() {
+        let agent = &mut agents[at];
         agent.signal("TERM").await;
         agent.ended().await;
         agent.restart_as(program);
@@ -63,16 +120,24 @@ async fn restart_each(agents: &mut [Agent], program: &str, writes: &Cell<u32>) {
             (writes.get() >= 20).then_some(())
         })
         .await;
+        for (agent, holder) in agents.iter().zip(holder.into_iter().cycle()) {
+            use_sessions_and_services(agent, holder).await;
+        }
     }
 }
 
 /// Restarts all agents with this program while numbers are written, and checks that every
 /// acknowledged one is there.
-async fn restarted_under_writes(agents: &mut [Agent], program: &str, round: &str) -> Duration {
+async fn restarted_under_writes(
+    agents: &mut [Agent],
+    program: &str,
+    round: &str,
+    holder: Option<&str>,
+) -> Duration {
     let urls: Vec<String> = agents.iter().map(|agent| agent.url("")).collect();
     let (end, writes) = (Cell::new(false), Cell::new(0));
     let restarting = async {
-        restart_each(agents, program, &writes).await;
+        restart_each(agents, program, &writes, holder).await;
         end.set(true);
     };
     let ((), written) = tokio::join!(restarting, write(&urls, round, &end, &writes));
@@ -99,13 +164,19 @@ async fn a_cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
     for agent in &agents {
         agent.write("before", "1").await;
     }
-    let plain = restarted_under_writes(&mut agents, &released, "plain").await;
-    let upgrade = restarted_under_writes(&mut agents, OURS, "upgrade").await;
+    let version = agents[0].get_json("/v1/agent/members").await[0]["Tags"]["build"].clone();
+    let holder = match version.as_str().unwrap() {
+        "0.1.0" => None,
+        _ => Some(lock(&agents[0], "held").await),
+    };
+    let holder = holder.as_deref();
+    let plain = restarted_under_writes(&mut agents, &released, "plain", holder).await;
+    let upgrade = restarted_under_writes(&mut agents, OURS, "upgrade", holder).await;
     assert!(
         upgrade <= plain + NOISE,
         "{upgrade:?}, where a plain restart takes {plain:?}"
     );
-    let again = restarted_under_writes(&mut agents, OURS, "again").await;
+    let again = restarted_under_writes(&mut agents, OURS, "again", holder).await;
     assert!(
         again <= plain + NOISE,
         "{again:?}, where a plain restart took {plain:?}"
