@@ -47,7 +47,7 @@ semver COMMIT="286fcc0e":
 
 # Test network cuts, in separate network namespaces; needs root and `ip`.
 netns:
-    QUORATE_NETNS=1 cargo test {{small}} --test main formation::partition -- --test-threads=1 --nocapture
+    cargo test {{small}} --test main formation::partition -- --ignored --test-threads=1 --nocapture
 
 # Run the tests that wait for ten seconds to several minutes, side by side: just long [formation::long::moved]
 long FILTER="formation::":

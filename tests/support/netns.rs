@@ -5,14 +5,11 @@
 //! itself. The machine's own namespace is not changed. It needs root and `ip`, but no special
 //! kernel modules: a cut sends packets to a MAC address that no host has.
 
-use std::io::Write as _;
 use std::net::Ipv4Addr;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 /// The variable with the name of the network, for the test that runs inside it.
 const NET: &str = "QUORATE_NETNS_NET";
-/// The variable that enables these tests, with the value 1.
-const SWITCH: &str = "QUORATE_NETNS";
 /// A MAC address that no host has.
 const NOBODY: &str = "02:00:00:00:de:ad";
 /// An IP address that no host has, and the routing table for it.
@@ -28,36 +25,35 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    /// Runs an ignored test of this binary inside a new network. Prints a message if the test is
-    /// skipped.
-    pub(crate) fn run(test: &str, hosts: u8) {
-        if std::env::var(SWITCH).as_deref() != Ok("1") {
-            say(&format!(
-                "LEFT OUT: {test}: set {SWITCH}=1, or call `just netns` (needs root)"
-            ));
-            return;
+    /// Called first by an ignored test, with its own module and name. Makes a network, runs the
+    /// test again inside it, and returns `None` when that run has passed. In that run, returns the
+    /// network.
+    pub(crate) fn enter(module: &str, name: &str, hosts: u8) -> Option<Self> {
+        if let Ok(name) = std::env::var(NET) {
+            return Some(Self {
+                name,
+                hosts,
+                is_maker: false,
+            });
         }
-        let net = Self::make(test, hosts);
-        let own = std::env::current_exe().unwrap();
-        let status = Command::new(ip())
+        let test = format!("{}::{name}", module.split_once("::").unwrap().1);
+        let net = Self::make(&test, hosts);
+        let output = Command::new(ip())
             .args(["netns", "exec", &net.namespace("ctl")])
-            .arg(own)
-            .args([test, "--exact", "--ignored", "--nocapture"])
-            .env(NET, format!("{}/{hosts}", net.name))
-            .status()
+            .arg(std::env::current_exe().unwrap())
+            .args([&test, "--exact", "--ignored", "--nocapture"])
+            .env(NET, &net.name)
+            .stderr(Stdio::inherit())
+            .output()
             .unwrap();
-        assert!(status.success(), "{test} failed inside its network");
-    }
-
-    /// The network in which this test runs; `None` if it was not started by [`Self::run`].
-    pub(crate) fn entered() -> Option<Self> {
-        let text = std::env::var(NET).ok()?;
-        let (name, hosts) = text.split_once('/').unwrap();
-        Some(Self {
-            name: name.to_owned(),
-            hosts: hosts.parse().unwrap(),
-            is_maker: false,
-        })
+        let printed = String::from_utf8_lossy(&output.stdout);
+        println!("{printed}");
+        // A wrong name would select no test, and still exit with 0.
+        assert!(
+            printed.contains("test result: ok. 1 passed"),
+            "{test} failed inside its network"
+        );
+        None
     }
 
     fn make(test: &str, hosts: u8) -> Self {
@@ -248,12 +244,6 @@ impl Drop for Net {
             self.try_ip(&["netns", "del", &name]);
         }
     }
-}
-
-/// Bypasses the test harness's output capture, so that skipped tests are noticed.
-pub(crate) fn say(text: &str) {
-    let mut out = std::io::stderr().lock();
-    writeln!(out, "{text}").unwrap();
 }
 
 fn ip() -> &'static str {

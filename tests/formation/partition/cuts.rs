@@ -4,18 +4,13 @@
 use super::{Cluster, HOSTS, Led, NOBODY, SERVERS, Watch, without};
 use crate::support::{Net, eventually};
 
-#[test]
-fn a_cut_network_has_one_side_that_acknowledges_and_heals_into_one_cluster() {
-    Net::run(
-        "formation::partition::cuts::inside_a_network_that_is_cut",
-        HOSTS,
-    );
-}
-
 #[tokio::test]
-#[ignore = "runs inside the network that the test above makes"]
-async fn inside_a_network_that_is_cut() {
-    let Some(net) = Net::entered() else { return };
+#[ignore = "needs root and `ip`: just netns"]
+async fn a_cut_network_has_one_side_that_acknowledges_and_heals_into_one_cluster() {
+    let name = "a_cut_network_has_one_side_that_acknowledges_and_heals_into_one_cluster";
+    let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
+        return;
+    };
     let cluster = Cluster::form(net).await;
     let watch = Watch::begin(&cluster);
     three_and_two_that_follow(&cluster).await;

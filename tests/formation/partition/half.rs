@@ -3,18 +3,13 @@
 use super::{Cluster, HOSTS, Led, NOBODY, SERVERS, Watch, without};
 use crate::support::{Net, eventually};
 
-#[test]
-fn a_one_way_cut_leaves_one_leader_that_acknowledges() {
-    Net::run(
-        "formation::partition::half::inside_a_network_that_is_cut_one_way",
-        HOSTS,
-    );
-}
-
 #[tokio::test]
-#[ignore = "runs inside the network that the test above makes"]
-async fn inside_a_network_that_is_cut_one_way() {
-    let Some(net) = Net::entered() else { return };
+#[ignore = "needs root and `ip`: just netns"]
+async fn a_one_way_cut_leaves_one_leader_that_acknowledges() {
+    let name = "a_one_way_cut_leaves_one_leader_that_acknowledges";
+    let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
+        return;
+    };
     let cluster = Cluster::form(net).await;
     let watch = Watch::begin(&cluster);
     for is_deaf in [true, false] {
@@ -42,18 +37,13 @@ async fn inside_a_network_that_is_cut_one_way() {
     watch.end(2).await;
 }
 
-#[test]
-fn a_server_whose_rpc_port_is_silent_while_gossip_goes_on_does_not_lead() {
-    Net::run(
-        "formation::partition::half::inside_a_network_without_rpc",
-        HOSTS,
-    );
-}
-
 #[tokio::test]
-#[ignore = "runs inside the network that the test above makes"]
-async fn inside_a_network_without_rpc() {
-    let Some(net) = Net::entered() else { return };
+#[ignore = "needs root and `ip`: just netns"]
+async fn a_server_whose_rpc_port_is_silent_while_gossip_goes_on_does_not_lead() {
+    let name = "a_server_whose_rpc_port_is_silent_while_gossip_goes_on_does_not_lead";
+    let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
+        return;
+    };
     let cluster = Cluster::form(net).await;
     let watch = Watch::begin(&cluster);
     let leader = cluster.leader().await;

@@ -8,18 +8,13 @@ use crate::support::{Net, eventually, throughout};
 /// A client asks its server every two seconds whether it has a leader.
 const LONG_ENOUGH: Duration = Duration::from_secs(6);
 
-#[test]
-fn clients_leave_a_server_that_says_that_nobody_leads_for_one_that_is_led() {
-    Net::run(
-        "formation::partition::leaderless::inside_a_network_where_one_server_is_cut_off",
-        HOSTS,
-    );
-}
-
 #[tokio::test]
-#[ignore = "runs inside the network that the test above makes"]
-async fn inside_a_network_where_one_server_is_cut_off() {
-    let Some(net) = Net::entered() else { return };
+#[ignore = "needs root and `ip`: just netns"]
+async fn clients_leave_a_server_that_says_that_nobody_leads_for_one_that_is_led() {
+    let name = "clients_leave_a_server_that_says_that_nobody_leads_for_one_that_is_led";
+    let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
+        return;
+    };
     let cluster = Cluster::form(net).await;
     let leader = cluster.leader().await;
     // Any client may be using any server, so isolate each follower in turn.

@@ -1,6 +1,6 @@
 //! Network partitions: five servers and five clients in separate network namespaces.
 //!
-//! They are skipped with a message unless `QUORATE_NETNS=1` is set. `just netns` runs them.
+//! They are ignored by default, because they need root. `just netns` runs them.
 
 mod cuts;
 mod half;

@@ -5,18 +5,13 @@ use std::time::Instant;
 use super::{Cluster, HOSTS, Led, NOBODY, SERVERS, Watch, without};
 use crate::support::{Net, eventually, quorate};
 
-#[test]
-fn a_server_that_is_removed_while_it_is_cut_off_disturbs_nobody_when_it_returns() {
-    Net::run(
-        "formation::partition::removed::inside_a_network_that_removes_a_server",
-        HOSTS,
-    );
-}
-
 #[tokio::test]
-#[ignore = "runs inside the network that the test above makes"]
-async fn inside_a_network_that_removes_a_server() {
-    let Some(net) = Net::entered() else { return };
+#[ignore = "needs root and `ip`: just netns"]
+async fn a_server_that_is_removed_while_it_is_cut_off_disturbs_nobody_when_it_returns() {
+    let name = "a_server_that_is_removed_while_it_is_cut_off_disturbs_nobody_when_it_returns";
+    let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
+        return;
+    };
     let mut cluster = Cluster::form(net).await;
     let watch = Watch::begin(&cluster);
     let leader = cluster.leader().await;
