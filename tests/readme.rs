@@ -65,6 +65,20 @@ fn the_readme_repeats_only_figures_of_the_benchmarks_page() {
 }
 
 #[test]
+fn ci_runs_the_commands_of_the_readme() {
+    let lines = include_str!("../README.md").lines();
+    let commands = lines.filter(|line| line.starts_with("cargo ")).take(2);
+    let steps = commands.map(|line| line.split('#').next().unwrap().trim());
+    let steps: Vec<_> = steps
+        .map(|it| format!("\nstep loopback_only {it}\n"))
+        .collect();
+    assert_eq!(steps.len(), 2);
+    for step in steps {
+        assert!(include_str!("../.ci/run").contains(&step), "{step}");
+    }
+}
+
+#[test]
 fn every_file_that_the_readme_links_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let readme = std::fs::read_to_string(root.join("README.md")).unwrap();
