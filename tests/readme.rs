@@ -78,17 +78,48 @@ fn ci_runs_the_commands_of_the_readme() {
     }
 }
 
+/// The anchors of a page's headings, as GitHub derives them.
+fn anchors(page: &str) -> Vec<String> {
+    let headings = page.lines().filter(|line| line.starts_with('#'));
+    let is_kept = |c: &char| c.is_alphanumeric() || " -_".contains(*c);
+    let anchor = |line: &str| {
+        let kept: String = line.chars().filter(is_kept).collect();
+        kept.trim().to_lowercase().replace(' ', "-")
+    };
+    headings.map(anchor).collect()
+}
+
 #[test]
-fn every_file_that_the_readme_links_exists() {
+fn links_between_pages_resolve() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let readme = std::fs::read_to_string(root.join("README.md")).unwrap();
-    let links: Vec<&str> = readme
-        .split("](")
-        .skip(1)
-        .filter_map(|rest| rest.split(')').next())
-        .collect();
-    assert!(links.len() > 10, "{links:?}");
-    for link in links {
-        assert!(root.join(link).exists(), "README.md links {link}");
+    let folders = [".", "src/docs", "src/docs/adr", "providers"];
+    let files = folders
+        .iter()
+        .flat_map(|dir| std::fs::read_dir(root.join(dir)).unwrap());
+    let files = files.map(|entry| entry.unwrap().path());
+    let (mut checked, mut dead) = (0, Vec::new());
+    for page in files.filter(|path| path.extension().is_some_and(|it| it == "md")) {
+        let text = std::fs::read_to_string(&page).unwrap();
+        let links = text
+            .split("](")
+            .skip(1)
+            .filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() {
+                page.clone()
+            } else {
+                page.with_file_name(file)
+            };
+            let has_anchor = |text: String| anchors(&text).iter().any(|it| it == anchor);
+            if !target.exists()
+                || !(anchor.is_empty() || std::fs::read_to_string(target).is_ok_and(has_anchor))
+            {
+                dead.push(format!("{}: {link}", page.display()));
+            }
+            checked += 1;
+        }
     }
+    assert!(checked > 80, "{checked}");
+    assert_eq!(dead, [""; 0]);
 }
