@@ -111,7 +111,7 @@ struct Cluster {
 
 impl Cluster {
     async fn start(program: &Program, clients: u8, server_flags: &[&str]) -> Self {
-        let limit = "-hcl=limits { http_max_conns_per_client = 20000 }";
+        let limit = "-hcl=limits { http_max_conns_per_client = 10000 }";
         let world = program.with(program.name, limit).world();
         let mut servers = world.servers(3, server_flags);
         let join = world.list([1]).remove(0);
