@@ -35,17 +35,21 @@ impl Raft {
         let mut server = self.inner.raft.server_metrics();
         let core_ended = async { while server.changed().await.is_ok() {} };
         let machine_ended = async { self.inner.machine_ended.lock().await.recv().await };
+        let log_failed = || LogStore::failed(self.inner.log_failure.clone());
         // If several parts have failed, report the most useful error. The log comes first, because
         // its error names the file. The state machine comes last, because it gives no reason.
         let ended = tokio::select! {
             biased;
-            reason = LogStore::failed(self.inner.log_failure.clone()) => return reason,
+            Some(reason) = log_failed() => return reason,
             // This text is only a fallback. If openraft's core task fails without panicking, its
             // error is read from `self.status()` below.
             () = core_ended => "panicked",
             _closed = machine_ended => "the state machine ended",
         };
-        self.status().failure.unwrap_or_else(|| ended.to_owned())
+        // If the log's writer thread exited, the log learns the cause only while it closes.
+        let closing = tokio::time::timeout(CLOSE_DEADLINE, log_failed()).await;
+        let reason = closing.ok().flatten().or_else(|| self.status().failure);
+        reason.unwrap_or_else(|| ended.to_owned())
     }
 
     /// Transfers leadership like [`Self::transfer_leader`], then waits briefly for pending writes.

@@ -359,3 +359,22 @@ async fn client_with_full_disk_restarts_and_serves() {
         client.kill().await;
     }
 }
+
+#[tokio::test]
+async fn full_disk_is_named_when_the_log_moves_on_to_a_new_file() {
+    let world = World::new();
+    let disk = FaultyDisk::new(&world);
+    let mut server = world.agent_on(&disk, 1, &ALONE);
+    let value = "v".repeat(512 * 1024);
+    // The sixteenth value fills the first file. Nobody waits for the last write to a file.
+    for n in 0..15 {
+        server.write(&format!("k/{n}"), &value).await;
+    }
+    let first = wal(&world.path("data-1"));
+    disk.fail("write", Errno::Full, first.to_str().unwrap());
+    assert_ne!(server.try_put("/v1/kv/k/15", &value).await, Some(200));
+    assert_eq!(server.ended().await, Some(1));
+    let line = server.logged("agent failed").await;
+    assert!(line.contains("No space left on device"), "{line}");
+    assert!(line.contains("free disk space"), "{line}");
+}

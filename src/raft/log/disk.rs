@@ -106,7 +106,7 @@ impl DiskLog {
         &mut self,
         records: impl FnOnce(&mut RaftLog<LogTypes>) -> io::Result<Segment>,
     ) -> io::Result<()> {
-        let last = records(&mut self.log).map_err(|error| self.writes.failed(&error))?;
+        let last = records(&mut self.log).map_err(|error| self.failed(error))?;
         self.end = last.end().0;
         Ok(())
     }
@@ -119,7 +119,14 @@ impl DiskLog {
         });
         let synced = WriteCallback::new(waiter, position, Arc::clone(&self.writes));
         let handed = self.log.flush(sync, Some(synced));
-        handed.map_err(|error| self.writes.failed(&error))
+        handed.map_err(|error| self.failed(error))
+    }
+
+    /// Records a failure. If the writer thread has exited, `error` says only that, so prefer the
+    /// error that ended the thread.
+    fn failed(&self, error: io::Error) -> io::Error {
+        let cause = self.log.wait_worker_idle().err();
+        self.writes.failed(&cause.unwrap_or(error))
     }
 
     pub(super) fn bounds(&self) -> LogBounds {
@@ -214,7 +221,9 @@ impl DiskLog {
     /// Purges the entries up to `upto`, and blocks until the purge is durable.
     pub(super) fn purge_synced(&mut self, upto: LogId) -> io::Result<()> {
         self.purge(upto)?;
-        self.log.wait_worker_idle()?;
+        self.log
+            .wait_worker_idle()
+            .map_err(|error| self.failed(error))?;
         match &*self.writes.failure().borrow() {
             Some(first) => Err(io::Error::other(first.clone())),
             None => Ok(()),
@@ -234,7 +243,7 @@ impl Drop for DiskLog {
     /// last log file is then rewritten at the next start to make it durable.
     fn drop(&mut self) {
         if self.submit(true, Waiter::Nobody).is_ok() {
-            let _synced_or_not = self.log.wait_worker_idle();
+            let _synced_or_not = self.log.wait_worker_idle().map_err(|it| self.failed(it));
         }
     }
 }

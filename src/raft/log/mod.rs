@@ -47,7 +47,7 @@ pub use error::LogError;
 /// Maximum total size of the entries in one message to a peer. An entry that exceeds this limit is
 /// sent alone. The limit is low enough for a slow peer to respond in time, and high enough that
 /// round trips do not hold back a fast peer.
-const READ_BYTES_MAX: usize = 1024 * 1024;
+pub(super) const READ_BYTES_MAX: usize = 1024 * 1024;
 
 /// Receives the log's first failure.
 pub(super) type Failure = watch::Receiver<Option<String>>;
@@ -150,15 +150,10 @@ impl LogStore {
     }
 
     /// Waits for the first failed write, and returns a message that names the file and the cause.
-    /// The log accepts no writes after a failure. For an in-memory log, this function never
-    /// returns.
-    pub(super) async fn failed(failure: Option<Failure>) -> String {
-        if let Some(mut failure) = failure
-            && let Ok(first) = failure.wait_for(Option::is_some).await
-        {
-            return first.clone().unwrap_or_default();
-        }
-        std::future::pending().await
+    /// The log accepts no writes after a failure. Returns `None` when the log closes without one,
+    /// and at once for an in-memory log.
+    pub(super) async fn failed(failure: Option<Failure>) -> Option<String> {
+        failure?.wait_for(Option::is_some).await.ok()?.clone()
     }
 
     /// Returns a channel receiver that reports the log's first write error. Pass the receiver to

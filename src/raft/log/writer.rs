@@ -86,9 +86,10 @@ impl Writes {
 }
 
 /// Reports that a write is durable. If the writer thread exits, this callback is dropped without
-/// being called. Dropping it reports a failure, so that openraft does not wait forever.
+/// being called. Dropping it fails the waiter, so that openraft does not wait forever. It records
+/// no failure, because only the log can ask the writer thread for the cause.
 pub(super) struct WriteCallback {
-    waiter: Option<Waiter>,
+    waiter: Waiter,
     /// The position that is durable after this write; `None` if no sync was requested.
     position: Option<Position>,
     writes: Arc<Writes>,
@@ -108,22 +109,23 @@ impl WriteCallback {
         writes: Arc<Writes>,
     ) -> Self {
         Self {
-            waiter: Some(waiter),
+            waiter,
             position,
             writes,
         }
     }
 
     fn complete(&mut self, result: io::Result<()>) {
-        let Some(waiter) = self.waiter.take() else {
-            return;
-        };
         let marked = result.and_then(|()| match self.position {
             Some(position) => self.writes.mark.set(position),
             None => Ok(()),
         });
         let outcome = marked.map_err(|error| self.writes.failed(&error));
-        match waiter {
+        self.notify(outcome);
+    }
+
+    fn notify(&mut self, outcome: io::Result<()>) {
+        match std::mem::replace(&mut self.waiter, Waiter::Nobody) {
             // The receiver may already have been dropped during shutdown.
             Waiter::Change(waiter) => drop(waiter.send(outcome)),
             Waiter::Entries(callback) => callback.io_completed(outcome),
@@ -140,6 +142,8 @@ impl Callback for WriteCallback {
 
 impl Drop for WriteCallback {
     fn drop(&mut self) {
-        self.complete(Err(io::Error::other("the writer thread exited")));
+        if !matches!(self.waiter, Waiter::Nobody) {
+            self.notify(Err(io::Error::other("the raft log's writer thread exited")));
+        }
     }
 }
