@@ -62,6 +62,7 @@ pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentEr
     let transport = RpcTransport {
         // Votes must not wait behind the requests that this server forwards to the leader.
         pool: base.pool.sibling(),
+        bulk: base.pool.sibling(),
         speech: ledger_store.speech(),
         generations: base.generations.clone(),
     };

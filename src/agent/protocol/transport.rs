@@ -16,10 +16,16 @@ use crate::raft::{Peer, Transport, TransportError};
 use crate::rpc::{Pool, RpcError};
 use crate::types::RaftId;
 
+/// Larger messages use connections of their own. This many bytes delay a heartbeat by 50 ms at
+/// 10 Mbit/s.
+const SMALL_BYTES_MAX: usize = 64 * 1024;
+
 /// Raft's connection to its peers.
 #[derive(Debug)]
 pub(crate) struct RpcTransport {
     pub(crate) pool: Pool,
+    /// Carries large messages, so that no heartbeat is queued behind one.
+    pub(crate) bulk: Pool,
     /// The cluster id to attach to outgoing raft messages, and whether that cluster has committed
     /// its first entry. Both come from this server's persisted bootstrap state.
     pub(crate) speech: watch::Receiver<Option<Speech>>,
@@ -45,12 +51,14 @@ impl Transport for RpcTransport {
             else {
                 return Err(unreachable("this server has no cluster id yet".to_owned()));
             };
+            let is_small = payload.len() <= SMALL_BYTES_MAX;
+            let pool = if is_small { &self.pool } else { &self.bulk };
             let message = RaftMessage {
                 cluster,
                 has_committed,
                 message: payload,
             };
-            let sent = call::raft(message).send(&self.pool, to.rpc_addr, deadline);
+            let sent = call::raft(message).send(pool, to.rpc_addr, deadline);
             let answer = sent.await.map_err(translate)?;
             match self.generations.check_raft(target, answer.generation) {
                 Ok(()) => Ok(answer.message),
@@ -78,5 +86,41 @@ fn translate(error: CallError) -> TransportError {
         other => TransportError::Unreachable {
             reason: other.to_string(),
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rpc::Identity;
+    use crate::types::{ClusterId, NodeId};
+
+    #[tokio::test]
+    async fn heartbeat_and_large_message_use_different_connections() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (name, datacenter) = ("s1".parse().unwrap(), "dc1".parse().unwrap());
+        let (_cluster, cluster) = watch::channel(None);
+        let pool = Pool::new(Identity::new(NodeId::new(1), name, datacenter, cluster));
+        let (_speech, speech) = watch::channel(Some(Speech {
+            cluster: ClusterId::new(1),
+            has_committed: true,
+        }));
+        let transport = RpcTransport {
+            bulk: pool.sibling(),
+            pool,
+            speech,
+            generations: Generations::new(1),
+        };
+        let to = Peer {
+            node_id: NodeId::new(2),
+            name: "s2".to_owned(),
+            rpc_addr: listener.local_addr().unwrap(),
+        };
+        let deadline = Duration::from_secs(30);
+        let call = |len| transport.call(&to, RaftId::new(2), vec![0; len].into(), deadline);
+        tokio::select! {
+            ended = async { tokio::join!(call(1 << 20), call(50)) } => panic!("{ended:?}"),
+            _both = async { (listener.accept().await.unwrap(), listener.accept().await.unwrap()) } => {}
+        }
     }
 }
