@@ -14,6 +14,7 @@ mod panics;
 mod real;
 mod regular;
 mod store;
+mod stream;
 
 use std::fmt;
 use std::io;
@@ -31,6 +32,7 @@ pub(crate) use panics::{lock, propagate_panic};
 pub use real::Real;
 pub use regular::open_regular;
 pub use store::{Storage, Store};
+pub(crate) use stream::{Counter, Hashed, chunked};
 
 /// The computer that an agent runs on.
 pub trait Host: fmt::Debug + Send + Sync + 'static {

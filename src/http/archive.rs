@@ -2,28 +2,32 @@
 //! `SHA256SUMS`.
 //!
 //! The archive has the same layout as Consul's, so that backup tools can verify it. However,
-//! `state.bin` uses Quorate's own encoding. All functions here block, and take longer for larger
-//! snapshots.
+//! `state.bin` uses Quorate's own encoding. All functions here stream and block, and take longer
+//! for larger snapshots.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::io::{self, Read};
+use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Write};
 
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use ring::digest::{SHA256, digest};
+use ring::digest::{Digest, SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-use crate::state::{EXPORT_BYTES_MAX, State};
+use crate::host::{Counter, Hashed};
+use crate::state::State;
+use crate::state::codec::DecodeError;
 
 const META: &str = "meta.json";
 const STATE: &str = "state.bin";
 const SUMS: &str = "SHA256SUMS";
 
-/// Maximum size of a snapshot archive in bytes, both before and after compression. The margin over
-/// `EXPORT_BYTES_MAX` is needed because gzip makes incompressible data slightly larger.
-pub(crate) const ARCHIVE_BYTES_MAX: usize = EXPORT_BYTES_MAX + EXPORT_BYTES_MAX / 8;
+/// Maximum size in bytes of everything except the state: each of the other files, and the padding
+/// at the end. Real archives have less than a hundredth of this.
+const EXTRA_BYTES_MAX: u64 = 1 << 20;
+
+/// The block size of tar, in bytes.
+const BLOCK_BYTES: usize = 512;
 
 /// The content of `meta.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,86 +42,150 @@ pub(crate) struct ArchiveMeta {
     pub(crate) version: u8,
 }
 
-/// An archive whose checksums match.
-pub(crate) struct Archive {
+/// An archive whose checksums match, with what was made of its `state.bin`.
+pub(crate) struct Archive<T = ()> {
     pub(crate) meta: ArchiveMeta,
-    pub(crate) export: Vec<u8>,
+    pub(crate) state: T,
 }
 
 impl Archive {
     /// Writes a state as an archive.
-    pub(crate) fn pack(state: &State, term: u64, now_ms: u64) -> io::Result<Vec<u8>> {
-        let export = state.export().map_err(io::Error::other)?;
-        if export.len() > EXPORT_BYTES_MAX {
-            return Err(too_large());
-        }
-        let index = state.last_index();
+    pub(crate) fn pack(state: &State, term: u64, now_ms: u64, to: impl Write) -> io::Result<()> {
+        // tar needs a file's size first. Encoding twice is cheaper than holding a copy.
+        let mut size = Counter::default();
+        state.export(&mut size)?;
+        let (size, index) = (size.0, state.last_index());
         let meta = serde_json::to_vec(&ArchiveMeta {
             id: format!("{term}-{index}-{now_ms}"),
-            size: export.len(),
+            size,
             index,
             term,
             version: 1,
         })?;
-        let sums = format!("{}\n{}\n", sum(META, &meta), sum(STATE, &export));
-        let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
-        for (name, content) in [(META, meta), (STATE, export), (SUMS, sums.into_bytes())] {
+        let header = |name, len: usize| {
             let mut header = tar::Header::new_ustar();
-            header.set_size(content.len().try_into().map_err(io::Error::other)?);
+            header.set_path(name)?;
+            header.set_size(len.try_into().map_err(io::Error::other)?);
             header.set_mode(0o600);
             header.set_mtime(now_ms / 1_000);
-            tar.append_data(&mut header, name, content.as_slice())?;
-        }
-        tar.into_inner()?.finish()
+            header.set_cksum();
+            io::Result::Ok(header)
+        };
+        let mut tar = tar::Builder::new(GzEncoder::new(to, Compression::fast()));
+        tar.append(&header(META, meta.len())?, meta.as_slice())?;
+
+        // `Builder` can only pull a file's content from a reader, so write this entry directly.
+        let raw = tar.get_mut();
+        raw.write_all(header(STATE, size)?.as_bytes())?;
+        let mut content = BufWriter::new(Hashed::new(&mut *raw));
+        state.export(&mut content)?;
+        let state_sum = sum(STATE, content.into_inner()?.finish());
+        raw.write_all(&vec![0; size.next_multiple_of(BLOCK_BYTES) - size])?;
+
+        let sums = format!("{}\n{state_sum}\n", sum(META, digest(&SHA256, &meta)));
+        tar.append(&header(SUMS, sums.len())?, sums.as_bytes())?;
+        tar.into_inner()?.finish().map(drop)
     }
 
-    /// Reads an archive and verifies its checksums.
-    pub(crate) fn unpack(packed: impl Read) -> io::Result<Self> {
-        let limit = ARCHIVE_BYTES_MAX.try_into().map_err(io::Error::other)?;
-        let mut tar = tar::Archive::new(GzDecoder::new(packed).take(limit));
-        let mut files = BTreeMap::new();
+    /// Reads an archive and verifies its checksums. `read` gets the content of `state.bin` before
+    /// it is verified, and need not read all of it.
+    pub(crate) fn unpack<T>(
+        packed: impl Read,
+        read: impl FnOnce(&mut dyn Read) -> io::Result<T>,
+    ) -> io::Result<Archive<T>> {
+        Self::read_tar(GzDecoder::new(packed), read)
+    }
+
+    fn read_tar<T>(
+        plain: impl Read,
+        read: impl FnOnce(&mut dyn Read) -> io::Result<T>,
+    ) -> io::Result<Archive<T>> {
+        let mut tar = tar::Archive::new(plain);
+        let (mut read, mut meta, mut state, mut sums) = (Some(read), None, None, None);
         for entry in tar.entries()?.raw(true) {
             let mut entry = entry?;
-            let mut names = [META, STATE, SUMS].into_iter();
-            let name = names.find(|name| *entry.path_bytes() == *name.as_bytes());
-            let name = name.ok_or_else(|| io::Error::other("it contains an unexpected file"))?;
-            if !usize::try_from(entry.size()).is_ok_and(|size| size <= EXPORT_BYTES_MAX) {
-                return Err(too_large());
+            let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+            if let Some(read) = read.take_if(|_| name == STATE) {
+                let size = usize::try_from(entry.size()).map_err(io::Error::other)?;
+                let mut content = Hashed::new(entry);
+                let value = read(&mut content)?;
+                io::copy(&mut content, &mut io::sink())?;
+                state = Some((value, size, content.finish()));
+                continue;
             }
-            entry.read_to_end(files.entry(name).or_default())?;
+            let file = match (name.as_str(), entry.size() <= EXTRA_BYTES_MAX) {
+                (META, true) if meta.is_none() => meta.insert(Vec::new()),
+                (SUMS, true) if sums.is_none() => sums.insert(Vec::new()),
+                _ => return Err(io::Error::other("it contains an unexpected file")),
+            };
+            entry.read_to_end(file)?;
         }
         // Read to the end, because the gzip decoder detects truncation only at the trailer.
-        io::copy(&mut tar.into_inner(), &mut io::sink())?;
-        let mut take = |name| {
-            let missing = || io::Error::other(format!("it does not contain {name}"));
-            files.remove(name).ok_or_else(missing)
-        };
-        let (meta, export, sums) = (take(META)?, take(STATE)?, take(SUMS)?);
+        let mut rest = tar.into_inner().take(EXTRA_BYTES_MAX);
+        if io::copy(&mut rest, &mut io::sink())? == EXTRA_BYTES_MAX {
+            return Err(io::Error::other("it has data after its last file"));
+        }
+        let missing = |name| io::Error::other(format!("it does not contain {name}"));
+        let meta = meta.ok_or_else(|| missing(META))?;
+        let (state, size, state_digest) = state.ok_or_else(|| missing(STATE))?;
+        let sums = sums.ok_or_else(|| missing(SUMS))?;
         let sums = String::from_utf8_lossy(&sums);
-        for (name, content) in [(META, &meta), (STATE, &export)] {
-            let expected = sum(name, content);
+        for (name, digest) in [(META, digest(&SHA256, &meta)), (STATE, state_digest)] {
+            let expected = sum(name, digest);
             if !sums.lines().any(|line| line == expected) {
                 return Err(io::Error::other(format!("the checksum of {name} is wrong")));
             }
         }
         let meta = serde_json::from_slice(&meta)?;
-        Ok(Self { meta, export })
+        let meta = ArchiveMeta { size, ..meta };
+        Ok(Archive { meta, state })
     }
 
-    /// Deserialises the state machine snapshot in the archive.
-    pub(crate) fn state(&self) -> io::Result<State> {
-        State::import(&self.export).map_err(io::Error::other)
+    /// Like [`Self::unpack`], and decodes the state.
+    pub(crate) fn load(packed: impl Read) -> io::Result<Archive<State>> {
+        let Archive { meta, state } = Self::unpack(packed, decode)?;
+        let state = state.map_err(io::Error::other)?;
+        Ok(Archive { meta, state })
+    }
+
+    /// Fails if no valid archive can start with `head`.
+    pub(crate) fn check_start(head: &[u8]) -> io::Result<()> {
+        /// Stands for the bytes that have not arrived yet.
+        struct Pending;
+        impl Read for Pending {
+            fn read(&mut self, _buf: &mut [u8]) -> io::Result<usize> {
+                Err(io::ErrorKind::WouldBlock.into())
+            }
+        }
+        let mut plain = Vec::new();
+        match GzDecoder::new(head).read_to_end(&mut plain) {
+            Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
+            _ => {}
+        }
+        match Self::read_tar(plain.as_slice().chain(Pending), decode) {
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
+            _ => Ok(()),
+        }
     }
 }
 
-fn too_large() -> io::Error {
-    io::Error::other(format!("the state exceeds {EXPORT_BYTES_MAX} bytes"))
+/// Decodes `state.bin`. An invalid state is the inner error, which is reported only after the
+/// checksums are verified, because a wrong checksum is the better explanation.
+fn decode(content: &mut dyn Read) -> io::Result<Result<State, DecodeError>> {
+    let mut content = BufReader::new(content);
+    match State::import(&mut content) {
+        Ok(state) if content.fill_buf()?.is_empty() => Ok(Ok(state)),
+        Ok(_) => Ok(Err(DecodeError::Invalid("data follows it".to_owned()))),
+        Err(error @ DecodeError::Invalid(_)) => Ok(Err(error)),
+        Err(DecodeError::Io(error)) => Err(error),
+        Err(error) => Err(io::Error::other(error)),
+    }
 }
 
 /// A line as `sha256sum` prints it.
-fn sum(name: &str, content: &[u8]) -> String {
+fn sum(name: &str, digest: Digest) -> String {
     let mut hex = String::new();
-    for byte in digest(&SHA256, content).as_ref() {
+    for byte in digest.as_ref() {
         let _infallible = write!(hex, "{byte:02x}");
     }
     format!("{hex}  {name}")
@@ -127,24 +195,46 @@ fn sum(name: &str, content: &[u8]) -> String {
 mod tests {
     use super::*;
 
+    fn packed() -> Vec<u8> {
+        let mut packed = Vec::new();
+        Archive::pack(&State::default(), 2, 7, &mut packed).unwrap();
+        packed
+    }
+
+    /// An archive in which one byte of `state.bin` was changed before it was compressed again.
+    fn changed(offset: usize) -> Vec<u8> {
+        let (mut tar, mut changed) = (Vec::new(), Vec::new());
+        GzDecoder::new(&packed()[..]).read_to_end(&mut tar).unwrap();
+        let at = tar.windows(7).position(|it| it == b"QRSTATE").unwrap();
+        tar[at + offset] ^= 1;
+        let mut encoder = flate2::read::GzEncoder::new(&tar[..], Compression::fast());
+        encoder.read_to_end(&mut changed).unwrap();
+        changed
+    }
+
     #[test]
-    fn a_truncated_archive_is_refused() {
-        let packed = Archive::pack(&State::default(), 2, 7).unwrap();
-        assert_eq!(Archive::unpack(&packed[..]).unwrap().meta.id, "2-1-7");
+    fn truncated_archive_is_refused_but_is_a_valid_start() {
+        let packed = packed();
+        assert_eq!(Archive::load(&packed[..]).unwrap().meta.id, "2-1-7");
         for len in 0..packed.len() {
-            assert!(Archive::unpack(&packed[..len]).is_err(), "{len}");
+            assert!(Archive::load(&packed[..len]).is_err(), "{len}");
+            Archive::check_start(&packed[..len]).unwrap();
         }
     }
 
     #[test]
     fn a_state_that_was_changed_and_compressed_again_is_refused() {
-        let packed = Archive::pack(&State::default(), 2, 7).unwrap();
-        let mut tar = Vec::new();
-        GzDecoder::new(&packed[..]).read_to_end(&mut tar).unwrap();
-        let at = tar.windows(7).position(|it| it == b"QRSTATE").unwrap();
-        tar[at + 9] ^= 1;
-        let changed = flate2::read::GzEncoder::new(&tar[..], Compression::fast());
-        let error = Archive::unpack(changed).err().unwrap();
-        assert_eq!(error.to_string(), "the checksum of state.bin is wrong");
+        for offset in [8, 9] {
+            let error = Archive::load(&changed(offset)[..]).err().unwrap();
+            assert_eq!(error.to_string(), "the checksum of state.bin is wrong");
+        }
+    }
+
+    #[test]
+    fn wrong_file_is_recognised_by_its_start() {
+        let error = |head: &[u8]| Archive::check_start(head).unwrap_err().to_string();
+        assert_eq!(error(b"not an archive at all"), "invalid gzip header");
+        let foreign = changed(0);
+        assert!(error(&foreign[..foreign.len() - 20]).contains("saved by Consul"));
     }
 }

@@ -22,7 +22,7 @@ pub use crate::api::node::{
     Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,
     PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,
 };
-pub(crate) use archive::{ARCHIVE_BYTES_MAX, Archive};
+pub(crate) use archive::Archive;
 pub use client::{Access, AccessError, Client, ClientError, Got, Token, plain_http};
 pub use json::agent::{
     KvJson, LockedKvJson, MemberJson, NodeJson, RaftConfigurationJson, RaftServerJson,

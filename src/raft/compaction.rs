@@ -1,13 +1,31 @@
-//! Decides when to take a snapshot. After each snapshot, openraft purges old log entries.
+//! Decides when to take a snapshot, and how much of the log to purge after it.
 //!
 //! A snapshot writes the whole state. With a fixed number of entries between snapshots, the
 //! amortized cost of a write would grow with the state. So the interval grows with the key count.
+//!
+//! Entries differ in size by a factor of 100,000, so bytes count too. The log may hold one *budget*
+//! of bytes after the last snapshot, and one before it. The budget is the size of that snapshot: a
+//! longer log would take longer to replay or to send than a snapshot.
 
-use std::sync::Arc;
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use openraft::error::Fatal;
 
 use super::RaftConfig;
 use super::machine::{Machine, Published};
-use super::type_config::{LogId, TypeConfig};
+use super::network::Connector;
+use super::snapshot::SnapshotStore;
+use super::type_config::{Entry, LogId, TypeConfig, encoded_len};
+use crate::host::lock;
+
+/// The smallest budget, in bytes. The default number of entries between snapshots fits into it if
+/// they have 1 KiB each, and the log of a small state fits on a disk of 64 MiB.
+const BUDGET_MIN: u64 = 16 << 20;
+
+/// The precision of [`LogSizes`], in bytes.
+const MARK_BYTES: u64 = 1 << 20;
 
 /// Makes snapshots rarer as the state grows: at least `keys / KEYS_PER_ENTRY` log entries lie
 /// between two snapshots. For example, with 400,000 keys a snapshot is taken every 50,000 entries.
@@ -19,33 +37,125 @@ const KEYS_PER_ENTRY: u64 = 8;
 /// therefore not limit the log's size.
 const THRESHOLDS_MAX: u64 = 8;
 
-/// Triggers snapshots until raft stops.
-pub(super) async fn run(
+/// The sizes of the entries that were applied since startup and are not purged yet.
+#[derive(Debug, Default)]
+pub(super) struct LogSizes(Mutex<VecDeque<Run>>);
+
+/// Consecutive entries of about [`MARK_BYTES`].
+#[derive(Debug)]
+struct Run {
+    last: u64,
+    bytes: u64,
+}
+
+impl LogSizes {
+    /// Counts an entry that is being applied.
+    pub(super) fn record(&self, entry: &Entry) {
+        let bytes = u64::try_from(encoded_len(entry)).unwrap_or(u64::MAX);
+        let (mut runs, last) = (lock(&self.0), entry.log_id.index());
+        match runs.back_mut().filter(|run| run.bytes < MARK_BYTES) {
+            Some(run) => (run.last, run.bytes) = (last, run.bytes.saturating_add(bytes)),
+            None => runs.push_back(Run { last, bytes }),
+        }
+    }
+
+    /// The bytes of the entries from index `start` on.
+    fn since(&self, start: u64) -> u64 {
+        let runs = lock(&self.0);
+        let later = runs.iter().rev().take_while(|run| run.last >= start);
+        later.map(|run| run.bytes).sum()
+    }
+
+    /// Returns the index from which the entries before `end` fit into `budget`, and forgets the
+    /// earlier ones.
+    fn trim(&self, end: u64, budget: u64) -> u64 {
+        let (mut runs, mut bytes) = (lock(&self.0), 0);
+        let mut covered = runs.iter().rev().filter(|run| run.last < end);
+        let too_old = covered.find(|run| {
+            bytes += run.bytes;
+            bytes > budget
+        });
+        let start = too_old.map_or(0, |run| run.last + 1);
+        runs.retain(|run| run.last >= start);
+        start
+    }
+}
+
+/// Triggers the snapshots and purges of one raft node.
+#[derive(Clone)]
+pub(super) struct Compaction {
     raft: openraft::Raft<TypeConfig, Machine>,
     published: Arc<Published>,
+    snapshots: Arc<SnapshotStore>,
     config: RaftConfig,
-) -> Option<()> {
-    let threshold = config.snapshot_threshold;
-    let count = |last: Option<LogId>| last.map_or(0, |id| id.index().saturating_add(1));
-    let (mut applied, mut snapshot) = (raft.watch_apply_progress(), raft.watch_snapshot_progress());
-    let mut triggered = None;
-    loop {
-        let covered = count(snapshot.get());
-        let entries = count(applied.get()).saturating_sub(covered);
-        // openraft ignores a snapshot request while it is already writing a snapshot. So request
-        // again when that snapshot is done, or after another `threshold` entries.
-        let round = Some((covered, entries / threshold));
-        if triggered != round
-            && entries >= threshold
-            && (entries / threshold >= THRESHOLDS_MAX
-                || entries >= published.key_count() / KEYS_PER_ENTRY)
-        {
-            triggered = round;
-            raft.trigger().snapshot().await.ok()?;
+    /// The first index that the budget has room for. openraft does not purge what it is still
+    /// sending, so replication of earlier entries must be broken off.
+    kept_from: Arc<AtomicU64>,
+}
+
+impl Compaction {
+    /// Spawns the task, which runs until raft stops.
+    pub(super) fn spawn(
+        raft: &openraft::Raft<TypeConfig, Machine>,
+        published: &Arc<Published>,
+        connector: &Connector,
+        config: RaftConfig,
+    ) -> Self {
+        let compaction = Self {
+            raft: raft.clone(),
+            published: Arc::clone(published),
+            snapshots: Arc::clone(&connector.snapshots),
+            config,
+            kept_from: Arc::clone(&connector.kept_from),
+        };
+        tokio::spawn(compaction.clone().run());
+        compaction
+    }
+
+    async fn run(self) -> Option<()> {
+        let (raft, threshold) = (&self.raft, self.config.snapshot_threshold);
+        let count = |last: Option<LogId>| last.map_or(0, |id| id.index().saturating_add(1));
+        let (mut applied, mut snapshot) =
+            (raft.watch_apply_progress(), raft.watch_snapshot_progress());
+        let (mut triggered, mut purged) = (None, 0);
+        loop {
+            let covered = count(snapshot.get());
+            if covered > purged {
+                purged = covered;
+                self.purge(covered).await.ok()?;
+            }
+            let entries = count(applied.get()).saturating_sub(covered);
+            let budgets = self.published.log_sizes.since(covered) / self.budget();
+            let has_many = entries >= threshold
+                && (entries / threshold >= THRESHOLDS_MAX
+                    || entries >= self.published.key_count() / KEYS_PER_ENTRY);
+            // openraft ignores a snapshot request while it is already writing a snapshot. So
+            // request again when that snapshot is done, or after another threshold or budget.
+            let round = Some((covered, entries / threshold, budgets));
+            if triggered != round && (has_many || budgets > 0) {
+                triggered = round;
+                raft.trigger().snapshot().await.ok()?;
+            }
+            tokio::select! {
+                () = self.snapshots.lost() => raft.trigger().snapshot().await.ok()?,
+                changed = applied.changed() => changed.ok()?,
+                changed = snapshot.changed() => changed.ok()?,
+            }
         }
-        tokio::select! {
-            changed = applied.changed() => changed.ok()?,
-            changed = snapshot.changed() => changed.ok()?,
+    }
+
+    /// Purges the log after a snapshot of `covered` entries, except for the trailing entries.
+    pub(super) async fn purge(&self, covered: u64) -> Result<(), Fatal<TypeConfig>> {
+        let by_bytes = self.published.log_sizes.trim(covered, self.budget());
+        let by_count = covered.saturating_sub(self.config.trailing_logs);
+        if let Some(last) = by_bytes.max(by_count).checked_sub(1) {
+            self.raft.trigger().purge_log(last).await?;
         }
+        self.kept_from.fetch_max(by_bytes, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn budget(&self) -> u64 {
+        self.snapshots.bytes().max(BUDGET_MIN)
     }
 }

@@ -75,10 +75,12 @@ pub struct RaftConfig {
     pub multiplier: u32,
     /// The number of committed entries between snapshots (`raft_snapshot_threshold`, default
     /// 16,384). A smaller value makes restarts faster but causes more disk writes. If the KV store
-    /// holds many keys, the actual interval grows to as much as eight times this value.
+    /// holds many keys, the actual interval grows to as much as eight times this value. Large
+    /// entries cause a snapshot sooner.
     pub snapshot_threshold: u64,
     /// The number of old log entries to keep after a snapshot (`raft_trailing_logs`, default
-    /// 10,240). They let a slightly lagging peer catch up without receiving the snapshot.
+    /// 10,240). They let a slightly lagging peer catch up without receiving the snapshot. Fewer are
+    /// kept if they are large.
     pub trailing_logs: u64,
 }
 
@@ -237,9 +239,9 @@ impl RaftConfig {
             // commit index is saved without an fsync, so a restart can move it backwards. A resumed
             // leader could then serve older data than before.
             enable_leader_restore: Some(false),
-            // The module `compaction` triggers snapshots.
+            // The module `compaction` triggers snapshots and purges.
             snapshot_policy: SnapshotPolicy::Never,
-            max_in_snapshot_log_to_keep: self.trailing_logs,
+            max_in_snapshot_log_to_keep: u64::MAX,
             max_payload_entries: ENTRIES_MAX,
             backoff: BACKOFF.to_owned(),
             ..Config::default()

@@ -226,6 +226,12 @@ pub enum HandleError {
         /// The cause.
         reason: String,
     },
+    /// A piece of a snapshot cannot be written to disk.
+    #[error("store the received snapshot: {reason}")]
+    Store {
+        /// The cause.
+        reason: String,
+    },
 }
 
 impl HandleError {

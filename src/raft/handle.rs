@@ -14,11 +14,13 @@ use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
 
+use super::admission::Admission;
+use super::compaction::Compaction;
 use super::config::Timers;
 use super::error::{HandleError, RaftError, ReadError, WriteError, root_cause};
 use super::log::{Closed, Failure};
 use super::machine::{Machine, Published};
-use super::network::{AddressBook, COMMAND_BYTES_MAX, Connector, Inbox, Quorum, Transport};
+use super::network::{AddressBook, COMMAND_BYTES_MAX, Connector, Inbox, Transport};
 use super::pace::Pace;
 use super::read_batch::ReadBatches;
 use super::status::{Contact, Metrics, Status, StatusWatch};
@@ -26,7 +28,7 @@ use super::stores::open_stores;
 use super::type_config::{Peer, Proposal, TypeConfig, encoded_len};
 use super::view::{self, RaftView};
 use super::watchers::Watch;
-use super::{RaftConfig, age, compaction, lease};
+use super::{RaftConfig, age, lease};
 use crate::host::Storage;
 use crate::state::{Applied, Command, Query, State};
 use crate::types::RaftId;
@@ -64,6 +66,8 @@ pub(super) struct Inner {
     book: Arc<AddressBook>,
     view: watch::Receiver<RaftView>,
     read_batches: ReadBatches,
+    admission: Admission,
+    compaction: Compaction,
     /// The lowest term in which this node may serve reads under a leader lease. Starts at 0. When
     /// the node gives up leadership, this becomes the current term plus one.
     revoked: AtomicU64,
@@ -106,46 +110,39 @@ impl Raft {
         let (log, closed, snapshots) = opened?;
         let log_failure = log.failure().map_err(|error| RaftError::restore(&error))?;
         let voted = log.voted();
-        let (machine, published, machine_ended) = Machine::new(Arc::new(snapshots));
-        let book = Arc::new(AddressBook::default());
-        let quorum = Arc::new(Quorum::new(timers));
-        let connector = Connector {
-            own,
-            timers,
-            transport,
-            book: Arc::clone(&book),
-            quorum: Arc::clone(&quorum),
-            storage: storage.clone(),
-        };
+        let snapshots = Arc::new(snapshots);
+        let (machine, published, machine_ended) = Machine::new(Arc::clone(&snapshots));
+        let connector = Connector::new(own, timers, transport, Arc::clone(&snapshots));
         let starting = openraft::Raft::new(own, settings, connector.clone(), log, machine);
         let raft = Box::pin(starting)
             .await
             .map_err(|fatal| RaftError::restore(&root_cause(&fatal)))?;
-        quorum.set_metrics(raft.metrics());
+        connector.quorum.set_metrics(raft.metrics());
         let votes_from = began + wait_to_vote(&raft, timers).await?;
-        let inbox = Arc::new(Inbox::new(own, raft.clone(), storage, votes_from));
+        let inbox = Arc::new(Inbox::new(own, raft.clone(), snapshots, votes_from));
         let pace = Pace {
             raft: raft.clone(),
             inbox: Arc::clone(&inbox),
-            connector,
+            connector: connector.clone(),
             timers,
         };
         tokio::spawn(pace.run());
-        let compacting = compaction::run(raft.clone(), Arc::clone(&published), config);
-        tokio::spawn(compacting);
+        let compaction = Compaction::spawn(&raft, &published, &connector, config);
         let status = StatusWatch::new(&raft, Arc::clone(&inbox), timers);
         let view = view::spawn(status, raft.metrics(), raft.server_metrics());
         let inner = Inner {
             view,
             lost: age::spawn(raft.metrics(), Arc::clone(&inbox), timers),
             read_batches: ReadBatches::default(),
+            admission: Admission::default(),
+            compaction,
             inbox,
             metrics: raft.metrics(),
             raft,
             id: own,
             timers,
             published,
-            book,
+            book: connector.book,
             revoked: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
             log_failure,
@@ -199,7 +196,7 @@ impl Raft {
     }
 
     /// Writes a command to the log, waits until it is committed and applied here, and returns its
-    /// result. Works only on the leader.
+    /// result. Works only on the leader. Waits first if too many bytes are being committed.
     ///
     /// # Errors
     /// See [`WriteError`].
@@ -212,6 +209,21 @@ impl Raft {
             let max = COMMAND_BYTES_MAX;
             return Err(WriteError::TooLarge { bytes, max });
         }
+        let room = self.inner.admission.enter(bytes).await;
+        if !Admission::is_large(bytes) {
+            return self.commit(command).await;
+        }
+        // Keep the room until the entry is committed, even if the caller gives up.
+        let raft = self.clone();
+        let committing = tokio::spawn(async move {
+            let _room = room;
+            raft.commit(command).await
+        });
+        let uncertain = Err(WriteError::Uncertain { leader: None });
+        committing.await.unwrap_or(uncertain)
+    }
+
+    async fn commit(&self, command: Command) -> Result<Applied, WriteError> {
         self.await_lease().await;
         let applied = super::measure::write(&command);
         let writing = Box::pin(self.inner.raft.client_write(Proposal(command.into())));
@@ -403,7 +415,9 @@ impl Raft {
             let made = watch.wait_for(|status| status.snapshot != snapshot).await?;
             snapshot = made.snapshot;
         }
-        Ok(())
+        let covered = snapshot.map_or(0, |(index, _)| index.saturating_add(1));
+        let purged = self.inner.compaction.purge(covered).await;
+        purged.map_err(|fatal| RaftError::stopped(&fatal))
     }
 }
 

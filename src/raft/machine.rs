@@ -15,9 +15,12 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, Raf
 use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::{mpsc, watch};
 
+use super::compaction::LogSizes;
 use super::delays::LockDelays;
 use super::snapshot::{SnapshotError, SnapshotStore};
-use super::type_config::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
+use super::type_config::{
+    Entry, LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig,
+};
 use super::watchers::{Watch, Watchers};
 use crate::state::{Applied, Changes, Query, State};
 
@@ -37,6 +40,7 @@ pub(super) struct Published {
     applied: watch::Sender<u64>,
     watchers: Arc<Watchers>,
     lock_delays: LockDelays,
+    pub(super) log_sizes: LogSizes,
 }
 
 impl Published {
@@ -100,6 +104,7 @@ impl Machine {
             applied: watch::Sender::new(0),
             watchers: Arc::default(),
             lock_delays: LockDelays::default(),
+            log_sizes: LogSizes::default(),
         });
         let (running, ended) = mpsc::channel(1);
         let machine = Self {
@@ -123,6 +128,7 @@ impl Machine {
     ) -> Applied {
         let index = entry.log_id.index();
         self.applied = Some(entry.log_id);
+        self.published.log_sizes.record(&entry);
         match entry.payload {
             EntryPayload::Blank => Applied::Done,
             EntryPayload::Normal(proposal) => {
@@ -157,7 +163,7 @@ impl Machine {
 }
 
 impl RaftStateMachine<TypeConfig> for Machine {
-    type SnapshotData = State;
+    type SnapshotData = SnapshotData;
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
@@ -200,13 +206,21 @@ impl RaftStateMachine<TypeConfig> for Machine {
         }
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: State) -> io::Result<()> {
-        save(&self.snapshots, meta.clone(), snapshot.clone()).await?;
-        self.state = snapshot;
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: SnapshotData,
+    ) -> io::Result<()> {
+        let loading = self.snapshots.storage().work(|| snapshot.into_state());
+        let state = loading.await.map_err(io::Error::other)?;
+        save(&self.snapshots, meta.clone(), state.clone()).await?;
+        let old = std::mem::replace(&mut self.state, state);
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.published.publish(self.state.clone(), self.applied);
         self.published.watchers.wake_all();
+        // Freeing a large state takes long enough to delay heartbeats.
+        self.snapshots.storage().work(move || drop(old)).await;
         Ok(())
     }
 
@@ -224,15 +238,13 @@ pub(super) struct Builder {
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for Builder {
-    type SnapshotData = State;
+    type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let (meta, state) = (self.meta.clone(), self.state.clone());
         save(&self.snapshots, meta.clone(), state.clone()).await?;
-        Ok(Snapshot {
-            meta,
-            snapshot: state,
-        })
+        let snapshot = SnapshotData::Memory(state.into());
+        Ok(Snapshot { meta, snapshot })
     }
 }
 

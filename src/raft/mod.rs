@@ -21,6 +21,7 @@
 //!
 //! [`State`]: crate::state::State
 
+mod admission;
 mod age;
 mod compaction;
 mod config;

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use openraft::{EntryPayload, Membership};
 use serde::{Deserialize, Serialize};
 
-use super::log::{LogError, Scan, drop_entries};
+use super::log::{LogError, LogStore, Scan, drop_entries};
 use super::snapshot::{self, SnapshotError};
 use super::type_config::{Entry, LogId, Peer, SnapshotMeta, StoredMembership, index_and_term};
 use crate::state::State;
@@ -129,6 +129,11 @@ pub fn look(dir: &Path, own: RaftId) -> Result<Stored, OfflineError> {
     })
 }
 
+/// Returns the log's directory if that directory is missing or has no log files. Blocks.
+pub(crate) fn missing_log(dir: &Path) -> Option<PathBuf> {
+    Some(log_dir(dir)).filter(|log| matches!(LogStore::is_on_disk(log), Ok(false)))
+}
+
 /// Writes a snapshot that makes `peers` the raft configuration. The snapshot's state comes from
 /// replaying the log, and `upto` selects where the replay stops. This function blocks.
 ///
@@ -226,11 +231,14 @@ impl Data {
             snapshot::check_covers_purged(&snapshot_dir(dir), None, scan.purged, &[])?;
             None
         };
-        let start = found.map_or_else(Replay::default, |found| Replay {
-            state: found.snapshot,
-            applied: found.meta.last_log_id,
-            membership: found.meta.last_membership,
-        });
+        let start = match found {
+            Some(found) => Replay {
+                state: found.snapshot.into_state()?,
+                applied: found.meta.last_log_id,
+                membership: found.meta.last_membership,
+            },
+            None => Replay::default(),
+        };
         Ok(Self { scan, start })
     }
 

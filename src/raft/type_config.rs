@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -72,7 +73,14 @@ pub(super) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfi
 /// The last log id and the raft configuration included in a snapshot.
 pub(super) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 /// A snapshot's metadata and state. Cheap to clone.
-pub(super) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, State>;
+pub(super) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
+
+/// Where a snapshot's state is.
+#[derive(Debug, Clone)]
+pub(super) enum SnapshotData {
+    Memory(Box<State>),
+    File(PathBuf),
+}
 
 pub(super) fn index_and_term(log_id: &LogId) -> (u64, u64) {
     (log_id.index(), log_id.committed_leader_id().term)

@@ -7,6 +7,7 @@
 mod autopilot;
 mod catalog;
 mod changes;
+pub(crate) mod codec;
 mod command;
 mod cost;
 mod events;
@@ -35,7 +36,6 @@ pub use query::{
     NodeItems, Query, ServiceEntry, ServiceSummary, SessionEntry, SessionsOf,
 };
 pub use removed::{Removal, RemovalEntry, Removals};
-pub(crate) use restore::EXPORT_BYTES_MAX;
 pub use restore::RestoreStep;
 pub use tables::Tables;
 pub(crate) use txn::RESULTS_TOO_LARGE;

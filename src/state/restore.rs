@@ -7,19 +7,23 @@
 //! never decreasing. After restoring such a backup, the state therefore adds a fixed offset to
 //! every raft index.
 
+use std::collections::VecDeque;
+use std::io::{self, BufRead, Write};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, Applied, Autopilot, Changes, Query, SessionsOf, State, Tables};
+use super::codec::{DecodeError, Layout, read_value};
+use super::{Answer, Applied, Changes, Query, Removals, SessionsOf, State};
 
-/// The magic bytes at the start of a backup of the state. The digit is the format version.
-const MAGIC: &[u8] = b"QRSTATE1";
+/// The magic bytes at the start of a backup of the state. They are followed by the format version,
+/// as one digit.
+const MAGIC: [u8; 7] = *b"QRSTATE";
 
-/// Maximum size of a backup, in bytes. The same limit applies to the snapshots that raft sends to
-/// peers.
-pub(crate) const EXPORT_BYTES_MAX: usize = 1 << 30;
+/// Maximum size of a backup that is uploaded with [`RestoreStep::Chunk`], in bytes. Servers of
+/// version 0.2 refuse more, and all servers must reach the same result.
+const CHUNKS_BYTES_MAX: usize = 1 << 30;
 
 /// Maximum index accepted in a backup, so that writes after a restore cannot overflow the index.
 const INDEX_MAX: u64 = u64::MAX / 4;
@@ -36,18 +40,20 @@ pub enum RestoreStep {
     Commit,
     /// Discards the upload.
     Abort,
+    /// Like `Chunk`, for an export that version 0.2 would refuse because of its size or format.
+    Append(Bytes),
 }
 
-/// An error from saving the replicated state as a backup, or from loading a backup.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ExportError {
-    #[error(
-        "it was saved by Consul or by a newer version of Quorate; move keys from Consul with `kv \
-         export` and `kv import`"
-    )]
-    Foreign,
-    #[error("its state is invalid: {0}")]
-    Invalid(String),
+impl RestoreStep {
+    /// Selects the step that carries the chunks of an export. The export starts with `head` and has
+    /// `len` bytes.
+    pub(crate) fn for_export(head: &[u8], len: usize) -> fn(Bytes) -> Self {
+        if len <= CHUNKS_BYTES_MAX && head.get(MAGIC.len()) == Some(&b'1') {
+            Self::Chunk
+        } else {
+            Self::Append
+        }
+    }
 }
 
 /// The bookkeeping for restoring backups. `upload` collects a backup's chunks as they arrive. The
@@ -68,24 +74,44 @@ struct Upload {
     chunks: Vec<Bytes>,
 }
 
+/// Reads the chunks of an upload without joining them.
+struct Chunks(VecDeque<Bytes>);
+
+impl io::Read for Chunks {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        while self.0.pop_front_if(|chunk| chunk.is_empty()).is_some() {}
+        let Some(chunk) = self.0.front_mut() else {
+            return Ok(0);
+        };
+        chunk
+            .split_to(buf.len().min(chunk.len()))
+            .as_ref()
+            .read(buf)
+    }
+}
+
 impl State {
-    /// Serializes the state for a backup. Omits the list of removed servers, because that list is
-    /// specific to this cluster.
-    pub(crate) fn export(&self) -> Result<Vec<u8>, ExportError> {
-        let mut tables = self.tables.clone();
-        tables.restores.upload = None;
-        postcard::to_extend(&(self, &self.autopilot, &tables), MAGIC.to_vec())
-            .map_err(|error| ExportError::Invalid(error.to_string()))
+    /// Writes the state as a backup, in many small pieces. Omits the list of removed servers,
+    /// because that list is specific to this cluster.
+    pub(crate) fn export(&self, to: &mut impl Write) -> io::Result<()> {
+        let mut state = self.clone().with_removals(Removals::default());
+        state.tables.restores.upload = None;
+        let (version, layout) = Layout::oldest(Layout::BACKUPS, &state);
+        to.write_all(&MAGIC)?;
+        write!(to, "{version}")?;
+        layout.write(&state, to)
     }
 
-    /// Reads what [`Self::export`] wrote.
-    pub(crate) fn import(bytes: &[u8]) -> Result<Self, ExportError> {
-        let body = bytes.strip_prefix(MAGIC).ok_or(ExportError::Foreign)?;
-        let (state, autopilot, tables): (Self, Autopilot, Tables) =
-            postcard::from_bytes(body).map_err(|error| ExportError::Invalid(error.to_string()))?;
-        let state = state.with_autopilot(autopilot).with_tables(tables);
+    /// Reads what [`Self::export`] wrote, and nothing after it.
+    pub(crate) fn import(from: &mut impl BufRead) -> Result<Self, DecodeError> {
+        let layout = match read_value::<([u8; 7], u8)>(from) {
+            Ok((MAGIC, digit)) => Layout::of(Layout::BACKUPS, digit.wrapping_sub(b'0').into()),
+            Err(error @ DecodeError::Io(_)) => return Err(error),
+            _ => None,
+        };
+        let state = layout.ok_or(DecodeError::Foreign)?.read(from)?;
         if state.last_index() > INDEX_MAX {
-            return Err(ExportError::Invalid("an index is too high".to_owned()));
+            return Err(DecodeError::Invalid("an index is too high".to_owned()));
         }
         Ok(state)
     }
@@ -140,20 +166,23 @@ impl State {
             }
             (RestoreStep::Abort, _) => {}
             (_, None) => return Applied::Refused("another restore was started".to_owned()),
-            (RestoreStep::Chunk(chunk), Some(mut upload)) => {
+            (RestoreStep::Chunk(chunk) | RestoreStep::Append(chunk), Some(mut upload)) => {
                 Arc::make_mut(&mut upload).chunks.push(chunk.clone());
-                if upload.chunks.iter().map(Bytes::len).sum::<usize>() > EXPORT_BYTES_MAX {
-                    return Applied::Refused(format!("it exceeds {EXPORT_BYTES_MAX} bytes"));
+                if matches!(step, RestoreStep::Chunk(_))
+                    && upload.chunks.iter().map(Bytes::len).sum::<usize>() > CHUNKS_BYTES_MAX
+                {
+                    return Applied::Refused(format!("it exceeds {CHUNKS_BYTES_MAX} bytes"));
                 }
                 *slot = Some(upload);
             }
-            (RestoreStep::Commit, Some(upload)) => match Self::import(&upload.chunks.concat()) {
-                Ok(imported) => {
-                    *self = imported.prepare_to_replace(self, index);
-                    changes.is_restored = true;
+            (RestoreStep::Commit, Some(upload)) => {
+                let chunks = Chunks(Arc::unwrap_or_clone(upload).chunks.into());
+                match Self::import(&mut io::BufReader::new(chunks)) {
+                    Ok(imported) => *self = imported.prepare_to_replace(self, index),
+                    Err(error) => return Applied::Refused(error.to_string()),
                 }
-                Err(error) => return Applied::Refused(error.to_string()),
-            },
+                changes.is_restored = true;
+            }
         }
         Applied::Done
     }
@@ -199,6 +228,12 @@ mod tests {
         assert_eq!(state.apply(index, &command), Applied::Done);
     }
 
+    fn export(state: &State) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        state.export(&mut bytes).unwrap();
+        bytes
+    }
+
     /// The index of the answer, and the value.
     fn get(state: &State, key: &str) -> (u64, Option<Bytes>) {
         let index = state.index_of(&Query::Key { key: key.into() });
@@ -234,7 +269,7 @@ mod tests {
         let mut state = State::default();
         set(&mut state, 2, "same", "1");
         set(&mut state, 3, "changed", "1");
-        let export = state.export().unwrap();
+        let export = export(&state);
         set(&mut state, 4, "changed", "2");
         set(&mut state, 5, "new", "2");
         upload(&mut state, 10, &export);
@@ -250,7 +285,7 @@ mod tests {
     fn writes_after_a_restore_from_an_older_cluster_have_higher_indexes() {
         let (mut old, mut state) = (State::default(), State::default());
         set(&mut old, 5_000, "a", "1");
-        let export = old.export().unwrap();
+        let export = export(&old);
         upload(&mut state, 10, &export);
         step(&mut state, 10, 1, RestoreStep::Commit);
         assert_eq!(get(&state, "a").0, 5_000);
@@ -263,8 +298,21 @@ mod tests {
     }
 
     #[test]
+    fn upload_above_one_gib_uses_the_step_without_a_limit() {
+        // The chunks share one allocation.
+        let chunk = Bytes::from(vec![0; CHUNKS_BYTES_MAX / 256]);
+        for (announced, is_accepted) in [(CHUNKS_BYTES_MAX, false), (CHUNKS_BYTES_MAX + 1, true)] {
+            let carry = RestoreStep::for_export(b"QRSTATE1", announced);
+            let mut state = State::default();
+            step(&mut state, 1, 1, RestoreStep::Begin);
+            let mut steps = (2..259).map(|index| step(&mut state, index, 1, carry(chunk.clone())));
+            assert_eq!(steps.all(|it| it == Applied::Done), is_accepted);
+        }
+    }
+
+    #[test]
     fn an_incomplete_or_overtaken_upload_changes_nothing() {
-        let export = State::default().export().unwrap();
+        let export = export(&State::default());
         let mut state = State::default();
         set(&mut state, 2, "a", "1");
         let before = state.clone();

@@ -1,5 +1,5 @@
-//! The tables of services, checks, sessions, locks, coordinates and events. They were added after
-//! the first release, so they form a separate section of a snapshot.
+//! The tables of services, checks, sessions, locks, coordinates and events. This struct's
+//! encoding is released, so a new table is a field of `State` and a section in `codec` instead.
 
 use serde::{Deserialize, Serialize};
 

@@ -92,3 +92,63 @@ async fn a_new_cluster_refuses_a_damaged_snapshot_and_keeps_a_good_one_over_a_re
     new.write("a", "next").await;
     assert!(index(&new, "a").await > written);
 }
+
+/// Starts an upload of `len` bytes, sends only `head`, and returns the response.
+async fn upload_start(at: &Agent, len: u64, head: &str) -> String {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    let url = at.url("");
+    let addr = url.trim_start_matches("http://");
+    let mut socket = tokio::net::TcpStream::connect(addr).await.unwrap();
+    let request =
+        format!("PUT /v1/snapshot HTTP/1.1\r\nHost: {addr}\r\nContent-Length: {len}\r\n\r\n{head}");
+    socket.write_all(request.as_bytes()).await.unwrap();
+    let mut response = [0; 1024];
+    let len = socket.read(&mut response).await.unwrap();
+    String::from_utf8_lossy(&response[..len]).into_owned()
+}
+
+#[tokio::test]
+async fn wrong_or_oversized_upload_is_refused_before_it_has_arrived() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap"]);
+    server.led().await;
+    let wrong = upload_start(&server, 1 << 20, "this is not an archive").await;
+    assert!(wrong.contains("invalid gzip header"), "{wrong}");
+    let oversized = upload_start(&server, 1 << 60, "").await;
+    assert!(oversized.starts_with("HTTP/1.1 413"), "{oversized}");
+    assert!(oversized.contains(" free"), "{oversized}");
+}
+
+/// The most memory that an agent has used so far, in KiB.
+fn peak_kib(agent: &Agent) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", agent.pid())).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+    line.unwrap().trim_end_matches("kB").trim().parse().unwrap()
+}
+
+#[tokio::test]
+async fn saving_a_backup_and_sending_a_snapshot_hold_no_copy_of_the_state() {
+    const STATE_KIB: u64 = 32 * 1024;
+    let world = World::new();
+    let config = "raft_snapshot_threshold = 100\nraft_trailing_logs = 0\n";
+    let config = format!(
+        "-config-file={}",
+        world.write("small.hcl", config).display()
+    );
+    let first = world.agent(1, &["-server", "-bootstrap", &config]);
+    let value = "v".repeat(512 * 1024);
+    for n in 0..STATE_KIB / 512 {
+        first.write(&format!("big/{n}"), &value).await;
+    }
+    let before = peak_kib(&first);
+    for n in 0..100 {
+        first.write("small", &n.to_string()).await;
+    }
+    let file = world.path("backup.snap");
+    let saved = snapshot(&first, &["save", file.to_str().unwrap()]).await;
+    assert_eq!(saved.code, Some(0), "{saved:?}");
+    let second = world.agent(2, &["-server", &format!("-retry-join={}", world.addr(1))]);
+    second.holds("small").await;
+    let grown = peak_kib(&first) - before;
+    assert!(grown < STATE_KIB * 3 / 4, "{grown} KiB");
+}

@@ -12,8 +12,8 @@ use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::http::{Consistency, NodeError, SnapshotDownload};
 
-/// Timeout for fetching one chunk. The timeout is long because the first chunk is ready only after
-/// the whole state has been compressed.
+/// Timeout for fetching one chunk. The timeout is long because a state that compresses well yields
+/// few chunks, and the server measures the whole state before the first.
 const CHUNK_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Asks a server to take a snapshot.

@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use crate::agent::common::members::{alive_servers, has_raft_id};
 use crate::http::NodeError;
 use crate::raft::PeerStatus;
-use crate::state::{Answer, CatalogNode, Command, LockedEntry, Query};
+use crate::state::{Answer, CatalogNode, Command, LockedEntry, Query, RestoreStep};
 use crate::types::{Announcement, Member, RaftId};
 
 /// A major and a minor version.
@@ -32,6 +32,10 @@ pub(crate) const TOO_OLD: &str = "servers of an earlier version cannot read this
 /// The first version that can apply a command.
 const fn command_since(command: &Command) -> Version {
     match command {
+        Command::Restore {
+            step: RestoreStep::Append(_),
+            ..
+        } => V0_3,
         Command::KvSet { .. }
         | Command::KvDelete { .. }
         | Command::KvDeleteTree { .. }
@@ -245,6 +249,8 @@ mod tests {
         let members = [running(1, "0.3.0", alive), running(2, "0.2.0", alive)];
         assert_eq!(check(&end_session(), &members, &[peer(1), peer(2)]), Ok(()));
         assert_eq!(for_older(&Query::CatalogNodes, &members), None);
+        let step = RestoreStep::Append(bytes::Bytes::new());
+        check(&Command::Restore { id: 1, step }, &members, &[peer(2)]).unwrap_err();
         assert!(has_server_before(V0_3, &members));
     }
 

@@ -224,7 +224,7 @@ impl Local {
         };
         let offered = self
             .snapshots
-            .offer(move || Archive::pack(&state, status.term, now_ms));
+            .offer(move |to| Archive::pack(&state, status.term, now_ms, to));
         offered.map_or_else(Response::Failed, |id| Response::Snapshot(addr, id, saved))
     }
 

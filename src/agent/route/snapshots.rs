@@ -1,30 +1,32 @@
-//! Snapshots that a server holds while an agent downloads them.
+//! Snapshots that a server produces while an agent downloads them.
 //!
 //! A snapshot archive may not fit in one RPC frame, so the agent fetches it in chunks from the
-//! server that created it. The server drops the archive after the last chunk, or if the agent stops
-//! fetching.
+//! server that created it. The server produces the archive only as fast as it is fetched, and gives up
+//! if the agent stops fetching.
 
 use std::collections::BTreeMap;
+use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
-use crate::host::lock;
+use crate::host::{chunked, lock};
 use crate::http::NodeError;
 
-/// Size of one snapshot chunk in bytes. It matches the send buffer limit of an RPC connection, so
-/// that a chunk does not hold up other responses for long.
-const CHUNK_BYTES: usize = 1 << 20;
+/// Size of one snapshot chunk in bytes. It is half the send buffer limit of an RPC connection, so
+/// that a chunk does not hold up other responses for long. A download holds four chunks at most.
+const CHUNK_BYTES: usize = 512 << 10;
 
 /// Maximum number of concurrent snapshot downloads. This lets seven servers each run a backup job
 /// while an operator saves a snapshot too.
 const ARCHIVES_MAX: usize = 8;
 
-/// A snapshot download is cancelled if no chunk is requested for this long. With 1 MiB chunks, a
-/// download may be as slow as 17 KiB/s.
+/// A snapshot download is cancelled if no chunk is requested for this long. With 512 KiB chunks, a
+/// download may be as slow as 9 KiB/s.
 const IDLE_MAX: Duration = Duration::from_mins(1);
 
 type Chunks = mpsc::Receiver<Result<Bytes, NodeError>>;
@@ -46,11 +48,10 @@ impl Default for Snapshots {
 }
 
 impl Snapshots {
-    /// Starts building an archive in the background and returns its id immediately, because
-    /// compressing a large state takes longer than the request timeout.
+    /// Starts building an archive on a blocking thread, and returns its id.
     pub(crate) fn offer(
         self: &Arc<Self>,
-        pack: impl FnOnce() -> std::io::Result<Vec<u8>> + Send + 'static,
+        pack: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
     ) -> Result<u64, NodeError> {
         let slot = Arc::clone(&self.slots)
             .try_acquire_owned()
@@ -63,9 +64,7 @@ impl Snapshots {
         lock(&self.downloads).insert(id, receiver);
         let this = Arc::clone(self);
         tokio::spawn(async move {
-            let packed = async { tokio::task::spawn_blocking(pack).await? }.await;
-            let packed = packed.map_err(|error| NodeError::Failed(error.to_string()));
-            hand_out(packed.map(Bytes::from), sender, slot).await;
+            hand_out(chunked(CHUNK_BYTES, pack).fuse(), sender, slot).await;
             lock(&this.downloads).remove(&id);
         });
         Ok(id)
@@ -86,15 +85,13 @@ impl Snapshots {
 /// Sends a snapshot archive to `sender` chunk by chunk, then sends empty chunks to mark the end.
 /// Returns when the receiver is dropped or has not read for `IDLE_MAX`.
 async fn hand_out(
-    mut archive: Result<Bytes, NodeError>,
+    mut archive: impl Stream<Item = io::Result<Bytes>> + Unpin,
     sender: mpsc::Sender<Result<Bytes, NodeError>>,
     _slot: OwnedSemaphorePermit,
 ) {
     while let Ok(Ok(place)) = timeout(IDLE_MAX, sender.reserve()).await {
-        place.send(match &mut archive {
-            Ok(rest) => Ok(rest.split_to(CHUNK_BYTES.min(rest.len()))),
-            Err(error) => Err(error.clone()),
-        });
+        let chunk = archive.next().await.unwrap_or_else(|| Ok(Bytes::new()));
+        place.send(chunk.map_err(|error| NodeError::Failed(error.to_string())));
     }
 }
 
@@ -102,10 +99,21 @@ async fn hand_out(
 mod tests {
     use super::*;
 
+    #[tokio::test]
+    async fn archive_is_produced_as_it_is_fetched_and_a_failure_is_reported() {
+        let snapshots = Arc::new(Snapshots::default());
+        let endless = snapshots.offer(|to| io::copy(&mut io::repeat(7), to).map(drop));
+        let chunk = snapshots.next(endless.unwrap()).await.unwrap();
+        assert_eq!(chunk.len(), CHUNK_BYTES);
+        let failing = snapshots.offer(|_| Err(io::Error::other("on purpose")));
+        let error = snapshots.next(failing.unwrap()).await.unwrap_err();
+        assert!(error.to_string().contains("on purpose"), "{error}");
+    }
+
     #[tokio::test(start_paused = true)]
     async fn abandoned_downloads_are_limited_and_expire() {
         let snapshots = Arc::new(Snapshots::default());
-        let offer = || snapshots.offer(|| Ok(vec![7; CHUNK_BYTES + 1]));
+        let offer = || snapshots.offer(|to| to.write_all(&vec![7; CHUNK_BYTES + 1]));
         let ids: Vec<u64> = (0..ARCHIVES_MAX).map(|_| offer().unwrap()).collect();
         offer().unwrap_err();
         tokio::time::sleep(IDLE_MAX * 2).await;

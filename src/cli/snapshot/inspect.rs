@@ -42,11 +42,10 @@ struct Tally(BTreeMap<String, (usize, usize)>);
 
 impl Inspect {
     pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
-        let compressed = super::read(super::only(&self.files)?)?;
+        let compressed = super::open(super::only(&self.files)?)?;
         let invalid = |error| Failure::new(format!("Error reading snapshot: {error}"));
-        let archive = Archive::unpack(compressed.as_slice()).map_err(invalid)?;
-        let state = archive.state().map_err(invalid)?;
-        let (meta, types, keys) = (archive.meta, by_type(&state), self.by_prefix(&state));
+        let Archive { meta, state } = Archive::load(compressed).map_err(invalid)?;
+        let (types, keys) = (by_type(&state), self.by_prefix(&state));
         if self.format.is_json() {
             let shown = json!({
                 "Meta": meta, "Stats": types.json(), "TotalSize": types.total(),

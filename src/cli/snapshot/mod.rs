@@ -4,12 +4,14 @@ mod inspect;
 mod save;
 
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 
 use super::connect::{AgentOptions, ServerOptions};
 use super::{Failure, World};
-use crate::http::ARCHIVE_BYTES_MAX;
+
+/// How much of a file is read, and uploaded, at a time. Large enough to make system calls cheap.
+const BUFFER_BYTES: usize = 256 * 1024;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Snapshot {
@@ -46,9 +48,9 @@ pub(super) struct Restore {
 
 impl Restore {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let compressed = read(only(&self.files)?)?;
+        let compressed = open(only(&self.files)?)?;
         let (client, params) = (self.agent.client(&world.env)?, self.server.params());
-        let sent = client.stream("/v1/snapshot", &params, Some(compressed.into()));
+        let sent = client.stream("/v1/snapshot", &params, Some(compressed));
         sent.await
             .map_err(Failure::context("Error restoring snapshot"))?;
         world.out.line("Restored snapshot");
@@ -68,17 +70,15 @@ fn only(files: &[PathBuf]) -> Result<&Path, Failure> {
     }
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    let limit = u64::try_from(ARCHIVE_BYTES_MAX + 1).unwrap_or(u64::MAX);
-    let mut compressed = Vec::new();
-    let why = match File::open(path).and_then(|file| file.take(limit).read_to_end(&mut compressed))
-    {
-        Ok(len) if len <= ARCHIVE_BYTES_MAX => return Ok(compressed),
-        Ok(_) => format!("it exceeds {ARCHIVE_BYTES_MAX} bytes"),
-        Err(error) => error.to_string(),
-    };
-    let path = path.display();
-    Err(Failure::new(format!(
-        "Error opening snapshot file: {path}: {why}"
-    )))
+/// Opens a snapshot file, and checks that it can be read.
+fn open(path: &Path) -> Result<BufReader<File>, Failure> {
+    let opened = File::open(path).and_then(|file| {
+        let mut file = BufReader::with_capacity(BUFFER_BYTES, file);
+        file.fill_buf()?;
+        Ok(file)
+    });
+    opened.map_err(|error| {
+        let path = path.display();
+        Failure::new(format!("Error opening snapshot file: {path}: {error}"))
+    })
 }

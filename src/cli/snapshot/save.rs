@@ -82,7 +82,7 @@ impl Save {
             file.write_all(&chunk)?;
         }
         file.sync_all()?;
-        let archive = Archive::unpack(File::open(unverified)?)?;
+        let archive = Archive::unpack(File::open(unverified)?, |_state| Ok(()))?;
         fs::rename(unverified, path)?;
         File::open(path.with_file_name("."))?.sync_all()?;
         Ok(archive.meta.index)

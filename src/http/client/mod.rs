@@ -363,7 +363,7 @@ impl Client {
         &self,
         method: Method,
         url: Url,
-        body: Bytes,
+        body: impl Into<reqwest::Body>,
         within: Duration,
     ) -> Result<Response, ClientError> {
         let (verb, asked) = (verb(&method), url.to_string());

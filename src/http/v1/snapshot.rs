@@ -1,18 +1,22 @@
 //! `/v1/snapshot`: saves the state of the cluster, and restores it.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, Seek as _};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody as _};
 use axum::http::Method;
-use bytes::Bytes;
 use futures_util::StreamExt;
+use tokio::io::AsyncWriteExt as _;
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::info;
 
 use super::catalog::write;
-use crate::http::archive::{ARCHIVE_BYTES_MAX, Archive};
+use crate::host::chunked;
+use crate::http::archive::Archive;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
@@ -25,6 +29,10 @@ const CHUNK_BYTES: usize = 512 * 1024;
 /// How long a snapshot upload may go without sending data. The total upload time is unlimited,
 /// because snapshots can be large.
 const STALL_MAX: Duration = Duration::from_secs(30);
+
+/// How much of an upload is checked while it arrives, in bytes. This reaches past `meta.json` into
+/// the state.
+const HEAD_BYTES: usize = 16 * 1024;
 
 /// GET saves, PUT restores.
 pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
@@ -49,59 +57,106 @@ async fn save(context: Context, request: ApiRequest) -> HandlerResult {
 }
 
 async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
-    // Run one restore at a time, because each holds a whole archive in memory.
+    // Run one restore at a time, because each needs disk space and decodes a whole state.
     let guard = Arc::clone(&context.restoring).lock_owned().await;
-    let compressed = receive(request.into_body()).await?;
+    let file = receive(&context, request.into_body()).await?;
     // Restore in a separate task, which keeps running if the client disconnects. Otherwise a
     // disconnect could leave a partial upload on the servers.
     let restoring = tokio::spawn(async move {
         let _guard = guard;
-        let archive = verify(compressed).await;
-        let archive = archive
-            .map_err(|error| Refusal::failed(format!("failed to read snapshot file: {error}")))?;
-        replicate(&context, archive.export.into()).await?;
-        info!(target: "agent", index = archive.meta.index, "restored snapshot");
+        // Decode the whole archive first, so that a corrupt snapshot never reaches the raft log.
+        let (meta, file) = blocking(move || {
+            (&file).rewind()?;
+            Ok((Archive::load(&file)?.meta, file))
+        })
+        .await
+        .map_err(|error| unreadable(&error))?;
+        replicate(&context, file, meta.size).await?;
+        info!(target: "agent", index = meta.index, "restored snapshot");
         Ok(Reply::empty())
     });
     let ended = restoring.await;
     ended.map_err(|error| Refusal::failed(format!("the restore was interrupted: {error}")))?
 }
 
-async fn receive(body: Body) -> Result<Vec<u8>, Refusal> {
-    let (mut chunks, mut compressed) = (body.into_data_stream(), Vec::new());
+/// Copies the upload to a temporary file. Refuses it early if it does not fit on the disk, or does
+/// not start like an archive.
+async fn receive(context: &Context, body: Body) -> Result<File, Refusal> {
+    let (settings, len) = (context.node.own().settings, body.size_hint().lower());
+    let data_dir = settings.get("data_dir").and_then(|dir| dir.as_str());
+    let data_dir = data_dir.filter(|dir| !dir.is_empty()).map(PathBuf::from);
+    let creating = blocking(move || match data_dir.map(|dir| spool(&dir, len)) {
+        Some(Ok(file)) => Ok(file),
+        _ => spool(&std::env::temp_dir(), len),
+    });
+    let unstored = |error: io::Error| match error.kind() {
+        io::ErrorKind::StorageFull => Refusal::too_many(format!("Snapshot too large: {error}")),
+        _ => Refusal::failed(format!("failed to store the upload: {error}")),
+    };
+    let mut file = tokio::fs::File::from_std(creating.await.map_err(unstored)?);
+    let (mut chunks, mut head, mut checked) = (body.into_data_stream(), Vec::new(), 0);
     let stalled = |_elapsed| Refusal::slow();
     while let Some(chunk) = timeout(STALL_MAX, chunks.next()).await.map_err(stalled)? {
         let chunk =
             chunk.map_err(|error| Refusal::bad(format!("Failed to read request body: {error}")))?;
-        if compressed.len() + chunk.len() > ARCHIVE_BYTES_MAX {
-            let text = format!("Snapshot too large, max size: {ARCHIVE_BYTES_MAX} bytes");
-            return Err(Refusal::too_many(text));
+        head.extend(chunk.iter().take(HEAD_BYTES - head.len()));
+        // Check again only when the head has doubled, so that tiny chunks cost little.
+        if head.len() > checked && head.len() >= HEAD_BYTES.min(checked * 2) {
+            checked = head.len();
+            let head = head.clone();
+            let checking = blocking(move || Archive::check_start(&head));
+            checking.await.map_err(|error| unreadable(&error))?;
         }
-        compressed.extend_from_slice(&chunk);
+        file.write_all(&chunk).await.map_err(unstored)?;
     }
-    Ok(compressed)
+    file.flush().await.map_err(unstored)?;
+    Ok(file.into_std().await)
 }
 
-/// Unpacks and validates the whole archive, so that a corrupt snapshot never reaches the raft log.
-async fn verify(compressed: Vec<u8>) -> io::Result<Archive> {
-    let reading = tokio::task::spawn_blocking(move || {
-        let archive = Archive::unpack(io::Cursor::new(compressed))?;
-        archive.state().map(|_valid| archive)
-    });
-    reading.await?
+/// Creates a file without a name in `dir`, if there is room for `len` bytes.
+fn spool(dir: &Path, len: u64) -> io::Result<File> {
+    let file = tempfile::tempfile_in(dir)?;
+    let disk = rustix::fs::fstatvfs(&file)?;
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    if len > free {
+        let text = format!("it has {len} bytes, but {} has {free} free", dir.display());
+        return Err(io::Error::new(io::ErrorKind::StorageFull, text));
+    }
+    Ok(file)
 }
 
-async fn replicate(context: &Context, mut export: Bytes) -> Result<(), Refusal> {
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    spawn_blocking(work).await?
+}
+
+fn unreadable(error: &io::Error) -> Refusal {
+    Refusal::failed(format!("failed to read snapshot file: {error}"))
+}
+
+/// Writes the state in the archive `file` to the raft log. `len` is its uncompressed size.
+async fn replicate(context: &Context, mut file: File, len: usize) -> Result<(), Refusal> {
     let id = rand::random();
     let step = |step| write(context, Command::Restore { id, step });
     step(RestoreStep::Begin).await?;
-    while !export.is_empty() {
-        let chunk = export.split_to(CHUNK_BYTES.min(export.len()));
-        if let Err(refusal) = step(RestoreStep::Chunk(chunk)).await {
-            // Ignore a failure to abort, because the next restore discards any leftover chunks.
-            drop(step(RestoreStep::Abort).await);
-            return Err(refusal.with_prefix("nothing was restored"));
+    let mut chunks = chunked(CHUNK_BYTES, move |to| {
+        file.rewind()?;
+        Archive::unpack(file, |state| io::copy(state, to)).map(drop)
+    });
+    let uploading = async move {
+        let mut carry = None;
+        while let Some(chunk) = chunks.next().await {
+            let chunk = chunk.map_err(|error| unreadable(&error))?;
+            let carry = *carry.get_or_insert_with(|| RestoreStep::for_export(&chunk, len));
+            step(carry(chunk)).await?;
         }
+        Ok::<(), Refusal>(())
+    };
+    if let Err(refusal) = uploading.await {
+        // Ignore a failure to abort, because the next restore discards any leftover chunks.
+        drop(step(RestoreStep::Abort).await);
+        return Err(refusal.with_prefix("nothing was restored"));
     }
     step(RestoreStep::Commit).await?;
     if let Some(services) = context.node.services() {

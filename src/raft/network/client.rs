@@ -3,9 +3,9 @@
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use openraft::OptionalSend;
 use openraft::error::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
@@ -18,25 +18,16 @@ use openraft::raft::{
 use tokio::time::Instant;
 
 use super::super::config::Timers;
-use super::super::snapshot;
-use super::super::type_config::{Peer, Snapshot, TypeConfig, Vote};
+use super::super::snapshot::SnapshotStore;
+use super::super::type_config::{Peer, Snapshot, SnapshotData, TypeConfig, Vote};
 use super::address_book::AddressBook;
-use super::message::{Envelope, Piece, Reply, Request, Transfer, decode, encode};
+use super::link::Link;
+use super::message::{Envelope, Reply, Request, decode, encode};
 use super::quorum::Quorum;
 use super::{Transport, TransportError};
-use crate::host::Storage;
-use crate::state::State;
 use crate::types::RaftId;
 
-/// Maximum number of snapshot bytes in one message. Small enough to arrive between two heartbeats
-/// on a slow link (70 Mbit/s), and large enough that round trips add little time.
-const PIECE_BYTES: usize = 1024 * 1024;
-
-/// Timeout for sending one piece of a snapshot. For the last piece, this includes the time the peer
-/// needs to decode, write and install the snapshot.
-const PIECE_DEADLINE: Duration = Duration::from_secs(30);
-
-type Rpc<T> = Result<T, RPCError<TypeConfig>>;
+pub(super) type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 
 /// Creates a [`Client`] for each peer.
 #[derive(Clone)]
@@ -46,8 +37,9 @@ pub(in crate::raft) struct Connector {
     pub(in crate::raft) transport: Arc<dyn Transport>,
     pub(in crate::raft) book: Arc<AddressBook>,
     pub(in crate::raft) quorum: Arc<Quorum>,
-    /// Used only to encode snapshots on a blocking thread.
-    pub(in crate::raft) storage: Storage,
+    pub(in crate::raft) snapshots: Arc<SnapshotStore>,
+    /// Entries before this index are waiting to be purged, and must not be sent.
+    pub(in crate::raft) kept_from: Arc<AtomicU64>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Connector {
@@ -66,6 +58,23 @@ impl RaftNetworkFactory<TypeConfig> for Connector {
 }
 
 impl Connector {
+    pub(in crate::raft) fn new(
+        own: RaftId,
+        timers: Timers,
+        transport: Arc<dyn Transport>,
+        snapshots: Arc<SnapshotStore>,
+    ) -> Self {
+        Self {
+            own,
+            timers,
+            transport,
+            book: Arc::default(),
+            quorum: Arc::new(Quorum::new(timers)),
+            snapshots,
+            kept_from: Arc::default(),
+        }
+    }
+
     pub(in crate::raft) fn client(&self, target: RaftId, node: &Peer) -> Client {
         Client {
             shared: self.clone(),
@@ -73,19 +82,21 @@ impl Connector {
             peer: node.clone(),
             began: Instant::now(),
             is_for_heartbeats: false,
+            link: Link::default(),
         }
     }
 }
 
 /// Sends raft RPCs to one peer.
 pub(in crate::raft) struct Client {
-    shared: Connector,
+    pub(super) shared: Connector,
     target: RaftId,
     peer: Peer,
     /// The creation time of this client. openraft creates new clients when a node becomes leader,
     /// so this is roughly the start of this node's leadership.
     began: Instant,
     is_for_heartbeats: bool,
+    link: Link,
 }
 
 impl Client {
@@ -109,7 +120,12 @@ impl Client {
         }
     }
 
-    async fn send(&self, kind: RPCTypes, request: Request, deadline: Duration) -> Rpc<Reply> {
+    pub(super) async fn send(
+        &self,
+        kind: RPCTypes,
+        request: Request,
+        deadline: Duration,
+    ) -> Rpc<Reply> {
         let target = self.target;
         let payload = encode(&Envelope { target, request }).map_err(network_error)?;
         let moved = self
@@ -140,74 +156,11 @@ impl Client {
         }
     }
 
-    async fn request_vote(
+    async fn send_append(
         &self,
-        request: Request,
-        deadline: Duration,
-    ) -> Rpc<VoteResponse<TypeConfig>> {
-        match self.send(RPCTypes::Vote, request, deadline).await? {
-            Reply::Vote(response) => Ok(response),
-            _ => Err(unexpected()),
-        }
-    }
-
-    /// Sends a snapshot in pieces. Each response says how many bytes the peer has, and the next
-    /// piece starts there. One response that shows no progress is tolerated; a second fails the
-    /// transfer.
-    async fn send_pieces(
-        &self,
-        transfer: Transfer,
-        bytes: Bytes,
-    ) -> Rpc<SnapshotResponse<TypeConfig>> {
-        let mut offset = 0_usize;
-        let mut restarted = false;
-        loop {
-            let end = offset.saturating_add(PIECE_BYTES).min(bytes.len());
-            let piece = Piece {
-                transfer: transfer.clone(),
-                offset: u64::try_from(offset).unwrap_or(u64::MAX),
-                bytes: bytes.slice(offset..end),
-            };
-            let request = Request::Piece(piece);
-            let reply = self
-                .send(RPCTypes::InstallSnapshot, request, PIECE_DEADLINE)
-                .await?;
-            let have = match reply {
-                Reply::Installed(response) => return Ok(response),
-                Reply::Have(have) => usize::try_from(have).unwrap_or(usize::MAX),
-                _ => return Err(unexpected()),
-            };
-            if have <= offset {
-                if restarted {
-                    return Err(network_error("snapshot transfer is making no progress"));
-                }
-                restarted = true;
-            }
-            if have >= bytes.len() {
-                return Err(unexpected());
-            }
-            offset = have;
-        }
-    }
-}
-
-impl RaftNetworkV2<TypeConfig> for Client {
-    type SnapshotData = State;
-
-    async fn append_entries(
-        &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        deadline: Duration,
     ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        if self.is_for_heartbeats && !self.shared.quorum.may_send_heartbeat(self.began) {
-            let reason = "heartbeats are paused because no quorum answers";
-            return Err(RPCError::Unreachable(Unreachable::from_string(reason)));
-        }
-        let deadline = if rpc.entries.is_empty() {
-            option.hard_ttl()
-        } else {
-            self.shared.timers.append_deadline()
-        };
         let request = if self.shared.quorum.is_lost(self.began) {
             Request::Alone(rpc)
         } else {
@@ -219,6 +172,89 @@ impl RaftNetworkV2<TypeConfig> for Client {
         {
             Reply::Append(response) => Ok(response),
             _ => Err(unexpected()),
+        }
+    }
+
+    /// Sends as many of the entries as the link can carry in time.
+    async fn send_entries(
+        &mut self,
+        mut rpc: AppendEntriesRequest<TypeConfig>,
+    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+        let kept_from = self.shared.kept_from.load(Ordering::Relaxed);
+        if rpc
+            .entries
+            .first()
+            .is_some_and(|first| first.log_id.index() < kept_from)
+        {
+            // After an error, openraft purges the entries and sends the snapshot instead.
+            return Err(network_error("the peer is too far behind"));
+        }
+        let offered = rpc.entries.len();
+        let bytes = self.link.fit(&mut rpc.entries);
+        let cut_at = rpc.entries.last().filter(|_| rpc.entries.len() < offered);
+        let cut_at = cut_at.map(|entry| entry.log_id);
+        let deadline = self
+            .link
+            .deadline(bytes, self.shared.timers.append_deadline());
+        let began = Instant::now();
+        let sent = self.send_append(rpc, deadline).await;
+        let response = sent.inspect_err(|error| {
+            if matches!(error, RPCError::Timeout(_)) {
+                self.link.timed_out(bytes);
+            }
+            self.report("failed to replicate log entries", error);
+        })?;
+        self.link.answered(bytes, began.elapsed(), deadline);
+        Ok(match response {
+            AppendEntriesResponse::Success if cut_at.is_some() => {
+                AppendEntriesResponse::PartialSuccess(cut_at)
+            }
+            other => other,
+        })
+    }
+
+    /// Warns that the peer does not catch up, at most once a minute.
+    fn report(&mut self, what: &'static str, error: &RPCError<TypeConfig>) {
+        let is_timeout = matches!(error, RPCError::Timeout(_));
+        let Some(count) = self.link.failed(is_timeout, Instant::now()) else {
+            return;
+        };
+        let error = match error {
+            RPCError::Timeout(it) => format!("no response within {:?}", it.timeout),
+            other => other.to_string(),
+        };
+        let (node, addr) = (&self.peer.name, self.peer.rpc_addr);
+        tracing::warn!(target: "agent.server.raft", %node, %addr, %error, count, "{what}");
+    }
+
+    async fn request_vote(
+        &self,
+        request: Request,
+        deadline: Duration,
+    ) -> Rpc<VoteResponse<TypeConfig>> {
+        match self.send(RPCTypes::Vote, request, deadline).await? {
+            Reply::Vote(response) => Ok(response),
+            _ => Err(unexpected()),
+        }
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for Client {
+    type SnapshotData = SnapshotData;
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+        if self.is_for_heartbeats && !self.shared.quorum.may_send_heartbeat(self.began) {
+            let reason = "heartbeats are paused because no quorum answers";
+            return Err(RPCError::Unreachable(Unreachable::from_string(reason)));
+        }
+        if rpc.entries.is_empty() {
+            self.send_append(rpc, option.hard_ttl()).await
+        } else {
+            self.send_entries(rpc).await
         }
     }
 
@@ -262,28 +298,18 @@ impl RaftNetworkV2<TypeConfig> for Client {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let last_log_id = snapshot.meta.last_log_id;
-        let encoding = self
-            .shared
-            .storage
-            .work(move || snapshot::encode(&snapshot.meta, &snapshot.snapshot));
-        let bytes = Bytes::from(encoding.await.map_err(network_error)?);
-        let transfer = Transfer {
-            vote,
-            last_log_id,
-            total: u64::try_from(bytes.len()).unwrap_or(u64::MAX),
+        let sent = tokio::select! {
+            sent = self.send_snapshot(vote, snapshot) => sent,
+            closed = pin!(cancel) => return Err(StreamingError::Closed(closed)),
         };
-        tokio::select! {
-            sent = self.send_pieces(transfer, bytes) => Ok(sent?),
-            closed = pin!(cancel) => Err(StreamingError::Closed(closed)),
-        }
+        Ok(sent.inspect_err(|error| self.report("failed to send snapshot", error))?)
     }
 }
 
-fn network_error(reason: impl ToString) -> RPCError<TypeConfig> {
+pub(super) fn network_error(reason: impl ToString) -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::from_string(reason))
 }
 
-fn unexpected() -> RPCError<TypeConfig> {
+pub(super) fn unexpected() -> RPCError<TypeConfig> {
     network_error("peer sent a response of the wrong type")
 }

@@ -1,7 +1,8 @@
 //! Passes incoming raft messages to openraft and encodes its responses.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
@@ -9,20 +10,21 @@ use tokio::time::{Instant, sleep_until};
 
 use super::super::error::HandleError;
 use super::super::machine::Machine;
-use super::super::snapshot;
-use super::super::type_config::{Snapshot, TypeConfig};
+use super::super::snapshot::{self, SnapshotStore};
+use super::super::type_config::{Snapshot, SnapshotData, TypeConfig};
 use super::assembly::{Assembly, Progress};
 use super::message::{Envelope, Piece, Reply, Request, decode, encode};
-use crate::host::{Storage, lock};
+use crate::host::lock;
 use crate::types::RaftId;
 
 /// Handles the incoming messages of one raft node.
 pub(in crate::raft) struct Inbox {
     own: RaftId,
     raft: openraft::Raft<TypeConfig, Machine>,
-    /// Used only to decode snapshots on a blocking thread.
-    storage: Storage,
-    assembly: Mutex<Assembly>,
+    snapshots: Arc<SnapshotStore>,
+    /// Held during disk writes, so async code must not wait for it. A panic leaves the assembly
+    /// empty or intact, so a poisoned lock is safe to use.
+    assembly: Arc<Mutex<Assembly>>,
     last_contact: Mutex<Option<Instant>>,
     last_quorum_contact: Mutex<Option<Instant>>,
     /// Whether the most recent leader reported that it cannot reach a quorum.
@@ -35,15 +37,15 @@ impl Inbox {
     pub(in crate::raft) fn new(
         own: RaftId,
         raft: openraft::Raft<TypeConfig, Machine>,
-        storage: Storage,
+        snapshots: Arc<SnapshotStore>,
         votes_from: Instant,
     ) -> Self {
         Self {
             own,
             raft,
-            storage,
+            snapshots,
             votes_from,
-            assembly: Mutex::default(),
+            assembly: Arc::default(),
             last_contact: Mutex::new(None),
             last_quorum_contact: Mutex::new(None),
             leader_lacks_quorum: AtomicBool::new(false),
@@ -141,7 +143,9 @@ impl Inbox {
         rpc: AppendEntriesRequest<TypeConfig>,
         lacks_quorum: bool,
     ) -> Result<Reply, HandleError> {
-        self.assembly().drop_idle(Instant::now());
+        if let Ok(mut assembly) = self.assembly.try_lock() {
+            assembly.drop_idle(Instant::now());
+        }
         let answer = self.raft.append_entries(rpc).await;
         let answer = answer.map_err(|error| HandleError::stopped(&error))?;
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
@@ -157,12 +161,19 @@ impl Inbox {
 
     async fn handle_piece(&self, piece: Piece) -> Result<Reply, HandleError> {
         let malformed = |reason| HandleError::Malformed { reason };
-        let progress = self.assembly().add(piece, Instant::now());
-        let (transfer, bytes) = match progress.map_err(malformed)? {
-            Progress::Partial(have) => return Ok(Reply::Have(have)),
-            Progress::Complete(transfer, bytes) => (transfer, bytes),
+        let (assembly, snapshots) = (Arc::clone(&self.assembly), Arc::clone(&self.snapshots));
+        let (transfer, now) = (piece.transfer.clone(), Instant::now());
+        let storage = self.snapshots.storage();
+        let adding = storage.work(move || lock(&assembly).add(&piece, now, || snapshots.spool()));
+        let file = match adding.await {
+            Ok(Progress::Partial(have)) => return Ok(Reply::Have(have)),
+            Ok(Progress::Complete(file)) => file,
+            Err(error) => {
+                let reason = error.to_string();
+                return Err(HandleError::Store { reason });
+            }
         };
-        let decoding = self.storage.work(move || snapshot::decode(&bytes));
+        let decoding = storage.work(move || snapshot::decode(file, Path::new("the snapshot")));
         let (meta, state) = decoding
             .await
             .map_err(|error| malformed(error.to_string()))?;
@@ -172,7 +183,7 @@ impl Inbox {
         }
         let snapshot = Snapshot {
             meta,
-            snapshot: state,
+            snapshot: SnapshotData::Memory(state.into()),
         };
         let installed = self
             .raft
@@ -181,11 +192,6 @@ impl Inbox {
         let response = installed.map_err(|error| HandleError::stopped(&error))?;
         self.heard_leader();
         Ok(Reply::Installed(response))
-    }
-
-    fn assembly(&self) -> MutexGuard<'_, Assembly> {
-        // A panic leaves the snapshot buffer empty or intact, so a poisoned lock is safe to use.
-        lock(&self.assembly)
     }
 
     fn heard_leader(&self) {

@@ -8,8 +8,10 @@ mod address_book;
 mod assembly;
 mod client;
 mod inbox;
+mod link;
 mod message;
 mod quorum;
+mod transfer;
 
 use std::time::Duration;
 
@@ -22,7 +24,6 @@ use crate::types::RaftId;
 pub(super) use address_book::AddressBook;
 pub(super) use client::Connector;
 pub(super) use inbox::Inbox;
-pub(super) use quorum::Quorum;
 
 /// Maximum encoded size of a command, in bytes. This is eight times Consul's default limit for a KV
 /// value (512 KiB).
@@ -87,4 +88,11 @@ pub(super) fn vote_request(
 ) -> Bytes {
     let request = message::Request::Vote(rpc);
     message::encode(&message::Envelope { target, request }).unwrap()
+}
+
+/// Whether a message carries a piece of a snapshot.
+#[cfg(test)]
+pub(super) fn is_piece(payload: &[u8]) -> bool {
+    let envelope: message::Envelope = message::decode(payload).unwrap();
+    matches!(envelope.request, message::Request::Piece(_))
 }

@@ -4,118 +4,105 @@
 //! 8 bytes   "QRSNAP" and the version, 2 bytes big endian
 //! 8 bytes   length of the body, big endian
 //! 32 bytes  SHA-256 of the body
-//! body      in postcard: the snapshot's metadata and the state, followed by
-//!           the removed servers (since version 2), autopilot's settings (since version 3)
-//!           and the tables of services, checks, sessions and so on (since version 4)
+//! body      the snapshot's metadata in postcard, then the state in the version's `Layout`
 //! ```
 //!
 //! The encoder uses the lowest version that can represent the state, so that older releases can
-//! read the snapshot.
+//! read the snapshot. Both directions stream, so no copy of the state is held in memory.
 //!
-//! The same encoding is sent to a peer that needs entries already purged from the log. A file is
+//! The same bytes are sent to a peer that needs entries already purged from the log. A file is
 //! written atomically: temporary file, fsync, rename, fsync of the directory.
 
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-
-use ring::digest;
 
 use super::super::type_config::{LogId, SnapshotMeta, index_and_term};
 use super::{SnapshotError, io_error, sync_dir};
-use crate::state::{Autopilot, Removals, State, Tables};
+use crate::host::Hashed;
+use crate::state::State;
+use crate::state::codec::{DecodeError, Layout, read_value, write_value};
 
 const MAGIC: &[u8; 6] = b"QRSNAP";
-/// The original snapshot format, which stores neither removed servers nor autopilot's settings.
-const VERSION: u16 = 1;
-/// Snapshot format 2, which extends format 1 with the list of servers removed from the cluster.
-const VERSION_REMOVALS: u16 = 2;
-/// Snapshot format 3, which extends format 2 with autopilot's settings.
-const VERSION_AUTOPILOT: u16 = 3;
-/// Snapshot format 4, which extends format 3 with the tables of services, checks, sessions and
-/// locks.
-const VERSION_TABLES: u16 = 4;
+const HEADER_BYTES: u64 = 48;
+/// Large enough that system calls cost little beside the checksum.
+const BUFFER_BYTES: usize = 128 * 1024;
 const EXTENSION: &str = "snapshot";
 const TEMPORARY: &str = "writing";
 
-/// Encodes a snapshot.
+/// Writes a snapshot to an empty file, and returns its length.
+fn encode_to(mut to: impl Write + Seek, meta: &SnapshotMeta, state: &State) -> io::Result<u64> {
+    let (version, layout) = Layout::oldest(Layout::SNAPSHOTS, state);
+    to.seek(SeekFrom::Start(HEADER_BYTES))?;
+    let mut body = BufWriter::with_capacity(BUFFER_BYTES, Hashed::new(&mut to));
+    write_value(meta, &mut body)?;
+    layout.write(state, &mut body)?;
+    let sum = body.into_inner()?.finish();
+    let total = to.stream_position()?;
+    let len = total.saturating_sub(HEADER_BYTES).to_be_bytes();
+    to.rewind()?;
+    to.write_all(&[MAGIC.as_slice(), &[0, version], &len, sum.as_ref()].concat())?;
+    Ok(total)
+}
+
+/// Encodes a snapshot in memory, for a node without a data directory.
 ///
 /// # Errors
 /// `Encode`.
-pub(in crate::raft) fn encode(
-    meta: &SnapshotMeta,
-    state: &State,
-) -> Result<Vec<u8>, SnapshotError> {
-    let (removals, autopilot) = (state.removals(), state.autopilot());
-    let (version, body) = if !state.tables().is_empty() {
-        let body = postcard::to_allocvec(&(meta, state, removals, autopilot, state.tables()));
-        (VERSION_TABLES, body)
-    } else if autopilot.entry().is_some() {
-        let body = postcard::to_allocvec(&(meta, state, removals, autopilot));
-        (VERSION_AUTOPILOT, body)
-    } else if removals.is_empty() {
-        (VERSION, postcard::to_allocvec(&(meta, state)))
-    } else {
-        let body = postcard::to_allocvec(&(meta, state, removals));
-        (VERSION_REMOVALS, body)
-    };
-    let body = body.map_err(|error| SnapshotError::Encode {
+pub(super) fn encode(meta: &SnapshotMeta, state: &State) -> Result<Vec<u8>, SnapshotError> {
+    let mut bytes = Vec::new();
+    let encoded = encode_to(io::Cursor::new(&mut bytes), meta, state);
+    encoded.map_err(|error| SnapshotError::Encode {
         reason: error.to_string(),
     })?;
-    let len = u64::try_from(body.len()).unwrap_or(u64::MAX);
-    let mut bytes = Vec::with_capacity(body.len().saturating_add(48));
-    bytes.extend_from_slice(MAGIC);
-    bytes.extend_from_slice(&version.to_be_bytes());
-    bytes.extend_from_slice(&len.to_be_bytes());
-    bytes.extend_from_slice(digest::digest(&digest::SHA256, &body).as_ref());
-    bytes.extend_from_slice(&body);
     Ok(bytes)
 }
 
-/// Decodes a snapshot and verifies its checksum.
+/// Checks a snapshot's header, length and checksum, and returns its layout. `path` is for errors.
 ///
 /// # Errors
-/// `Damaged`.
-pub(in crate::raft) fn decode(bytes: &[u8]) -> Result<(SnapshotMeta, State), SnapshotError> {
-    let mut rest = bytes;
+/// `Io`, `Damaged`.
+pub(super) fn verify(mut from: impl Read + Seek, path: &Path) -> Result<Layout, SnapshotError> {
+    let mut header = Vec::new();
+    from.rewind()
+        .and_then(|()| from.by_ref().take(HEADER_BYTES).read_to_end(&mut header))
+        .map_err(io_error("read", path))?;
+    let mut rest = header.as_slice();
     if take(&mut rest)? != *MAGIC {
         return Err(damaged("it does not start with a snapshot header"));
     }
-    let version = u16::from_be_bytes(take(&mut rest)?);
-    if !(VERSION..=VERSION_TABLES).contains(&version) {
-        return Err(damaged("its format version is not supported"));
-    }
+    let layout = Layout::of(Layout::SNAPSHOTS, u16::from_be_bytes(take(&mut rest)?));
+    let layout = layout.ok_or_else(|| damaged("its format version is not supported"))?;
     let len = u64::from_be_bytes(take(&mut rest)?);
     let sum: [u8; 32] = take(&mut rest)?;
-    if u64::try_from(rest.len()) != Ok(len) {
+    let mut body = Hashed::new(io::sink());
+    let read = io::copy(&mut BufReader::with_capacity(BUFFER_BYTES, from), &mut body);
+    if read.map_err(io_error("read", path))? != len {
         return Err(damaged("its length does not match"));
     }
-    if digest::digest(&digest::SHA256, rest).as_ref() != sum {
+    if body.finish().as_ref() != sum {
         return Err(damaged("its checksum does not match"));
     }
-    read_body(version, rest).map_err(|error| damaged(&error.to_string()))
+    Ok(layout)
 }
 
-/// The fields of a snapshot in format [`VERSION_AUTOPILOT`]. Later formats start with the same
-/// fields.
-type WithAutopilot = (SnapshotMeta, State, Removals, Autopilot);
-
-fn read_body(version: u16, body: &[u8]) -> Result<(SnapshotMeta, State), postcard::Error> {
-    if version == VERSION {
-        return postcard::from_bytes(body);
-    }
-    if version == VERSION_REMOVALS {
-        let (meta, state, removals): (SnapshotMeta, State, Removals) = postcard::from_bytes(body)?;
-        return Ok((meta, state.with_removals(removals)));
-    }
-    let ((meta, state, removals, autopilot), rest): (WithAutopilot, &[u8]) =
-        postcard::take_from_bytes(body)?;
-    let state = state.with_removals(removals).with_autopilot(autopilot);
-    if version == VERSION_AUTOPILOT {
-        return Ok((meta, state));
-    }
-    let tables: Tables = postcard::from_bytes(rest)?;
-    Ok((meta, state.with_tables(tables)))
+/// Verifies a snapshot and then decodes it. `path` is for errors.
+///
+/// # Errors
+/// `Io`, `Damaged`.
+pub(in crate::raft) fn decode(
+    mut from: impl Read + Seek,
+    path: &Path,
+) -> Result<(SnapshotMeta, State), SnapshotError> {
+    let layout = verify(&mut from, path)?;
+    from.seek(SeekFrom::Start(HEADER_BYTES))
+        .map_err(io_error("read", path))?;
+    let mut body = BufReader::with_capacity(BUFFER_BYTES, from);
+    let read = read_value(&mut body).and_then(|meta| Ok((meta, layout.read(&mut body)?)));
+    read.map_err(|error| match error {
+        DecodeError::Io(source) => io_error("read", path)(source),
+        other => damaged(&other.to_string()),
+    })
 }
 
 /// Consumes and returns the first `N` bytes.
@@ -173,14 +160,14 @@ fn with_extension(dir: &Path, wanted: &str) -> Result<Vec<PathBuf>, SnapshotErro
     Ok(paths)
 }
 
-/// Writes a file atomically.
-pub(super) fn write(dir: &Path, name: &str, bytes: &[u8]) -> Result<(), SnapshotError> {
-    let path = dir.join(name);
+/// Writes a snapshot file atomically, and returns its length.
+pub(super) fn write(dir: &Path, meta: &SnapshotMeta, state: &State) -> Result<u64, SnapshotError> {
+    let path = dir.join(name(meta.last_log_id));
     let temporary = path.with_extension(TEMPORARY);
-    let mut file = File::create(&temporary).map_err(io_error("create", &temporary))?;
-    file.write_all(bytes)
-        .and_then(|()| file.sync_all())
+    let file = File::create(&temporary).map_err(io_error("create", &temporary))?;
+    let len = encode_to(&file, meta, state)
+        .and_then(|len| file.sync_all().map(|()| len))
         .map_err(io_error("write", &temporary))?;
     fs::rename(&temporary, &path).map_err(io_error("rename", &temporary))?;
-    sync_dir(dir)
+    sync_dir(dir).map(|()| len)
 }

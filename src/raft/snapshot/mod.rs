@@ -1,106 +1,61 @@
-//! Stores the two newest snapshots on disk, and caches the newest in memory.
+//! Stores the two newest snapshots on disk.
 //!
-//! The newest file is read once, at startup. If it is corrupt, the previous snapshot is used,
+//! The newest file is decoded once, at startup. If it is corrupt, the previous snapshot is used,
 //! provided that the log still holds every later entry. Otherwise raft does not start, and the
 //! error names the file. A corrupt file is renamed and kept for inspection.
 //!
-//! The cached snapshot shares structure with the live state, so it needs extra memory only for data
-//! that has changed since it was taken.
+//! A peer is sent the file as it is. Only a node without a data directory keeps its snapshot's
+//! state in memory, and encodes that state for a peer.
 
+mod error;
 mod file;
 
 #[cfg(test)]
 mod tests;
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Cursor, Read, Seek};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwapOption;
+use tempfile::SpooledTempFile;
+use tokio::sync::Notify;
 
-use super::type_config::{LogId, Snapshot, SnapshotMeta};
-use crate::host::{Storage, Store, lock};
+use super::type_config::{LogId, Snapshot, SnapshotData, SnapshotMeta};
+use crate::host::{Counter, Storage, Store, lock};
 use crate::state::State;
-use crate::types::remedy;
+use crate::state::codec::Layout;
 
-pub(super) use file::{decode, encode};
+pub use error::SnapshotError;
+pub(super) use file::decode;
+use file::encode;
 
 /// The name of the snapshot file in a [`Store`].
 const IN_STORE: &str = "raft/snapshot";
 /// How many snapshot files are kept. The older is a fallback if the newer is corrupt.
 const KEPT: usize = 2;
 
-/// A snapshot that cannot be read or written.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum SnapshotError {
-    /// An I/O operation failed.
-    #[error("{operation} {path}")]
-    Io {
-        /// The operation, such as `read` or `rename`.
-        operation: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The I/O error.
-        source: io::Error,
-    },
-    /// The data is not a snapshot, has an unsupported version, or fails its checksum.
-    #[error("snapshot is damaged: {reason}")]
-    Damaged {
-        /// What is wrong with the snapshot.
-        reason: String,
-    },
-    /// The state cannot be written as a snapshot.
-    #[error("encode the snapshot: {reason}")]
-    Encode {
-        /// The cause.
-        reason: String,
-    },
-    /// Entries are missing between the newest readable snapshot and the start of the log. The
-    /// operator must either put back a newer snapshot file, or wipe this server and let it rejoin
-    /// the cluster.
-    #[error(
-        "the raft log in {} begins after index {purged} and no snapshot in {dir} covers it{}; \
-         restore the snapshot file, or empty the whole data directory to rejoin as a new server \
-         and replicate the state from the leader",
-        dir.with_file_name("log").display(),
-        not_readable(damaged)
-    )]
-    Gap {
-        /// The directory of the snapshots.
-        dir: PathBuf,
-        /// Index of the last entry purged from the log.
-        purged: u64,
-        /// The files that could not be read, newest first.
-        damaged: Vec<PathBuf>,
-    },
-}
-
 /// The newest valid snapshot, and the paths of any newer, corrupt files.
 type ScanResult = (Option<Snapshot>, Vec<PathBuf>);
 
-impl SnapshotError {
-    /// Converts a write failure to an I/O error whose message gives the file, cause and remedy.
-    pub(super) fn into_io(self) -> io::Error {
-        let text = format!("write a snapshot: {self}");
-        let Self::Io { source, .. } = &self else {
-            return io::Error::other(text);
-        };
-        let hint = remedy(source);
-        io::Error::new(source.kind(), format!("{text}: {source}; {hint}"))
-    }
-}
+/// The bytes of a snapshot, in a file or in memory.
+pub(super) trait Source: Read + Seek + Send {}
 
-fn not_readable(damaged: &[PathBuf]) -> String {
-    if damaged.is_empty() {
-        return String::new();
+impl<T: Read + Seek + Send> Source for T {}
+
+impl SnapshotData {
+    /// Returns the state, and reads the file if necessary. Blocks.
+    ///
+    /// # Errors
+    /// `Io`, `Damaged`.
+    pub(super) fn into_state(self) -> Result<State, SnapshotError> {
+        match self {
+            Self::Memory(state) => Ok(*state),
+            Self::File(path) => Ok(decode(open(&path)?, &path)?.1),
+        }
     }
-    let names: Vec<String> = damaged
-        .iter()
-        .map(|path| path.display().to_string())
-        .collect();
-    format!("; damaged: {}", names.join(", "))
 }
 
 /// The snapshots of one raft node.
@@ -109,6 +64,12 @@ pub(super) struct SnapshotStore {
     /// Where the snapshots are written, if anywhere.
     storage: Storage,
     current: ArcSwapOption<Snapshot>,
+    /// The size of the last snapshot that was saved or loaded, in bytes.
+    bytes: AtomicU64,
+    /// Whether the current snapshot's file turned out to be damaged or missing.
+    is_lost: AtomicBool,
+    /// Requests a new snapshot in place of a lost one.
+    lost: Notify,
     /// Held while files are written and removed.
     writing: Mutex<()>,
 }
@@ -142,15 +103,21 @@ impl SnapshotStore {
     ) -> Result<Self, SnapshotError> {
         let path = Path::new(IN_STORE);
         let bytes = store.read(IN_STORE).map_err(io_error("read", path))?;
-        let found = bytes.map(|bytes| decode(&bytes)).transpose()?;
-        let found = found.map(|(meta, snapshot)| Snapshot { meta, snapshot });
+        let found = bytes.map(|it| load(Cursor::new(it), path)).transpose()?;
         check_covers_purged(path, found.as_ref(), purged, &[])?;
         Ok(Self::new(Storage::Store(store), found))
     }
 
     fn new(storage: Storage, found: Option<Snapshot>) -> Self {
+        let bytes = match found.as_ref().map(|found| &found.snapshot) {
+            Some(SnapshotData::Memory(state)) => encoded_len(state),
+            _ => 0,
+        };
         Self {
             storage,
+            bytes: bytes.into(),
+            is_lost: AtomicBool::new(false),
+            lost: Notify::new(),
             current: ArcSwapOption::from_pointee(found),
             writing: Mutex::new(()),
         }
@@ -174,6 +141,47 @@ impl SnapshotStore {
         self.current.load().as_deref().cloned()
     }
 
+    /// The approximate size of the newest snapshot, in bytes; 0 if there is none.
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns an empty temporary file for a snapshot that a peer sends. The file has no name, so a
+    /// crash leaves nothing behind.
+    pub(super) fn spool(&self) -> SpooledTempFile {
+        match &self.storage {
+            Storage::Directory(dir) => tempfile::spooled_tempfile_in(0, dir),
+            Storage::Store(_) | Storage::Nowhere => tempfile::spooled_tempfile(usize::MAX),
+        }
+    }
+
+    /// Verifies the current snapshot's file, and requests a new snapshot if the file is damaged or
+    /// missing. Otherwise no peer could catch up until the next snapshot is due. Blocks.
+    pub(super) fn check_current(&self) {
+        let _writing = lock(&self.writing);
+        let Some(current) = self.current() else {
+            return;
+        };
+        let path = self.path(&current.meta);
+        if let Err(error) = source(&current).and_then(|it| file::verify(it, &path)) {
+            tracing::error!(path = %path.display(), %error, "failed to read snapshot");
+            self.is_lost.store(true, Ordering::Relaxed);
+            self.lost.notify_one();
+        }
+    }
+
+    /// Waits until [`Self::check_current`] requests a new snapshot.
+    pub(super) async fn lost(&self) {
+        self.lost.notified().await;
+    }
+
+    fn path(&self, meta: &SnapshotMeta) -> PathBuf {
+        match &self.storage {
+            Storage::Directory(dir) => dir.join(file::name(meta.last_log_id)),
+            Storage::Store(_) | Storage::Nowhere => IN_STORE.into(),
+        }
+    }
+
     /// Writes a snapshot and makes it current, unless the current snapshot is at least as new.
     /// Blocks.
     ///
@@ -185,28 +193,51 @@ impl SnapshotStore {
         let have = self
             .current()
             .and_then(|snapshot| snapshot.meta.last_log_id);
-        if have.is_some() && have >= meta.last_log_id {
+        if have > meta.last_log_id {
             return Ok(());
         }
+        let is_stored = have.is_some() && have == meta.last_log_id;
+        if !is_stored || self.is_lost.load(Ordering::Relaxed) {
+            self.bytes
+                .store(self.write(&meta, &state)?, Ordering::Relaxed);
+            self.is_lost.store(false, Ordering::Relaxed);
+        }
+        // Holding the state would keep data in memory after it was overwritten or deleted.
+        let snapshot = match self.storage {
+            Storage::Directory(_) => SnapshotData::File(self.path(&meta)),
+            Storage::Store(_) | Storage::Nowhere => SnapshotData::Memory(state.into()),
+        };
+        let snapshot = Snapshot { meta, snapshot };
+        self.current.store(Some(snapshot.into()));
+        Ok(())
+    }
+
+    /// Stores a snapshot, and returns its size.
+    fn write(&self, meta: &SnapshotMeta, state: &State) -> Result<u64, SnapshotError> {
         match &self.storage {
             Storage::Directory(dir) => {
-                let bytes = encode(&meta, &state)?;
-                file::write(dir, &file::name(meta.last_log_id), &bytes)?;
-                prune(dir)?;
+                let len = file::write(dir, meta, state)?;
+                return prune(dir).map(|()| len);
             }
             Storage::Store(store) => {
-                let written = store.write(IN_STORE, &encode(&meta, &state)?);
+                let written = store.write(IN_STORE, &encode(meta, state)?);
                 written.map_err(io_error("write", Path::new(IN_STORE)))?;
             }
             Storage::Nowhere => {}
         }
-        let snapshot = Snapshot {
-            meta,
-            snapshot: state,
-        };
-        self.current.store(Some(snapshot.into()));
-        Ok(())
+        Ok(encoded_len(state))
     }
+}
+
+/// Opens the bytes of a snapshot for sending. Blocks.
+///
+/// # Errors
+/// `Io` or `Encode`. The file may have been removed in favour of newer ones.
+pub(super) fn source(snapshot: &Snapshot) -> Result<Box<dyn Source>, SnapshotError> {
+    Ok(match &snapshot.snapshot {
+        SnapshotData::Memory(state) => Box::new(Cursor::new(encode(&snapshot.meta, state)?)),
+        SnapshotData::File(path) => Box::new(open(path)?),
+    })
 }
 
 /// Writes a snapshot file into `dir`. An existing snapshot with the same last log entry is
@@ -216,8 +247,25 @@ impl SnapshotStore {
 /// `Io` or `Encode`; existing snapshots are untouched.
 pub(super) fn replace(dir: &Path, meta: &SnapshotMeta, state: &State) -> Result<(), SnapshotError> {
     file::prepare_dir(dir)?;
-    file::write(dir, &file::name(meta.last_log_id), &encode(meta, state)?)?;
+    file::write(dir, meta, state)?;
     prune(dir)
+}
+
+fn open(path: &Path) -> Result<File, SnapshotError> {
+    File::open(path).map_err(io_error("read", path))
+}
+
+fn load(from: impl Read + Seek, path: &Path) -> Result<Snapshot, SnapshotError> {
+    let (meta, state) = decode(from, path)?;
+    let snapshot = SnapshotData::Memory(state.into());
+    Ok(Snapshot { meta, snapshot })
+}
+
+/// The approximate size of a snapshot of `state`.
+fn encoded_len(state: &State) -> u64 {
+    let mut counter = Counter::default();
+    let _infallible = Layout::Tagged.write(state, &mut counter);
+    u64::try_from(counter.0).unwrap_or(u64::MAX)
 }
 
 fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> SnapshotError {
@@ -238,12 +286,12 @@ pub(super) fn look(dir: &Path, purged: Option<LogId>) -> Result<ScanResult, Snap
     let mut damaged = Vec::new();
     let mut found = None;
     for path in file::newest_first(dir)? {
-        let bytes = fs::read(&path).map_err(io_error("read", &path))?;
-        match decode(&bytes) {
-            Ok((meta, snapshot)) => {
-                found = Some(Snapshot { meta, snapshot });
+        match load(open(&path)?, &path) {
+            Ok(snapshot) => {
+                found = Some(snapshot);
                 break;
             }
+            Err(error @ SnapshotError::Io { .. }) => return Err(error),
             Err(error) => {
                 tracing::error!(path = %path.display(), %error, "failed to read snapshot");
                 damaged.push(path);

@@ -32,6 +32,10 @@ fn index_of(store: &SnapshotStore) -> Option<u64> {
     Some(store.current()?.meta.last_log_id?.index())
 }
 
+fn decode(bytes: &[u8]) -> Result<(SnapshotMeta, State), SnapshotError> {
+    file::decode(Cursor::new(bytes), Path::new("test"))
+}
+
 fn damage(path: &Path) {
     let mut bytes = fs::read(path).unwrap();
     *bytes.last_mut().unwrap() ^= 0x80;
@@ -98,7 +102,10 @@ fn the_newest_two_are_kept_and_the_newest_is_read_at_the_next_start() {
     assert_eq!(file::newest_first(dir.path()).unwrap().len(), 2);
     let again = open();
     assert_eq!(index_of(&again), Some(11));
-    assert_eq!(again.current().unwrap().snapshot, state(11));
+    save(&again, 11);
+    let data = again.current().unwrap().snapshot;
+    assert!(matches!(data, SnapshotData::File(_)), "not kept in memory");
+    assert_eq!(data.into_state().unwrap(), state(11));
 }
 
 #[test]

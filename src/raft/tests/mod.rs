@@ -4,10 +4,12 @@ mod age;
 mod bootstrap;
 mod durability;
 mod faults;
+mod large;
 mod offline;
 mod peers;
 mod reading;
 mod shutdown;
+mod snapshots;
 mod timing;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -39,7 +41,11 @@ pub(super) struct Net {
     far: Mutex<Option<SocketAddr>>,
     /// How long every message takes.
     way: Mutex<Duration>,
+    /// The node behind a slow link, and the bytes per second that reach it.
+    slow: Mutex<Option<(SocketAddr, u32)>>,
     refusals: Mutex<Vec<String>>,
+    /// While this is set, pieces of snapshots find no peer, and are counted here.
+    pieces_refused: Mutex<Option<usize>>,
 }
 
 impl Net {
@@ -101,7 +107,22 @@ impl Wire {
             return lost.await;
         }
         self.net.travel(to).await;
-        let node = self.net.nodes.lock().unwrap().get(&to).cloned();
+        let slow = self
+            .net
+            .slow
+            .lock()
+            .unwrap()
+            .filter(|(node, _)| *node == to);
+        if let Some((_, rate)) = slow {
+            tokio::time::sleep(Duration::from_secs(payload.len().try_into().unwrap()) / rate).await;
+        }
+        let mut node = self.net.nodes.lock().unwrap().get(&to).cloned();
+        if let Some(count) = &mut *self.net.pieces_refused.lock().unwrap()
+            && super::network::is_piece(&payload)
+        {
+            *count += 1;
+            node = None;
+        }
         let Some(node) = node else {
             return Err(TransportError::Unreachable {
                 reason: format!("nobody listens on {to}"),

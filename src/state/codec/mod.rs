@@ -1,0 +1,270 @@
+//! Writes the state to a stream and reads it back, for raft's snapshots and for backups.
+//!
+//! The state is stored as sections, one per table, each in postcard. A [`Layout`] says which
+//! sections follow: the released formats have fixed lists, and the tagged layout starts with the
+//! tags of its sections.
+//!
+//! To store a new table, add it to `sections!` and to no fixed list. Never change the encoding of a
+//! released section; add a section beside it.
+
+mod stream;
+
+use std::io::{self, BufRead, Write};
+
+use super::State;
+pub(crate) use stream::{read_value, write_value};
+
+/// Defines [`Section`] from lines of `Name = "tag" => field of the state`.
+macro_rules! sections {
+    ($($name:ident = $tag:literal => $($field:ident).+,)+) => {
+        /// A part of the state that is stored under its own tag.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub(crate) enum Section {
+            $($name,)+
+        }
+
+        impl Section {
+            const ALL: &[Self] = &[$(Self::$name,)+];
+
+            const fn tag(self) -> &'static str {
+                match self {
+                    $(Self::$name => $tag,)+
+                }
+            }
+
+            /// Whether leaving this section out would lose data.
+            fn is_used(self, state: &State) -> bool {
+                let empty = State::default();
+                match self {
+                    $(Self::$name => state.$($field).+ != empty.$($field).+,)+
+                }
+            }
+
+            fn write(self, state: &State, to: &mut impl Write) -> io::Result<()> {
+                match self {
+                    $(Self::$name => write_value(&state.$($field).+, to),)+
+                }
+            }
+
+            fn read(self, state: &mut State, from: &mut impl BufRead) -> Result<(), DecodeError> {
+                match self {
+                    $(Self::$name => state.$($field).+ = read_value(from)?,)+
+                }
+                Ok(())
+            }
+        }
+    };
+}
+
+sections! {
+    Kv = "kv" => kv,
+    Nodes = "nodes" => nodes,
+    Removals = "removals" => removals,
+    Autopilot = "autopilot" => autopilot,
+    Catalog = "catalog" => tables.catalog,
+    Sessions = "sessions" => tables.sessions,
+    Locks = "locks" => tables.locks,
+    Coordinates = "coordinates" => tables.coordinates,
+    Events = "events" => tables.events,
+    Restores = "restores" => tables.restores,
+}
+
+/// Why a stored state cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DecodeError {
+    #[error(transparent)]
+    Io(io::Error),
+    #[error(
+        "it was saved by Consul or by a newer version of Quorate; move keys from Consul with `kv \
+         export` and `kv import`"
+    )]
+    Foreign,
+    #[error("it has the unknown section {0:?}; use the version of Quorate that wrote it")]
+    UnknownSection(String),
+    #[error("its state is invalid: {0}")]
+    Invalid(String),
+}
+
+/// Which sections a stream holds, and in which order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Layout {
+    /// These sections, without tags.
+    Fixed(&'static [Section]),
+    /// A list of tags, then those sections. Unused sections are left out. The tags come first so
+    /// that a reader can refuse an unknown one after a few bytes.
+    Tagged,
+}
+
+impl Layout {
+    /// The layouts of raft's snapshots, from version 1.
+    pub(crate) const SNAPSHOTS: &[Self] = {
+        use Section::{
+            Autopilot, Catalog, Coordinates, Events, Kv, Locks, Nodes, Removals, Restores, Sessions,
+        };
+        &[
+            Self::Fixed(&[Kv, Nodes]),
+            Self::Fixed(&[Kv, Nodes, Removals]),
+            Self::Fixed(&[Kv, Nodes, Removals, Autopilot]),
+            Self::Fixed(&[
+                Kv,
+                Nodes,
+                Removals,
+                Autopilot,
+                Catalog,
+                Sessions,
+                Locks,
+                Coordinates,
+                Events,
+                Restores,
+            ]),
+            Self::Tagged,
+        ]
+    };
+
+    /// The layouts of backups, from version 1.
+    pub(super) const BACKUPS: &[Self] = {
+        use Section::{
+            Autopilot, Catalog, Coordinates, Events, Kv, Locks, Nodes, Restores, Sessions,
+        };
+        &[
+            Self::Fixed(&[
+                Kv,
+                Nodes,
+                Autopilot,
+                Catalog,
+                Sessions,
+                Locks,
+                Coordinates,
+                Events,
+                Restores,
+            ]),
+            Self::Tagged,
+        ]
+    };
+
+    /// Returns the oldest of `versions` that has room for the state, and its number.
+    ///
+    /// Every server of the cluster can read that version, because a table stays unused until all
+    /// servers know the commands that fill it.
+    pub(crate) fn oldest(versions: &[Self], state: &State) -> (u8, Self) {
+        let used = used(state);
+        let fits = |(_, layout): &(u8, Self)| match layout {
+            Self::Fixed(sections) => used.iter().all(|section| sections.contains(section)),
+            Self::Tagged => true,
+        };
+        let mut numbered = (1..).zip(versions.iter().copied());
+        // The last version is always tagged, so one fits.
+        numbered.find(fits).unwrap_or((u8::MAX, Self::Tagged))
+    }
+
+    /// Returns the layout of a version, if this build knows it.
+    pub(crate) fn of(versions: &[Self], version: u16) -> Option<Self> {
+        versions.get(usize::from(version).checked_sub(1)?).copied()
+    }
+
+    /// Writes the state in many small pieces, so `to` should be buffered.
+    pub(crate) fn write(self, state: &State, to: &mut impl Write) -> io::Result<()> {
+        let sections = match self {
+            Self::Fixed(sections) => sections.to_vec(),
+            Self::Tagged => {
+                let sections = used(state);
+                let tags: Vec<&str> = sections.iter().map(|section| section.tag()).collect();
+                write_value(&tags, to)?;
+                sections
+            }
+        };
+        sections.iter().try_for_each(|it| it.write(state, to))
+    }
+
+    /// Reads what [`Self::write`] wrote, and nothing after it.
+    pub(crate) fn read(self, from: &mut impl BufRead) -> Result<State, DecodeError> {
+        let sections = match self {
+            Self::Fixed(sections) => sections.to_vec(),
+            Self::Tagged => read_tags(from)?,
+        };
+        let mut state = State::default();
+        for section in sections {
+            section.read(&mut state, from)?;
+        }
+        Ok(state)
+    }
+}
+
+fn used(state: &State) -> Vec<Section> {
+    let all = Section::ALL.iter().copied();
+    all.filter(|section| section.is_used(state)).collect()
+}
+
+fn read_tags(from: &mut impl BufRead) -> Result<Vec<Section>, DecodeError> {
+    let mut sections = Vec::new();
+    for _ in 0..read_value::<usize>(from)? {
+        let tag: String = read_value(from)?;
+        let Some(section) = Section::ALL.iter().find(|section| section.tag() == tag) else {
+            return Err(DecodeError::UnknownSection(tag.chars().take(64).collect()));
+        };
+        if sections.contains(section) {
+            return Err(DecodeError::Invalid(format!("section {tag} occurs twice")));
+        }
+        sections.push(*section);
+    }
+    Ok(sections)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::formats::samples;
+    use crate::state::{Autopilot, Removals, Tables};
+
+    /// States in which every section is used.
+    fn states() -> impl Iterator<Item = State> {
+        let (_, core) = samples::<State>().pop_first().unwrap();
+        let (_, removals) = samples::<Removals>().pop_first().unwrap();
+        let (_, autopilot) = samples::<Autopilot>().pop_first().unwrap();
+        let core = core.with_removals(removals).with_autopilot(autopilot);
+        let tables = samples::<Tables>().into_values();
+        tables.map(move |tables| core.clone().with_tables(tables))
+    }
+
+    fn encode(layout: Layout, state: &State) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        layout.write(state, &mut bytes).unwrap();
+        bytes
+    }
+
+    #[test]
+    fn fixed_layouts_have_the_released_bytes() {
+        for it in states() {
+            let snapshot = (&it, it.removals(), it.autopilot(), it.tables());
+            let snapshot = postcard::to_allocvec(&snapshot).unwrap();
+            assert_eq!(encode(Layout::SNAPSHOTS[3], &it), snapshot);
+            assert_eq!(Layout::SNAPSHOTS[3].read(&mut &snapshot[..]).unwrap(), it);
+            let backup = postcard::to_allocvec(&(&it, it.autopilot(), it.tables())).unwrap();
+            assert_eq!(encode(Layout::BACKUPS[0], &it), backup);
+        }
+    }
+
+    #[test]
+    fn state_that_fits_no_fixed_layout_is_tagged_and_reads_back() {
+        for state in states() {
+            let (version, layout) = Layout::oldest(Layout::BACKUPS, &state);
+            assert_eq!((version, layout), (2, Layout::Tagged), "it has removals");
+            let bytes = encode(layout, &state);
+            assert!(bytes.starts_with(b"\x0a\x02kv\x05nodes\x08removals\x09autopilot"));
+            // A tiny buffer makes values span refills.
+            let mut from = io::BufReader::with_capacity(2, &bytes[..]);
+            assert_eq!(layout.read(&mut from).unwrap(), state);
+        }
+    }
+
+    #[test]
+    fn unknown_or_repeated_section_is_an_error() {
+        let error = |tags: &[&str]| {
+            let bytes = postcard::to_allocvec(tags).unwrap();
+            let read = Layout::Tagged.read(&mut &bytes[..]);
+            read.unwrap_err().to_string()
+        };
+        assert!(error(&["kv", "acl"]).contains("unknown section \"acl\""));
+        assert!(error(&["kv", "kv"]).contains("kv occurs twice"));
+    }
+}
