@@ -317,3 +317,29 @@ async fn a_recovery_says_what_it_needs() {
     assert_eq!(said.code, Some(1));
     assert!(said.stderr.contains("in no cluster"), "{said:?}");
 }
+
+#[tokio::test]
+async fn only_server_that_lost_its_log_is_recovered_from_its_snapshot() {
+    let world = World::new();
+    let small = world.write("small.hcl", "raft_snapshot_threshold = 30\n");
+    let small = format!("-config-file={}", small.display());
+    let mut server = world.agent(1, &["-server", "-bootstrap", &small]);
+    for n in 0..70 {
+        server.write(&format!("k/{n}"), &n.to_string()).await;
+    }
+    server.signal("TERM").await;
+    server.ended().await;
+    let dir = data(&world, 1);
+    std::fs::remove_dir_all(dir.join("raft/log")).unwrap();
+    server.restart();
+    server.logged("quorate operator raft recover").await;
+    assert_eq!(server.ended().await, Some(1));
+
+    let plan = recovered(&dir, "--plan").await;
+    assert!(plan.contains("raft/log is gone"), "{plan}");
+    assert!(plan.contains("which were in the missing log"), "{plan}");
+    recovered(&dir, "--apply").await;
+    server.restart();
+    server.write("after", "v").await;
+    has_data(&server).await;
+}

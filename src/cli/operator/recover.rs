@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use crate::agent::chain;
 use crate::agent::recover::{self, Plan};
 use crate::cli::{Failure, World};
-use crate::raft::offline::StoredPeer;
+use crate::raft::offline::{StoredPeer, missing_log};
 
 /// Recover from quorum loss by creating a new cluster from a stopped server's data
 ///
@@ -108,6 +108,12 @@ fn facts(plan: &Plan) -> Vec<String> {
         format!("Last snapshot:  {}", place(stored.snapshot)),
         format!("Entries:        {committed}"),
     ];
+    if let Some(log) = missing_log(&plan.dir) {
+        let log = log.display();
+        lines.push(format!(
+            "Missing log:    {log} is gone; only the snapshot is left"
+        ));
+    }
     if stored.is_torn {
         lines.push(
             "Torn tail:      the log ends in a partial entry, which was never acknowledged"
@@ -131,12 +137,17 @@ fn facts(plan: &Plan) -> Vec<String> {
 fn losses(plan: &Plan) -> Vec<String> {
     let others: Vec<&str> = plan.others().map(|peer| peer.peer.name.as_str()).collect();
     let last = plan.stored.last.map_or(0, |(index, _)| index);
-    let mut lines = vec![
-        String::new(),
-        "What will be lost:".to_owned(),
-        format!("  the votes of {}", others.join(", ")),
-        format!("  any writes acknowledged after index {last}, which only those servers stored"),
-    ];
+    let mut lines = vec![String::new(), "What will be lost:".to_owned()];
+    if !others.is_empty() {
+        lines.push(format!("  the votes of {}", others.join(", ")));
+    }
+    let place = match missing_log(&plan.dir) {
+        Some(_) => "were in the missing log",
+        None => "only those servers stored",
+    };
+    lines.push(format!(
+        "  any writes acknowledged after index {last}, which {place}"
+    ));
     let kept = match plan.uncertain() {
         0 => "What will be kept: every entry on this server".to_owned(),
         beyond => format!(

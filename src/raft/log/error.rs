@@ -90,7 +90,8 @@ pub enum LogError {
     /// Snapshots exist, but the log is missing. The log also stores this server's vote, so the vote
     /// is lost too.
     #[error(
-        "snapshots exist, but the raft log in {path} is missing; restore it, or {}",
+        "snapshots exist, but the raft log in {path} is missing; restore it, or {}; if no other \
+         server has the data, run `quorate operator raft recover` to continue from the snapshot",
         WIPE_ADVICE
     )]
     Gone {

@@ -134,6 +134,7 @@ struct Survey {
     raft_id: RaftId,
     cluster: ClusterId,
     stored: Stored,
+    has_log: bool,
 }
 
 impl Survey {
@@ -149,9 +150,9 @@ impl Survey {
         format!("recovery-backup-{}-{last}", self.cluster)
     }
 
-    /// Refuses a server that is the only voter: it has not lost its quorum.
+    /// Refuses a server that is the only voter: it has not lost its quorum, unless it lost its log.
     fn check(&self) -> Result<(), RecoverError> {
-        if self.stored.voters() == [self.raft_id].into() {
+        if self.has_log && self.stored.voters() == [self.raft_id].into() {
             return Err(RecoverError::Alone);
         }
         Ok(())
@@ -188,5 +189,6 @@ fn survey(dir: &DataDir, path: &Path) -> Result<Survey, RecoverError> {
         raft_id,
         cluster,
         stored,
+        has_log: offline::missing_log(path).is_none(),
     })
 }
