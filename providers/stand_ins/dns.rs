@@ -43,8 +43,8 @@ struct Bind {
 }
 
 impl Bind {
-    async fn start() -> Option<Self> {
-        let path = program("named")?;
+    async fn start() -> Self {
+        let path = program("named");
         let sandbox = Sandbox::on_localhost();
         let at = sandbox.port();
         let mut zone = ZONE.to_owned();
@@ -78,11 +78,11 @@ impl Bind {
         let args = ["-g", "-c", &conf].map(str::to_owned);
         let is_ready = || async move { records(at, "ns.peers.test.", RecordKind::A).await.is_ok() };
         let program = Program::start(&path, &sandbox, &args, is_ready).await;
-        Some(Self {
+        Self {
             _sandbox: sandbox,
             _program: program,
             at,
-        })
+        }
     }
 
     fn string(&self, query: &str) -> String {
@@ -105,10 +105,9 @@ async fn records(
 }
 
 #[tokio::test]
+#[ignore = "needs BIND: just stand-ins"]
 async fn bind_gives_both_families_aliases_and_the_shortest_life() {
-    let Some(bind) = Bind::start().await else {
-        return;
-    };
+    let bind = Bind::start().await;
     let both = ["10.0.0.1", "10.0.0.2", "fd00::1"];
     let rows = [
         ("name=both.peers.test", &both[..], 45),
@@ -130,10 +129,9 @@ async fn bind_gives_both_families_aliases_and_the_shortest_life() {
 }
 
 #[tokio::test]
+#[ignore = "needs BIND: just stand-ins"]
 async fn bind_cuts_an_answer_that_is_too_long_and_all_of_it_comes_over_tcp() {
-    let Some(bind) = Bind::start().await else {
-        return;
-    };
+    let bind = Bind::start().await;
     let answer = ask(&bind.string("dns name=many.peers.test")).await.unwrap();
     assert_eq!(answer.contacts.len(), usize::from(MANY));
     let keys = "srv service=many domain=peers.test";
@@ -150,10 +148,9 @@ fn sorted_by_port(mut shown: Vec<String>) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs BIND: just stand-ins"]
 async fn bind_says_what_is_not_there_and_what_it_does_not_know() {
-    let Some(bind) = Bind::start().await else {
-        return;
-    };
+    let bind = Bind::start().await;
     let absent = ["nobody.peers.test", "text.peers.test", "bad.peers.test"];
     for name in absent {
         let string = bind.string(&format!("dns name={name}"));
@@ -176,10 +173,9 @@ async fn bind_says_what_is_not_there_and_what_it_does_not_know() {
 }
 
 #[tokio::test]
+#[ignore = "needs BIND: just stand-ins"]
 async fn bind_gives_services_with_ports_and_a_target_that_is_gone_is_a_gap() {
-    let Some(bind) = Bind::start().await else {
-        return;
-    };
+    let bind = Bind::start().await;
     let answer = ask(&bind.string("srv service=raft domain=peers.test"))
         .await
         .unwrap();

@@ -34,8 +34,8 @@ struct Moto {
 }
 
 impl Moto {
-    async fn start() -> Option<Self> {
-        let path = program("moto_server")?;
+    async fn start() -> Self {
+        let path = program("moto_server");
         let sandbox = Sandbox::new();
         let at = sandbox.port();
         let (ip, port) = (at.ip().to_string(), at.port().to_string());
@@ -46,12 +46,12 @@ impl Moto {
             async move { reply.await.is_ok_and(|reply| reply.status() == 200) }
         };
         let program = Program::start(&path, &sandbox, &args, is_ready).await;
-        Some(Self {
+        Self {
             _sandbox: sandbox,
             _program: program,
             at,
             client,
-        })
+        }
     }
 
     /// One call of the Query protocol in a region; returns the XML.
@@ -103,10 +103,9 @@ async fn ask_at(url: &str, keys: &str) -> Result<Answer, ResolveError> {
 }
 
 #[tokio::test]
+#[ignore = "needs moto: just stand-ins"]
 async fn moto_gives_the_running_instances_with_the_tag_of_one_region() {
-    let Some(moto) = Moto::start().await else {
-        return;
-    };
+    let moto = Moto::start().await;
     let region = "eu-west-1";
     let mut wanted = Vec::new();
     for _ in 0..3 {
@@ -177,10 +176,9 @@ async fn smaller_pages(moto: &Moto) -> (String, Arc<AtomicUsize>) {
 }
 
 #[tokio::test]
+#[ignore = "needs moto: just stand-ins"]
 async fn every_page_of_moto_is_read() {
-    let Some(moto) = Moto::start().await else {
-        return;
-    };
+    let moto = Moto::start().await;
     let mut wanted = Vec::new();
     for _ in 0..MANY {
         wanted.push(moto.run("eu-west-1", "server").await.0);
@@ -201,10 +199,9 @@ async fn every_page_of_moto_is_read() {
 }
 
 #[tokio::test]
+#[ignore = "needs moto: just stand-ins"]
 async fn an_error_of_moto_is_an_error() {
-    let Some(moto) = Moto::start().await else {
-        return;
-    };
+    let moto = Moto::start().await;
     let error = moto
         .ask("region=eu-nowhere-9 tag_key=role tag_value=server")
         .await;

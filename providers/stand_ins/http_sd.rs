@@ -60,10 +60,9 @@ async fn server(path: &std::path::Path, sandbox: &Sandbox) -> (Program, SocketAd
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus and prometheus-http-sd: just stand-ins"]
 async fn a_server_of_http_sd_gives_what_prometheus_reads_from_it() {
-    let Some(path) = program("prometheus-http-sd") else {
-        return;
-    };
+    let path = program("prometheus-http-sd");
     let sandbox = Sandbox::new();
     let (_server, at) = server(&path, &sandbox).await;
     let list = |path: &str| format!("provider=http url=http://{at}/{path}");
@@ -86,10 +85,9 @@ async fn a_server_of_http_sd_gives_what_prometheus_reads_from_it() {
         assert!(error.is_err(), "{wrong}: {error:?}");
     }
 
-    if let Some(path) = program("prometheus") {
-        let read = prometheus(&path, &sandbox, at, wanted.len()).await;
-        assert_eq!(read, labelled(&all.contacts));
-    }
+    let path = program("prometheus");
+    let read = prometheus(&path, &sandbox, at, wanted.len()).await;
+    assert_eq!(read, labelled(&all.contacts));
 }
 
 /// Targets by address, with their labels.

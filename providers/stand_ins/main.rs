@@ -1,17 +1,16 @@
 //! Tests of the providers against real programs, or against simulations that others use for their
 //! tests.
 //!
-//! They are skipped with a message unless `QUORATE_STAND_INS` names the directory with the
+//! They are ignored by default, and fail unless `QUORATE_STAND_INS` names a directory with their
 //! programs. `just stand-ins` installs the programs and runs these tests. Each test starts its
-//! programs at an address of its own, and stops them by process id. If a program could not be
-//! installed, its tests are skipped.
+//! programs at an address of its own, and stops them by process id.
 
 #![expect(
     clippy::unwrap_used,
     clippy::panic,
     clippy::indexing_slicing,
     clippy::print_stdout,
-    reason = "a test panics after an unexpected result, and prints what it skipped"
+    reason = "a test panics after an unexpected result, and prints its program's log"
 )]
 
 mod dns;

@@ -18,21 +18,14 @@ const LINES: usize = 20;
 
 static SANDBOXES: AtomicU8 = AtomicU8::new(0);
 
-/// Returns the path of an installed program. If it is missing, prints that the test is skipped.
-pub(crate) fn program(name: &str) -> Option<PathBuf> {
-    let test = std::thread::current().name().unwrap_or("a test").to_owned();
+/// Returns the path of an installed program, and fails the test if it is missing.
+pub(crate) fn program(name: &str) -> PathBuf {
     let Some(folder) = std::env::var_os(FOLDER) else {
-        println!(
-            "LEFT OUT: {test}: call `just stand-ins`, or name the programs' folder in {FOLDER}"
-        );
-        return None;
+        panic!("run `just stand-ins`, or name the programs' folder in {FOLDER}");
     };
     let path = Path::new(&folder).join(name);
-    if path.exists() {
-        return Some(path);
-    }
-    println!("LEFT OUT: {test}: there is no {}", path.display());
-    None
+    assert!(path.exists(), "there is no {}", path.display());
+    path
 }
 
 /// A loopback address and a directory for one test.

@@ -26,8 +26,8 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) async fn start() -> Option<Self> {
-        let (etcd, api) = (program("etcd")?, program("kube-apiserver")?);
+    pub(super) async fn start() -> Self {
+        let (etcd, api) = (program("etcd"), program("kube-apiserver"));
         let sandbox = Sandbox::new();
         let (store, store_at) = start_store(&etcd, &sandbox).await;
         let at = sandbox.port();
@@ -42,7 +42,7 @@ impl Cluster {
             client,
         };
         cluster.grant().await;
-        Some(cluster)
+        cluster
     }
 
     /// Creates the namespace, and the role from the provider's documentation.

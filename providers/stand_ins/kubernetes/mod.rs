@@ -41,10 +41,9 @@ async fn create_pods(cluster: &Cluster) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd and kube-apiserver: just stand-ins"]
 async fn an_api_server_gives_the_running_pods_by_their_labels() {
-    let Some(cluster) = Cluster::start().await else {
-        return;
-    };
+    let cluster = Cluster::start().await;
     create_pods(&cluster).await;
     let rows: [(&str, &[&str]); 6] = [
         (
@@ -98,10 +97,9 @@ async fn an_api_server_gives_the_running_pods_by_their_labels() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd and kube-apiserver: just stand-ins"]
 async fn an_api_server_gives_more_pods_than_a_page_holds() {
-    let Some(cluster) = Cluster::start().await else {
-        return;
-    };
+    let cluster = Cluster::start().await;
     let one = |n: u16| {
         let ip = format!("10.2.{}.{}", n / 250, n % 250 + 1);
         let cluster = &cluster;
@@ -124,10 +122,9 @@ async fn an_api_server_gives_more_pods_than_a_page_holds() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd and kube-apiserver: just stand-ins"]
 async fn an_api_server_gives_the_endpoints_of_a_service_from_all_its_slices() {
-    let Some(cluster) = Cluster::start().await else {
-        return;
-    };
+    let cluster = Cluster::start().await;
     let slice = |name: &str, family: &str, endpoints: Value| {
         json!({
             "metadata": {"name": name, "labels": {"kubernetes.io/service-name": "peer"}},
@@ -180,10 +177,9 @@ async fn an_api_server_gives_the_endpoints_of_a_service_from_all_its_slices() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd and kube-apiserver: just stand-ins"]
 async fn an_api_server_that_refuses_is_an_error_of_its_kind() {
-    let Some(cluster) = Cluster::start().await else {
-        return;
-    };
+    let cluster = Cluster::start().await;
     let rows = [
         ("wrong", "label_selector=\"app=peer\"", Kind::Credentials),
         ("no", "label_selector=\"app=peer\"", Kind::Denied),
@@ -210,10 +206,9 @@ async fn an_api_server_that_refuses_is_an_error_of_its_kind() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd and kube-apiserver: just stand-ins"]
 async fn an_api_server_knows_a_pod_by_its_token_and_a_person_by_a_kubeconfig() {
-    let Some(cluster) = Cluster::start().await else {
-        return;
-    };
+    let cluster = Cluster::start().await;
     cluster.pod("one", json!({}), running("10.1.0.1")).await;
     let accounts = "/api/v1/namespaces/peers/serviceaccounts";
     cluster
