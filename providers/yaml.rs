@@ -19,6 +19,9 @@ const DEPTH_MAX: usize = 32;
 /// list of 100,000 machines with ten values each.
 const VALUES_MAX: usize = 1_000_000;
 
+/// In a copy, this many bytes of text count as one more value. A value takes as much memory.
+const VALUE_BYTES: usize = 32;
+
 /// Parses a string with one document.
 pub(crate) fn parse(text: &str) -> Result<Value, String> {
     let mut reader = Reader::default();
@@ -69,6 +72,9 @@ impl Reader {
                 self.add(value, anchor, 1)
             }
             Event::Alias(anchor) => match self.anchors.get(&anchor).cloned() {
+                Some((value, _)) if self.open.len() + depth(&value) > DEPTH_MAX => {
+                    Err("is nested too deeply")
+                }
                 Some((value, values)) => self.add(value, 0, values),
                 None => Err("has an alias without an anchor"),
             },
@@ -116,15 +122,26 @@ impl Reader {
     }
 }
 
-/// Counts `value` and all values nested in it. The recursion is safe, because the parser limits the
-/// size and depth of a document.
+/// Counts `value` and all values nested in it; long text counts as several. The recursion is safe,
+/// because the parser limits the size and depth of a document.
 fn size(value: &Value) -> usize {
+    let field = |(key, value): (&String, &Value)| key.len() / VALUE_BYTES + size(value);
     let parts: usize = match value {
         Value::Array(list) => list.iter().map(size).sum(),
-        Value::Object(map) => map.values().map(size).sum(),
+        Value::Object(map) => map.iter().map(field).sum(),
+        Value::String(text) => text.len() / VALUE_BYTES,
         _ => 0,
     };
     parts.saturating_add(1)
+}
+
+/// How deep lists and maps are nested in `value`.
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(list) => 1 + list.iter().map(depth).max().unwrap_or(0),
+        Value::Object(map) => 1 + map.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
 }
 
 /// Converts an unquoted YAML scalar to JSON. `007` and `1e3` stay strings, because as numbers they
@@ -165,6 +182,27 @@ mod tests {
         for (text, wanted) in rows {
             let wanted: Value = serde_json::from_str(wanted).unwrap();
             assert_eq!(parse(text), Ok(wanted), "{text}");
+        }
+    }
+
+    #[test]
+    fn aliases_are_limited_by_bytes_and_depth() {
+        let (long, copies) = ("a".repeat(100_000), "- *a\n".repeat(4_000));
+        let nested = |inner: &str| format!("{}{inner}{}", "[".repeat(20), "]".repeat(20));
+        let rows = [
+            (format!("- &a {long}\n{copies}"), "too many values"),
+            (
+                format!("- &a\n  ? {long}\n  : 1\n{copies}"),
+                "too many values",
+            ),
+            (
+                format!("- &a {}\n- {}", nested("1"), nested("*a")),
+                "too deeply",
+            ),
+        ];
+        for (text, wanted) in rows {
+            let error = parse(&text).map(drop).unwrap_err();
+            assert!(error.contains(wanted), "{error}");
         }
     }
 
