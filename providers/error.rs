@@ -158,6 +158,12 @@ impl ResolveError {
         self.kind == Kind::Credentials && is_reply
     }
 
+    /// Whether the API responded with status 404, as it does for something that was just deleted.
+    pub(crate) fn is_not_found(&self) -> bool {
+        let mut context = self.context.iter();
+        context.any(|(name, status)| *name == STATUS && status == "404")
+    }
+
     /// If the API rejected the credentials, delays the next attempt by `pause`. Some vendors lock
     /// out clients that repeat a failed login too soon. A `pause` of zero changes nothing.
     pub(crate) fn with_login_pause(self, pause: Duration) -> Self {

@@ -14,6 +14,15 @@ pub type Keys = &'static [&'static [Key]];
 /// such as `must be a port number`.
 pub type Check = fn(&str) -> Result<(), String>;
 
+/// Variables that some of the vendor's tools know by a second name.
+const OTHER_NAMES: &[[&str; 2]] = &[
+    ["DIGITALOCEAN_TOKEN", "DIGITALOCEAN_ACCESS_TOKEN"],
+    ["OS_AUTH_TOKEN", "OS_TOKEN"],
+    ["OS_PROJECT_ID", "OS_TENANT_ID"],
+    ["OS_PROJECT_NAME", "OS_TENANT_NAME"],
+    ["SCW_API_URL", "SCW_COMPUTE_API"],
+];
+
 /// One key of a provider.
 #[derive(Debug, Clone, Copy)]
 pub struct Key {
@@ -102,6 +111,13 @@ impl Key {
     pub const fn checked(mut self, check: Check) -> Self {
         self.check = Some(check);
         self
+    }
+
+    /// The environment variables of this key, in the order in which they are read.
+    pub(crate) fn variables(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let first = self.variable;
+        let others = OTHER_NAMES.iter().filter(move |[of, _]| Some(*of) == first);
+        first.into_iter().chain(others.map(|[_, other]| *other))
     }
 
     /// Checks a value that is not empty.

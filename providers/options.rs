@@ -3,6 +3,7 @@
 //! Validating the options does no I/O. During a lookup, [`endpoint`] returns the API's URL, and
 //! [`route`] loads the proxy settings and certificate files.
 
+use std::net::Ipv6Addr;
 use std::path::Path;
 
 use reqwest::Url;
@@ -27,24 +28,50 @@ pub(crate) const PROXY: Key = Key::secret(
 
 /// The options that say how to reach an API: endpoint, proxy and certificates. Every provider that
 /// uses HTTP includes them in `Provider::keys`.
-pub const HTTP_KEYS: &[Key] = &[
-    Key::optional(
-        "ca_file",
-        "PEM file with the roots to trust; default: `SSL_CERT_FILE`, the system's",
-    ),
-    Key::optional(
-        "client_cert_file",
-        "PEM file with a client certificate; with `client_key_file`",
-    ),
-    Key::optional("client_key_file", "PEM file with its key"),
-    Key::optional(
-        "endpoint",
-        "URL of the API: scheme and host, optionally a port and a path prefix",
-    )
-    .checked(check_url),
-    NO_PROXY,
-    PROXY,
-];
+pub const HTTP_KEYS: &[Key] = &http_keys([None; 3], ENDPOINT);
+
+/// The URL of the API.
+pub(crate) const ENDPOINT: Key = Key::optional(
+    "endpoint",
+    "URL of the API: scheme and host, optionally a port and a path prefix",
+)
+.checked(check_url);
+
+/// Selects the vendor's hosts for machines without internet access.
+pub(crate) const ENDPOINT_TYPE: Key = Key::optional(
+    "endpoint_type",
+    "`private` uses the API hosts that Alibaba, IBM and Tencent offer to machines without internet access; default: `public`",
+)
+.choices(&["public", "private"]);
+
+/// [`HTTP_KEYS`] with the vendor's variables for the CA, the client certificate and its key.
+pub(crate) const fn http_keys(
+    [ca, cert, key]: [Option<&'static str>; 3],
+    endpoint: Key,
+) -> [Key; 6] {
+    const fn file(name: &'static str, variable: Option<&'static str>, doc: &'static str) -> Key {
+        Key {
+            variable,
+            ..Key::optional(name, doc)
+        }
+    }
+    [
+        file(
+            "ca_file",
+            ca,
+            "PEM file with the roots to trust; default: `SSL_CERT_FILE`, the system's",
+        ),
+        file(
+            "client_cert_file",
+            cert,
+            "PEM file with a client certificate; with `client_key_file`",
+        ),
+        file("client_key_file", key, "PEM file with its key"),
+        endpoint,
+        NO_PROXY,
+        PROXY,
+    ]
+}
 
 /// The options for HTTP basic and bearer authentication. Providers use them if the vendor has no
 /// credential options of its own.
@@ -84,11 +111,47 @@ fn check_proxy(text: &str) -> Result<(), String> {
     }
 }
 
-/// The base URL of the API: the key `endpoint`, or the vendor's default.
-pub(crate) fn endpoint(lookup: Lookup<'_>, default: &str) -> Result<Url, ResolveError> {
-    let text = lookup.value("endpoint");
-    let text = text.as_deref().unwrap_or(default);
-    parse_base(lookup, text)
+/// The URL of the API: the key `endpoint`, its variable, or the vendor's default.
+pub(crate) fn endpoint(lookup: Lookup<'_>, default: &str) -> String {
+    match lookup.value("endpoint") {
+        // Some vendors' variables hold only a host.
+        Some(host) if !host.contains("://") => format!("https://{host}"),
+        given => given.unwrap_or_else(|| default.to_owned()),
+    }
+}
+
+/// Whether the query selects the vendor's private hosts.
+pub(crate) fn is_private(lookup: Lookup<'_>) -> bool {
+    lookup.query.value(ENDPOINT_TYPE.name) == Some("private")
+}
+
+/// The path in an address such as `unix:///run/api.sock`.
+pub(crate) fn socket_path(address: &str) -> Option<&Path> {
+    let path = address.strip_prefix("unix://")?;
+    (!path.is_empty()).then(|| Path::new(path))
+}
+
+/// Converts the value of a `host` key to a URL. The value is a name or an IP address with an
+/// optional port, or already a URL. `port` is the default for a value that is no URL.
+pub(crate) fn host_url(host: &str, port: u16) -> String {
+    let (authority, path) = host.split_at(host.find('/').unwrap_or(host.len()));
+    if host.contains("://") {
+        // The configuration of other tools includes the path of the API.
+        let url = host.trim_end_matches('/').trim_end_matches("/api2/json");
+        url.trim_end_matches("/sdk").to_owned()
+    } else if authority.parse::<Ipv6Addr>().is_ok() {
+        format!("https://[{authority}]:{port}{path}")
+    } else if authority.ends_with(']') || !authority.contains(':') {
+        format!("https://{authority}:{port}{path}")
+    } else {
+        format!("https://{host}")
+    }
+}
+
+/// Checks the value of a `host` key.
+pub(crate) fn check_host(host: &str) -> Result<(), String> {
+    let why = "must be a name or an IP address with an optional port, or a URL";
+    check_url(&host_url(host, 443)).map_err(|_no_url| why.to_owned())
 }
 
 /// Parses a base URL and adds a slash at its end.
@@ -139,7 +202,9 @@ pub(crate) async fn route(lookup: Lookup<'_>) -> Result<Route, ResolveError> {
 }
 
 async fn identity(lookup: Lookup<'_>) -> Result<Option<Identity>, ResolveError> {
-    let files = ["client_cert_file", "client_key_file"].map(|key| lookup.value(key));
+    let file = |key, other| lookup.value(key).filter(|_| !lookup.is_foreign(key, other));
+    let (chain, key) = ("client_cert_file", "client_key_file");
+    let files = [file(chain, key), file(key, chain)];
     match files.each_ref().map(Option::as_deref) {
         [None, None] => Ok(None),
         [Some(chain), Some(key)] => Ok(Some(Identity {
@@ -162,4 +227,33 @@ async fn pem(lookup: Lookup<'_>, path: &str) -> Result<Vec<u8>, ResolveError> {
         failed.with("file", path).with_source(error)
     })?;
     Ok(file.bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_form_of_host_becomes_a_url() {
+        let rows = [
+            ("pve", "https://pve:8006"),
+            ("pve:443", "https://pve:443"),
+            ("pve/below", "https://pve:8006/below"),
+            ("::1", "https://[::1]:8006"),
+            ("[::1]", "https://[::1]:8006"),
+            ("[::1]:7", "https://[::1]:7"),
+            ("https://pve:8006/api2/json", "https://pve:8006"),
+            ("https://vcenter/sdk", "https://vcenter"),
+        ];
+        for (host, url) in rows {
+            assert_eq!(host_url(host, 8006), url);
+            assert_eq!(check_host(host), Ok(()), "{host}");
+        }
+        for provider in ["proxmox", "vsphere category_name=a"] {
+            for host in ["pve:port", "root@pve", "ftp://pve"] {
+                let text = format!("provider={provider} tag_name=a host={host}");
+                assert!(crate::Query::parse(&text).is_err(), "{text}");
+            }
+        }
+    }
 }

@@ -144,10 +144,65 @@ impl Lookup<'_> {
     /// defines for that key, if any.
     pub fn value(&self, key: &str) -> Option<String> {
         let given = self.query.value(key).map(str::to_owned);
-        given.or_else(|| {
-            let variable = self.query.key(key)?.variable?;
-            self.io.environment().value(variable)
-        })
+        given.or_else(|| self.variable(key).map(|(_, value)| value))
+    }
+
+    /// The name and value of the first environment variable of `key` that is set.
+    pub(crate) fn variable(&self, key: &str) -> Option<(&'static str, String)> {
+        let mut names = self.query.key(key)?.variables();
+        names.find_map(|name| Some((name, self.io.environment().value(name)?)))
+    }
+
+    /// Whether the `provider=...` string sets `key`, directly or through `<key>_file`.
+    pub(crate) fn is_in_query(&self, key: &str) -> bool {
+        self.query.value(key).is_some() || self.query.value(&format!("{key}_file")).is_some()
+    }
+
+    /// Chooses among groups of keys that exclude each other, such as ways to log in, and returns
+    /// the first key of the chosen group. A group that the string mentions beats every variable.
+    /// Otherwise the first group whose first key has a variable wins.
+    pub(crate) fn choose(&self, groups: &[&[&'static str]]) -> Option<&'static str> {
+        let in_query = |keys: &&&[&str]| keys.iter().any(|key| self.is_in_query(key));
+        let mut firsts = groups.iter().filter_map(|keys| keys.first().copied());
+        match groups.iter().find(in_query) {
+            Some(keys) => keys.first().copied(),
+            None => firsts.find(|key| self.variable(key).is_some()),
+        }
+    }
+
+    /// Whether `key` would be read from a variable that belongs to someone else. That is so if the
+    /// string and the environment give different values for `owner`, such as two user names.
+    pub(crate) fn is_foreign(&self, key: &str, owner: &str) -> bool {
+        let both = self.query.value(owner).zip(self.variable(owner));
+        !self.is_in_query(key) && both.is_some_and(|(given, (_, other))| given != other)
+    }
+
+    /// Like [`Lookup::secret`], for the secret of the user or key id in `owner`. Ignores a variable
+    /// that belongs to someone else.
+    pub(crate) async fn secret_of(
+        &self,
+        key: &'static str,
+        owner: &str,
+    ) -> Result<Option<Secret>, ResolveError> {
+        if self.is_foreign(key, owner) {
+            return Ok(None);
+        }
+        self.secret(key).await
+    }
+
+    /// Like [`Lookup::secret_of`], for a secret that is required.
+    pub(crate) async fn needed_secret_of(
+        &self,
+        key: &'static str,
+        owner: &str,
+    ) -> Result<Secret, ResolveError> {
+        if self.is_foreign(key, owner) {
+            let cause =
+                format!("no `{key}` or `{key}_file`; the environment has another `{owner}`");
+            let error = self.error(Kind::Credentials, "find the credentials");
+            return Err(error.with("cause", &cause));
+        }
+        self.needed_secret(key).await
     }
 
     /// Returns the secret for a `key` such as `token`. Looks in the `provider=...` string first,

@@ -26,6 +26,10 @@ fn is_shared(table: &[Key]) -> Option<&'static str> {
     SHARED.iter().find(same).map(|(title, _)| *title)
 }
 
+fn variables(key: &Key) -> String {
+    format!("`{}`", key.variables().collect::<Vec<_>>().join("` or `"))
+}
+
 fn rows(keys: &[Key]) -> String {
     let mut text = String::from("| key | need | meaning |\n|---|---|---|\n");
     for key in keys {
@@ -39,8 +43,8 @@ fn rows(keys: &[Key]) -> String {
         if !key.choices.is_empty() {
             write!(doc, "; one of `{}`", key.choices.join("`, `")).unwrap();
         }
-        if let Some(variable) = key.variable {
-            write!(doc, "; else the variable `{variable}`").unwrap();
+        if key.variable.is_some() {
+            write!(doc, "; else the variable {}", variables(key)).unwrap();
         }
         writeln!(text, "| `{}` | {need} | {doc} |", key.name).unwrap();
     }
@@ -65,7 +69,12 @@ fn section(provider: &dyn Provider) -> String {
     let mut own = String::new();
     for table in provider.keys() {
         match is_shared(table) {
-            Some(title) => shared.push(title),
+            Some(title) => {
+                shared.push(title);
+                for key in table.iter().filter(|key| key.variable.is_some()) {
+                    write!(text, "\n- Default of `{}`: {}", key.name, variables(key)).unwrap();
+                }
+            }
             None => write!(own, "\n{}", rows(table)).unwrap(),
         }
     }

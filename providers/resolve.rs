@@ -18,6 +18,8 @@ pub(crate) async fn run(
     let policy = policy.map_err(|error| ResolveError::query(provider.name(), error))?;
     let mut seen = Seen::default();
     let deadline = lookup.limits.deadline;
+    let (io, skipped) = lookup.io.for_lookup();
+    let lookup = Lookup { io: &io, ..lookup };
     let failure = match timeout(deadline, provider.read(lookup, &mut seen)).await {
         Ok(outcome) => outcome.err(),
         Err(_elapsed) => Some(
@@ -26,6 +28,7 @@ pub(crate) async fn run(
                 .with("instances so far", &seen.instances.len().to_string()),
         ),
     };
+    seen.gaps.extend(skipped.try_iter());
     finish(choose(provider, &policy, seen), failure)
 }
 

@@ -1,6 +1,6 @@
 # One of three servers that find each other in Oracle Cloud. The same file on each of them:
 #   quorate agent -config-file config/clouds/oci.hcl
-# Least permission: `inspect instances`, `inspect vnic-attachments` and `inspect vnics` in the compartment.
+# Least permission: `read instances`, `inspect vnic-attachments` and `inspect vnics` in the compartment.
 # Credentials: the profile of `config_file`, `OCI_CLI_CONFIG_FILE` or `~/.oci/config`; the instance's own, if it is in a dynamic group.
 
 data_dir         = "/var/lib/quorate"

@@ -1,7 +1,7 @@
 # One of three servers that find each other in OpenStack. The same file on each of them:
 #   quorate agent -config-file config/clouds/openstack.hcl
 # Least permission: the role `reader` on the project.
-# Credentials: `application_credential_id` with `application_credential_secret`; `user_name` with `password`; `token`; or the `OS_...` variables that OpenStack's own tools read.
+# Credentials: `application_credential_id` with `application_credential_secret`; `user_name` with `password`; `token`; or the `OS_...` variables of an `openrc` file.
 
 data_dir         = "/var/lib/quorate"
 server           = true

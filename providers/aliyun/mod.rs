@@ -13,13 +13,16 @@ mod sign;
 #[cfg(test)]
 mod tests;
 
-use crate::machine::{Account, Cloud};
+use crate::machine::{Account, Cloud, group};
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, HTTP_KEYS, Key, Keys, Lookup, Pages,
-    Provider, Query, ResolveError, Rest, Seen,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Key, Keys, Lookup, Pages, Provider, Query,
+    ResolveError, Rest, Seen, options,
 };
 
 const NAME: &str = "aliyun";
+
+const HTTP_KEYS: &[Key] =
+    &options::http_keys([None; 3], options::ENDPOINT.variable("ECS_ENDPOINT"));
 
 const ABOUT: About = About {
     finds: "running Alibaba Cloud instances with a tag, in one region",
@@ -33,6 +36,8 @@ const KEYS: &[Key] = &[
     Key::secret("access_key_secret", "access key secret")
         .variable("ALIBABA_CLOUD_ACCESS_KEY_SECRET"),
     Key::optional("access_key_secret_file", "file with the secret"),
+    options::ENDPOINT_TYPE,
+    group::INSTANCE_ID,
     Key::optional(
         "region",
         "region, such as `cn-hangzhou`; default: this instance's region",
@@ -90,8 +95,15 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     // first have to be read from this machine's metadata.
     let rest = Rest::open(lookup, "https://ecs.aliyuncs.com").await?;
     let account = Account::find(&rest, Cloud::Alibaba).await?;
-    let host = format!("https://ecs.{}.aliyuncs.com", account.region);
-    let rest = rest.at(lookup.query.value("endpoint").unwrap_or(&host))?;
+    let service = if options::is_private(lookup) {
+        "ecs-vpc"
+    } else {
+        "ecs"
+    };
+    let rest = rest.at_endpoint(&format!(
+        "https://{service}.{}.aliyuncs.com",
+        account.region
+    ))?;
     let rest = rest.with_judge(reply::judge).knowing(&account.pair.secret);
     let rest = rest.signed_by(sign::Acs3(account.pair));
     let tag = ["tag_key", "tag_value"].map(|key| lookup.query.value(key).unwrap_or_default());
@@ -114,10 +126,13 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
 }
 
 fn list<'r>(rest: &'r Rest<'_>, region: &str, [key, value]: [&str; 2]) -> Call<'r> {
-    let call = rest
+    let mut call = rest
         .get(OPERATION, "")
         .query("MaxResults", PAGE)
         .query("RegionId", region);
+    if let Some(id) = rest.lookup().query.value(group::INSTANCE_ID.name) {
+        call = call.query("InstanceIds", &serde_json::json!([id]).to_string());
+    }
     if key.starts_with(SYSTEM_TAG_PREFIX) {
         return call;
     }

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::OPERATION;
+use crate::answer::not_running;
 use crate::{Address, Instance, Kind, Reply, judge_status};
 
 #[derive(Debug, Deserialize)]
@@ -119,12 +120,10 @@ impl Machine {
         let has_tag = tags
             .get(key)
             .is_some_and(|found| value.is_empty() || found == value);
-        let dropped = if !has_tag {
-            Some("lacks the tag".to_owned())
-        } else if self.status != "Running" {
-            Some(format!("is {}", self.status))
+        let dropped = if has_tag {
+            not_running(&self.status, "Running")
         } else {
-            None
+            Some("lacks the tag".to_owned())
         };
         let mut addresses = Vec::new();
         if let Some(vpc) = self.vpc_attributes {

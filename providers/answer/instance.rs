@@ -240,6 +240,14 @@ impl Seen {
         self.instances.push(instance);
     }
 
+    /// Adds the instance of one record. A malformed record becomes a gap, so that the others count.
+    pub(crate) fn add_record(&mut self, record: Result<Instance, ResolveError>) {
+        match record {
+            Ok(instance) => self.add(instance),
+            Err(error) => self.gap(format!("a record of {}", error.operation()), error),
+        }
+    }
+
     /// Marks the result as incomplete because `part`, such as `zone eu-1`, could not be read.
     pub fn gap(&mut self, part: impl Into<String>, error: ResolveError) {
         let part = shown(&part.into());

@@ -5,6 +5,8 @@ use super::NAME;
 use super::own::ThisMachine;
 use super::plan::{self, Pairs};
 use crate::machine::Cloud;
+use crate::machine::group::INSTANCE_ID;
+use crate::options::ENDPOINT_TYPE;
 use crate::provider::Lookup;
 use crate::{
     ADDRESS_KEYS, AddressPolicy, Fate, Kind, PROVIDERS, Provider, Query, ResolveError, Seen, find,
@@ -31,6 +33,15 @@ pub(super) fn query(
         let value = lookup.query.value(key.name)?;
         Some((key.name, value.to_owned()))
     });
+    // Only some clouds have private hosts.
+    let keys = find(name, PROVIDERS).map_or(&[][..], Provider::keys);
+    let has_type = keys
+        .iter()
+        .copied()
+        .flatten()
+        .any(|key| key.name == ENDPOINT_TYPE.name);
+    let kind = lookup.query.value(ENDPOINT_TYPE.name).filter(|_| has_type);
+    let given = given.chain(kind.map(|kind| (ENDPOINT_TYPE.name, kind.to_owned())));
     let all = provider.into_iter().chain(own.place.clone()).chain(pairs);
     let all = all.chain(given);
     let all = all.map(|(key, value)| (key.to_owned(), value)).collect();
@@ -71,27 +82,35 @@ pub(super) async fn run(
 fn explain(error: ResolveError, provider: &dyn Provider) -> ResolveError {
     match error.kind() {
         Kind::Credentials | Kind::Denied => error.with("needs", provider.about().permissions),
+        Kind::Absent if provider.name() == "k8s" && error.is_not_found() => error.with(
+            "hint",
+            "the host name is not the pod's name, as with `hostNetwork`; set POD_NAME to the pod's `metadata.name`",
+        ),
         _ => error,
     }
 }
 
 /// Reads this machine's instance group from the machine's tag `key`.
 ///
-/// Lists all machines that have the tag, then finds this machine among them. `any` is the wildcard
-/// that matches every tag value.
+/// Queries only this machine. `any` is the wildcard that matches every tag value.
 pub(super) async fn own_tag(
     lookup: Lookup<'_>,
     cloud: Cloud,
     own: &ThisMachine,
     [key, any]: [&'static str; 2],
 ) -> Result<String, ResolveError> {
-    let query = query(lookup, cloud, own, plan::with_tag(cloud, [key, any]))?;
+    let mut pairs = plan::with_tag(cloud, [key, any]);
+    pairs.push((INSTANCE_ID.name, own.label()));
+    let query = query(lookup, cloud, own, pairs)?;
     let mut all = Seen::default();
     run(lookup, &query, &mut all).await?;
     let mut found = all.instances.into_iter();
     let found = found.find(|instance| own.is(instance));
     let value = found.and_then(|instance| instance.tags.get(key).cloned());
     value.ok_or_else(|| {
+        if let Some(gap) = all.gaps.into_iter().next() {
+            return gap.error;
+        }
         let error = ResolveError::new(Kind::Answer, NAME, "find the group of this machine");
         let cause = format!(
             "this machine is not a running member of any group ({})",

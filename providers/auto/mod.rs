@@ -13,10 +13,12 @@ mod ask;
 mod own;
 mod plan;
 mod pod;
+mod task;
 #[cfg(test)]
 mod tests;
 
 use crate::machine::{Cloud, Facts, group, recognise};
+use crate::options::ENDPOINT_TYPE;
 use crate::{
     ADDRESS_KEYS, About, BoxFuture, Key, Keys, Kind, Lookup, Provider, Query, QueryError,
     ResolveError, Seen,
@@ -55,6 +57,7 @@ const KEYS: &[Key] = &[
         "ibm",
         "os",
     ]),
+    ENDPOINT_TYPE,
     Key::optional(
         "tag_key",
         "key of a tag or label, in lower case; default: the machine's own group",
@@ -96,7 +99,9 @@ impl Provider for Auto {
     ) -> BoxFuture<'a, Result<(), ResolveError>> {
         Box::pin(async move {
             let cloud = cloud(lookup).await?;
-            let outcome = siblings(lookup, cloud, seen).await;
+            let mut io = lookup.io.clone();
+            io.assumed_cloud = Some(cloud.word());
+            let outcome = siblings(Lookup { io: &io, ..lookup }, cloud, seen).await;
             outcome.map_err(|error| error.with("recognised", cloud.title()))
         })
     }
@@ -161,6 +166,13 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
     };
     let query = ask::query(lookup, cloud, &own, pairs)?;
     lookup.io.step(&format!("asks {query}"));
+    for (key, place) in &own.place {
+        if matches!(*key, "region" | "zone" | "ecs_cluster") {
+            lookup
+                .io
+                .searched(&format!("{key} {place} only (that of this machine)"));
+        }
+    }
     ask::run(lookup, &query, seen).await?;
     // As a sanity check, require this machine to appear in the result. Skip the check if this
     // machine might lack the queried tag, for example if it is a client searching for

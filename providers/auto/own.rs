@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::NAME;
-use super::plan::Pairs;
-use crate::machine::{Cloud, Metadata};
+use super::plan::{Pairs, group_of_google, with_tag};
+use crate::machine::{Cloud, Metadata, disabled_by};
 use crate::provider::Lookup;
 use crate::{Host, Instance, Kind, ResolveError, Rest, escape};
 
@@ -17,6 +17,9 @@ const FILE_BYTES_MAX: usize = 1 << 20;
 
 /// The tag that AWS puts on the machines of an Auto Scaling group.
 const AWS_GROUP: &str = "aws:autoscaling:groupName";
+
+/// The tag that Oracle puts on the machines of an instance pool.
+const ORACLE_GROUP: &str = "oci:compute:instancepool";
 
 /// This machine's identity, location and group.
 #[derive(Debug, Default)]
@@ -96,10 +99,16 @@ pub(super) async fn read(
     }
     let rest = Rest::open(lookup, "http://169.254.169.254").await?;
     if cloud == Cloud::Ecs {
-        return Ok(ThisMachine {
-            place: vec![("service", "ecs".to_owned())],
-            ..ThisMachine::default()
-        });
+        return super::task::read(&rest, tag.is_some()).await;
+    }
+    if let Some(variable) = disabled_by(lookup.io, cloud) {
+        // With a tag, the cloud's provider finds the region without the metadata service.
+        let cause =
+            format!("{variable} forbids the metadata service; add `tag_key` and `tag_value`");
+        let error = ResolveError::new(Kind::Query, NAME, "find the group of this machine");
+        return tag
+            .map(|_| ThisMachine::default())
+            .ok_or_else(|| error.with("cause", &cause));
     }
     let metadata = Metadata::open(&rest, cloud).await?;
     match cloud {
@@ -148,6 +157,7 @@ async fn aws(metadata: &Metadata<'_>, tag: Option<[&str; 2]>) -> Result<ThisMach
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct AzureMachine {
+    az_environment: Option<String>,
     resource_id: String,
     subscription_id: String,
     resource_group_name: String,
@@ -180,10 +190,21 @@ async fn azure(
     let is_wanted = |found: AzureTag| {
         tag.is_some_and(|[key, value]| found.name.eq_ignore_ascii_case(key) && found.value == value)
     };
+    // The metadata service does not always use the documented case.
+    let is_own = |name: &&str| {
+        own.az_environment
+            .as_ref()
+            .is_some_and(|own| own.eq_ignore_ascii_case(name))
+    };
+    let environment = ["AzureUSGovernmentCloud", "AzureChinaCloud"]
+        .into_iter()
+        .find(is_own);
+    let mut place = vec![("subscription_id", own.subscription_id)];
+    place.extend(environment.map(|name| ("environment", name.to_owned())));
     Ok(ThisMachine {
         has_tag: tags.any(is_wanted),
         id: Some(own.resource_id),
-        place: vec![("subscription_id", own.subscription_id)],
+        place,
         group: Group::Of(group),
         ..ThisMachine::default()
     })
@@ -210,26 +231,6 @@ async fn google(metadata: &Metadata<'_>, is_tagged: bool) -> Result<ThisMachine,
         group: Group::Of(group),
         ..ThisMachine::default()
     })
-}
-
-/// Returns the `key=value` pairs that select a Google managed instance group. `manager` is the
-/// group's path, such as `projects/1/zones/europe-west1-b/instanceGroupManagers/web`.
-///
-/// The pairs include `zone_pattern`, because group names are unique only within a zone or region.
-pub(super) fn group_of_google(manager: &str) -> Option<Pairs> {
-    let parts: Vec<&str> = manager.split('/').collect();
-    let ["projects", _, kind, place, "instanceGroupManagers", name] = parts.as_slice() else {
-        return None;
-    };
-    let zones = match *kind {
-        "zones" => (*place).to_owned(),
-        "regions" => format!("{place}-.*"),
-        _ => return None,
-    };
-    Some(vec![
-        ("instance_group", (*name).to_owned()),
-        ("zone_pattern", zones),
-    ])
 }
 
 /// Reads this machine's metadata, in clouds where the metadata is one JSON document. `word` is the
@@ -293,13 +294,20 @@ async fn json(
     Ok(ThisMachine {
         id: Some(id),
         place: place.collect(),
-        group: match cloud {
-            Cloud::Oracle => Group::Tagged("oci:compute:instancepool", ""),
-            _ => Group::default(),
-        },
+        group: group_in(cloud, &document),
         has_tag: tags.is_some_and(|tags| tags.iter().any(is_wanted)),
         ..ThisMachine::default()
     })
+}
+
+/// The group that a cloud's metadata document names, if any.
+fn group_in(cloud: Cloud, document: &Value) -> Group {
+    let pool = document.pointer(&format!("/freeformTags/{ORACLE_GROUP}"));
+    match (cloud, pool.and_then(Value::as_str)) {
+        (Cloud::Oracle, Some(pool)) => Group::Of(with_tag(cloud, [ORACLE_GROUP, pool])),
+        (Cloud::Oracle, None) => Group::Tagged(ORACLE_GROUP, ""),
+        _ => Group::ById,
+    }
 }
 
 /// Returns the name of the cloud that cloud-init detected. Use it only in error messages: it may be
@@ -320,7 +328,7 @@ pub(super) async fn file(lookup: Lookup<'_>, path: &str) -> Option<String> {
     String::from_utf8(file.ok()?.bytes).ok()
 }
 
-fn no_group_error(group: &str, id: &str) -> ResolveError {
+pub(super) fn no_group_error(group: &str, id: &str) -> ResolveError {
     let cause = format!(
         "{id} is in no {group}; add `tag_key` and `tag_value`, and tag the machines to match"
     );

@@ -45,9 +45,6 @@ pub(super) const fn without_provider(cloud: Cloud) -> Option<&'static str> {
 /// a cloud, the query must give a tag.
 pub(super) const fn without_group(cloud: Cloud) -> Option<&'static str> {
     match cloud {
-        Cloud::Ecs => Some(
-            "an ECS task cannot detect its service; add `tag_key` and `tag_value`, and tag the tasks to match",
-        ),
         Cloud::Hetzner => Some(
             "Hetzner Cloud has no groups of machines; add `tag_key` and `tag_value`, and label the servers to match",
         ),
@@ -62,4 +59,24 @@ pub(super) const fn without_group(cloud: Cloud) -> Option<&'static str> {
         ),
         _ => None,
     }
+}
+
+/// Returns the `key=value` pairs that select a Google managed instance group. `manager` is the
+/// group's path, such as `projects/1/zones/europe-west1-b/instanceGroupManagers/web`.
+///
+/// The pairs include `zone_pattern`, because group names are unique only within a zone or region.
+pub(super) fn group_of_google(manager: &str) -> Option<Pairs> {
+    let parts: Vec<&str> = manager.split('/').collect();
+    let ["projects", _, kind, place, "instanceGroupManagers", name] = parts.as_slice() else {
+        return None;
+    };
+    let zones = match *kind {
+        "zones" => (*place).to_owned(),
+        "regions" => format!("{place}-.*"),
+        _ => return None,
+    };
+    Some(vec![
+        ("instance_group", (*name).to_owned()),
+        ("zone_pattern", zones),
+    ])
 }

@@ -23,7 +23,14 @@ pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<ThisMach
         });
     }
     // Prefer `POD_NAME`: with `hostNetwork`, the host name is the node's and not the pod's.
-    let name = variables.value("POD_NAME").or(host);
+    let short = host
+        .as_deref()
+        .filter(|host| service(&hosts, host).is_some())
+        .map(first_label);
+    let name = variables
+        .value("POD_NAME")
+        .or_else(|| short.map(str::to_owned))
+        .or_else(|| host.clone());
     if !is_tagged && name.is_none() {
         let error = ResolveError::new(Kind::Query, NAME, "find the group of this machine");
         return Err(error.with("cause", "set POD_NAME to the pod's `metadata.name`"));
@@ -38,13 +45,19 @@ pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<ThisMach
 }
 
 /// Finds the pod's address and its Service's DNS name in `/etc/hosts`. The kubelet writes a line
-/// like `10.1.2.3 web-0.web.default.svc.cluster.local web-0`.
+/// like `10.1.2.3 web-0.web.default.svc.cluster.local web-0`. With `setHostnameAsFQDN`, `host`
+/// is the long name.
 pub(super) fn service(hosts: &str, host: &str) -> Option<(IpAddr, String)> {
     hosts.lines().find_map(|line| {
         let mut words = line.split_whitespace();
         let ip = words.next()?.parse().ok()?;
-        let (first, service) = words.next()?.split_once('.')?;
-        let is_own = first == host && service.contains(".svc.");
+        let name = words.next()?;
+        let (first, service) = name.split_once('.')?;
+        let is_own = (first == host || name == host) && service.contains(".svc.");
         is_own.then(|| (ip, service.to_owned()))
     })
+}
+
+fn first_label(host: &str) -> &str {
+    host.split('.').next().unwrap_or(host)
 }

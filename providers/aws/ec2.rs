@@ -62,12 +62,15 @@ async fn page(
     let settings = search.settings;
     let filter = |name: String, value: &str| Filter::builder().name(name).values(value).build();
     let tag = filter(format!("tag:{}", settings.tag_key), &settings.tag_value);
-    let call = client
+    let mut call = client
         .describe_instances()
         .filters(tag)
         .filters(filter("instance-state-name".to_owned(), "running"))
         .max_results(PAGE_SIZE)
         .set_next_token(token);
+    if let Some(id) = &settings.instance_id {
+        call = call.filters(filter("instance-id".to_owned(), id));
+    }
     let request = || {
         let sent = Box::pin(call.clone().send());
         async { sent.await.map_err(|error| failure::call(OPERATION, &error)) }

@@ -35,7 +35,7 @@ pub(super) fn add(
             .instances
             .ok_or_else(|| malformed("a reservation without `instancesSet`"))?;
         for machine in &machines {
-            seen.add(instance(machine, settings)?);
+            seen.add_record(instance(machine, settings));
         }
     }
     Ok(())

@@ -3,6 +3,7 @@
 //! This module does no I/O. [`super::settings`] checks combinations of keys.
 
 use crate::Key;
+use crate::machine::group::INSTANCE_ID;
 use crate::options::{NO_PROXY, PROXY, check_url};
 
 /// The keys of `provider=aws`, sorted. The common HTTP keys are repeated here, so that `ca_file`
@@ -38,6 +39,11 @@ pub(super) const KEYS: &[Key] = &[
     )
     .checked(check_family),
     Key::optional(
+        "ecs_service",
+        "with `ecs_cluster`: only tasks of this ECS service, so no tag is needed",
+    )
+    .checked(check_family),
+    Key::optional(
         "endpoint",
         "URL of the EC2 or ECS API, used for all regions. Default: the regional endpoint, unless overridden by `AWS_ENDPOINT_URL_EC2`, `AWS_ENDPOINT_URL_ECS`, `AWS_ENDPOINT_URL`",
     )
@@ -47,6 +53,7 @@ pub(super) const KEYS: &[Key] = &[
         "external id that the role requires; with `role_arn`",
     )
     .checked(check_external_id),
+    INSTANCE_ID,
     NO_PROXY,
     PROXY,
     Key::optional(
@@ -68,8 +75,8 @@ pub(super) const KEYS: &[Key] = &[
     .checked(check_session),
     Key::secret("session_token", "session token for a temporary access key"),
     Key::optional("session_token_file", "file with the session token"),
-    Key::required("tag_key", "key of the tag to match"),
-    Key::required(
+    Key::optional("tag_key", "key of the tag to match; required without `ecs_service`"),
+    Key::optional(
         "tag_value",
         "value of the tag to match; with `service=ec2`, `*` and `?` are wildcards",
     ),

@@ -42,10 +42,13 @@ pub(super) struct Settings {
     /// The regions to search, without duplicates; empty if the query names none.
     pub(super) regions: Vec<String>,
     pub(super) endpoint: Option<String>,
+    /// Empty if `ecs_service` alone selects the tasks.
     pub(super) tag_key: String,
     pub(super) tag_value: String,
     pub(super) cluster: Option<String>,
     pub(super) family: Option<String>,
+    pub(super) ecs_service: Option<String>,
+    pub(super) instance_id: Option<String>,
     pub(super) role: Option<Role>,
     /// Whether all IPv6 addresses count as public. Set by `addr_type=public_v6`, as in go-discover.
     is_every_v6_public: bool,
@@ -68,9 +71,7 @@ impl Settings {
         check_pair(query)?;
         let text = |key| query.value(key).map(str::to_owned);
         let endpoint = query.value("endpoint");
-        let tag_key = query
-            .value("tag_key")
-            .ok_or_else(|| wrong("tag_key", "is empty"))?;
+        let tag_key = tag_key(query)?;
         Ok(Self {
             service,
             regions: regions(query.value("region"), endpoint.is_none())?,
@@ -79,6 +80,8 @@ impl Settings {
             tag_value: query.value("tag_value").unwrap_or_default().to_owned(),
             cluster: text("ecs_cluster"),
             family: text("ecs_family"),
+            ecs_service: text("ecs_service"),
+            instance_id: text("instance_id"),
             role: role(query)?,
             is_every_v6_public: query.value("addr").is_none()
                 && query.value("addr_type") == Some("public_v6"),
@@ -94,12 +97,38 @@ fn wrong(key: &'static str, why: impl Into<String>) -> QueryError {
     }
 }
 
+fn tag_key(query: &Query) -> Result<&str, QueryError> {
+    let keys = ["tag_key", "tag_value"];
+    if query.value("ecs_service").is_some() && !keys.iter().any(|key| query.has(key)) {
+        return Ok("");
+    }
+    match keys.into_iter().find(|key| !query.has(key)) {
+        Some(key) => Err(QueryError::MissingKey {
+            provider: NAME,
+            key,
+        }),
+        None => query
+            .value("tag_key")
+            .ok_or_else(|| wrong("tag_key", "is empty")),
+    }
+}
+
 fn service(query: &Query) -> Result<Service, QueryError> {
     let is_ecs = query.value("service") == Some("ecs");
-    for key in ["ecs_cluster", "ecs_family"] {
+    for key in ["ecs_cluster", "ecs_family", "ecs_service"] {
         if !is_ecs && query.value(key).is_some() {
             return Err(wrong(key, "needs `service=ecs`"));
         }
+    }
+    let has = |key| query.value(key).is_some();
+    if has("ecs_service") && (has("ecs_family") || !has("ecs_cluster")) {
+        return Err(wrong(
+            "ecs_service",
+            "needs `ecs_cluster`, and excludes `ecs_family`",
+        ));
+    }
+    if is_ecs && has("instance_id") {
+        return Err(wrong("instance_id", "needs `service=ec2`"));
     }
     if is_ecs && query.value("addr_type") == Some("public_v4") {
         let why =

@@ -12,18 +12,12 @@ use std::path::Path;
 
 use reqwest::Url;
 
-use crate::{Call, FileError, Kind, Reply, ResolveError, Rest, Secret, judge_status};
+use crate::{Call, FileError, Kind, Reply, ResolveError, Rest, Secret, judge_status, machine};
 
 use super::keys::Cloud;
 use super::login;
 
 const GET_TOKEN: &str = "get a managed identity token";
-
-/// The address of a machine's metadata service.
-pub(super) const METADATA: &str = "http://169.254.169.254";
-
-/// Environment variable that overrides the metadata address, as in Microsoft's libraries.
-pub(super) const METADATA_VARIABLE: &str = "AZURE_POD_IDENTITY_AUTHORITY_HOST";
 
 /// Metadata requests get a third of the lookup timeout, because they hang outside Azure.
 pub(super) const TIMEOUT_DIVISOR: u32 = 3;
@@ -107,12 +101,12 @@ async fn service(rest: &Rest<'_>) -> Result<Service, ResolveError> {
         let text = text.as_deref().unwrap_or(ARC_ENDPOINT);
         return Ok(Service::Arc(url("IDENTITY_ENDPOINT", text)?));
     }
-    let host = variable(METADATA_VARIABLE).unwrap_or_else(|| METADATA.to_owned());
+    let host = machine::metadata_url(rest.lookup().io, machine::Cloud::Azure);
     let text = format!(
         "{}/metadata/identity/oauth2/token",
         host.trim_end_matches('/')
     );
-    Ok(Service::Machine(url(METADATA_VARIABLE, &text)?))
+    Ok(Service::Machine(url(machine::AZURE_VARIABLE, &text)?))
 }
 
 /// Whether the Azure Arc agent is installed.

@@ -71,7 +71,7 @@ fn nic_has_tag(nic: &Nic, wanted: &Wanted) -> bool {
 }
 
 /// Adds an instance for each machine, and for each interface without a machine.
-pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<(), ResolveError> {
+pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) {
     let is_of_set = matches!(settings.wanted, Wanted::Set { .. });
     let mut groups: BTreeMap<String, Vec<Nic>> = BTreeMap::new();
     // Also include machines that have no known network interface. Skip this for a tag search within
@@ -91,7 +91,13 @@ pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<
     for (id, nics) in groups {
         let machine = found.machines.get(&id);
         let mut instance = describe(machine, &nics);
-        let is_tagged = add_nics(&nics, settings, &found.public, &mut instance)?;
+        let is_tagged = match add_nics(&nics, settings, &found.public, &mut instance) {
+            Ok(is_tagged) => is_tagged,
+            Err(error) => {
+                seen.gap(format!("instance {}", instance.label()), error);
+                continue;
+            }
+        };
         let is_attached = |nic: &Nic| nic.properties.virtual_machine.is_some();
         let has_machine = machine.is_some() || nics.iter().any(is_attached);
         instance.dropped = match &instance.state {
@@ -102,7 +108,6 @@ pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) -> Result<
         };
         seen.add(instance);
     }
-    Ok(())
 }
 
 /// Builds an instance without addresses. If `machine` is `None`, infers the id, name and power
@@ -129,7 +134,7 @@ fn describe(machine: Option<&Machine>, nics: &[Nic]) -> Instance {
     }
 }
 
-fn has_tag(tags: &BTreeMap<String, String>, wanted: &Wanted) -> bool {
+pub(super) fn has_tag(tags: &BTreeMap<String, String>, wanted: &Wanted) -> bool {
     match wanted {
         Wanted::Set { .. } => true,
         Wanted::Tag { name, value } => tags

@@ -39,7 +39,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("secret_access_key_file", "file with the secret"),
     Key::optional(
         "status",
-        "power states to include, separated by commas, or `any`; default: `running`",
+        "power states to include, separated by commas, or `any`; default: `running,unknown`",
     )
     .checked(|list| check_words(list, STATES, Some("any"))),
     Key::optional(
@@ -50,7 +50,7 @@ pub(super) const KEYS: &[Key] = &[
     .checked(check_subscriptions),
     Key::optional(
         "tag_name",
-        "name of the tag to match, on the machine or its interface; with `tag_value`",
+        "name of the tag to match, on the machine, its interface or its scale set; with `tag_value`",
     ),
     Key::optional("tag_value", "value of the tag to match; with `tag_name`"),
     Key::optional("tenant_id", "the application's tenant (directory) id")
@@ -105,7 +105,7 @@ impl Settings {
     /// Parses and validates the query without any I/O.
     pub(super) fn from_query(query: &Query) -> Result<Self, QueryError> {
         let states = match query.value("status") {
-            None => vec!["running".to_owned()],
+            None => vec!["running".to_owned(), "unknown".to_owned()],
             Some("any") => Vec::new(),
             Some(list) => words(list).map(str::to_owned).collect(),
         };
@@ -117,6 +117,14 @@ impl Settings {
             wants_public: kinds.contains("public"),
             states,
         })
+    }
+
+    /// The API path of what a tag is searched in: the subscription, or one of its resource groups.
+    pub(super) fn scope(&self, subscription: &str) -> String {
+        match &self.group {
+            Some(group) => format!("subscriptions/{subscription}/resourceGroups/{group}"),
+            None => format!("subscriptions/{subscription}"),
+        }
     }
 
     /// Whether the query filters by power state. Fetching power states can cost an extra API call.
@@ -175,7 +183,7 @@ pub(super) fn words(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim)
 }
 
-fn check_name(text: &str) -> Result<(), String> {
+pub(super) fn check_name(text: &str) -> Result<(), String> {
     let is_letter = |c: char| c.is_alphanumeric() || "-_.()".contains(c);
     let is_name = text.chars().count() <= NAME_CHARS_MAX && !text.ends_with('.');
     if is_name && text.chars().all(is_letter) {

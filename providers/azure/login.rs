@@ -30,7 +30,7 @@ pub(super) async fn token(rest: &Rest<'_>, cloud: Cloud) -> Result<Secret, Resol
     let lookup = rest.lookup();
     let variable = |name: &str| lookup.io.environment().value(name);
     let (tenant, client) = (lookup.value("tenant_id"), lookup.value("client_id"));
-    let secret = lookup.secret("secret_access_key").await?;
+    let secret = lookup.secret_of("secret_access_key", "client_id").await?;
     let (own_tenant, own_client) = (variable("AZURE_TENANT_ID"), variable("AZURE_CLIENT_ID"));
     let own_secret = variable("AZURE_CLIENT_SECRET").map(Secret::new);
     for (tenant, client, secret) in [

@@ -20,9 +20,9 @@ const IN_SET: &str = "virtual machines of a scale set, list";
 
 const GET_SET: &str = "virtual machine scale sets, get";
 
-/// The compute API version for the one request that bypasses the Azure SDK. It matches the version
+/// The compute API version for the requests that bypass the Azure SDK. It matches the version
 /// that the SDK uses.
-const VERSION: &str = "2024-07-01";
+pub(super) const VERSION: &str = "2024-07-01";
 
 /// Machines by lowercase id. Azure's APIs capitalise the same id inconsistently.
 pub(super) type Machines = HashMap<String, Machine>;

@@ -21,13 +21,16 @@ mod login;
 mod machines;
 mod nics;
 mod session;
+mod sets;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
 mod transport;
 
+use std::collections::HashSet;
+
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, HTTP_KEYS, Keys, Lookup, Provider, Query, QueryError,
+    ADDRESS_KEYS, About, BoxFuture, HTTP_KEYS, Keys, Kind, Lookup, Provider, Query, QueryError,
     ResolveError, Seen,
 };
 
@@ -38,7 +41,7 @@ use subscriptions::Subscriptions;
 const NAME: &str = "azure";
 
 const ABOUT: About = About {
-    finds: "running virtual machines by a tag of the machine or its interface, or by their scale set, uniform or flexible",
+    finds: "running virtual machines by a tag of the machine, its interface or its scale set, or by their scale set, uniform or flexible",
     credentials: "`tenant_id`, `client_id` and `secret_access_key`, or their `ARM_...` and `AZURE_...` variables; the workload identity of `AZURE_FEDERATED_TOKEN_FILE`; the managed identity of the machine, the service, or the server under Azure Arc",
     permissions: "`Microsoft.Network/networkInterfaces/read`; for tags of machines, and to leave out stopped ones, `Microsoft.Compute/virtualMachines/read`; for scale sets `Microsoft.Compute/virtualMachineScaleSets/read`, `.../virtualMachines/read` and `.../networkInterfaces/read`; for public addresses `Microsoft.Network/publicIPAddresses/read`",
     link: "https://learn.microsoft.com/rest/api/compute/virtual-machines/list-all",
@@ -114,10 +117,62 @@ async fn subscription(
     name: &str,
     seen: &mut Seen,
 ) -> Result<(), ResolveError> {
-    let mut found = match &settings.wanted {
-        Wanted::Tag { .. } => tagged(session, settings, name, seen).await?,
-        Wanted::Set { group, set } => machines::of_set(session, name, group, set, seen).await?,
+    match &settings.wanted {
+        Wanted::Tag { .. } => {
+            let found = tagged(session, settings, name, seen).await?;
+            add(session, settings, name, found, seen).await;
+            tagged_sets(&session.with_margin(), settings, name, seen).await;
+        }
+        Wanted::Set { group, set } => {
+            let found = machines::of_set(session, name, group, set, seen).await?;
+            add(session, settings, name, found, seen).await;
+        }
+    }
+    Ok(())
+}
+
+/// Adds the members of the scale sets that have the tag. The members of a uniform scale set are in
+/// none of the subscription's lists.
+async fn tagged_sets(session: &Session, settings: &Settings, name: &str, seen: &mut Seen) {
+    let sets = match sets::tagged(session, &settings.scope(name), &settings.wanted).await {
+        Ok(sets) => sets,
+        // Credentials made for go-discover may read only interfaces, and must still get a complete
+        // answer.
+        Err(error) if error.kind() == Kind::Denied || error.is_not_found() => {
+            return session.searched(&format!(
+                "subscription {name} without its scale sets ({})",
+                error.kind().as_str()
+            ));
+        }
+        Err(error) => return seen.gap(format!("scale sets of subscription {name}"), error),
     };
+    for (group, set) in sets {
+        let mut members = Seen::default();
+        match machines::of_set(session, name, &group, &set, &mut members).await {
+            Ok(found) => {
+                let mut settings = settings.clone();
+                settings.wanted = Wanted::Set { group, set };
+                add(session, &settings, name, found, &mut members).await;
+            }
+            Err(error) if machines::is_absent(&error) => {}
+            Err(error) => members.gap(format!("scale set {set}"), error),
+        }
+        // The members of a flexible scale set were already listed as ordinary machines.
+        let ids: HashSet<_> = members.instances.iter().map(|one| &one.id).collect();
+        seen.instances.retain(|one| !ids.contains(&one.id));
+        seen.instances.extend(members.instances);
+        seen.gaps.extend(members.gaps);
+    }
+}
+
+/// Adds the machines in `found`, with their public addresses if the query wants those.
+async fn add(
+    session: &Session,
+    settings: &Settings,
+    name: &str,
+    mut found: join::Found,
+    seen: &mut Seen,
+) {
     if settings.wants_public {
         let part = format!("public addresses of subscription {name}");
         match nics::public_addresses(&session.share(2), &found.public_path).await {
@@ -125,7 +180,7 @@ async fn subscription(
             Err(error) => seen.gap(part, error),
         }
     }
-    join::add(found, settings, seen)
+    join::add(found, settings, seen);
 }
 
 /// Fetches network interfaces and VMs, since the queried tag can be on either. Listing the VMs may
@@ -137,10 +192,7 @@ async fn tagged(
     name: &str,
     seen: &mut Seen,
 ) -> Result<join::Found, ResolveError> {
-    let below = match &settings.group {
-        Some(group) => format!("subscriptions/{name}/resourceGroups/{group}"),
-        None => format!("subscriptions/{name}"),
-    };
+    let below = settings.scope(name);
     let path = format!("{below}/providers/Microsoft.Network/networkInterfaces");
     let nics = nics::list(session, &path, nics::VERSION, seen).await?;
     let public_path = format!("{below}/providers/Microsoft.Network/publicIPAddresses");

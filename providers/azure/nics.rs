@@ -127,7 +127,8 @@ pub(super) async fn public_addresses(
     Ok(found)
 }
 
-async fn read<T: DeserializeOwned>(
+/// Appends the entries of every page of a list to `all`.
+pub(super) async fn read<T: DeserializeOwned>(
     session: &Session,
     operation: &'static str,
     path: &str,

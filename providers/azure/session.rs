@@ -83,6 +83,11 @@ impl Session {
         Ok(rest.within(left).with_judge(judge))
     }
 
+    /// See [`Io::searched`].
+    pub(super) fn searched(&self, place: &str) {
+        self.io.searched(place);
+    }
+
     /// Requests a token, unless one was fetched already.
     pub(super) async fn log_in(&self) -> Result<(), ResolveError> {
         self.token(None).await.map(drop)

@@ -4,9 +4,10 @@
 //! API: <https://learn.microsoft.com/azure/virtual-machines/instance-metadata-service>, accessed in
 //! 2026.
 
+use crate::machine::{Cloud, metadata_url};
 use crate::{Kind, Lookup, ResolveError, Rest};
 
-use super::identity::{METADATA, METADATA_VARIABLE, TIMEOUT_DIVISOR};
+use super::identity::TIMEOUT_DIVISOR;
 use super::keys::{check_subscriptions, words};
 
 const FIND: &str = "find the subscription";
@@ -33,7 +34,13 @@ pub(super) async fn find(rest: &Rest<'_>) -> Result<Subscriptions, ResolveError>
     };
     check_subscriptions(&list).map_err(|why| {
         let source = origin.unwrap_or("`subscription_id`");
-        rest.error(Kind::Query, FIND)
+        // A metadata service may give a better answer next time.
+        let kind = if lookup.value("subscription_id").is_some() {
+            Kind::Query
+        } else {
+            Kind::Answer
+        };
+        rest.error(kind, FIND)
             .with("cause", &format!("{source} {why}"))
     })?;
     let ids = words(&list).map(str::to_owned).collect();
@@ -43,9 +50,7 @@ pub(super) async fn find(rest: &Rest<'_>) -> Result<Subscriptions, ResolveError>
 /// The subscription that the machine belongs to.
 async fn of_machine(rest: &Rest<'_>) -> Result<String, ResolveError> {
     let lookup = rest.lookup();
-    let host = lookup.io.environment().value(METADATA_VARIABLE);
-    let host = host.as_deref().unwrap_or(METADATA);
-    let server = rest.at(host)?.direct();
+    let server = rest.at(&metadata_url(lookup.io, Cloud::Azure))?.direct();
     let server = server.within(lookup.limits.deadline / TIMEOUT_DIVISOR);
     let call = server
         .get(FIND, "metadata/instance/compute/subscriptionId")

@@ -27,6 +27,8 @@
 //! It cannot check whether requests and fields are those of the vendor's documentation.
 
 mod bad;
+#[cfg(test)]
+mod builtin;
 mod cancel;
 mod pages;
 mod sample;

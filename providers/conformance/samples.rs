@@ -55,6 +55,7 @@ fn azure() -> Sample {
     )
     .before("/oauth2/", r#"{"token_type":"Bearer","expires_in":3599,"access_token":"a"}"#)
     .page("?page=2", r#"{"value":[]}"#)
+    .page("/virtualMachineScaleSets", r#"{"value":[]}"#)
     .page("/networkInterfaces", &first)
     .page("statusOnly=true", &data("azure/tests/power.json"))
     .page("/virtualMachines", &data("azure/tests/machines.json"))
@@ -166,6 +167,7 @@ fn sample(name: &str) -> Sample {
         .page("/guest/", r#"[{"nic":"4000","ip":{"ip_addresses":[{"ip_address":"10.0.0.1"}]}}]"#)
         .page("/vcenter/vm", r#"[{"vm":"vm-1","name":"a","power_state":"POWERED_ON"}]"#),
         "vultr" => Sample::of("provider=vultr tag=role:server api_key=hush")
+            .page("/bare-metals", r#"{"bare_metals":[],"meta":{"links":{"next":""}}}"#)
             .page("cursor=", &data("vultr/testdata/page_2.json"))
             .page("/instances", &data("vultr/testdata/page_1.json"))
             .next("bmV4dF9fMTIzNA"),

@@ -160,7 +160,7 @@ pub(super) fn json(status: u16, body: &str) -> Reply {
     }
 }
 
-fn repeated(request: &Request) -> String {
+pub(super) fn repeated(request: &Request) -> String {
     let mut text = format!("{} ", request.url);
     for value in request.headers.values() {
         text.push_str(value.to_str().unwrap_or_default());

@@ -3,10 +3,10 @@
 //! The provider reads the same environment variables as Consul's command line:
 //! <https://developer.hashicorp.com/consul/commands#environment-variables>, accessed in 2026.
 //! However, it ignores `CONSUL_HTTP_SSL_VERIFY` (certificates are always checked),
-//! `CONSUL_HTTP_AUTH`, `CONSUL_CAPATH` and `CONSUL_TLS_SERVER_NAME`.
+//! `CONSUL_HTTP_AUTH` and `CONSUL_CAPATH`.
 
 use crate::keys::go_bool;
-use crate::options::{NO_PROXY, PROXY, check_url};
+use crate::options::{NO_PROXY, PROXY, check_url, socket_path};
 use crate::{Key, Kind, Lookup, Query, QueryError, ResolveError, Secret};
 
 use super::NAME;
@@ -128,7 +128,13 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
 /// The base URL of the agent.
 pub(super) fn server(lookup: Lookup<'_>) -> Result<String, ResolveError> {
     let given = lookup.value("server");
-    let text = given.as_deref().unwrap_or("127.0.0.1:8500");
+    let mut text = given.as_deref().unwrap_or("127.0.0.1:8500");
+    // The string's `scheme` beats the one in `CONSUL_HTTP_ADDR`.
+    if lookup.query.value("scheme").is_some() && lookup.query.value("server").is_none() {
+        text = text
+            .trim_start_matches("http://")
+            .trim_start_matches("https://");
+    }
     let environment = lookup.io.environment();
     let is_tls = environment.value("CONSUL_HTTP_SSL");
     let is_tls = is_tls.is_some_and(|word| go_bool(&word) == Some(true));
@@ -167,8 +173,8 @@ fn with_scheme(text: &str, scheme: &str) -> String {
 }
 
 fn check_server(text: &str) -> Result<(), String> {
-    if text.starts_with("unix:") {
-        return Err("must be a TCP address; Unix sockets are not supported".to_owned());
+    if socket_path(text).is_some() {
+        return Ok(());
     }
     check_url(&with_scheme(text, "http")).map_err(|_no_url| {
         "must be `host:port`, or a URL with no more than an optional path".to_owned()

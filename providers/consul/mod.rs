@@ -58,6 +58,8 @@ impl Provider for Consul {
     ) -> BoxFuture<'a, Result<(), ResolveError>> {
         Box::pin(async move {
             let rest = Rest::open(lookup, &keys::server(lookup)?).await?;
+            let rest =
+                rest.with_server_name(lookup.io.environment().value("CONSUL_TLS_SERVER_NAME"));
             let rest = match keys::token(lookup).await? {
                 Some(token) => rest.with_header("x-consul-token", &token),
                 None => rest,
@@ -109,11 +111,11 @@ async fn service(
     if is_health {
         let list: Vec<reply::Healthy> = call.parse(&reply)?;
         let instances = list.into_iter().map(reply::Healthy::instance);
-        add(rest, operation, instances, seen)?;
+        add(rest, operation, instances, seen);
     } else {
         let list: Vec<reply::Listed> = call.parse(&reply)?;
         let instances = list.into_iter().map(reply::Listed::instance);
-        add(rest, operation, instances, seen)?;
+        add(rest, operation, instances, seen);
     }
     record_gaps(rest, operation, &format!("service {name}"), &reply, seen);
     Ok(())
@@ -124,7 +126,7 @@ async fn nodes(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let reply = call.send().await?;
     let list: Vec<reply::Node> = call.parse(&reply)?;
     let instances = list.into_iter().map(|node| node.instance(reply::NODES));
-    add(rest, reply::NODES, instances, seen)?;
+    add(rest, reply::NODES, instances, seen);
     record_gaps(rest, reply::NODES, "nodes", &reply, seen);
     Ok(())
 }
@@ -136,7 +138,8 @@ async fn peers(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     }
     let list: Vec<String> = call.json().await?;
     let instances = list.iter().map(|peer| reply::peer(peer));
-    add(rest, reply::PEERS, instances, seen)
+    add(rest, reply::PEERS, instances, seen);
+    Ok(())
 }
 
 /// Adds the parameters that every list accepts.
@@ -161,21 +164,19 @@ fn common(mut call: Call<'_>) -> Call<'_> {
     }
 }
 
-/// Adds the instances in `list` to `seen`. If any entry is invalid, adds nothing and returns an
-/// error.
+/// Adds the instances in `list` to `seen`. An invalid entry becomes a gap.
 fn add(
     rest: &Rest<'_>,
     operation: &'static str,
     list: impl Iterator<Item = Result<crate::Instance, String>>,
     seen: &mut Seen,
-) -> Result<(), ResolveError> {
-    let found: Result<Vec<_>, String> = list.collect();
-    let found = found.map_err(|why| {
-        let error = rest.error(Kind::Answer, operation);
-        error.with("reply", &format!("the list {why}"))
-    })?;
-    seen.instances.extend(found);
-    Ok(())
+) {
+    for entry in list {
+        seen.add_record(entry.map_err(|why| {
+            let error = rest.error(Kind::Answer, operation);
+            error.with("reply", &format!("the list {why}"))
+        }));
+    }
 }
 
 /// Marks the result as incomplete if the cluster has no leader, or if ACLs may have filtered the

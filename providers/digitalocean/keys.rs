@@ -3,6 +3,7 @@
 //! This module does no I/O. `tag_name` or `group_of` is required, unlike in go-discover, which by
 //! default lists every droplet of an account.
 
+use crate::answer::not_in_state;
 use crate::keys::check_words;
 use crate::{Key, Query};
 
@@ -40,14 +41,14 @@ const STATES: &[&str] = &["active", "archive", "new", "off"];
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Wanted<'a> {
     region: Option<&'a str>,
-    status: &'a str,
+    status: Option<&'a str>,
 }
 
 impl<'a> Wanted<'a> {
     pub(super) fn from_query(query: &'a Query) -> Self {
         Self {
             region: query.value("region"),
-            status: query.value("status").unwrap_or("active"),
+            status: query.value("status"),
         }
     }
 
@@ -60,7 +61,6 @@ impl<'a> Wanted<'a> {
             (Some(_wanted), None) => return Some("is in no region".to_owned()),
             _ => {}
         }
-        let is_wanted = self.status.split(',').any(|wanted| wanted.trim() == status);
-        (!is_wanted).then(|| format!("is {status}"))
+        not_in_state(status, "active", self.status)
     }
 }

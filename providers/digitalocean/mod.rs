@@ -14,11 +14,16 @@ mod tests;
 
 use crate::machine::group;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, HTTP_KEYS, Keys, Kind, Lookup, Pages,
-    Provider, Query, QueryError, ResolveError, Rest, Secret, Seen,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Key, Keys, Lookup, Pages, Provider, Query,
+    QueryError, ResolveError, Rest, Seen, options,
 };
 
 const NAME: &str = "digitalocean";
+
+const HTTP_KEYS: &[Key] = &options::http_keys(
+    [None; 3],
+    options::ENDPOINT.variable("DIGITALOCEAN_API_URL"),
+);
 
 const ABOUT: About = About {
     finds: "active droplets with a tag, or in an autoscale pool",
@@ -68,7 +73,7 @@ impl Provider for DigitalOcean {
         seen: &'a mut Seen,
     ) -> BoxFuture<'a, Result<(), ResolveError>> {
         Box::pin(async move {
-            let token = token(lookup).await?;
+            let token = lookup.needed_secret("api_token").await?;
             let rest = Rest::open(lookup, ENDPOINT).await?.with_bearer(&token);
             let wanted = keys::Wanted::from_query(lookup.query);
             let members = pools::members(&rest).await?;
@@ -96,19 +101,4 @@ fn tagged(call: Call<'_>) -> Call<'_> {
         Some(tag) => call.only_query("tag_name", tag),
         None => call,
     }
-}
-
-async fn token(lookup: Lookup<'_>) -> Result<Secret, ResolveError> {
-    /// The environment variable that the vendor's own command-line tool reads.
-    const CLI_VARIABLE: &str = "DIGITALOCEAN_ACCESS_TOKEN";
-    if let Some(token) = lookup.secret("api_token").await? {
-        return Ok(token);
-    }
-    let also = lookup.io.environment().value(CLI_VARIABLE).map(Secret::new);
-    also.ok_or_else(|| {
-        ResolveError::new(Kind::Credentials, NAME, "find the token").with(
-            "cause",
-            "no `api_token`, `api_token_file` or DIGITALOCEAN_TOKEN",
-        )
-    })
 }

@@ -48,7 +48,11 @@ pub(super) async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, Reso
         let call = rest
             .get("list members of a pool", &path)
             .query("per_page", PAGE);
-        let members = call.all(Page::<Member>::split).await?;
+        let members = match call.all(Page::<Member>::split).await {
+            // A pool can be deleted after it was listed.
+            Err(error) if error.is_not_found() => continue,
+            outcome => outcome?,
+        };
         let ids: Vec<String> = members
             .iter()
             .map(|one| one.droplet_id.to_string())

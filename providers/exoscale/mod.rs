@@ -18,7 +18,7 @@ use crate::{
 };
 
 const ABOUT: About = About {
-    finds: "running Exoscale instances with a label, or in an instance pool, in one zone",
+    finds: "running Exoscale instances with a label, or in an instance pool, in one or more zones",
     credentials: "`api_key` and `api_secret`, or `EXOSCALE_API_KEY` and `EXOSCALE_API_SECRET`",
     permissions: "the operations `list-instances` and `get-private-network`",
     link: "https://openapi-v2.exoscale.com/",
@@ -36,7 +36,7 @@ const KEYS: &[Key] = &[
     Key::optional("tag_value", "value of the label to match"),
     Key::optional(
         "zone",
-        "zone, such as `ch-gva-2`; default: this instance's zone",
+        "zones, separated by commas, such as `ch-gva-2,ch-dk-2`; default: this instance's zone",
     )
     .variable("EXOSCALE_ZONE"),
 ];
@@ -77,10 +77,34 @@ impl Provider for Exoscale {
 }
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let rest = open(lookup).await?;
+    let rest = Rest::open(lookup, "https://api.exoscale.com").await?;
+    let signer = signer(lookup).await?;
+    let mut zones: Vec<String> = lookup.query.items("zone").map(str::to_owned).collect();
+    if zones.is_empty() {
+        zones.push(machine::region(&rest, Cloud::Exoscale, "zone").await?);
+    }
+    let share = lookup.limits.deadline / u32::try_from(zones.len()).unwrap_or(u32::MAX);
+    let mut absent = Vec::new();
+    for zone in &zones {
+        machine::check_region(&rest, "zone", zone)?;
+        let rest = rest.at_endpoint(&format!("https://api-{zone}.exoscale.com"))?;
+        let rest = rest.knowing(&signer.secret).signed_by(signer.clone());
+        match read_zone(&rest.within(share), seen).await {
+            Ok(()) => {}
+            // A pool is in only one of the zones.
+            Err(error) if error.kind() == Kind::Absent => absent.push(error),
+            Err(error) => seen.gap(format!("zone {zone}"), error),
+        }
+    }
+    let is_nowhere = absent.len() == zones.len();
+    absent.pop().filter(|_| is_nowhere).map_or(Ok(()), Err)
+}
+
+async fn read_zone(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
+    let lookup = rest.lookup();
     let list: reply::List = rest.get(OPERATION, "v2/instance").json().await?;
     let members = group::members(
-        &rest,
+        rest,
         "instance pool",
         list.instances.iter().map(reply::Machine::pool),
     )?;
@@ -109,16 +133,11 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// Creates a client that sends signed requests to the zone's API.
-async fn open(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
-    let rest = Rest::open(lookup, "https://api.exoscale.com").await?;
+async fn signer(lookup: Lookup<'_>) -> Result<sign::Exo2, ResolveError> {
     let key = lookup.value("api_key").ok_or_else(|| {
-        let error = rest.error(Kind::Credentials, "find the credentials");
+        let error = lookup.error(Kind::Credentials, "find the credentials");
         error.with("cause", "no `api_key` or EXOSCALE_API_KEY")
     })?;
-    let secret = lookup.needed_secret("api_secret").await?;
-    let zone = machine::region(&rest, Cloud::Exoscale, "zone").await?;
-    let host = format!("https://api-{zone}.exoscale.com");
-    let rest = rest.at(lookup.query.value("endpoint").unwrap_or(&host))?;
-    Ok(rest.knowing(&secret).signed_by(sign::Exo2 { key, secret }))
+    let secret = lookup.needed_secret_of("api_secret", "api_key").await?;
+    Ok(sign::Exo2 { key, secret })
 }

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::OPERATION;
+use crate::answer::not_running;
 use crate::{Address, Instance};
 
 #[derive(Debug, Deserialize)]
@@ -64,11 +65,10 @@ impl Machine {
     pub(super) fn instance(self) -> Instance {
         let public = [self.public_ip, self.ipv6_address].into_iter();
         let public = public.filter_map(|text| text?.parse().ok());
-        let is_running = matches!(self.state.as_str(), "running" | "migrating");
         Instance {
             id: Some(self.id),
             name: self.name,
-            dropped: (!is_running).then(|| format!("is {}", self.state)),
+            dropped: not_running(&self.state, "running"),
             state: Some(self.state),
             tags: self.labels.unwrap_or_default(),
             addresses: public.map(Address::public).collect(),

@@ -14,7 +14,7 @@ use crate::io::Request;
 const VALIDITY: Duration = Duration::from_mins(10);
 
 /// Signs with an API key.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Exo2 {
     pub(super) key: String,
     pub(super) secret: Secret,

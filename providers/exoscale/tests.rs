@@ -49,3 +49,28 @@ fn the_signature_is_that_of_the_vendors_client() {
         "{header}"
     );
 }
+
+#[tokio::test]
+async fn every_listed_zone_is_read() {
+    let list = r#"{"instances":[{"id":"i","state":"running","labels":{"role":"server"},"public-ip":"203.0.113.N"}]}"#;
+    let network = crate::machine::tests::Network::default()
+        .with(
+            "GET https://api-a.exoscale.com/v2/instance",
+            200,
+            &list.replace('N', "1"),
+        )
+        .with(
+            "GET https://api-c.exoscale.com/v2/instance",
+            200,
+            &list.replace('N', "3"),
+        );
+    let answer = network
+        .resolve(
+            &format!("provider=exoscale zone=a,b,c api_key=k api_secret=s {TAG}"),
+            &[],
+        )
+        .await
+        .unwrap();
+    assert_eq!(shown(&answer), ["203.0.113.1", "203.0.113.3"]);
+    assert_eq!(gaps(&answer), [("zone b", Kind::Unavailable)]);
+}

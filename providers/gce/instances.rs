@@ -89,6 +89,10 @@ pub(super) async fn read(
                 return zones::read(session, zones, settings, members, seen).await;
             }
             Err(error) if error.kind() == Kind::Query => return Err(error),
+            // The zones were listed, and none matches.
+            Err(error) if error.kind() == Kind::Absent && !error.is_not_found() => {
+                return Err(error);
+            }
             // Fall back to listing instances across all zones. Either too many zones match, or the
             // request for zone names failed. That request needs a permission of its own.
             Ok(_) | Err(_) => {}

@@ -6,15 +6,13 @@
 
 use serde::Deserialize;
 
+use crate::machine::GOOGLE_VARIABLE;
 use crate::{Kind, Reply, ResolveError, Rest, Secret};
 
 use super::keys::PROJECT_CHARS_MAX;
 
 /// The server's name within Google's cloud.
 const HOST: &str = "metadata.google.internal";
-
-/// Environment variable that overrides the host. It may include a port.
-const HOST_VARIABLE: &str = "GCE_METADATA_HOST";
 
 /// Metadata requests get a third of the lookup timeout, because they may hang outside Google Cloud.
 const TIMEOUT_DIVISOR: u32 = 3;
@@ -60,7 +58,7 @@ async fn request(
     path: &str,
 ) -> Result<Reply, ResolveError> {
     let lookup = rest.lookup();
-    let host = lookup.io.environment().value(HOST_VARIABLE);
+    let host = lookup.io.environment().value(GOOGLE_VARIABLE);
     let host = host.unwrap_or_else(|| HOST.to_owned());
     let server = rest.at(&format!("http://{host}"))?.direct();
     let server = server.within(lookup.limits.deadline / TIMEOUT_DIVISOR);

@@ -53,7 +53,7 @@ struct Page {
 /// The zones that match the query.
 ///
 /// # Errors
-/// Any request error, or [`Kind::Query`] if no zone matches.
+/// Any request error, or [`Kind::Absent`] if no zone matches.
 pub(super) async fn wanted(
     session: &Session<'_>,
     settings: &Settings,
@@ -82,7 +82,7 @@ pub(super) async fn wanted(
         "`zone_pattern` matches none of the {all} zones; the most similar are {}",
         names.join(", ")
     );
-    let error = session.rest().error(Kind::Query, ZONES);
+    let error = session.rest().error(Kind::Absent, ZONES);
     Err(error.with("cause", &cause))
 }
 

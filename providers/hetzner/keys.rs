@@ -2,6 +2,7 @@
 //!
 //! This module does no I/O.
 
+use crate::answer::not_in_state;
 use crate::keys::check_words;
 use crate::{Key, Query, QueryError};
 
@@ -34,7 +35,7 @@ pub(super) const KEYS: &[Key] = &[
     .choices(&["hcloud", "robot"]),
     Key::optional(
         "status",
-        "cloud server states to include, separated by commas; default: `running`",
+        "cloud server states to include, separated by commas; default: `running,migrating,unknown`",
     )
     .checked(|list| check_words(list, STATES, None)),
 ];
@@ -92,7 +93,7 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
 pub(super) struct Wanted<'a> {
     location: Option<&'a str>,
     name: Option<&'a str>,
-    status: &'a str,
+    status: Option<&'a str>,
 }
 
 impl<'a> Wanted<'a> {
@@ -100,7 +101,7 @@ impl<'a> Wanted<'a> {
         Self {
             location: query.value("location"),
             name: query.value("name"),
-            status: query.value("status").unwrap_or("running"),
+            status: query.value("status"),
         }
     }
 
@@ -120,7 +121,6 @@ impl<'a> Wanted<'a> {
 
     /// Returns why a cloud server in this state is excluded, or `None` if it matches.
     pub(super) fn state_exclusion_reason(self, status: &str) -> Option<String> {
-        let is_wanted = self.status.split(',').any(|wanted| wanted.trim() == status);
-        (!is_wanted).then(|| format!("is {status}"))
+        not_in_state(status, "running", self.status)
     }
 }

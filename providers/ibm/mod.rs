@@ -3,7 +3,7 @@
 //! VPC API, version 2025-08-26, with one host for each region. An API key, or the trusted profile
 //! of the instance, is exchanged for a token. Pagination: 100 entries per page, by link. Tags are
 //! looked up with the Global Search API v3, because the instance list omits them. Address: the
-//! private IPv4 of the primary interface.
+//! private IPv4 of the primary interface; `network=` selects another interface.
 
 mod reply;
 #[cfg(test)]
@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::machine::{self, Cloud, group};
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Kind, Lookup, Pages,
-    Provider, Query, QueryError, ResolveError, Rest, Secret, Seen, escape, judge_status,
+    Provider, Query, QueryError, ResolveError, Rest, Secret, Seen, escape, judge_status, options,
 };
 
 const ABOUT: About = About {
@@ -29,6 +29,7 @@ const ABOUT: About = About {
 const KEYS: &[Key] = &[
     Key::secret("api_key", "API key").variable("IBMCLOUD_API_KEY"),
     Key::optional("api_key_file", "file with the key"),
+    options::ENDPOINT_TYPE,
     Key::optional(
         "group_of",
         "instance id: selects that instance's group, so no tag is needed",
@@ -43,10 +44,6 @@ const KEYS: &[Key] = &[
         "user tag of the instances, such as `role:server`",
     ),
 ];
-
-const IAM: &str = "https://iam.cloud.ibm.com";
-
-const SEARCH: &str = "https://api.global-search-tagging.cloud.ibm.com";
 
 const INSTANCES: &str = "list instances";
 
@@ -86,14 +83,19 @@ impl Provider for Ibm {
 }
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let iam = Rest::open(lookup, IAM).await?;
+    let private = if options::is_private(lookup) {
+        "private."
+    } else {
+        ""
+    };
+    let iam = Rest::open(lookup, &format!("https://{private}iam.cloud.ibm.com")).await?;
     let region = machine::region(&iam, Cloud::Ibm, "region").await?;
     let token = token(&iam).await?;
-    let at = |host: &str| {
-        let rest = iam.at(lookup.query.value("endpoint").unwrap_or(host));
+    let at = |host: String| {
+        let rest = iam.at_endpoint(&format!("https://{host}.cloud.ibm.com"));
         rest.map(|rest| rest.with_bearer(&token))
     };
-    let rest = at(&format!("https://{region}.iaas.cloud.ibm.com"))?;
+    let rest = at(format!("{region}.{private}iaas"))?;
     let machines: Vec<reply::Machine> = list(&rest, INSTANCES, "v1/instances").await?;
     if machines.is_empty() {
         return Err(rest.no_visible_machines(
@@ -103,7 +105,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     }
     let members = members(&rest).await?;
     let tagged = match lookup.query.value("tag_name") {
-        Some(tag) => Some(tagged(&at(SEARCH)?, tag).await?),
+        Some(tag) => Some(tagged(&at(format!("api.{private}global-search-tagging"))?, tag).await?),
         None => None,
     };
     for machine in machines {
@@ -160,7 +162,11 @@ async fn members(rest: &Rest<'_>) -> Result<Option<Vec<String>>, ResolveError> {
     };
     for one in list::<reply::Id>(rest, "list instance groups", "v1/instance_groups").await? {
         let path = format!("v1/instance_groups/{}/memberships", escape(&one.id));
-        let all: Vec<reply::Membership> = list(rest, "list memberships", &path).await?;
+        let all: Vec<reply::Membership> = match list(rest, "list memberships", &path).await {
+            // A group can be deleted after it was listed.
+            Err(error) if error.is_not_found() => continue,
+            outcome => outcome?,
+        };
         let ids: Vec<String> = all
             .into_iter()
             .filter_map(|one| Some(one.instance?.id))

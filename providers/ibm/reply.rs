@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::INSTANCES;
+use crate::answer::not_running;
 use crate::{Address, Instance};
 
 #[derive(Deserialize)]
@@ -45,6 +46,10 @@ pub(super) struct Machine {
     zone: Option<Zone>,
     vpc: Option<Id>,
     primary_network_interface: Option<Interface>,
+    /// Newer instances have attachments in place of interfaces.
+    primary_network_attachment: Option<Interface>,
+    network_interfaces: Option<Vec<Interface>>,
+    network_attachments: Option<Vec<Interface>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -55,6 +60,7 @@ struct Zone {
 #[derive(Debug, Deserialize)]
 struct Interface {
     primary_ip: Ip,
+    subnet: Option<Id>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -97,21 +103,41 @@ impl Machine {
         let dropped = if tagged.is_some_and(|all| !all.contains(&self.crn)) {
             Some("lacks the tag".to_owned())
         } else {
-            (self.status != "running").then(|| format!("is {}", self.status))
+            not_running(&self.status, "running")
         };
-        let address = self.primary_network_interface.map(|interface| {
-            let networks = self.vpc.iter().map(|vpc| &vpc.id);
-            networks.fold(
-                Address::private(interface.primary_ip.address),
-                Address::in_network,
-            )
-        });
+        let primary = self
+            .primary_network_interface
+            .or(self.primary_network_attachment);
+        let others = [self.network_interfaces, self.network_attachments]
+            .into_iter()
+            .flatten()
+            .flatten();
+        let mut addresses: Vec<Address> = Vec::new();
+        for interface in primary.into_iter().chain(others) {
+            let networks = self
+                .vpc
+                .iter()
+                .chain(&interface.subnet)
+                .map(|network| &network.id);
+            let address = Address::private(interface.primary_ip.address);
+            // Every interface is in the same VPC, so its id selects only the primary one.
+            let address = if addresses.is_empty() {
+                networks.fold(address, Address::in_network)
+            } else {
+                networks
+                    .skip(self.vpc.iter().len())
+                    .fold(address.spare(), Address::in_network)
+            };
+            if !addresses.iter().any(|known| known.host == address.host) {
+                addresses.push(address);
+            }
+        }
         Instance {
             id: Some(self.id),
             name: Some(self.name),
             zone: self.zone.map(|zone| zone.name),
             state: Some(self.status),
-            addresses: address.into_iter().collect(),
+            addresses,
             dropped,
             ..Instance::from_call(INSTANCES)
         }

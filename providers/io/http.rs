@@ -3,6 +3,7 @@
 //! This module does not follow redirects or repeat requests. [`crate::Rest`] does both, and more.
 
 use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
 
 use reqwest::header::HeaderMap;
@@ -26,6 +27,19 @@ pub trait Http: fmt::Debug + Send + Sync {
     ) -> BoxFuture<'a, Result<Reply, HttpError>> {
         let why = "this HTTP client does not support it".to_owned();
         let what = "the TLS server name";
+        Box::pin(std::future::ready(Err(HttpError::Route { what, why })))
+    }
+
+    /// Like [`Http::send`], but connects to the Unix socket at `path` instead of the host of the
+    /// URL. The default implementation returns an error and sends nothing.
+    #[expect(unused_variables, reason = "the names document the method")]
+    fn send_to_socket<'a>(
+        &'a self,
+        request: Request,
+        path: &'a Path,
+    ) -> BoxFuture<'a, Result<Reply, HttpError>> {
+        let why = "this HTTP client does not support it".to_owned();
+        let what = "a Unix socket";
         Box::pin(std::future::ready(Err(HttpError::Route { what, why })))
     }
 }

@@ -28,8 +28,9 @@ pub use real_http::RealHttp;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, Sender};
 
-use crate::Notes;
+use crate::{Gap, Notes, ResolveError};
 
 /// A boxed future, because methods of trait objects cannot return unnamed types.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -46,6 +47,10 @@ pub struct Io {
     multicast: Arc<dyn Multicast>,
     clock: Arc<dyn Clock>,
     notes: Option<Notes>,
+    /// Collects the records of responses that the running lookup could not read.
+    skipped: Option<Sender<Gap>>,
+    /// The cloud that `provider=auto cloud=...` declares this machine to be in.
+    pub(crate) assumed_cloud: Option<&'static str>,
 }
 
 impl Io {
@@ -70,6 +75,8 @@ impl Io {
             multicast: Arc::new(multicast::Shut),
             clock: Arc::new(SystemClock),
             notes: None,
+            skipped: None,
+            assumed_cloud: None,
         }
     }
 
@@ -130,6 +137,30 @@ impl Io {
     pub fn step(&self, step: &str) {
         if let Some(notes) = &self.notes {
             notes.add_step(step);
+        }
+    }
+
+    /// Returns a clone for one lookup, and the receiver of the records that the lookup skips.
+    pub(crate) fn for_lookup(&self) -> (Self, Receiver<Gap>) {
+        let (sender, receiver) = mpsc::channel();
+        let skipped = Some(sender);
+        (
+            Self {
+                skipped,
+                ..self.clone()
+            },
+            receiver,
+        )
+    }
+
+    /// Reports a record that could not be read. Returns `error` if no lookup collects such reports,
+    /// because the result would then look complete.
+    pub(crate) fn skip(&self, part: String, error: ResolveError) -> Result<(), ResolveError> {
+        match &self.skipped {
+            Some(sender) => sender
+                .send(Gap { part, error })
+                .map_err(|unsent| unsent.0.error),
+            None => Err(error),
         }
     }
 

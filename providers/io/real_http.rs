@@ -4,6 +4,7 @@
 //! can fetch all its pages over one connection. The client reads no settings from the environment,
 //! decompresses no responses, and follows no redirects.
 
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -48,7 +49,7 @@ struct Cached {
 
 impl Http for RealHttp {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
-        Box::pin(self.exchange(request, None))
+        Box::pin(async { self.exchange(Mode::of(&request, None)?, request).await })
     }
 
     fn send_with_server_name<'a>(
@@ -56,17 +57,23 @@ impl Http for RealHttp {
         request: Request,
         server_name: &'a str,
     ) -> BoxFuture<'a, Result<Reply, HttpError>> {
-        Box::pin(self.exchange(request, Some(server_name)))
+        Box::pin(async move {
+            self.exchange(Mode::of(&request, Some(server_name))?, request)
+                .await
+        })
+    }
+
+    fn send_to_socket<'a>(
+        &'a self,
+        request: Request,
+        path: &'a Path,
+    ) -> BoxFuture<'a, Result<Reply, HttpError>> {
+        Box::pin(self.exchange(Mode::Socket(path.to_owned()), request))
     }
 }
 
 impl RealHttp {
-    async fn exchange(
-        &self,
-        request: Request,
-        server_name: Option<&str>,
-    ) -> Result<Reply, HttpError> {
-        let mode = Mode::of(&request, server_name)?;
+    async fn exchange(&self, mode: Mode, request: Request) -> Result<Reply, HttpError> {
         let client = self.client(&request.route, &mode)?;
         let call = if let Some((_, name)) = sni_override(&request.route, &mode) {
             let mut url = request.url.clone();
@@ -155,6 +162,9 @@ fn build(route: &Route, mode: &Mode) -> Result<Client, HttpError> {
         // the wrong host.
         config.alpn_protocols.retain(|protocol| protocol != b"h2");
         builder = builder.dns_resolver(host);
+    }
+    if let Mode::Socket(path) = mode {
+        builder = builder.unix_socket(path.as_path());
     }
     builder = builder
         .tls_backend_preconfigured(config)

@@ -3,6 +3,7 @@
 //! The root certificates come from the system's store and are not compiled in. Operators add their
 //! own CA to that store, and system updates remove roots that are no longer trusted.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::client::WebPkiServerVerifier;
@@ -19,6 +20,8 @@ pub(super) enum Mode {
     /// The request uses no TLS. This mode skips the slow step of loading the system's root
     /// certificates.
     Plain,
+    /// Like `Plain`, over the Unix socket at this path.
+    Socket(PathBuf),
     /// Each certificate must be valid for the host to which the connection is made.
     Standard,
     /// When connecting to `host`, verifies its certificate against `name` instead. A proxy's
@@ -52,7 +55,7 @@ impl Mode {
 pub(super) fn config(route: &Route, mode: &Mode) -> Result<ClientConfig, HttpError> {
     let ring = Arc::new(rustls::crypto::ring::default_provider());
     let roots = match (route.roots_pem.as_deref(), mode) {
-        (None, Mode::Plain) => RootCertStore::empty(),
+        (None, Mode::Plain | Mode::Socket(_)) => RootCertStore::empty(),
         (pem, _) => roots(pem)?,
     };
     let builder = ClientConfig::builder_with_provider(Arc::clone(&ring))

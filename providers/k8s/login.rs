@@ -15,10 +15,7 @@ use serde_json::Value;
 
 use super::kubeconfig::{self, Chosen, Cluster, File, User};
 use super::{NAME, plugin};
-use crate::{
-    BoxFuture, FileError, Http, HttpError, Identity, Io, Kind, Lookup, Reply, Request,
-    ResolveError, Rest, Secret, judge_status,
-};
+use crate::{FileError, Identity, Kind, Lookup, Reply, ResolveError, Rest, Secret, judge_status};
 
 /// The directory with the credentials of a pod's service account.
 pub(super) const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -35,32 +32,21 @@ pub(super) struct Login {
     pub(super) token: Option<Secret>,
     password: Option<(String, Secret)>,
     namespace: Option<String>,
-    /// The [`Io`] to use for API requests if the kubeconfig sets `tls-server-name`. It verifies the
-    /// server's certificate against that name.
-    io: Option<Io>,
-}
-
-/// Sends every request with a fixed TLS server name.
-#[derive(Debug)]
-struct WithServerName(Io, String);
-
-impl Http for WithServerName {
-    fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
-        self.0.http().send_with_server_name(request, &self.1)
-    }
+    /// The kubeconfig's `tls-server-name`.
+    server_name: Option<String>,
 }
 
 /// Creates a Kubernetes API client. Also returns the login's default namespace, which a query
 /// selects with `namespace=own`.
 pub(super) async fn open<'a>(
-    mut lookup: Lookup<'a>,
+    lookup: Lookup<'a>,
     login: &'a mut Login,
 ) -> Result<(Rest<'a>, &'a str), ResolveError> {
-    lookup.io = login.io.as_ref().unwrap_or(lookup.io);
     if let Some(token) = lookup.secret("token").await? {
         (login.token, login.identity, login.password) = (Some(token), None, None);
     }
     let mut rest = Rest::open(lookup, &login.server).await?.with_judge(judge);
+    rest = rest.with_server_name(login.server_name.take());
     // Certificates set in the query override those in the kubeconfig. `Rest::open` has already
     // applied the query's certificates.
     if let Some(pem) = login.roots_pem.take_if(|_| !is_given(lookup, "ca_file")) {
@@ -208,10 +194,7 @@ async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, R
     if let Some(exec) = &user.exec {
         plugin::run(lookup, exec, &cluster, &mut login).await?;
     }
-    login.io = cluster.tls_server_name.map(|name| {
-        let http = WithServerName(lookup.io.clone(), name);
-        lookup.io.clone().with_http(http)
-    });
+    login.server_name = cluster.tls_server_name;
     Ok(login)
 }
 

@@ -23,8 +23,8 @@ use list::List;
 
 use crate::machine::group;
 use crate::{
-    ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Keys, Lookup, Provider, Query,
-    QueryError, ResolveError, Seen, escape, place,
+    ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Provider,
+    Query, QueryError, ResolveError, Seen, escape, judge_status, place,
 };
 
 const NAME: &str = "k8s";
@@ -85,7 +85,14 @@ async fn pods(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let mut controller = None;
     if let Some(name) = lookup.query.value(group::KEY) {
         let path = format!("{}/{}", list.path, escape(name));
-        let pod: pods::Pod = rest.get("get the pod", &path).json().await?;
+        let pod: pods::Pod = {
+            let rest = rest.clone().with_judge(|reply| match reply.status {
+                404 => Some(Kind::Absent),
+                _ => judge_status(reply),
+            });
+            let pod = rest.get("get the pod", &path).json().await;
+            pod.map_err(|error| error.with("pod", name))?
+        };
         let alone = || group::absent(&rest, name, "Deployment or other set of pods");
         controller = Some(pod.controller().ok_or_else(alone)?);
     }

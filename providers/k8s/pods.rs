@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::keys::{AddressSource, Wanted};
+use crate::answer::not_running;
 use crate::{Address, Instance};
 
 pub(super) const OPERATION: &str = "list pods";
@@ -120,8 +121,8 @@ impl Pod {
         let port = spec.port(annotation.map(String::as_str), wanted);
         let dropped = if metadata.deletion_timestamp.is_some() {
             Some("is being deleted".to_owned())
-        } else if phase != "Running" {
-            Some(format!("is {phase}"))
+        } else if let Some(reason) = not_running(phase, "Running") {
+            Some(reason)
         } else if !wanted.include_not_ready && !status.is_ready() {
             Some("is not ready".to_owned())
         } else {

@@ -20,7 +20,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("region", "region, such as `eu-central`; default: any"),
     Key::optional(
         "status",
-        "states to include, separated by commas; default: `running`",
+        "states to include, separated by commas; default: `running,migrating`",
     )
     .checked(|list| check_words(list, STATES, None)),
     Key::optional(
@@ -69,13 +69,6 @@ pub(super) fn lacks_private(query: &Query, linode: &Instance) -> bool {
         }
     }
     false
-}
-
-/// Returns why a Linode with this `status` is excluded, or `None` if that status is wanted.
-pub(super) fn exclusion_reason(query: &Query, status: &str) -> Option<String> {
-    let list = query.value("status").unwrap_or("running");
-    let is_wanted = list.split(',').any(|wanted| wanted.trim() == status);
-    (!is_wanted).then(|| format!("is {status}"))
 }
 
 fn check_kind(text: &str) -> Result<(), String> {

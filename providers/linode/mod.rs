@@ -14,17 +14,23 @@ mod tests;
 
 use serde::de::DeserializeOwned;
 
+use crate::rest::add_details;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, HTTP_KEYS, Instance, Keys, Kind, Lookup,
-    Pages, Provider, Query, ResolveError, Rest, Seen,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Instance, Key, Keys, Kind, Lookup, Pages,
+    Provider, Query, ResolveError, Rest, Seen, options,
 };
 
 const NAME: &str = "linode";
 
+const HTTP_KEYS: &[Key] = &options::http_keys(
+    [Some("LINODE_CA"), None, None],
+    options::ENDPOINT.variable("LINODE_URL"),
+);
+
 const ABOUT: About = About {
     finds: "running Linodes with a tag",
     credentials: "`api_token`, `api_token_file`, `LINODE_TOKEN`",
-    permissions: "a token with the scope `linodes:read_only`; for addresses in a VPC also `vpc:read_only`",
+    permissions: "a token with the scope `linodes:read_only`; the optional `ips:read_only` reads all addresses in VPCs with one request",
     link: "https://techdocs.akamai.com/linode-api/reference/get-linode-instances",
 };
 
@@ -78,27 +84,53 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         .into_iter()
         .map(|linode| linode.instance(lookup.query))
         .collect();
-    if needs_vpc(lookup.query, &found) {
-        let call = rest.get(VPC, "v4/vpcs/ips");
-        match all::<reply::VpcAddress>(VPC, call).await {
-            Ok(addresses) => reply::add_vpc(lookup.query, &mut found, &addresses),
-            // The token lacks permission to list VPC addresses. Return a partial result, because
-            // some Linodes may have other usable addresses.
-            Err(error) if error.kind() == Kind::Denied => seen.gap("addresses in VPCs", error),
-            Err(error) => return Err(error),
+    let query = lookup.query;
+    if found.iter().any(|linode| needs_vpc(query, linode)) {
+        match all::<reply::VpcAddress>(VPC, rest.get(VPC, "v4/vpcs/ips")).await {
+            Ok(addresses) => found
+                .iter_mut()
+                .for_each(|linode| reply::add_vpc(query, linode, &addresses)),
+            // The API reports a missing scope with status 401.
+            Err(error) if matches!(error.kind(), Kind::Credentials | Kind::Denied) => {
+                let each = found.into_iter().map(|linode| with_vpc(&rest, linode));
+                add_details(seen, "Linode", each.collect()).await;
+                return Ok(());
+            }
+            Err(error) => {
+                seen.gap("addresses in VPCs", error);
+                // Without the list, the other private addresses would pass for those in a VPC.
+                found.retain(|_| !keys::wants_vpc(query));
+            }
         }
     }
     seen.instances.extend(found);
     Ok(())
 }
 
-/// Returns `true` if an extra request must fetch the VPC addresses. Those addresses are needed if
-/// the user asked for a VPC or a specific network, or if a Linode lacks a required private address.
-fn needs_vpc(query: &Query, found: &[Instance]) -> bool {
-    let is_without =
-        |linode: &Instance| linode.dropped.is_none() && keys::lacks_private(query, linode);
+/// Whether a Linode's VPC addresses must be fetched: the user asked for a VPC or a specific network,
+/// or the Linode lacks a required private address.
+fn needs_vpc(query: &Query, linode: &Instance) -> bool {
     let is_named = keys::wants_vpc(query) || query.value("network").is_some();
-    is_named || found.iter().any(is_without)
+    linode.dropped.is_none() && (is_named || keys::lacks_private(query, linode))
+}
+
+/// Fetches one Linode's VPC addresses if they are needed. This needs only `linodes:read_only`.
+async fn with_vpc(
+    rest: &Rest<'_>,
+    mut linode: Instance,
+) -> (String, Result<Instance, ResolveError>) {
+    let (id, query) = (linode.label(), rest.lookup().query);
+    if needs_vpc(query, &linode) {
+        let call = rest.get(
+            "list addresses of a Linode",
+            &format!("v4/linode/instances/{id}/ips"),
+        );
+        match call.json::<reply::Addresses>().await {
+            Ok(all) => reply::add_vpc(query, &mut linode, &all.ipv4.vpc),
+            Err(error) => return (id, Err(error)),
+        }
+    }
+    (id, Ok(linode))
 }
 
 /// All entries of a list.

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::{LINODES, keys};
+use crate::answer::not_in_state;
 use crate::{Address, AddressKind, Instance, Query};
 
 /// A page of any list.
@@ -39,6 +40,20 @@ pub(super) struct VpcAddress {
     linode_id: Option<u64>,
     vpc_id: Option<u64>,
     subnet_id: Option<u64>,
+    /// `false` if the address belongs to a configuration that the Linode has not booted.
+    active: Option<bool>,
+}
+
+/// The addresses of one Linode.
+#[derive(Debug, Deserialize)]
+pub(super) struct Addresses {
+    pub(super) ipv4: Ipv4Addresses,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Ipv4Addresses {
+    #[serde(default)]
+    pub(super) vpc: Vec<VpcAddress>,
 }
 
 /// Builds the JSON for the `X-Filter` header. Non-ASCII characters are escaped, because a header
@@ -68,7 +83,7 @@ impl Linode {
     /// Converts this Linode to an [`Instance`]. Marks it as excluded unless the option `status=`
     /// allows the Linode's state. That option defaults to `running`.
     pub(super) fn instance(self, query: &Query) -> Instance {
-        let dropped = keys::exclusion_reason(query, &self.status);
+        let dropped = not_in_state(&self.status, "running", query.value("status"));
         let v6 = self.ipv6.as_deref().and_then(|text| text.split('/').next());
         let v6 = v6.and_then(|text| text.parse().ok()).map(Address::public);
         let v4 = self.ipv4.into_iter().flatten().map(Address::of);
@@ -86,27 +101,28 @@ impl Linode {
     }
 }
 
-/// Adds the VPC addresses to their Linodes. If a Linode has another private address, its VPC
+/// Adds a Linode's own entries of `addresses` to it. If it has another private address, its VPC
 /// addresses are used only if `address_type=vpc_v4` or `network=` selects them.
-pub(super) fn add_vpc(query: &Query, linodes: &mut [Instance], addresses: &[VpcAddress]) {
+pub(super) fn add_vpc(query: &Query, linode: &mut Instance, addresses: &[VpcAddress]) {
     let is_private = |address: &Address| address.kind == Some(AddressKind::PrivateV4);
-    for linode in linodes {
-        let id = linode.id.clone().unwrap_or_default();
-        if keys::wants_vpc(query) {
-            linode.addresses.retain(|address| !is_private(address));
+    let id = linode.id.clone().unwrap_or_default();
+    if keys::wants_vpc(query) {
+        linode.addresses.retain(|address| !is_private(address));
+    }
+    let has_other = linode.addresses.iter().any(is_private);
+    for found in addresses {
+        let is_own = found.linode_id.is_some_and(|of| of.to_string() == id);
+        let Some(ip) = found
+            .address
+            .filter(|_ip| is_own && found.active != Some(false))
+        else {
+            continue;
+        };
+        let mut address = Address::private(ip);
+        for network in [found.vpc_id, found.subnet_id].into_iter().flatten() {
+            address = address.in_network(network.to_string());
         }
-        let has_other = linode.addresses.iter().any(is_private);
-        for found in addresses {
-            let is_own = found.linode_id.is_some_and(|of| of.to_string() == id);
-            let Some(ip) = found.address.filter(|_ip| is_own) else {
-                continue;
-            };
-            let mut address = Address::private(ip);
-            for network in [found.vpc_id, found.subnet_id].into_iter().flatten() {
-                address = address.in_network(network.to_string());
-            }
-            let address = if has_other { address.spare() } else { address };
-            linode.addresses.push(address);
-        }
+        let address = if has_other { address.spare() } else { address };
+        linode.addresses.push(address);
     }
 }

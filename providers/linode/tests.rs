@@ -51,13 +51,33 @@ async fn the_list_of_vpcs_is_read_only_where_it_matters() {
 }
 
 #[tokio::test]
-async fn a_token_that_may_not_read_vpcs_leaves_a_gap() {
-    let denied = Take::get(VPC)
-        .status(403)
-        .json(r#"{"errors":[{"reason":"Unauthorized"}]}"#);
-    let answer = answer("", Some(denied)).await;
-    assert_eq!(shown(&answer), ["192.168.170.51"]);
-    assert_eq!(gaps(&answer)[0], ("addresses in VPCs", Kind::Denied));
+async fn token_without_ips_scope_reads_each_linode() {
+    let own = r#"{"ipv4":{"public":[],"vpc":[{"linode_id":82372946,"address":"10.0.0.2"}]}}"#;
+    let rows = [
+        (401, 200, vec!["10.0.0.2", "192.168.170.51"], vec![]),
+        (
+            403,
+            404,
+            vec!["192.168.170.51"],
+            vec![("Linode 82372946", Kind::Answer)],
+        ),
+    ];
+    for (refusal, status, addresses, missing) in rows {
+        let one = Take::get("/v4/linode/instances/82372946/ips").json(own);
+        let more = [Take::get(VPC).status(refusal), one.status(status)];
+        let tape = Tape::play(list().into_iter().chain(more)).await;
+        let answer = tape.resolve(QUERY).await.unwrap();
+        assert_eq!(shown(&answer), addresses);
+        assert_eq!(gaps(&answer), missing);
+        tape.finish();
+    }
+}
+
+#[tokio::test]
+async fn inactive_vpc_address_is_left_out() {
+    let ips = VPC_IPS.replacen(r#""active": true"#, r#""active": false"#, 1);
+    let answer = answer("address_type=vpc_v4", Some(Take::get(VPC).json(&ips))).await;
+    assert_eq!(shown(&answer), ["10.0.0.3"]);
 }
 
 #[test]

@@ -65,12 +65,14 @@ impl Account {
 /// Reads the access key from the `provider=...` string or from the environment.
 async fn pair(rest: &Rest<'_>) -> Result<Option<KeyPair>, ResolveError> {
     let lookup = rest.lookup();
-    let secret = lookup.secret("access_key_secret").await?;
+    let secret = lookup
+        .secret_of("access_key_secret", "access_key_id")
+        .await?;
     match (lookup.value("access_key_id"), secret) {
         (Some(id), Some(secret)) => Ok(Some(KeyPair {
             id,
             secret,
-            token: lookup.secret("security_token").await?,
+            token: lookup.secret_of("security_token", "access_key_id").await?,
         })),
         (None, None) => Ok(None),
         _ => Err(rest.error(Kind::Credentials, "find the credentials").with(

@@ -3,11 +3,17 @@
 //!
 //! This module does no I/O.
 
-use crate::{Instance, Kind, Query, QueryError, ResolveError, Rest};
+use crate::{Instance, Key, Kind, Query, QueryError, ResolveError, Rest};
 
 /// The name of the option `group_of=<machine id>`, which selects all machines in that machine's
 /// instance group.
 pub(crate) const KEY: &str = "group_of";
+
+/// Limits a query to one machine. `provider=auto` reads the tags of this machine with it.
+pub(crate) const INSTANCE_ID: Key = Key::optional(
+    "instance_id",
+    "id of the only instance to read; default: all",
+);
 
 /// Requires the query to filter by tag or by instance group. An unfiltered query would match every
 /// machine of the account.

@@ -1,10 +1,11 @@
 //! A client for the instance metadata service of the cloud that this machine runs in.
 //!
 //! Requests bypass any proxy, because only the machine itself can reach the service. If the service
-//! offers session tokens, the client always uses one. If the service identifies itself in a
-//! response header, the client checks that header. Addresses, headers and tokens match those of the
+//! offers session tokens, the client uses one. If the service identifies itself in a
+//! response header, the client checks that header. Addresses, variables and tokens match those of the
 //! vendors' own clients as of 2026.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use reqwest::Method;
@@ -13,6 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::Cloud;
+use super::endpoints::{Auth, ipv6_url, is_token_optional, metadata_url, service};
 use crate::io::Reply;
 use crate::{Kind, ResolveError, Rest, Secret};
 
@@ -28,11 +30,12 @@ const TEXT_BYTES_MAX: usize = 512;
 /// limit. After a timeout, the agent soon repeats the lookup.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Timeout for the first try of each address, if the service has an IPv4 and an IPv6 address. It is
+/// also how long the AWS SDK waits for a session token.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The lifetime to request for a metadata session token, in seconds. The token outlasts any lookup.
 const TOKEN_SECONDS: &str = "300";
-
-/// The address that most clouds use.
-const DEFAULT_ENDPOINT: &str = "http://169.254.169.254";
 
 /// The version of IBM's metadata API.
 const IBM_VERSION: &str = "2025-08-26";
@@ -43,85 +46,101 @@ struct Issued {
     access_token: String,
 }
 
-/// How requests to a metadata service are authenticated.
-#[derive(Debug, Clone, Copy)]
-enum Auth {
-    Nothing,
-    /// Requests carry a header with this name and value. The metadata service requires the header
-    /// to prevent server-side request forgery.
-    Header(&'static str, &'static str),
-    /// Requests carry a session token. The first field is the path that issues tokens. The second
-    /// names the header that sets a new token's lifetime. The third names the header that carries
-    /// the token.
-    Token(&'static str, &'static str, &'static str),
-}
-
-const fn service(cloud: Cloud) -> (&'static str, Auth) {
-    match cloud {
-        Cloud::Aws => (
-            DEFAULT_ENDPOINT,
-            Auth::Token(
-                "latest/api/token",
-                "x-aws-ec2-metadata-token-ttl-seconds",
-                "x-aws-ec2-metadata-token",
-            ),
-        ),
-        Cloud::Azure => (DEFAULT_ENDPOINT, Auth::Header("metadata", "true")),
-        Cloud::Google => (DEFAULT_ENDPOINT, Auth::Header("metadata-flavor", "Google")),
-        Cloud::Oracle => (
-            DEFAULT_ENDPOINT,
-            Auth::Header("authorization", "Bearer Oracle"),
-        ),
-        Cloud::Alibaba => (
-            "http://100.100.100.200",
-            Auth::Token(
-                "latest/api/token",
-                "x-aliyun-ecs-metadata-token-ttl-seconds",
-                "x-aliyun-ecs-metadata-token",
-            ),
-        ),
-        Cloud::Tencent => ("http://metadata.tencentyun.com", Auth::Nothing),
-        Cloud::Linode => (
-            DEFAULT_ENDPOINT,
-            Auth::Token(
-                "v1/token",
-                "metadata-token-expiry-seconds",
-                "metadata-token",
-            ),
-        ),
-        Cloud::Scaleway => ("http://169.254.42.42", Auth::Nothing),
-        _ => (DEFAULT_ENDPOINT, Auth::Nothing),
-    }
-}
-
 /// The metadata service, with its token.
 #[derive(Debug, Clone)]
 pub(crate) struct Metadata<'a> {
     rest: Rest<'a>,
+    /// The client for the service's IPv6 address, if it has one and no variable names an address.
+    ipv6: Option<Rest<'a>>,
+    /// Whether it was `ipv6` that responded first.
+    uses_ipv6: OnceLock<bool>,
     cloud: Cloud,
 }
 
 impl<'a> Metadata<'a> {
     /// Creates a client, and fetches a session token if needed. This machine must be in `cloud`.
     pub(crate) async fn open(rest: &Rest<'a>, cloud: Cloud) -> Result<Self, ResolveError> {
-        let (base, auth) = service(cloud);
-        let rest = rest.at(base)?.direct();
+        let io = rest.lookup().io;
+        let (url, (default, auth)) = (metadata_url(io, cloud), service(cloud));
+        let client = |url: &str| rest.at(url).map(Rest::direct);
+        let ipv6 = ipv6_url(cloud).filter(|_| url == default);
+        let mut this = Self {
+            rest: client(&url)?,
+            ipv6: ipv6.map(client).transpose()?,
+            uses_ipv6: OnceLock::new(),
+            cloud,
+        };
         if cloud == Cloud::Ibm {
-            let service = Self { rest, cloud };
-            let token = service.ibm_token(Method::PUT, "identity/v1/token").await?;
-            let rest = service.rest.with_bearer(&token);
-            return Ok(Self { rest, cloud });
+            let token = this.ibm_token(Method::PUT, "identity/v1/token").await?;
+            this.rest = this.rest.with_bearer(&token);
         }
         let Auth::Token(path, lifetime, header) = auth else {
-            return Ok(Self { rest, cloud });
+            return Ok(this);
         };
-        let asked = rest.clone().within(TIMEOUT);
-        let call = asked.call(Method::PUT, ASK, path);
-        let reply = call.header(lifetime, TOKEN_SECONDS).send().await;
-        let reply = reply.map_err(|error| explain(error, cloud))?;
-        let token = Secret::new(String::from_utf8_lossy(&reply.body).trim());
-        let rest = rest.with_header(header, &token);
-        Ok(Self { rest, cloud })
+        let is_optional = is_token_optional(io, cloud);
+        let lifetime = Some((lifetime, TOKEN_SECONDS));
+        let reply = this
+            .exchange(Method::PUT, path, lifetime, !is_optional)
+            .await;
+        match reply.and_then(|reply| this.accept(reply)) {
+            Ok(reply) => {
+                let token = Secret::new(String::from_utf8_lossy(&reply.body).trim());
+                this.rest = this.rest.with_header(header, &token);
+                this.ipv6 = this.ipv6.map(|rest| rest.with_header(header, &token));
+            }
+            Err(_no_token) if is_optional => {}
+            Err(error) => return Err(error),
+        }
+        Ok(this)
+    }
+
+    /// Sends a request. Until the service has responded once, tries both of its addresses briefly.
+    /// If `is_needed`, the last try gets the full timeout.
+    async fn exchange(
+        &self,
+        method: Method,
+        target: &str,
+        header: Option<(&'static str, &str)>,
+        is_needed: bool,
+    ) -> Result<Reply, ResolveError> {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let send = |is_ipv6: bool, time| {
+            let rest = self.ipv6.as_ref().filter(|_| is_ipv6).unwrap_or(&self.rest);
+            let (rest, method) = (rest.clone().within(time), method.clone());
+            async move {
+                let mut call = rest.call(method, ASK, path);
+                for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
+                    call = call.query(name, value);
+                }
+                if let Some((name, value)) = header {
+                    call = call.header(name, value);
+                }
+                let reply = call
+                    .exchange()
+                    .await
+                    .map_err(|error| explain(error, self.cloud))?;
+                self.uses_ipv6.get_or_init(|| is_ipv6);
+                Ok(reply)
+            }
+        };
+        if self.ipv6.is_some() && self.uses_ipv6.get().is_none() {
+            let first = match send(false, PROBE_TIMEOUT).await {
+                Ok(reply) => return Ok(reply),
+                Err(error) => error,
+            };
+            match send(true, PROBE_TIMEOUT).await {
+                Ok(reply) => return Ok(reply),
+                Err(_) if !is_needed => return Err(first),
+                Err(_) => {}
+            }
+        }
+        let time = if is_needed { TIMEOUT } else { PROBE_TIMEOUT };
+        send(self.uses_ipv6.get() == Some(&true), time).await
+    }
+
+    fn accept(&self, reply: Reply) -> Result<Reply, ResolveError> {
+        let accepted = self.rest.get(ASK, "").accept(reply);
+        accepted.map_err(|error| explain(error, self.cloud))
     }
 
     /// Requests an access token from IBM's metadata service.
@@ -210,22 +229,13 @@ impl<'a> Metadata<'a> {
     }
 
     async fn ask(&self, path: &str) -> Result<Option<Reply>, ResolveError> {
-        let (path, query) = path.split_once('?').unwrap_or((path, ""));
-        let asked = self.rest.clone().within(TIMEOUT);
-        let mut call = asked.get(ASK, path);
-        for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
-            call = call.query(name, value);
-        }
-        let (_, auth) = service(self.cloud);
-        if let Auth::Header(name, value) = auth {
-            call = call.header(name, value);
-        }
-        if self.cloud == Cloud::Linode {
+        let header = match service(self.cloud).1 {
+            Auth::Header(name, value) => Some((name, value)),
             // Ask for JSON, because this service responds with plain text by default.
-            call = call.header("accept", "application/json");
-        }
-        let reply = call.exchange().await;
-        let reply = reply.map_err(|error| explain(error, self.cloud))?;
+            _ if self.cloud == Cloud::Linode => Some(("accept", "application/json")),
+            _ => None,
+        };
+        let reply = self.exchange(Method::GET, path, header, true).await?;
         let is_google = reply.header("metadata-flavor") == Some("Google");
         if self.cloud == Cloud::Google && !is_google {
             return Err(self.wrong(path, "not from Google's metadata service"));
@@ -233,7 +243,7 @@ impl<'a> Metadata<'a> {
         if reply.status == 404 {
             return Ok(None);
         }
-        call.accept(reply).map(Some)
+        self.accept(reply).map(Some)
     }
 
     fn wrong(&self, path: &str, what: &str) -> ResolveError {
@@ -249,8 +259,11 @@ fn explain(error: ResolveError, cloud: Cloud) -> ResolveError {
             "hint",
             "from a container the service answers only with a hop limit of 2",
         ),
-Cloud::Ibm => error.with("hint", "turn the instance's metadata service on, with the protocol `http`, and give the instance a default trusted profile"),
-Cloud::UpCloud => error.with("hint", "turn the server's metadata service on"),
+        Cloud::Ibm => error.with(
+            "hint",
+            "turn the instance's metadata service on, with the protocol `http`, and give the instance a default trusted profile",
+        ),
+        Cloud::UpCloud => error.with("hint", "turn the server's metadata service on"),
         _ => error,
     }
 }

@@ -5,6 +5,7 @@
 
 mod account;
 mod cloud;
+mod endpoints;
 mod facts;
 pub(crate) mod group;
 mod metadata;
@@ -14,6 +15,11 @@ pub(crate) mod tests;
 
 pub(crate) use account::{Account, KeyPair};
 pub(crate) use cloud::Cloud;
+#[cfg(feature = "gce")]
+pub(crate) use endpoints::GOOGLE_VARIABLE;
+pub(crate) use endpoints::disabled_by;
+#[cfg(feature = "azure")]
+pub(crate) use endpoints::{AZURE_VARIABLE, metadata_url};
 pub(crate) use facts::Facts;
 pub(crate) use metadata::Metadata;
 pub(crate) use signs::recognise;
@@ -27,8 +33,10 @@ pub(crate) async fn inside<'a>(
     rest: &Rest<'a>,
     cloud: Cloud,
 ) -> Result<Option<Metadata<'a>>, ResolveError> {
-    let facts = Facts::read(rest.lookup().io).await;
-    if signs::is_in(&facts, cloud) {
+    let io = rest.lookup().io;
+    let is_inside =
+        io.assumed_cloud == Some(cloud.word()) || signs::is_in(&Facts::read(io).await, cloud);
+    if is_inside && disabled_by(io, cloud).is_none() {
         Metadata::open(rest, cloud).await.map(Some)
     } else {
         Ok(None)
@@ -89,9 +97,9 @@ pub(crate) fn searched(lookup: Lookup<'_>, key: &str, place: &str) {
     if lookup.query.value(key).is_some() {
         return;
     }
-    let variable = lookup.query.key(key).and_then(|key| key.variable);
-    let variable = variable.filter(|name| lookup.io.environment().value(name).is_some());
-    let origin = variable.unwrap_or("the instance");
+    let origin = lookup
+        .variable(key)
+        .map_or("the instance", |(name, _)| name);
     let what = key.split('_').next().unwrap_or(key);
     lookup
         .io

@@ -38,6 +38,8 @@ pub(super) const SIGNS: &[(Cloud, Sign)] = &[
     (Cloud::Aws, Sign::Is("sys_vendor", "Amazon EC2")),
     // Instance types based on Xen.
     (Cloud::Aws, Sign::Begins("/sys/hypervisor/uuid", "ec2")),
+    // Such as `4.2.amazon`. In a container the file above may be hidden.
+    (Cloud::Aws, Sign::Has("product_version", ".amazon")),
     // This asset tag encodes `MSFT AZURE VM` in decimal ASCII. Matching the vendor `Microsoft
     // Corporation` instead would also match Hyper-V machines outside Azure.
     (
@@ -48,6 +50,7 @@ pub(super) const SIGNS: &[(Cloud, Sign)] = &[
         Cloud::Google,
         Sign::Is("product_name", "Google Compute Engine"),
     ),
+    (Cloud::Google, Sign::Is("product_name", "Google")),
     (
         Cloud::Oracle,
         Sign::Is("chassis_asset_tag", "OracleCloud.com"),
@@ -56,6 +59,7 @@ pub(super) const SIGNS: &[(Cloud, Sign)] = &[
         Cloud::Alibaba,
         Sign::Is("product_name", "Alibaba Cloud ECS"),
     ),
+    (Cloud::Alibaba, Sign::Is("sys_vendor", "Alibaba Cloud")),
     (Cloud::Tencent, Sign::Is("sys_vendor", "Tencent Cloud")),
     (
         Cloud::Ibm,

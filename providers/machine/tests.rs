@@ -33,6 +33,16 @@ impl Network {
         self.asked.lock().unwrap().clone()
     }
 
+    /// Resolves a query on a machine with these variables and no files.
+    pub(crate) async fn resolve(
+        &self,
+        text: &str,
+        variables: &[(&str, &str)],
+    ) -> Result<crate::Answer, crate::ResolveError> {
+        let io = self.io(&FakeFiles::default(), variables);
+        crate::resolve(&Query::parse(text).unwrap(), &io).await
+    }
+
     /// An [`Io`] with this network, for a machine with these files and variables.
     pub(crate) fn io(&self, files: &FakeFiles, variables: &[(&str, &str)]) -> Io {
         Io::new(
@@ -98,6 +108,16 @@ const MACHINES: &[Machine] = &[
             ),
         ],
         Some(Cloud::Aws),
+    ),
+    (
+        "EC2 on Xen, from a container",
+        &[("sys_vendor", "Xen"), ("product_version", "4.2.amazon")],
+        Some(Cloud::Aws),
+    ),
+    (
+        "Google's short name",
+        &[("product_name", "Google")],
+        Some(Cloud::Google),
     ),
     (
         "another Xen",

@@ -33,6 +33,11 @@ const ABOUT: About = About {
 };
 
 const KEYS: &[Key] = &[
+    Key::optional(
+        "announce",
+        "`false` stops an agent that joins with this string from announcing itself as an instance",
+    )
+    .choices(BOOLEANS),
     Key::optional("domain", "domain; default: `local`").checked(check_name),
     Key::filled("service", "name of the service, such as `_consul._tcp`").checked(check_name),
     Key::optional(
@@ -131,10 +136,9 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         quiet = if records.len() > before { 0 } else { quiet + 1 };
     }
     if records.is_empty() {
-        // No host responded. Silence does not prove that the service has no instances, so return an
-        // error rather than an empty list.
-        let error = error(Kind::Answer).with("service", &text);
-        return Err(error.with("reply", "no host on the local network responded"));
+        lookup
+            .io
+            .searched(&format!("the local network (no host announces {text})"));
     }
     seen.instances.extend(records.instances());
     Ok(())

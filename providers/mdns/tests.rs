@@ -11,9 +11,7 @@ use hickory_proto::rr::rdata::{A, AAAA, PTR, SRV};
 use hickory_proto::rr::{Name, RData, Record};
 
 use crate::tape::shown;
-use crate::{
-    Answer, BoxFuture, Environment, FakeDns, Io, Kind, Multicast, Query, ResolveError, resolve,
-};
+use crate::{Answer, BoxFuture, Environment, FakeDns, Io, Multicast, Query, ResolveError, resolve};
 
 const QUERY: &str = "provider=mdns service=_consul._tcp timeout=20s";
 
@@ -133,15 +131,14 @@ async fn what_is_missing_of_an_instance_is_asked_for() {
 }
 
 #[tokio::test]
-async fn silence_is_an_error_and_no_empty_list() {
+async fn no_responder_is_an_empty_list() {
     let gone = record(
         "_consul._tcp.local.",
         0,
         RData::PTR(PTR(name("one._consul._tcp.local."))),
     );
     let responder = Responder::of(vec![gone], false);
-    let error = responder.resolve(QUERY).await.unwrap_err();
-    assert_eq!(error.kind(), Kind::Answer, "{error}");
+    assert_eq!(responder.resolve(QUERY).await.unwrap().contacts, []);
 }
 
 #[test]

@@ -11,11 +11,22 @@ mod tests;
 use serde::Deserialize;
 
 use crate::{
-    ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Lookup, Provider,
-    ResolveError, Rest, Seen, escape,
+    ADDRESS_KEYS, About, Address, BoxFuture, Instance, Key, Keys, Lookup, Provider, ResolveError,
+    Rest, Seen, escape, options,
 };
 
 const NAME: &str = "nomad";
+
+const HTTP_KEYS: &[Key] = &options::http_keys(
+    [
+        Some("NOMAD_CACERT"),
+        Some("NOMAD_CLIENT_CERT"),
+        Some("NOMAD_CLIENT_KEY"),
+    ],
+    options::ENDPOINT
+        .variable("NOMAD_ADDR")
+        .checked(check_address),
+);
 
 const ABOUT: About = About {
     finds: "the instances of a service that Nomad registers, with their ports",
@@ -80,8 +91,8 @@ impl Provider for Nomad {
         seen: &'a mut Seen,
     ) -> BoxFuture<'a, Result<(), ResolveError>> {
         Box::pin(async move {
-            let agent = lookup.io.environment().value("NOMAD_ADDR");
-            let mut rest = Rest::open(lookup, agent.as_deref().unwrap_or(AGENT)).await?;
+            let name = lookup.io.environment().value("NOMAD_TLS_SERVER_NAME");
+            let mut rest = Rest::open(lookup, AGENT).await?.with_server_name(name);
             if let Some(token) = lookup.secret("token").await? {
                 rest = rest.with_header("x-nomad-token", &token);
             }
@@ -100,6 +111,13 @@ impl Provider for Nomad {
             seen.instances.extend(found.map(|one| one.instance(tag)));
             Ok(())
         })
+    }
+}
+
+fn check_address(text: &str) -> Result<(), String> {
+    match options::socket_path(text) {
+        Some(_path) => Ok(()),
+        None => options::check_url(text),
     }
 }
 

@@ -27,3 +27,25 @@ async fn a_token_without_the_right_is_told_in_nomads_words() {
     assert_eq!(error.kind(), Kind::Denied);
     assert!(error.to_string().contains("Permission denied"), "{error}");
 }
+
+#[tokio::test]
+async fn task_api_socket_is_used() {
+    let tape = Tape::play([Take::get("/v1/service/a").json(SERVICE)]).await;
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("api.sock");
+    let socket = tokio::net::UnixListener::bind(&path).unwrap();
+    let tape = tape.with_variables(&[("NOMAD_ADDR", &format!("unix://{}", path.display()))]);
+    let forward = async {
+        let (mut near, _) = socket.accept().await.unwrap();
+        let far = tokio::net::TcpStream::connect(tape.url().replace("http://", "")).await;
+        tokio::io::copy_bidirectional(&mut near, &mut far.unwrap()).await
+    };
+    let (query, io) = (
+        crate::Query::parse("provider=nomad service=a tag=server").unwrap(),
+        tape.io(),
+    );
+    tokio::select! {
+        answer = crate::resolve(&query, &io) => assert_eq!(shown(&answer.unwrap()), ["10.0.0.5:30456"]),
+        closed = forward => panic!("{closed:?}"),
+    }
+}

@@ -20,6 +20,23 @@ const FILE_BYTES_MAX: usize = 1 << 20;
 /// domains.
 const DOMAIN: &str = "oraclecloud.com";
 
+/// The domains of the other realms, from Oracle's client for Go.
+const REALMS: &[(&str, &str)] = &[
+    ("oc2", "oraclegovcloud.com"),
+    ("oc3", "oraclegovcloud.com"),
+    ("oc4", "oraclegovcloud.uk"),
+    ("oc19", "oraclecloud.eu"),
+    ("oc22", "psn-pco.it"),
+    ("oc25", "nricloud.jp"),
+    ("oc31", "sovereigncloud.nz"),
+];
+
+/// The realms `oc<n>` whose domain is `oraclecloud<n>.com`. For an unknown realm the domain is not
+/// guessed, because it could belong to anyone.
+const NUMBERED_REALMS: &[u8] = &[
+    5, 8, 9, 10, 14, 15, 16, 17, 20, 21, 23, 24, 26, 27, 28, 29, 35, 42, 51, 52,
+];
+
 /// What the metadata service reports about this machine.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -44,7 +61,7 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), Resol
     let of_profile = |key: &str| profile.as_ref().and_then(|all| all.get(key).cloned());
     let mut region = lookup.query.value("region").map(str::to_owned);
     let mut compartment = lookup.value("compartment_id");
-    let mut domain = DOMAIN.to_owned();
+    let mut domain = None;
     let is_known = profile.is_some() && region.is_some() && compartment.is_some();
     let metadata = if is_known {
         None
@@ -55,9 +72,13 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), Resol
         let own: InstanceMetadata = metadata.json("opc/v2/instance/").await?;
         region.get_or_insert(own.canonical_region_name);
         compartment.get_or_insert(own.compartment_id);
-        let realm = own.region_info.and_then(|of| of.realm_domain_component);
-        domain = realm.unwrap_or(domain);
+        domain = own.region_info.and_then(|of| of.realm_domain_component);
     }
+    let ids = compartment.clone().into_iter().chain(of_profile("tenancy"));
+    let domain = domain
+        .or_else(|| ids.into_iter().find_map(|id| realm_domain(&id)))
+        .or_else(|| lookup.io.environment().value("OCI_DEFAULT_REALM"))
+        .unwrap_or_else(|| DOMAIN.to_owned());
     let region = region
         .or_else(|| lookup.value("region"))
         .or_else(|| of_profile("region"));
@@ -87,9 +108,22 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<(Rest<'_>, String), Resol
             "compartment {compartment} of {region} (from {origin})"
         ));
     }
-    let host = format!("https://iaas.{region}.{domain}");
-    let rest = rest.at(lookup.query.value("endpoint").unwrap_or(&host))?;
+    let rest = rest.at_endpoint(&format!("https://iaas.{region}.{domain}"))?;
     Ok((rest.signed_by(signer), compartment))
+}
+
+/// The domain of the realm that an OCID such as `ocid1.compartment.oc19..a` names, if it is known.
+fn realm_domain(id: &str) -> Option<String> {
+    let realm = id.split('.').nth(2)?;
+    if let Some((_, domain)) = REALMS.iter().find(|(known, _)| *known == realm) {
+        return Some((*domain).to_owned());
+    }
+    match realm.strip_prefix("oc")?.parse().ok()? {
+        1 => Some(DOMAIN.to_owned()),
+        number => NUMBERED_REALMS
+            .contains(&number)
+            .then(|| format!("oraclecloud{number}.com")),
+    }
 }
 
 /// Reads the selected profile from the configuration file; `None` if no file is configured and the

@@ -14,12 +14,13 @@ mod sign;
 #[cfg(test)]
 mod tests;
 
-use futures_util::{StreamExt as _, stream};
 use serde::de::DeserializeOwned;
 
+use crate::machine::group::INSTANCE_ID;
+use crate::rest::add_details;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,
-    Pages, Provider, Query, ResolveError, Rest, Seen, escape,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Lookup, Pages,
+    Provider, Query, ResolveError, Rest, Seen, escape,
 };
 
 const NAME: &str = "oci";
@@ -27,7 +28,7 @@ const NAME: &str = "oci";
 const ABOUT: About = About {
     finds: "running Oracle Cloud instances with a tag, in one compartment and region",
     credentials: "the profile of `config_file`, `OCI_CLI_CONFIG_FILE` or `~/.oci/config`; the instance's own, if it is in a dynamic group",
-    permissions: "`inspect instances`, `inspect vnic-attachments` and `inspect vnics` in the compartment",
+    permissions: "`read instances`, `inspect vnic-attachments` and `inspect vnics` in the compartment",
     link: "https://docs.oracle.com/en-us/iaas/api/#/en/iaas/20160918/Instance/ListInstances",
 };
 
@@ -41,6 +42,7 @@ const KEYS: &[Key] = &[
         "OCI configuration file with a user's credentials; default: `~/.oci/config`",
     )
     .variable("OCI_CLI_CONFIG_FILE"),
+    INSTANCE_ID,
     Key::optional("profile", "section of `config_file`; default: `DEFAULT`")
         .variable("OCI_CLI_PROFILE"),
     Key::optional(
@@ -60,9 +62,6 @@ const INSTANCES: &str = "ListInstances";
 const ATTACHMENTS: &str = "ListVnicAttachments";
 
 const VNIC: &str = "GetVnic";
-
-/// Maximum number of concurrent requests. Some list operations allow only 20 per second.
-const CONCURRENCY: usize = 8;
 
 #[derive(Debug)]
 pub(crate) struct Oracle;
@@ -98,7 +97,10 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = rest.with_judge(reply::judge);
     let tag = ["tag_key", "tag_value"].map(|key| lookup.query.value(key).unwrap_or_default());
     let list = all::<reply::Machine>(&rest, INSTANCES, "instances", &compartment).await?;
-    let found: Vec<Instance> = list.into_iter().map(|one| one.instance(tag)).collect();
+    let mut found: Vec<Instance> = list.into_iter().map(|one| one.instance(tag)).collect();
+    if let Some(id) = lookup.query.value(INSTANCE_ID.name) {
+        found.retain(|instance| instance.id.as_deref() == Some(id));
+    }
     if found.iter().all(|instance| instance.dropped.is_some()) {
         seen.instances.extend(found);
         return Ok(());
@@ -108,15 +110,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let each = found
         .into_iter()
         .map(|one| with_addresses(&rest, one, &attachments));
-    let each: Vec<_> = each.collect();
-    let mut each = stream::iter(each).buffer_unordered(CONCURRENCY);
-    while let Some((id, instance)) = each.next().await {
-        match instance {
-            Ok(instance) => seen.add(instance),
-            Err(error) if error.kind() == Kind::Answer => return Err(error),
-            Err(error) => seen.gap(format!("instance {id}"), error),
-        }
-    }
+    add_details(seen, "instance", each.collect()).await;
     Ok(())
 }
 

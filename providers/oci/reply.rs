@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::INSTANCES;
+use crate::answer::not_running;
 use crate::{Address, Instance, Kind, Reply, judge_status};
 
 /// The defined tags of one namespace.
@@ -76,12 +77,10 @@ impl Machine {
         let has_tag = tags
             .get(key)
             .is_some_and(|found| value.is_empty() || found == value);
-        let dropped = if !has_tag {
-            Some("lacks the tag".to_owned())
-        } else if self.lifecycle_state != "RUNNING" {
-            Some(format!("is {}", self.lifecycle_state))
+        let dropped = if has_tag {
+            not_running(&self.lifecycle_state, "RUNNING")
         } else {
-            None
+            Some("lacks the tag".to_owned())
         };
         Instance {
             id: Some(self.id),

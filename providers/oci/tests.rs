@@ -125,3 +125,29 @@ async fn a_region_cannot_change_the_host() {
     assert_eq!(error.kind(), Kind::Query, "{error}");
     assert_eq!(network.asked(), [""; 0]);
 }
+
+#[tokio::test]
+async fn realm_of_the_compartment_selects_the_domain() {
+    let files = FakeFiles::default().with("/home/a/.oci/config", CONFIG);
+    let files = files.with("/home/a/.oci/key.pem", KEY);
+    for (realm, domain) in [
+        ("oc19", "oraclecloud.eu"),
+        ("oc8", "oraclecloud8.com"),
+        ("oc99", "oraclecloud.com"),
+    ] {
+        let network = Network::default();
+        let text = QUERY.replace(
+            "_id=c",
+            &format!("_id=ocid1.compartment.{realm}..c region=r"),
+        );
+        let io = network.io(&files, &[("HOME", "/home/a")]);
+        resolve(&Query::parse(&text).unwrap(), &io)
+            .await
+            .unwrap_err();
+        let asked = network.asked().remove(0);
+        assert!(
+            asked.starts_with(&format!("GET https://iaas.r.{domain}/")),
+            "{asked}"
+        );
+    }
+}

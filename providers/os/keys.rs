@@ -56,8 +56,11 @@ pub(super) const KEYS: &[Key] = &[
     )
     .variable("OS_PROJECT_ID"),
     Key::optional("project_name", "name of the project").variable("OS_PROJECT_NAME"),
-    Key::optional("region", "region; may be omitted if the cloud has only one")
-        .variable("OS_REGION_NAME"),
+    Key::optional(
+        "region",
+        "region; default: the cloud's only region, else `RegionOne`",
+    )
+    .variable("OS_REGION_NAME"),
     Key::optional("tag_key", "key of the metadata pair to match"),
     Key::optional("tag_value", "value of the metadata pair to match"),
     Key::secret("token", "token in place of user and password").variable("OS_AUTH_TOKEN"),
@@ -66,7 +69,7 @@ pub(super) const KEYS: &[Key] = &[
         "file with the token; read again for each lookup",
     ),
     Key::optional("user_name", "user").variable("OS_USERNAME"),
-    Key::optional("username", "alias of `user_name`"),
+    Key::optional("username", "alias of `user_name`").variable("OS_USERNAME"),
 ];
 
 pub(super) fn check(query: &Query) -> Result<(), QueryError> {

@@ -18,15 +18,20 @@ use std::time::Duration;
 
 use crate::machine::group;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Keys, Lookup, Pace, Pages, Provider,
-    Query, QueryError, ResolveError, Rest, Seen,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, Key, Keys, Lookup, Pace, Pages, Provider, Query,
+    QueryError, ResolveError, Rest, Seen, options,
 };
 
 const NAME: &str = "os";
 
+const HTTP_KEYS: &[Key] = &options::http_keys(
+    [Some("OS_CACERT"), Some("OS_CERT"), Some("OS_KEY")],
+    options::ENDPOINT,
+);
+
 const ABOUT: About = About {
     finds: "active servers of an OpenStack project, such as one of OVH Public Cloud, with a metadata pair",
-    credentials: "`application_credential_id` with `application_credential_secret`; `user_name` with `password`; `token`; or the `OS_...` variables that OpenStack's own tools read",
+    credentials: "`application_credential_id` with `application_credential_secret`; `user_name` with `password`; `token`; or the `OS_...` variables of an `openrc` file",
     permissions: "the role `reader` on the project",
     link: "https://docs.openstack.org/api-ref/compute/#list-servers-detailed",
 };

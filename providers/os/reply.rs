@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::OPERATION;
+use crate::answer::not_running;
 use crate::{Address, Instance};
 
 #[derive(Debug, Deserialize)]
@@ -69,10 +70,8 @@ impl Server {
         let tags = self.metadata.unwrap_or_default();
         let dropped = if !key.is_empty() && tags.get(key).is_none_or(|found| found != value) {
             Some("lacks the metadata pair".to_owned())
-        } else if self.status != "ACTIVE" {
-            Some(format!("is {}", self.status))
         } else {
-            None
+            not_running(&self.status, "ACTIVE")
         };
         let networks = self.addresses.into_iter().flatten();
         let ports = networks.flat_map(|(network, ports)| {

@@ -59,15 +59,114 @@ async fn an_application_credential_belongs_to_its_project() {
 }
 
 #[tokio::test]
-async fn a_region_that_is_not_clear_is_an_error_with_those_of_the_cloud() {
-    for keys in [USER.to_owned(), format!("{USER} region=RegionThree")] {
-        let error = answer(&keys, by_password(), "compute").await.unwrap_err();
-        assert_eq!(error.kind(), Kind::Query, "{error}");
-        assert!(
-            error.to_string().contains("RegionOne, RegionTwo"),
-            "{error}"
-        );
+async fn unknown_region_is_retried_and_names_the_known_ones() {
+    let keys = format!("{USER} region=RegionThree");
+    let error = answer(&keys, by_password(), "compute").await.unwrap_err();
+    assert_eq!(error.kind(), Kind::Absent, "{error}");
+    assert!(
+        error.to_string().contains("RegionOne, RegionTwo"),
+        "{error}"
+    );
+    let empty = by_password().json(r#"{"token":{"catalog":[]}}"#);
+    assert_eq!(
+        answer(USER, empty, "compute").await.unwrap_err().kind(),
+        Kind::Absent
+    );
+}
+
+#[tokio::test]
+async fn default_is_the_first_endpoint_of_region_one() {
+    for token in [TOKEN.to_owned(), TOKEN.replace("RegionTwo", "RegionOne")] {
+        let found = answer(USER, by_password().json(&token), "compute").await;
+        assert_eq!(found.unwrap().contacts.len(), 2);
     }
+}
+
+/// The body of the login request with these keys and variables.
+async fn login_body(keys: &str, variables: &str) -> String {
+    let variables: Vec<_> = variables
+        .split(' ')
+        .filter_map(|one| one.split_once('='))
+        .collect();
+    let tape = Tape::play([Take::post("/v3/auth/tokens").status(401)]).await;
+    let tape = tape.with_variables(&variables);
+    tape.resolve(&format!("{QUERY} {keys}")).await.unwrap_err();
+    tape.asked().into_iter().map(|asked| asked.body).collect()
+}
+
+#[tokio::test]
+async fn string_beats_variables_of_alternative_keys() {
+    let variables = "OS_PROJECT_ID=other OS_DOMAIN_ID=other OS_USERNAME=other OS_PASSWORD=other \
+                     OS_APPLICATION_CREDENTIAL_ID=other OS_APPLICATION_CREDENTIAL_SECRET=other";
+    for keys in ["user_name=u password=p", "username=u password=p", "token=t"] {
+        let body = login_body(
+            &format!("{keys} project_name=prod domain_name=d"),
+            variables,
+        )
+        .await;
+        assert!(body.contains("prod") && !body.contains("other"), "{body}");
+    }
+    // Another user's password is not tried.
+    assert_eq!(login_body("user_name=u", variables).await, "");
+    assert!(
+        login_body("user_name=u", "OS_PASSWORD=hush")
+            .await
+            .contains("hush")
+    );
+}
+
+#[tokio::test]
+async fn variables_of_an_openrc_file_are_read() {
+    let rows = [
+        (
+            "OS_TOKEN=t OS_TENANT_ID=prod",
+            r#""scope":{"project":{"id":"prod"}}"#,
+        ),
+        (
+            "OS_TOKEN=t OS_TENANT_NAME=prod OS_PROJECT_DOMAIN_ID=d",
+            r#"{"domain":{"id":"d"},"name":"prod"}"#,
+        ),
+        (
+            "OS_USER_ID=7 OS_PASSWORD=p",
+            r#""user":{"id":"7","password":"p"}"#,
+        ),
+        (
+            "OS_USERNAME=u OS_PASSWORD=p OS_USER_DOMAIN_ID=d",
+            r#"{"domain":{"id":"d"},"name":"u""#,
+        ),
+        (
+            "OS_USER_ID=7 OS_APPLICATION_CREDENTIAL_NAME=n OS_APPLICATION_CREDENTIAL_SECRET=s",
+            r#"{"name":"n","secret":"s","user":{"id":"7"}}"#,
+        ),
+    ];
+    for (variables, wanted) in rows {
+        let body = login_body("", variables).await;
+        assert!(body.contains(wanted), "{variables}: {body}");
+    }
+}
+
+#[tokio::test]
+async fn credential_of_another_project_is_refused() {
+    let token = r#"{"token":{"project":{"id":"1","name":"staging"}}}"#;
+    let login = Take::post("/v3/auth/tokens").reply_header("x-subject-token", "t0k");
+    let keys = "application_credential_id=a application_credential_secret=hush project_name=prod";
+    let error = answer(keys, login.json(token), "").await.unwrap_err();
+    assert!(
+        error.to_string().contains("project staging, not prod"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn message_of_a_compute_fault_is_shown() {
+    let list = Take::get("/compute/v2.1/servers/detail?limit=1000").status(403);
+    let tape = Tape::play([
+        by_password(),
+        list.json(r#"{"forbidden":{"message":"policy"}}"#),
+    ])
+    .await;
+    let error = tape.resolve(&format!("{QUERY} {USER}")).await.unwrap_err();
+    assert!(error.to_string().contains("message: policy"), "{error}");
 }
 
 #[test]

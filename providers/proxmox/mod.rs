@@ -9,8 +9,8 @@ mod reply;
 #[cfg(test)]
 mod tests;
 
-use futures_util::{StreamExt as _, stream};
-
+use crate::options::{check_host, host_url};
+use crate::rest::add_details;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,
     Provider, Query, ResolveError, Rest, Secret, Seen,
@@ -35,8 +35,9 @@ const KEYS: &[Key] = &[
     ),
     Key::optional(
         "host",
-        "any node of the cluster, with port 8006 if none is given",
-    ),
+        "any node of the cluster, with port 8006 if none is given, or its URL",
+    )
+    .checked(check_host),
     Key::filled("tag_name", "tag of the guests"),
 ];
 
@@ -46,10 +47,6 @@ const ADDRESSES: &str = "list addresses of a guest";
 
 /// The port of the API.
 const PORT: u16 = 8006;
-
-/// Maximum number of concurrent API requests. By default, a Proxmox host serves only three requests
-/// at a time. Sending more is safe, because the host queues the rest.
-const CONCURRENCY: usize = 8;
 
 #[derive(Debug)]
 pub(crate) struct Proxmox;
@@ -82,11 +79,10 @@ impl Provider for Proxmox {
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let host = match lookup.query.value("host") {
-        Some(host) if host.contains(':') => format!("https://{host}"),
-        Some(host) => format!("https://{host}:{PORT}"),
+        Some(host) => host_url(host, PORT),
         // Fall back to the environment variable that other Proxmox tools use for the API's URL.
         None => match lookup.io.environment().value("PROXMOX_VE_ENDPOINT") {
-            Some(url) => url,
+            Some(url) => host_url(&url, PORT),
             None if lookup.query.value("endpoint").is_some() => String::new(),
             None => {
                 let error = ResolveError::new(Kind::Query, NAME, GUESTS);
@@ -109,15 +105,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         .data
         .into_iter()
         .map(|guest| with_addresses(&rest, guest, tag));
-    let each: Vec<_> = each.collect();
-    let mut each = stream::iter(each).buffer_unordered(CONCURRENCY);
-    while let Some((id, instance)) = each.next().await {
-        match instance {
-            Ok(instance) => seen.add(instance),
-            Err(error) if error.kind() == Kind::Answer => return Err(error),
-            Err(error) => seen.gap(format!("guest {id}"), error),
-        }
-    }
+    add_details(seen, "guest", each.collect()).await;
     Ok(())
 }
 

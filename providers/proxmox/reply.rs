@@ -5,7 +5,7 @@
 use serde::Deserialize;
 
 use super::GUESTS;
-use crate::answer::is_reachable;
+use crate::answer::{is_reachable, not_running};
 use crate::{Address, Instance, Kind, Reply, escape, judge_status};
 
 /// The envelope around every response of the API.
@@ -103,10 +103,8 @@ impl Guest {
             Some("lacks the tag".to_owned())
         } else if self.template == Some(1) {
             Some("is a template".to_owned())
-        } else if self.status != "running" {
-            Some(format!("is {}", self.status))
         } else {
-            None
+            not_running(&self.status, "running")
         };
         Instance {
             id: Some(self.id),

@@ -84,6 +84,13 @@ async fn a_right_that_is_missing_is_a_gap() {
     assert_eq!(gaps(&answer), [("guest qemu/100", Kind::Denied)]);
 }
 
+#[tokio::test]
+async fn guest_deleted_during_the_lookup_is_a_gap() {
+    let (answer, _) = ask(404, "{}").await;
+    assert_eq!(shown(&answer), ["10.0.0.6"]);
+    assert_eq!(gaps(&answer), [("guest qemu/100", Kind::Answer)]);
+}
+
 #[test]
 fn a_token_without_its_parts_is_refused_and_not_shown() {
     let error = Query::parse(&QUERY.replace("a@pve!b=hush", "hush")).unwrap_err();

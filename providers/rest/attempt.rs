@@ -122,7 +122,12 @@ async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, TransientF
 async fn follow_redirects(call: &Call<'_>) -> Result<Reply, (ResolveError, bool)> {
     let mut url = call.url.clone();
     for _redirect in 0..=REDIRECTS_MAX {
-        let sent = call.rest.lookup.io.http().send(request(call, url.clone()));
+        let (http, request) = (call.rest.lookup.io.http(), request(call, url.clone()));
+        let sent = match (&call.rest.socket, &call.rest.server_name) {
+            (Some(path), _) => http.send_to_socket(request, path),
+            (None, Some(name)) => http.send_with_server_name(request, name),
+            (None, None) => http.send(request),
+        };
         let reply = sent.await.map_err(|error| failed(call, error))?;
         let is_redirect = matches!(reply.status, 301 | 302 | 303 | 307 | 308);
         let Some(target) = reply.header("location").filter(|_| is_redirect) else {

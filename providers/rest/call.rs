@@ -8,7 +8,7 @@ use reqwest::{Method, Url};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Rest, attempt};
+use super::{Rest, attempt, lenient};
 use crate::io::Reply;
 use crate::{Kind, ResolveError, decode_text, text};
 
@@ -134,7 +134,8 @@ impl<'r> Call<'r> {
         self.parse(&reply)
     }
 
-    /// Parses a response as JSON.
+    /// Parses a response as JSON. In the records of a list, a field that is `null` counts as absent.
+    /// A few records may have an unexpected structure; they become gaps of the answer.
     ///
     /// # Errors
     /// [`Kind::Answer`] for an empty body, a web page, or JSON with an unexpected structure.
@@ -157,7 +158,15 @@ impl<'r> Call<'r> {
         } else {
             serde_json::from_slice(&reply.body)
         };
-        parsed.map_err(|error| wrong(&format!("unexpected format: {error}")))
+        let unexpected = |error| wrong(&format!("unexpected format: {error}"));
+        parsed.or_else(|error| {
+            let (parsed, skipped) = lenient::parse(&reply.body).ok_or_else(|| unexpected(error))?;
+            for (line, error) in skipped {
+                let part = format!("record {} of a response to {}", line / 2, self.operation);
+                self.rest.lookup.io.skip(part, unexpected(error))?;
+            }
+            Ok(parsed)
+        })
     }
 
     /// Sends the call, and returns a successful response.

@@ -19,6 +19,8 @@
 
 mod attempt;
 mod call;
+mod details;
+mod lenient;
 mod pages;
 #[cfg(test)]
 mod tests;
@@ -26,6 +28,7 @@ mod verdict;
 
 pub(crate) use attempt::doubled;
 pub use call::Call;
+pub(crate) use details::add_details;
 pub use pages::Pages;
 #[cfg(any(feature = "aws", feature = "azure"))]
 pub(crate) use verdict::code;
@@ -34,6 +37,7 @@ pub(crate) use verdict::element;
 pub use verdict::{Judge, judge_status};
 
 use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,6 +58,10 @@ pub struct Rest<'a> {
     lookup: Lookup<'a>,
     base: Url,
     route: Arc<Route>,
+    /// The Unix socket to connect to, in place of the host of `base`.
+    socket: Option<PathBuf>,
+    /// The name that the server's certificate must have, in place of the host of `base`.
+    server_name: Option<String>,
     headers: HeaderMap,
     secrets: Vec<Secret>,
     judge: Judge,
@@ -78,11 +86,19 @@ impl<'a> Rest<'a> {
     /// [`Kind::Credentials`] for a file that cannot be read, [`Kind::Query`] for an invalid
     /// endpoint.
     pub async fn open(lookup: Lookup<'a>, endpoint: &str) -> Result<Self, ResolveError> {
-        let base = options::endpoint(lookup, endpoint)?;
+        let address = options::endpoint(lookup, endpoint);
+        let socket = options::socket_path(&address).map(Path::to_owned);
+        let url = if socket.is_some() {
+            "http://localhost"
+        } else {
+            &address
+        };
         Ok(Self {
             lookup,
-            base,
+            base: options::parse_base(lookup, url)?,
             route: Arc::new(options::route(lookup).await?),
+            socket,
+            server_name: None,
             headers: HeaderMap::new(),
             secrets: Vec::new(),
             judge: judge_status,
@@ -100,10 +116,24 @@ impl<'a> Rest<'a> {
     pub fn at(&self, base: &str) -> Result<Self, ResolveError> {
         Ok(Self {
             base: options::parse_base(self.lookup, base)?,
+            socket: None,
+            server_name: None,
             headers: HeaderMap::new(),
             signer: None,
             ..self.clone()
         })
+    }
+
+    /// Like [`Rest::at`], but `endpoint=` or its variable overrides `default`. For APIs whose host
+    /// is known only during the lookup.
+    pub(crate) fn at_endpoint(&self, default: &str) -> Result<Self, ResolveError> {
+        self.at(&options::endpoint(self.lookup, default))
+    }
+
+    /// Verifies the server's certificate against `name`, if any, instead of the host of the URL.
+    pub(crate) fn with_server_name(mut self, name: Option<String>) -> Self {
+        self.server_name = name;
+        self
     }
 
     /// Bypasses any proxy. Use this for metadata services, which only the machine itself can reach.

@@ -102,6 +102,7 @@ const MESSAGES: &[&str] = &[
     "/Message",
     "/Response/Error/Message",
     "/messages/0/default_message",
+    "/detail",
 ];
 
 /// Only this many bytes at the start of an XML error response are searched.
@@ -141,7 +142,16 @@ fn message(body: &[u8]) -> Option<String> {
     let mut texts = MESSAGES
         .iter()
         .filter_map(|place| body.pointer(place)?.as_str());
-    texts.find(|text| !text.is_empty()).map(str::to_owned)
+    // OpenStack's compute service puts the message below the name of the fault.
+    let nested = || {
+        body.as_object()?
+            .values()
+            .find_map(|fault| fault.get("message")?.as_str())
+    };
+    texts
+        .find(|text| !text.is_empty())
+        .or_else(nested)
+        .map(str::to_owned)
 }
 
 /// The first line of a `text/plain` response.

@@ -17,11 +17,13 @@ use std::collections::BTreeSet;
 
 use crate::machine::{self, Cloud};
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, HTTP_KEYS, Keys, Kind, Lookup, Pages,
-    Provider, Query, ResolveError, Rest, Seen, escape,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Key, Keys, Kind, Lookup, Pages, Provider,
+    Query, ResolveError, Rest, Seen, escape, options,
 };
 
 const NAME: &str = "scaleway";
+
+const HTTP_KEYS: &[Key] = &options::http_keys([None; 3], options::ENDPOINT.variable("SCW_API_URL"));
 
 const ABOUT: About = About {
     finds: "running Scaleway instances with a tag, in one region or a list of zones",
@@ -92,7 +94,6 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     for region in regions {
         match private(&rest, &region).await {
             Ok(more) => addresses.extend(more),
-            Err(error) if error.kind() == Kind::Answer => return Err(error),
             Err(error) => seen.gap(format!("private networks of {region}"), error),
         }
     }

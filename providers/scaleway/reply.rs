@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::SERVERS;
+use crate::answer::not_running;
 use crate::{Address, Instance};
 
 #[derive(Debug, Deserialize)]
@@ -82,12 +83,10 @@ impl Server {
     pub(super) fn instance(self, tag: Option<&str>, addresses: &[Ip]) -> Instance {
         let tags = self.tags.unwrap_or_default();
         let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));
-        let dropped = if !has_tag {
-            Some("lacks the tag".to_owned())
-        } else if self.state != "running" {
-            Some(format!("is {}", self.state))
+        let dropped = if has_tag {
+            not_running(&self.state, "running")
         } else {
-            None
+            Some("lacks the tag".to_owned())
         };
         let mut found: Vec<Address> = self.private_ip.map(Address::private).into_iter().collect();
         for (index, nic) in self.private_nics.into_iter().flatten().enumerate() {

@@ -54,6 +54,8 @@ pub(crate) const LIMITS: Limits = Limits {
 struct State {
     takes: VecDeque<Take>,
     always: Option<Hostile>,
+    /// The end of a target, and the response for it unless it is the next of `takes`.
+    fallback: Option<Take>,
     asked: Vec<Asked>,
     wrong: Vec<String>,
 }
@@ -135,6 +137,14 @@ impl Tape {
     /// Adds environment variables.
     pub(crate) fn with_variables(mut self, variables: &[(&str, &str)]) -> Self {
         self.environment = Environment::fixed(variables.iter().copied());
+        self
+    }
+
+    /// Responds to unrecorded requests whose target ends with that of `take`, and does not list
+    /// them in [`Tape::asked`].
+    #[cfg(feature = "azure")]
+    pub(crate) fn with_fallback(self, take: Take) -> Self {
+        self.state.lock().unwrap().fallback = Some(take);
         self
     }
 

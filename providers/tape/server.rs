@@ -44,6 +44,14 @@ pub(super) async fn serve(mut stream: TcpStream, addr: SocketAddr, state: Arc<Mu
 }
 
 fn match_request(state: &mut State, asked: &Asked) -> Play {
+    let is_next = state
+        .takes
+        .front()
+        .is_some_and(|take| take.target == asked.target);
+    let fallback = state.fallback.as_ref().filter(|_| !is_next);
+    if let Some(take) = fallback.filter(|take| asked.target.ends_with(&take.target)) {
+        return take.answer.clone();
+    }
     state.asked.push(asked.clone());
     if let Some(hostile) = state.always {
         return Play::Hostile(hostile);

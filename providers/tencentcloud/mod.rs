@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::machine::{Account, Cloud, group};
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Lookup, Pages, Provider,
-    Query, QueryError, ResolveError, Rest, Seen,
+    Query, QueryError, ResolveError, Rest, Seen, options,
 };
 
 const NAME: &str = "tencentcloud";
@@ -35,6 +35,7 @@ const KEYS: &[Key] = &[
     Key::optional("access_key_secret_file", "file with the secret"),
     Key::optional("address_type", "`private_v4` (default) or `public_v4`")
         .choices(&["private_v4", "public_v4"]),
+    options::ENDPOINT_TYPE,
     Key::optional(
         "group_of",
         "instance id: selects that instance's scaling group, so no tag is needed",
@@ -103,7 +104,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = Rest::open(lookup, ENDPOINT).await?;
     let account = Account::find(&rest, Cloud::Tencent).await?;
     let rest = rest.with_judge(reply::judge).knowing(&account.pair.secret);
-    let machines = rest.clone().signed_by(sign::Tc3(account.clone(), ACTION));
+    let machines = client(&rest, "cvm", &account)?.signed_by(sign::Tc3(account.clone(), ACTION));
     if let Some(id) = lookup.query.value(group::KEY) {
         for ids in scaling::members(&rest, account, id).await?.chunks(PAGE) {
             list(&machines, ("InstanceIds", json!(ids)), seen).await?;
@@ -114,6 +115,19 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let value = lookup.query.value("tag_value").unwrap_or_default();
     let filters = json!([{"Name": tag, "Values": [value]}]);
     list(&machines, ("Filters", filters), seen).await
+}
+
+/// A client for one service of the account's region.
+fn client<'a>(rest: &Rest<'a>, service: &str, account: &Account) -> Result<Rest<'a>, ResolveError> {
+    // The finance regions are not served by the common host.
+    let place = if account.region.ends_with("-fsi") {
+        format!("{}.", account.region)
+    } else if options::is_private(rest.lookup()) {
+        "internal.".to_owned()
+    } else {
+        String::new()
+    };
+    rest.at_endpoint(&format!("https://{service}.{place}tencentcloudapi.com"))
 }
 
 /// Fetches all matching instances and adds them to `seen`. `field` is the request parameter to

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::OPERATION;
+use crate::answer::not_running;
 use crate::{Address, Instance, Kind, judge_status};
 
 #[derive(Debug, Deserialize)]
@@ -96,7 +97,7 @@ impl Machine {
     /// Converts to an [`Instance`], marked as excluded if it is not running.
     pub(super) fn instance(self) -> Instance {
         let state = self.instance_state;
-        let dropped = (state != "RUNNING").then(|| format!("is {state}"));
+        let dropped = not_running(&state, "RUNNING");
         let network = self.virtual_private_cloud;
         let networks = network.map(|network| [network.vpc_id, network.subnet_id]);
         let networks: Vec<String> = networks.into_iter().flatten().flatten().collect();

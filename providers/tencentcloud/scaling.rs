@@ -9,8 +9,6 @@ use super::sign::{Action, Tc3};
 use crate::machine::{Account, group};
 use crate::{Pages, ResolveError, Rest};
 
-const ENDPOINT: &str = "https://as.tencentcloudapi.com";
-
 const ACTION: Action = Action {
     service: "as",
     version: "2018-04-19",
@@ -37,8 +35,7 @@ pub(super) async fn members(
     account: Account,
     id: &str,
 ) -> Result<Vec<String>, ResolveError> {
-    let endpoint = rest.lookup().query.value("endpoint").unwrap_or(ENDPOINT);
-    let rest = rest.at(endpoint)?.signed_by(Tc3(account, ACTION));
+    let rest = super::client(rest, "as", &account)?.signed_by(Tc3(account, ACTION));
     let own = list(&rest, "instance-id", id).await?;
     let own = own.iter().find(|one| one.instance_id == id);
     let own = own.ok_or_else(|| group::absent(&rest, id, "scaling group"))?;

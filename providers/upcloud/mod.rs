@@ -9,9 +9,8 @@ mod reply;
 #[cfg(test)]
 mod tests;
 
-use futures_util::{StreamExt as _, stream};
-
 use crate::machine::group;
+use crate::rest::add_details;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Lookup, Provider,
     Query, QueryError, ResolveError, Rest, Seen, escape,
@@ -39,10 +38,6 @@ const KEYS: &[Key] = &[
 const ENDPOINT: &str = "https://api.upcloud.com";
 
 const OPERATION: &str = "list servers";
-
-/// Maximum number of concurrent API requests. Fetching a server needs one request, so all servers
-/// of a typical cluster can be fetched at once.
-const CONCURRENCY: usize = 8;
 
 #[derive(Debug)]
 pub(crate) struct UpCloud;
@@ -94,14 +89,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         let instance = group::tagged(lookup.query, server.instance(lookup.query.value("zone")));
         with_addresses(&rest, group::within(members.as_deref(), instance))
     });
-    let each: Vec<_> = each.collect();
-    let mut each = stream::iter(each).buffered(CONCURRENCY);
-    while let Some((id, instance)) = each.next().await {
-        match instance {
-            Ok(instance) => seen.add(instance),
-            Err(error) => seen.gap(format!("server {id}"), error),
-        }
-    }
+    add_details(seen, "server", each.collect()).await;
     Ok(())
 }
 

@@ -5,6 +5,7 @@
 use serde::Deserialize;
 
 use super::OPERATION;
+use crate::answer::not_running;
 use crate::{Address, Instance};
 
 #[derive(Debug, Deserialize)]
@@ -91,7 +92,7 @@ impl Server {
         let dropped = if zone.is_some_and(|zone| zone != self.zone) {
             Some(format!("is in the zone {}", self.zone))
         } else {
-            (self.state != "started").then(|| format!("is {}", self.state))
+            not_running(&self.state, "started")
         };
         let labels = self.labels.into_iter().flat_map(|all| all.label);
         Instance {

@@ -3,12 +3,14 @@
 //! This module does no I/O.
 
 use crate::keys::go_bool;
-use crate::{Key, time};
+use crate::{Key, options, time};
 
 /// Provider-specific query keys, sorted by name.
 pub(super) const KEYS: &[Key] = &[
     Key::filled("category_name", "name of the tag's category"),
-    Key::optional("host", "vCenter, with an optional port").variable("VSPHERE_SERVER"),
+    Key::optional("host", "vCenter, with an optional port, or its URL")
+        .variable("VSPHERE_SERVER")
+        .checked(options::check_host),
     Key::optional(
         "insecure_ssl",
         "only `false`: certificates are always checked; use `ca_file` for a private CA",

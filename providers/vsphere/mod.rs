@@ -14,9 +14,9 @@ mod tests;
 
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, stream};
 use serde_json::json;
 
+use crate::rest::add_details;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Pace,
     Provider, Query, ResolveError, Rest, Seen, escape,
@@ -36,10 +36,6 @@ const TAGGED: &str = "list tagged objects";
 const MACHINES: &str = "list virtual machines";
 
 const GUEST: &str = "list addresses of a guest";
-
-/// Maximum number of concurrent API requests. vCenter can handle a few hundred sessions, so this
-/// stays well within its capacity.
-const CONCURRENCY: usize = 8;
 
 /// Maximum number of machines per list request. Each id adds about ten characters to the URL.
 const BATCH_SIZE: usize = 100;
@@ -112,15 +108,7 @@ async fn read(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let each = found
         .into_iter()
         .map(|machine| with_addresses(rest, machine));
-    let each: Vec<_> = each.collect();
-    let mut each = stream::iter(each).buffer_unordered(CONCURRENCY);
-    while let Some((id, instance)) = each.next().await {
-        match instance {
-            Ok(instance) => seen.add(instance),
-            Err(error) if error.kind() == Kind::Answer => return Err(error),
-            Err(error) => seen.gap(format!("machine {id}"), error),
-        }
-    }
+    add_details(seen, "machine", each.collect()).await;
     Ok(())
 }
 

@@ -5,7 +5,7 @@
 use serde::Deserialize;
 
 use super::MACHINES;
-use crate::answer::is_reachable;
+use crate::answer::{is_reachable, not_running};
 use crate::{Address, Instance, Kind, Reply, judge_status};
 
 #[derive(Debug, Deserialize)]
@@ -74,8 +74,7 @@ pub(super) fn judge_guest(reply: &Reply) -> Option<Kind> {
 impl Machine {
     /// Converts to an [`Instance`] without addresses, marked as excluded if it is not running.
     pub(super) fn instance(self) -> Instance {
-        let dropped =
-            (self.power_state != "POWERED_ON").then(|| format!("is {}", self.power_state));
+        let dropped = not_running(&self.power_state, "POWERED_ON");
         Instance {
             id: Some(self.vm),
             name: Some(self.name),

@@ -7,7 +7,8 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{CONCURRENCY, NAME};
+use super::NAME;
+use crate::options::host_url;
 use crate::{Kind, Lookup, ResolveError, Rest, Secret, escape, time};
 
 const LOG_IN: &str = "log in";
@@ -15,6 +16,9 @@ const LOG_IN: &str = "log in";
 const CATEGORY: &str = "find the category";
 
 const TAG: &str = "find the tag";
+
+/// Maximum number of concurrent requests for names. vCenter can handle a few hundred sessions.
+const CONCURRENCY: usize = 8;
 
 /// Timeout for logging out. A session that is left open expires by itself.
 const LOGOUT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,8 +34,8 @@ pub(super) async fn open(lookup: Lookup<'_>) -> Result<Rest<'_>, ResolveError> {
     let host = host.ok_or_else(|| missing("neither `host` nor VSPHERE_SERVER is set"))?;
     let user = lookup.value("user");
     let user = user.ok_or_else(|| missing("neither `user` nor VSPHERE_USER is set"))?;
-    let password = lookup.needed_secret("password").await?;
-    let mut rest = Rest::open(lookup, &format!("https://{host}")).await?;
+    let password = lookup.needed_secret_of("password", "user").await?;
+    let mut rest = Rest::open(lookup, &host_url(&host, 443)).await?;
     if let Some(time) = lookup.query.value("timeout") {
         rest = rest.within(time::duration(time).unwrap_or(Duration::MAX));
     }
@@ -78,9 +82,11 @@ async fn named(
     let requests: Vec<_> = ids.into_iter().map(fetch_name).collect();
     let mut requests = stream::iter(requests).buffer_unordered(CONCURRENCY);
     while let Some(found) = requests.next().await {
-        let (id, name) = found?;
-        if name == wanted {
-            return Ok(id);
+        match found {
+            Ok((id, name)) if name == wanted => return Ok(id),
+            // A tag or category can be deleted after it was listed.
+            Err(error) if !error.is_not_found() => return Err(error),
+            _ => {}
         }
     }
     // No tag or category has this name. Return an error, because an empty result would hide a typo.

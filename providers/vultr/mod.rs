@@ -9,15 +9,16 @@ mod reply;
 #[cfg(test)]
 mod tests;
 
+use crate::rest::add_details;
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Lookup, Pages, Provider,
-    Query, ResolveError, Rest, Seen,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,
+    Pages, Provider, Query, ResolveError, Rest, Seen, escape,
 };
 
 const NAME: &str = "vultr";
 
 const ABOUT: About = About {
-    finds: "running Vultr instances with a tag",
+    finds: "running Vultr instances and bare metal servers with a tag",
     credentials: "`api_key`, `api_key_file`, `VULTR_API_KEY`",
     permissions: "an API key whose access control allows the addresses of the machines",
     link: "https://www.vultr.com/api/#tag/instances/operation/list-instances",
@@ -36,6 +37,8 @@ const KEYS: &[Key] = &[
 const ENDPOINT: &str = "https://api.vultr.com";
 
 const OPERATION: &str = "list instances";
+
+const METAL: &str = "list bare metal servers";
 
 /// Page size, the maximum that the API allows.
 const PAGE: &str = "500";
@@ -68,25 +71,73 @@ impl Provider for Vultr {
         Box::pin(async move {
             let key = lookup.needed_secret("api_key").await?;
             let rest = Rest::open(lookup, ENDPOINT).await?.with_bearer(&key);
-            let wanted = ["tag", "region"].map(|key| lookup.query.value(key));
-            let mut pages = Pages::new(&rest, OPERATION);
-            let mut first = rest.get(OPERATION, "v2/instances").query("per_page", PAGE);
-            for (name, value) in ["tag", "region"].into_iter().zip(wanted) {
-                if let Some(value) = value {
-                    first = first.query(name, value);
+            list(&rest, OPERATION, "v2/instances", &mut seen.instances).await?;
+            let mut metal = Vec::new();
+            match list(&rest, METAL, "v2/bare-metals", &mut metal).await {
+                Ok(()) => {}
+                // A key that may read only instances must still get a complete answer.
+                Err(error) if error.kind() == Kind::Denied || error.is_not_found() => {
+                    lookup
+                        .io
+                        .searched("the instances only (bare metal cannot be read)");
                 }
+                Err(error) => seen.gap("bare metal servers", error),
             }
-            let mut page: reply::Page = first.json().await?;
-            loop {
-                let found = page.instances.into_iter();
-                seen.instances.extend(found.map(|one| one.instance(wanted)));
-                let next = page.meta.links.next;
-                if next.is_empty() {
-                    return Ok(());
-                }
-                pages.turn(&next)?;
-                page = first.clone().query("cursor", &next).json().await?;
-            }
+            let each = metal.into_iter().map(|server| with_vpcs(&rest, server));
+            add_details(seen, "bare metal server", each.collect()).await;
+            Ok(())
         })
     }
+}
+
+/// Appends the machines of every page of a list to `found`.
+async fn list(
+    rest: &Rest<'_>,
+    operation: &'static str,
+    path: &str,
+    found: &mut Vec<Instance>,
+) -> Result<(), ResolveError> {
+    let wanted = ["tag", "region"].map(|key| rest.lookup().query.value(key));
+    let mut pages = Pages::new(rest, operation);
+    let mut first = rest.get(operation, path).query("per_page", PAGE);
+    for (name, value) in ["tag", "region"].into_iter().zip(wanted) {
+        if let Some(value) = value {
+            first = first.query(name, value);
+        }
+    }
+    let mut page: reply::Page = first.json().await?;
+    loop {
+        let machines = page.instances.into_iter();
+        found.extend(machines.map(|one| one.instance(operation, wanted)));
+        let next = page.meta.links.next;
+        if next.is_empty() {
+            return Ok(());
+        }
+        pages.turn(&next)?;
+        page = first.clone().query("cursor", &next).json().await?;
+    }
+}
+
+/// Fetches the private addresses of a bare metal server, which its list omits.
+async fn with_vpcs(
+    rest: &Rest<'_>,
+    mut server: Instance,
+) -> (String, Result<Instance, ResolveError>) {
+    let id = server.label();
+    let has_private = server
+        .addresses
+        .iter()
+        .any(|one| one.kind == Some(AddressKind::PrivateV4));
+    if server.dropped.is_none() && !has_private {
+        let call = rest.get(
+            "list VPCs of a server",
+            &format!("v2/bare-metals/{}/vpcs", escape(&id)),
+        );
+        match call.json::<reply::Vpcs>().await {
+            Ok(vpcs) => server.addresses.extend(vpcs.addresses()),
+            Err(error) if error.is_not_found() => {}
+            Err(error) => return (id, Err(error)),
+        }
+    }
+    (id, Ok(server))
 }

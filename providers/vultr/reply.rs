@@ -4,11 +4,12 @@
 
 use serde::Deserialize;
 
-use super::OPERATION;
+use crate::answer::not_running;
 use crate::{Address, Instance};
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Page {
+    #[serde(alias = "bare_metals")]
     pub(super) instances: Vec<Machine>,
     pub(super) meta: Meta,
 }
@@ -28,28 +29,55 @@ pub(super) struct Machine {
     id: String,
     label: Option<String>,
     region: String,
-    power_status: String,
+    /// Absent for bare metal, which has only `status`.
+    power_status: Option<String>,
+    status: Option<String>,
     tags: Option<Vec<String>>,
     internal_ip: Option<String>,
     main_ip: Option<String>,
     v6_main_ip: Option<String>,
 }
 
+/// The VPCs of a bare metal server.
+#[derive(Debug, Deserialize)]
+pub(super) struct Vpcs {
+    vpcs: Vec<Vpc>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Vpc {
+    id: String,
+    ip_address: String,
+}
+
+impl Vpcs {
+    pub(super) fn addresses(self) -> impl Iterator<Item = Address> {
+        let address =
+            |vpc: Vpc| Some(Address::private(vpc.ip_address.parse().ok()?).in_network(vpc.id));
+        self.vpcs.into_iter().filter_map(address)
+    }
+}
+
 impl Machine {
     /// Converts this machine to an [`Instance`]. Marks it as excluded if it is not running or does
     /// not match `tag` and `region`. The request already had these filters, but the API silently
     /// ignores filters that it does not know.
-    pub(super) fn instance(self, [tag, region]: [Option<&str>; 2]) -> Instance {
+    pub(super) fn instance(self, call: &'static str, [tag, region]: [Option<&str>; 2]) -> Instance {
         let tags = self.tags.unwrap_or_default();
         let has_tag = tag.is_none_or(|tag| tags.iter().any(|found| found == tag));
+        let (state, running) = match self.power_status {
+            Some(state) => (state, "running"),
+            None => (
+                self.status.unwrap_or_else(|| "unknown".to_owned()),
+                "active",
+            ),
+        };
         let dropped = if !has_tag {
             Some("lacks the tag".to_owned())
         } else if region.is_some_and(|region| region != self.region) {
             Some(format!("is in the region {}", self.region))
-        } else if self.power_status != "running" {
-            Some(format!("is {}", self.power_status))
         } else {
-            None
+            not_running(&state, running)
         };
         // An instance without a public address has 0.0.0.0.
         let parse = |text: Option<String>| text.filter(|text| text != "0.0.0.0")?.parse().ok();
@@ -60,11 +88,11 @@ impl Machine {
             id: Some(self.id),
             zone: Some(self.region),
             name: self.label,
-            state: Some(self.power_status),
+            state: Some(state),
             tags: tags.into_iter().map(|tag| (tag, String::new())).collect(),
             addresses: private.into_iter().chain(public).collect(),
             dropped,
-            ..Instance::from_call(OPERATION)
+            ..Instance::from_call(call)
         }
     }
 }

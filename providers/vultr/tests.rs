@@ -10,7 +10,12 @@ async fn both_pages_give_the_private_addresses_of_what_runs_and_has_the_tag() {
     let request = |target: &str| Take::get(target).header("authorization", "Bearer hush");
     let first = "/v2/instances?per_page=500&tag=role%3Aserver&region=ewr";
     let second = format!("{first}&cursor=bmV4dF9fMTIzNA%3D%3D");
-    let tape = Tape::play([request(first).json(PAGE_1), request(&second).json(PAGE_2)]).await;
+    let tape = Tape::play([
+        request(first).json(PAGE_1),
+        request(&second).json(PAGE_2),
+        request(&first.replace("instances", "bare-metals")).status(403),
+    ])
+    .await;
     let query = "provider=vultr tag=role:server region=ewr api_key=hush";
     let answer = tape.resolve(query).await.unwrap();
     assert_eq!(shown(&answer), ["10.1.96.5", "10.1.96.7"]);
@@ -24,10 +29,29 @@ async fn both_pages_give_the_private_addresses_of_what_runs_and_has_the_tag() {
 #[tokio::test]
 async fn an_instance_without_a_public_address_is_no_gap() {
     let page = r#"{"instances":[{"id":"a","region":"ewr","power_status":"running","tags":["a"],"main_ip":"0.0.0.0"}],"meta":{"links":{"next":""}}}"#;
-    let tape = Tape::play([Take::get("/v2/instances?per_page=500&tag=a").json(page)]).await;
+    let tape = Tape::play([
+        Take::get("/v2/instances?per_page=500&tag=a").json(page),
+        Take::get("/v2/bare-metals?per_page=500&tag=a").status(404),
+    ])
+    .await;
     let answer = tape
         .resolve("provider=vultr tag=a api_key=hush")
         .await
         .unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());
+}
+
+#[tokio::test]
+async fn tagged_bare_metal_is_found_at_its_vpc_address() {
+    let page = |list: &str| format!(r#"{{{list},"meta":{{"links":{{"next":""}}}}}}"#);
+    let metal = r#""bare_metals":[{"id":"m","region":"ewr","status":"active","tags":["a"]}]"#;
+    let tape = Tape::play([
+        Take::get("/v2/instances?per_page=500&tag=a").json(&page(r#""instances":[]"#)),
+        Take::get("/v2/bare-metals?per_page=500&tag=a").json(&page(metal)),
+        Take::get("/v2/bare-metals/m/vpcs")
+            .json(r#"{"vpcs":[{"id":"v","ip_address":"10.1.0.9"}]}"#),
+    ])
+    .await;
+    let answer = tape.resolve("provider=vultr tag=a api_key=hush").await;
+    assert_eq!(shown(&answer.unwrap()), ["10.1.0.9"]);
 }

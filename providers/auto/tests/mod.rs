@@ -1,8 +1,10 @@
 //! Simulated machines in each cloud, from their firmware strings to the list of their group.
 
 mod groups;
+mod metadata;
 
-use super::own::{self, Group, ThisMachine, group_of_google};
+use super::own::{self, Group, ThisMachine};
+use super::plan::group_of_google;
 use super::pod::service;
 use crate::machine::Cloud;
 use crate::machine::tests::Network;
@@ -155,6 +157,14 @@ async fn a_scaling_group_is_found_by_the_tag_that_the_vendor_puts_on_it() {
             )
             .with(&roles, 200, "reader")
             .with(&format!("{roles}reader"), 200, role)
+            .with(
+                &format!(
+                    "GET {}",
+                    list.replace('?', &format!("?InstanceIds=%5B%22{id}%22%5D&"))
+                ),
+                200,
+                &page,
+            )
             .with(&format!("GET {list}"), 200, &page)
     };
     let inside = FakeFiles::default().with("/sys/class/dmi/id/product_name", "Alibaba Cloud ECS");
@@ -184,6 +194,10 @@ async fn a_pod_finds_its_siblings_by_the_service_that_governs_it() {
         .with_clock(FakeClock::default());
     let answer = resolve(&Query::parse("provider=auto").unwrap(), &io).await;
     assert_eq!(shown(&answer.unwrap()), ["10.1.2.3", "10.1.2.4"]);
+    assert_eq!(
+        service(hosts, "web-0.web.default.svc.cluster.local"),
+        service(hosts, "web-0")
+    );
     assert_eq!(service(hosts, "web-1"), None);
     assert_eq!(service("10.1.2.3 web-0\n", "web-0"), None);
 }
@@ -244,6 +258,17 @@ async fn azure_tells_subscription_and_scale_set() {
     assert_eq!(own.group, Group::Of(pairs(&set)));
     let own = told(Cloud::Azure, &network, Some(["role", "server"])).await;
     assert!(own.unwrap().has_tag);
+    let china = body.replace(r#""vmId""#, r#""azEnvironment":"AZURECHINACLOUD","vmId""#);
+    let own = told(
+        Cloud::Azure,
+        &Network::default().with(&path, 200, &china),
+        None,
+    )
+    .await;
+    assert_eq!(
+        own.unwrap().place[1],
+        ("environment", "AzureChinaCloud".to_owned())
+    );
     let alone = Network::default().with(&path, 200, &body.replace("web", ""));
     let error = told(Cloud::Azure, &alone, None).await.unwrap_err();
     assert!(error.to_string().contains("is in no scale set"), "{error}");

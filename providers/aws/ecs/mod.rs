@@ -91,14 +91,19 @@ async fn cluster(
     seen: &mut Seen,
 ) -> Result<(), ResolveError> {
     let mut wanted = json!({"cluster": name, "desiredStatus": tasks::RUNNING});
-    if let (Some(family), Some(wanted)) = (&settings.family, wanted.as_object_mut()) {
-        wanted.insert("family".to_owned(), json!(family));
+    for (field, value) in [
+        ("family", &settings.family),
+        ("serviceName", &settings.ecs_service),
+    ] {
+        if let (Some(value), Some(wanted)) = (value, wanted.as_object_mut()) {
+            wanted.insert(field.to_owned(), json!(value));
+        }
     }
     let arns = api.all::<Tasks>(TASKS, wanted).await?;
     for batch in arns.chunks(BATCH) {
         let input = json!({"cluster": name, "tasks": batch, "include": ["TAGS"]});
         let described = api.request(tasks::OPERATION, &input).await?;
-        tasks::add(described, settings, seen)?;
+        tasks::add(described, settings, seen);
     }
     Ok(())
 }

@@ -107,13 +107,9 @@ struct Interface {
 }
 
 /// Adds the tasks of a response.
-pub(super) fn add(
-    described: Described,
-    settings: &Settings,
-    seen: &mut Seen,
-) -> Result<(), ResolveError> {
+pub(super) fn add(described: Described, settings: &Settings, seen: &mut Seen) {
     for task in described.tasks {
-        seen.add(instance(task, settings)?);
+        seen.add_record(instance(task, settings));
     }
     for failure in described.failures {
         if failure.reason != ENDED {
@@ -122,7 +118,6 @@ pub(super) fn add(
             seen.gap(format!("task {}", failure.arn), error);
         }
     }
-    Ok(())
 }
 
 fn instance(task: Task, settings: &Settings) -> Result<Instance, ResolveError> {
@@ -148,7 +143,7 @@ fn instance(task: Task, settings: &Settings) -> Result<Instance, ResolveError> {
 fn exclusion_reason(task: &Task, settings: &Settings, has_no_address: bool) -> Option<String> {
     let (key, value) = (&settings.tag_key, &settings.tag_value);
     let is_wanted = |tag: &Tag| tag.key == *key && tag.value == *value;
-    if !task.tags.iter().any(is_wanted) {
+    if !key.is_empty() && !task.tags.iter().any(is_wanted) {
         return Some(format!("is not tagged {key}={value}"));
     }
     if task.desired_status != RUNNING {

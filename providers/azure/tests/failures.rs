@@ -170,6 +170,15 @@ async fn null_values_are_errors_or_nothing_and_no_panics() {
     assert_eq!(fate(&answer, "m"), dropped("has no address"));
 }
 
+#[tokio::test]
+async fn null_properties_of_one_interface_cost_nothing() {
+    let odd = r#"{"value":[{"id":"/n","properties":{"ipConfigurations":[{"properties":null}]}}]}"#;
+    let tape = azure([nics().json(&with_last(odd, &nic(2))), machines().json(NONE)]).await;
+    let answer = tape.resolve(&query("")).await.unwrap();
+    assert_eq!(super::shown(&answer), ["10.0.0.2"]);
+    assert!(answer.is_complete());
+}
+
 /// Adds an entry to a list.
 fn with_last(list: &str, entry: &str) -> String {
     let open = list.strip_suffix("]}").unwrap();

@@ -20,7 +20,9 @@ async fn played(login: Take, variables: &[(&str, &str)], keys: &str) {
 }
 
 async fn all_played(logins: Vec<Take>, variables: &[(&str, &str)], keys: &str) {
-    let tape = Tape::play(logins.into_iter().chain(lists())).await;
+    let tape = Tape::play(logins.into_iter().chain(lists()))
+        .await
+        .with_fallback(super::no_sets());
     let url = tape.url();
     let hosts = [
         ("AZURE_AUTHORITY_HOST", url.clone()),

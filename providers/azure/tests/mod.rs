@@ -80,6 +80,14 @@ async fn azure(takes: impl IntoIterator<Item = Take>) -> Tape {
     let tape = Tape::play(std::iter::once(token("of-login")).chain(takes)).await;
     let url = tape.url();
     tape.with_variables(&[("AZURE_AUTHORITY_HOST", &url)])
+        .with_fallback(no_sets())
+}
+
+const SETS: &str = "/providers/Microsoft.Compute/virtualMachineScaleSets?api-version=2024-07-01";
+
+/// An empty list of scale sets, in any subscription.
+fn no_sets() -> Take {
+    Take::get(SETS).json(NONE)
 }
 
 fn recorded() -> [Take; 3] {
@@ -371,7 +379,7 @@ async fn the_subscription_may_come_from_the_environment_or_the_machine() {
         nics().json(NONE),
         machines().json(NONE),
     ];
-    let tape = at_home(Tape::play(takes).await);
+    let tape = at_home(Tape::play(takes).await.with_fallback(no_sets()));
     let answer = tape.resolve(&short).await.unwrap();
     let told = format!("nothing was found in subscription {SUBSCRIPTION} (from the machine)");
     assert_eq!(answer.why_empty(&tape.notes), Some(told));

@@ -81,6 +81,34 @@ async fn a_uniform_set_gives_its_running_machines() {
 }
 
 #[tokio::test]
+async fn tag_finds_members_of_a_uniform_set_if_permitted() {
+    let set = |name, role| {
+        let id = format!(
+            "{}/Microsoft.Compute/virtualMachineScaleSets/{name}",
+            below(SUBSCRIPTION)
+        );
+        serde_json::json!({"id": id, "tags": {"Role": role}})
+    };
+    let list = serde_json::json!({"value": [set("clients", "client"), set("agents", "server")]});
+    let sets =
+        get(&format!("/subscriptions/{SUBSCRIPTION}{}", super::SETS)).json(&list.to_string());
+    let lists = |sets| [super::nics().json(NONE), super::machines().json(NONE), sets].into_iter();
+    let tape = azure(lists(sets.clone()).chain(uniform_takes())).await;
+    let answer = tape.resolve(&super::query("")).await.unwrap();
+    assert_eq!(shown(&answer), ["10.2.0.1"]);
+    assert!(answer.is_complete());
+    tape.finish();
+
+    let tape = azure(lists(denied(sets))).await;
+    let answer = tape.resolve(&super::query("")).await.unwrap();
+    let reason = answer.why_empty(&tape.notes).unwrap();
+    assert!(
+        reason.contains("without its scale sets (not permitted)"),
+        "{reason}"
+    );
+}
+
+#[tokio::test]
 async fn public_addresses_of_a_uniform_set_are_in_its_own_list() {
     let public =
         r#"{"value":[{"properties":{"ipAddress":"198.51.100.1","ipConfiguration":{"id":"/C1"}}}]}"#;

@@ -73,13 +73,16 @@ async fn tls_and_certificates_come_from_consuls_variables_too() {
 }
 
 #[tokio::test]
-async fn a_socket_of_the_environment_is_refused_and_named() {
-    let tape = Tape::play([])
+async fn socket_in_the_environment_is_used() {
+    let network = crate::machine::tests::Network::default();
+    let variables = [("CONSUL_HTTP_ADDR", "unix:///agent.sock")];
+    let error = network
+        .resolve("provider=consul service=a", &variables)
         .await
-        .with_variables(&[("CONSUL_HTTP_ADDR", "unix:///run/consul.sock")]);
-    let error = ask(&tape, "").await.unwrap_err();
+        .unwrap_err();
+    // The in-memory network has no sockets, and says so.
     assert!(
-        error.to_string().contains("Unix sockets are not supported"),
+        crate::error::causes(&error).contains("a Unix socket"),
         "{error}"
     );
 }
@@ -104,7 +107,7 @@ fn what_cannot_be_right_is_refused_when_the_query_is_parsed() {
         "source=peers node_meta=a:b",
         "node_meta=a",
         "server=\"a b\"",
-        "server=unix:///run/x",
+        "server=unix://",
         "server=http://h/?q",
         "server=http://u:p@h",
         "allow_stale=yes",

@@ -87,7 +87,7 @@ async fn a_pattern_that_matches_no_zone_is_told_the_nearest_ones() {
     let tape = machine([zones(&FOUR)]).await;
     let query = format!("{QUERY} zone_pattern=eu-west-*");
     let error = tape.resolve(&query).await.unwrap_err();
-    assert_eq!(error.kind(), Kind::Query);
+    assert_eq!(error.kind(), Kind::Absent);
     let told = error.to_string();
     let is_named = told.contains("`zone_pattern` matches none of the 4 zones");
     assert!(is_named && told.contains("us-east1-b"), "{told}");

@@ -1,0 +1,25 @@
+//! Runs the requests that some APIs need for each machine of a list.
+
+use futures_util::{StreamExt as _, stream};
+
+use crate::{Instance, ResolveError, Seen};
+
+/// Maximum number of concurrent requests. The servers of a typical cluster fit in one batch, and the
+/// lowest rate limit among these APIs is 20 requests a second.
+const CONCURRENCY: usize = 8;
+
+/// Awaits each machine's details, and adds the machines to `seen`. Each request returns the
+/// machine's id and the outcome. Any failure is a gap named `<noun> <id>`: a machine can be deleted
+/// after it was listed, and that says nothing about the others.
+pub(crate) async fn add_details<F>(seen: &mut Seen, noun: &str, requests: Vec<F>)
+where
+    F: Future<Output = (String, Result<Instance, ResolveError>)>,
+{
+    let mut requests = stream::iter(requests).buffer_unordered(CONCURRENCY);
+    while let Some((id, instance)) = requests.next().await {
+        match instance {
+            Ok(instance) => seen.add(instance),
+            Err(error) => seen.gap(format!("{noun} {id}"), error),
+        }
+    }
+}
