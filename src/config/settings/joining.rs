@@ -21,6 +21,7 @@ settings! {
     "retry_join" => retry_join = sources, flag("retry-join");
 
     /// Maximum delay between join attempts for each retry_join entry. Early retries come sooner.
+    /// At the default, an agent without a cluster reads names and files at least every 5s.
     "retry_interval" => retry_interval = retry_interval, flag("retry-interval"), default("30s");
 
     /// Number of join attempts after which an agent that has never joined exits with an error. 0
@@ -84,7 +85,13 @@ fn sources(it: &mut Reader<'_>) -> Option<Texts> {
         for source in given {
             let checked = match JoinSource::parse(source) {
                 Ok(JoinSource::Query(query)) => (it.check_query)(query),
-                Ok(JoinSource::Address(_)) => Ok(()),
+                Ok(address @ JoinSource::Address(_)) => {
+                    if let Some(flaw) = address.flaw() {
+                        it.report
+                            .warn(format!("the join address \"{source}\" {flaw}"));
+                    }
+                    Ok(())
+                }
                 Err(error) => Err(error.why.to_owned()),
             };
             sources.extend(it.accept(value, checked.map(|()| source.to_owned())));

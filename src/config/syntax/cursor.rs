@@ -90,3 +90,15 @@ pub(super) fn fail_at<T>(pos: Position, why: impl Into<String>) -> Result<T, Syn
     let why = why.into();
     Err(SyntaxError { pos, why })
 }
+
+/// Explains a word without quotes. Templates in Python write `True`, `False` and `None`.
+pub(super) fn bare_word(word: &str) -> &'static str {
+    match word.to_ascii_lowercase().as_str() {
+        "true" => "a boolean is written in lower case: true",
+        "false" => "a boolean is written in lower case: false",
+        "none" | "null" | "nil" => {
+            "this is not a value; leave the key out, or put a string in quotes"
+        }
+        _ => "a string needs quotes",
+    }
+}

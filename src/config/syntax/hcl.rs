@@ -5,7 +5,7 @@
 //! newlines between entries are optional, and keys may be quoted. As the only extension, an
 //! unquoted key may contain dots: `a.b = 1` means `a { b = 1 }`.
 
-use super::cursor::{Cursor, fail_at};
+use super::cursor::{Cursor, bare_word, fail_at};
 use super::{Entry, Position, SyntaxError, Tree, check_depth, number, quoted};
 
 /// Parses a document.
@@ -111,7 +111,7 @@ impl Parser<'_> {
             Some(c) if is_key_start(c) => match self.cursor.take_while(is_key_part) {
                 "true" => Ok(Tree::Bool(true)),
                 "false" => Ok(Tree::Bool(false)),
-                _ => fail_at(pos, "a string needs quotes"),
+                word => fail_at(pos, bare_word(word)),
             },
             _ => self.cursor.unexpected("a value"),
         }

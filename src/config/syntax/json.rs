@@ -4,7 +4,7 @@
 //! `serde_json` is not used here, because it does not report the line number of each value. Error
 //! messages need those numbers. Tests check that this parser agrees with `serde_json`.
 
-use super::cursor::{Cursor, fail_at};
+use super::cursor::{Cursor, bare_word, fail_at};
 use super::{Entry, Format, Position, SyntaxError, Tree, check_depth, number, quoted};
 
 /// Parses a JSON document. A file that is read as HCL may be written in JSON too. In that case
@@ -135,7 +135,7 @@ fn value(cursor: &mut Cursor<'_>, depth: usize, format: Format) -> Result<Tree, 
             "true" => Ok(Tree::Bool(true)),
             "false" => Ok(Tree::Bool(false)),
             "null" => Ok(Tree::Null),
-            _ => fail_at(pos, "a string needs quotes"),
+            word => fail_at(pos, bare_word(word)),
         },
         _ => cursor.unexpected("a value"),
     }

@@ -133,6 +133,7 @@ fn a_mistake_in_hcl_is_told_with_its_line_and_column() {
     let rows = [
         ("a = ", "1:5 expected a value, found the end of the file"),
         ("a = b", "1:5 a string needs quotes"),
+        ("a = True", "1:5 a boolean is written in lower case: true"),
         ("a = 08", "1:5 this is not a number; a string needs quotes"),
         ("a = 5-3", "1:5 this is not a number; a string needs quotes"),
         (
@@ -208,6 +209,10 @@ fn json_is_read_strictly() {
             ("{\"a\" 1}", "1:6 expected `:`, found '1'"),
             ("{a: 1}", "1:2 expected a key in quotes, found 'a'"),
             ("{\"a\": x}", "1:7 a string needs quotes"),
+            (
+                "{\"a\": False}",
+                "1:7 a boolean is written in lower case: false",
+            ),
             ("{\"a\": 01}", "1:7 this is not a number"),
             (
                 "{\n\"a\": 1\n\"b\": 2}",

@@ -7,6 +7,31 @@ use crate::config::{Kind, SETTINGS, settings};
 const DATA: &str = "--data-dir=/data";
 
 #[test]
+fn impossible_join_address_is_a_warning_and_a_rendered_list_an_error() {
+    let warnings = |entry: &str| {
+        load(&[DATA, &format!("--retry-join={entry}")])
+            .unwrap()
+            .warnings
+            .concat()
+    };
+    for (entry, wanted) in [
+        ("192.168.1.300", "is not an IP address"),
+        ("10.0.1:8301", "is not an IP address"),
+        ("8301", "write host:port"),
+        ("0.0.0.0", "not the address of a host"),
+        ("consul..example.org", "empty part"),
+        ("None", "unset"),
+    ] {
+        assert!(warnings(entry).contains(wanted), "{entry}");
+    }
+    assert!(!warnings("1.example.org.").contains("join address"));
+    for list in ["['server-1']", "[u'a', u'b']", "['provider=dns name=a']"] {
+        let told = mistakes(&[DATA, &format!("--retry-join={list}")]).concat();
+        assert!(told.contains("a whole list in one string"), "{told}");
+    }
+}
+
+#[test]
 fn every_mistake_is_told_at_once_with_its_place() {
     let files = Files::new(&[
         (
