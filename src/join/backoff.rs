@@ -18,6 +18,10 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 /// and 2 s to bootstrap.
 const FAST_RETRY_DELAY: Duration = Duration::from_secs(3);
 
+/// Maximum delay before an agent without a cluster reads names and files again. It leaves a second
+/// for the lookup, so that a corrected name is noticed within 5 s.
+pub(super) const POLL_DELAY: Duration = Duration::from_secs(4);
+
 /// Maximum number of fast retries per `retry_join` entry.
 ///
 /// Until the cluster is bootstrapped, a server repeats its address lookups every few seconds

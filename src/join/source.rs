@@ -110,6 +110,8 @@ pub struct Source {
     /// A bootstrapping server begins with fast retries, and those do not increase the backoff. This
     /// field holds the attempt number of the last fast retry in the current round of lookups, or 0.
     last_fast_retry: u32,
+    /// Whether the backoff is capped at a few seconds. See `Engine::polling`.
+    pub(super) polls: bool,
     /// The number of periodic address lookups still to skip, because the last result is within its
     /// TTL.
     fresh: u32,
@@ -127,6 +129,7 @@ impl Source {
             listing: Listing::new(),
             fast_retries_left,
             last_fast_retry: 0,
+            polls: false,
             fresh: 0,
             token: Token {
                 source: Some(id),
@@ -190,9 +193,10 @@ impl Source {
         has_one
     }
 
-    /// Disables the fast retries that speed up a bootstrap. Called once a leader is known.
+    /// Disables the fast retries and the polling of a new agent. Called once a leader is known.
     pub(super) const fn stop_fast_retries(&mut self) {
         self.fast_retries_left = 0;
+        self.polls = false;
     }
 
     /// Returns which step of the exponential backoff applies to `attempt`. A server uses fast

@@ -121,7 +121,7 @@ reasons! {
         "See the error of the source for the part that could not be read.";
     OnlySelf, Finding, "only-self",
         "only this agent itself was found",
-        "Start the other agents, or add their addresses to `retry_join`.";
+        "Start the other agents. If they are running, make `retry_join` list them: add their addresses, or tag them and add `tag_key` and `tag_value` to `provider=auto`.";
     Misconfigured, Finding, "source-misconfigured",
         "the source is misconfigured",
         "Correct the named `retry_join` entry and restart the agent.";
@@ -206,7 +206,7 @@ reasons! {
          port 8300.";
     NoServers, Serving, "no-servers",
         "this client knows no server that is alive",
-        "Start a server, or make the sources list one.";
+        "Start a server. If servers are running, make `retry_join` list them: add their addresses, or tag them and add `tag_key` and `tag_value` to `provider=auto`.";
     ServersSilent, Serving, "servers-silent",
         "servers are alive in gossip, but none answers this client on its server port",
         "Open the servers' port 8300 for this client.";

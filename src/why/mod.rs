@@ -47,6 +47,7 @@ mod words;
 
 pub use decide::decide;
 pub use report::{Details, Report};
+pub(crate) use words::with_auto_query;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

@@ -62,6 +62,29 @@ pub(super) fn with_note(mut said: Said, note: &str) -> Said {
     said
 }
 
+/// If servers are missing, appends what the `provider=auto` entry `source` searched. The servers may
+/// all be running, but outside of what `query` covers.
+pub(crate) fn with_auto_query(mut said: Said, [source, query]: [&str; 2]) -> Said {
+    let lacks_servers = matches!(
+        said.reason,
+        Reason::DiscoveryEmpty | Reason::OnlySelf | Reason::NoServers | Reason::WaitingForServers
+    );
+    // A client repeats a server's message, which may have the note already.
+    if !lacks_servers || said.line.contains(query) {
+        return said;
+    }
+    let note = if source.contains("tag_key=") {
+        format!("`{query}`; for servers elsewhere, add such an entry for their place")
+    } else {
+        format!(
+            "this machine's own group (`{query}`); if servers are in other groups, tag them and \
+             use `provider=auto tag_key=role tag_value=server`"
+        )
+    };
+    said.line = format!("{}; `provider=auto` searched only {note}", said.line);
+    said
+}
+
 /// Builds the readiness message of an agent that is leaving the cluster. `stages` lists the steps
 /// completed so far.
 pub(super) fn leaving(stages: &[String]) -> Said {

@@ -59,6 +59,22 @@ impl Http for Cloud {
     }
 }
 
+/// Starts server `n` of three.
+async fn server(world: &World, n: u8, join: &str, io: Io) -> Agent {
+    let mut flags = world.flags(n);
+    flags.extend([
+        "-server".into(),
+        "-bootstrap-expect=3".into(),
+        format!("-retry-join={join}"),
+    ]);
+    let matches =
+        config::command().try_get_matches_from(flags.iter().map(|flag| format!("-{flag}")));
+    let config = config::load(&matches.unwrap(), |_| Ok(())).unwrap().config;
+    Box::pin(Agent::start_on(Arc::new(Real), io, config))
+        .await
+        .unwrap()
+}
+
 /// Starts server `n` on `machine(n)` for three servers, and waits for them to form a cluster.
 async fn forms(join: &str, machine: impl Fn(&World, u8) -> Io) {
     let world = World::new();
@@ -71,20 +87,7 @@ async fn forms(join: &str, machine: impl Fn(&World, u8) -> Io) {
             answer.is_complete() && answer.contacts.len() == 3,
             "{answer:?}"
         );
-        let mut flags = world.flags(n);
-        flags.extend([
-            "-server".into(),
-            "-bootstrap-expect=3".into(),
-            format!("-retry-join={join}"),
-        ]);
-        let matches =
-            config::command().try_get_matches_from(flags.iter().map(|flag| format!("-{flag}")));
-        let config = config::load(&matches.unwrap(), |_| Ok(())).unwrap().config;
-        agents.push(
-            Box::pin(Agent::start_on(Arc::new(Real), io, config))
-                .await
-                .unwrap(),
-        );
+        agents.push(server(&world, n, join, io).await);
     }
     eventually("all three have the same leader", || async {
         let first = agents[0].leader().await?;
@@ -278,4 +281,25 @@ async fn labelled_servers_of_hetzner_form_a_cluster() {
         },
     )
     .await;
+}
+
+#[tokio::test]
+async fn lone_server_names_the_group_that_auto_searched() {
+    let world = World::new();
+    let hosts = format!("{} s-0.s.ns.svc.cluster.local s-0\n", world.addr(1));
+    let own: IpAddr = world.addr(1).into();
+    let variables = [("KUBERNETES_SERVICE_HOST", "unused"), ("HOSTNAME", "s-0")];
+    let dns = FakeDns::default().with("s.ns.svc.cluster.local.", [own]);
+    let io = Io::new(Environment::fixed(variables), dns)
+        .with_files(FakeFiles::default().with("/etc/hosts", hosts.as_str()));
+    let agent = server(&world, 1, "provider=auto", io).await;
+    let line = eventually("the agent names its search", || async {
+        Some(agent.node().why().said.line).filter(|line| line.contains("searched only"))
+    })
+    .await;
+    assert!(
+        line.contains("name=s.ns.svc.cluster.local.") && line.contains("tag_key=role"),
+        "{line}"
+    );
+    agent.stop().await;
 }

@@ -46,6 +46,7 @@ use lookup::{HostList, Lookup};
 
 use files::Files;
 pub(crate) use log::failures;
+pub(crate) use lookup::announce::Announcement;
 use memory::StoredAddresses;
 pub(crate) use sources::{Entry, Sources};
 pub(crate) use status::SourceStatus;
@@ -83,6 +84,8 @@ struct Detail {
     refused: Option<Vec<Refused>>,
     /// A successful lookup, summarised for the status report.
     listing: Option<Listing>,
+    /// The query that `provider=auto` ran.
+    auto_query: Option<String>,
     /// The hosts and ports that the source listed, before names were resolved.
     hosts: Option<HostList>,
     /// Addresses that accepted no connection.
@@ -141,8 +144,9 @@ impl JoinDriver {
             inputs.raft.is_some(),
             has_no_cluster,
         );
+        let is_default = inputs.settings.borrow().retry_interval == Policy::default().interval;
         Self {
-            engine: Engine::new(policy, sources.manners()),
+            engine: Engine::new(policy, sources.manners()).polling(has_no_cluster && is_default),
             memory: StoredAddresses::default(),
             files: Files::new(&inputs.lookup, sources.of_files()),
             settings: inputs.settings,

@@ -85,6 +85,14 @@ impl Sources {
         })
     }
 
+    /// The configured `provider=...` strings.
+    pub(crate) fn queries(&self) -> impl Iterator<Item = &Query> {
+        self.entries.iter().filter_map(|entry| match entry {
+            Entry::Retry(Source::Query(query)) => Some(&**query),
+            Entry::Retry(Source::Address(_)) | Entry::Remembered(_) => None,
+        })
+    }
+
     /// The configured sources that read local files.
     pub(super) fn of_files(&self) -> impl Iterator<Item = (SourceId, Query)> {
         let numbered = (0..=u16::MAX).map(SourceId).zip(&self.entries);

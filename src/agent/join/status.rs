@@ -24,6 +24,7 @@ pub(crate) struct SourceStatus {
     failed_at: Option<Instant>,
     next_at: Option<Instant>,
     listing: Option<(Listing, Instant)>,
+    auto_query: Option<String>,
 }
 
 impl SourceStatus {
@@ -45,6 +46,7 @@ impl SourceStatus {
             failed_at: None,
             next_at: None,
             listing: None,
+            auto_query: None,
         }
     }
 
@@ -55,6 +57,11 @@ impl SourceStatus {
             ago: at.elapsed(),
             ..listing
         })
+    }
+
+    /// For `provider=auto`, the source as configured and the query that it ran last.
+    pub(crate) fn auto_query(&self) -> Option<[&str; 2]> {
+        Some([&self.source.name, self.auto_query.as_ref()?])
     }
 
     /// The state of the source now.
@@ -78,6 +85,7 @@ struct History {
     silent: Vec<SocketAddr>,
     /// The last successful lookup and when it finished.
     listing: Option<(Listing, Instant)>,
+    auto_query: Option<String>,
     busy_at: Option<Instant>,
     failed_at: Option<Instant>,
     next_at: Option<Instant>,
@@ -99,6 +107,7 @@ impl StatusTracker {
         }
         if let Some(listing) = detail.listing {
             history.listing = Some((listing, Instant::now()));
+            history.auto_query = detail.auto_query;
         }
         if let Some(silent) = detail.silent {
             history.silent = silent;
@@ -156,6 +165,7 @@ impl StatusTracker {
                     next_in: None,
                 },
                 listing: history.listing.clone(),
+                auto_query: history.auto_query.clone(),
                 busy_at: history.busy_at.filter(|_| doing.is_busy()),
                 failed_at: failure.and(history.failed_at),
                 next_at: history.next_at.filter(|_| doing == Doing::Waiting),

@@ -60,6 +60,7 @@ pub(super) async fn resolve(
                 listing: Some(listing(&listed)),
                 error: listed.why_empty.filter(|_| listed.addresses.is_empty()),
                 hosts: Some(listed.hosts),
+                auto_query: listed.auto_query,
                 ..Detail::default()
             };
             (Ok(found), detail)

@@ -168,6 +168,10 @@ pub(super) fn join(
     evidence: watch::Sender<Evidence>,
     source_statuses: watch::Sender<Vec<SourceStatus>>,
 ) {
+    let own = parts.gossip.own();
+    if let Some(mdns) = join::Announcement::new(sources.queries(), own.node_id, own.gossip_addr) {
+        tasks.spawn("mdns", mdns.run());
+    }
     let inputs = join::Inputs {
         settings: parts.settings.watch(),
         server_status: parts.peers.reason(),

@@ -22,7 +22,7 @@ use crate::agent::join::SourceStatus;
 use crate::agent::peers::ServerReason;
 use crate::raft::view::RaftView;
 use crate::types::{Reason, Stage};
-use crate::why::{Listing, Report, Said, Source, decide};
+use crate::why::{Listing, Report, Said, Source, decide, with_auto_query};
 use facts::Gatherer;
 
 use crate::host::lock;
@@ -148,6 +148,14 @@ impl Why {
         }
     }
 
+    fn with_auto_queries(&self, said: Said) -> Said {
+        let statuses = self.source_statuses.borrow();
+        statuses
+            .iter()
+            .filter_map(SourceStatus::auto_query)
+            .fold(said, with_auto_query)
+    }
+
     fn sources(&self) -> Vec<Source> {
         let statuses = self.source_statuses.borrow();
         statuses.iter().map(SourceStatus::now).collect()
@@ -207,7 +215,7 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
     let mut events = Events::new(&inputs);
     loop {
         let facts = gatherer.facts(&inputs);
-        let said = decide(&facts);
+        let said = inputs.why.with_auto_queries(decide(&facts));
         let pause = if said.reason == Reason::Ready {
             POLL_INTERVAL_READY
         } else {

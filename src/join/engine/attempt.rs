@@ -183,10 +183,13 @@ impl Engine {
         // A bootstrapping server normally retries with shortened delays. Avoid that while
         // `retry_max` applies, because the server would use up its attempts too soon.
         let is_limited = self.policy.retry_max.is_some() && !self.was_joined;
-        let policy = self.policy.clone();
+        let mut policy = self.policy.clone();
         let Some(source) = self.source_mut(id) else {
             return;
         };
+        if source.polls && !is_limited {
+            policy.interval = policy.interval.min(backoff::POLL_DELAY);
+        }
         let is_soon = retry == Retry::Soon && (!is_limited || source.listing.has_own());
         let window = if is_soon && source.take_fast_retry(attempt) {
             backoff::fast_retry(&policy, attempt)

@@ -8,8 +8,8 @@ mod round;
 
 use super::evidence::Contacts;
 use super::{
-    Actions, Event, Evidence, Manner, Outcome, Policy, Reason, Source, SourceId, Token, Waker,
-    backoff,
+    Actions, Cost, Event, Evidence, Manner, Outcome, Policy, Reason, Source, SourceId, Token,
+    Waker, backoff,
 };
 
 /// The retry-join state machine. See the [module documentation](crate::join) for how to drive it.
@@ -77,6 +77,16 @@ impl Engine {
             },
             turn: 0,
         }
+    }
+
+    /// Sets whether sources that need no API call are read every few seconds until a leader is first
+    /// known. It has no effect while `retry_max` counts attempts, which would be used up too soon.
+    #[must_use]
+    pub(crate) fn polling(mut self, polls: bool) -> Self {
+        for source in &mut self.sources {
+            source.polls = polls && source.cost == Cost::Light;
+        }
+        self
     }
 
     /// Handles an event and returns the actions to perform.

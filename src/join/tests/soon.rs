@@ -39,7 +39,11 @@ fn events(end: End, number: u64) -> Vec<Event> {
 
 /// The longest pauses, in milliseconds, after attempts of one source with these outcomes.
 fn pauses(policy: Policy, ends: impl IntoIterator<Item = End>) -> Vec<u128> {
-    let mut engine = after(Engine::new(policy, [Kind::Retry]), [Event::Started]);
+    pauses_of(Engine::new(policy, [Kind::Retry]), ends)
+}
+
+fn pauses_of(engine: Engine, ends: impl IntoIterator<Item = End>) -> Vec<u128> {
+    let mut engine = after(engine, [Event::Started]);
     let mut pauses = Vec::new();
     for (number, end) in (1..).zip(ends) {
         let (slept, done) = last(engine, events(end, number));
@@ -148,4 +152,24 @@ fn attempts_that_are_counted_are_not_spent_in_haste() {
     assert_eq!(limited(End::Empty), 30_000, "counted");
     assert_eq!(limited(End::OnlySelf), 3_000, "never used up");
     assert_eq!(limited(End::Joined), 3_000, "no more counted");
+}
+
+#[test]
+fn agent_without_cluster_polls_cheap_sources_only() {
+    use crate::join::{Cost, Manner};
+    let longest = |cost, retry_max, end| {
+        let policy = Policy::configured(Duration::from_secs(30), NonZeroU32::new(retry_max));
+        let manner = Manner {
+            kind: Kind::Retry,
+            cost,
+        };
+        pauses_of(Engine::new(policy, [manner]).polling(true), [end; 10])
+            .into_iter()
+            .max()
+    };
+    for end in [End::Absent, End::Failed, End::Empty, End::Unreachable] {
+        assert_eq!(longest(Cost::Light, 0, end), Some(4_000), "{end:?}");
+        assert_eq!(longest(Cost::Call, 0, end), Some(30_000), "{end:?}");
+        assert_eq!(longest(Cost::Light, 9, end), Some(30_000), "{end:?}");
+    }
 }

@@ -1,6 +1,7 @@
 //! Resolves the entries of `retry_join` to addresses. An entry is a provider string, a DNS name or
 //! a plain address.
 
+pub(super) mod announce;
 mod rate_limit;
 
 use std::collections::BTreeSet;
@@ -69,6 +70,8 @@ pub(crate) struct Listed {
     pub(crate) hosts: HostList,
     /// The explanation for an empty result.
     pub(crate) why_empty: Option<String>,
+    /// The query that `provider=auto` ran, without secrets.
+    pub(crate) auto_query: Option<String>,
 }
 
 /// A failed lookup.
@@ -260,6 +263,10 @@ impl Lookup {
             fresh_for,
             hosts,
             why_empty,
+            auto_query: notes
+                .steps()
+                .iter()
+                .find_map(|step| Some(step.strip_prefix("asks ")?.to_owned())),
         }
     }
 }
