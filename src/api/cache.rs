@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::sharing::SlotKey;
 use super::upstream::Upstream;
 use super::{NodeError, Options, Reading};
 use crate::host::lock;
@@ -31,7 +32,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Cached results, keyed by caller and read.
 #[derive(Debug, Default)]
 pub(super) struct Cache {
-    entries: Mutex<HashMap<Arc<[u8]>, Entry>>,
+    entries: Mutex<HashMap<SlotKey, Entry>>,
 }
 
 #[derive(Debug)]
@@ -97,7 +98,7 @@ impl Cache {
 
     fn insert(
         self: &Arc<Self>,
-        key: Arc<[u8]>,
+        key: SlotKey,
         upstream: &Upstream,
         reading: Reading,
     ) -> watch::Receiver<Latest> {

@@ -31,6 +31,6 @@ pub(crate) use selected::Selected;
 #[cfg(test)]
 pub(crate) use selection::Data;
 pub(crate) use selection::{Criteria, Selection, Usage};
-pub(crate) use sharing::{Slot, Slots};
+pub(crate) use sharing::{Slot, Slots, Versioned};
 pub(crate) use source::{Outcome, Reading, Select, Source, select_by_queries};
 pub(crate) use workers::{INLINE_BYTES_MAX, OVERLOADED, ROW_BYTES, Workers, overloaded};

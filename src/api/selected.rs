@@ -1,7 +1,7 @@
 //! The result of a read, shared by all callers together with its encodings.
 
 use std::any::TypeId;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,13 +19,16 @@ const LARGE_LIFETIME: Duration = Duration::from_secs(2);
 /// Names an encoding: the type of the function that makes it, and a variant such as `?pretty`.
 type Encoding = (TypeId, bool);
 
+/// An encoding that the first caller makes and the others wait for.
+type Cell = Arc<OnceCell<Bytes>>;
+
 /// The result of a [`Selection`](super::Selection).
 #[derive(Debug)]
 pub(crate) struct Selected {
     pub(super) data: Data,
     /// The size of `data` on the wire.
     size: usize,
-    encodings: Mutex<Vec<(Encoding, Arc<OnceCell<Bytes>>)>>,
+    encodings: Mutex<Vec<(Encoding, Cell)>>,
 }
 
 impl Selected {
@@ -86,15 +89,11 @@ impl Selected {
         }
         let name = (TypeId::of::<F>(), variant);
         let make = || {
-            let (own, weak) = (Arc::clone(self), Arc::downgrade(self));
+            let own = Arc::clone(self);
             Box::pin(async move {
                 let bytes = workers.encode(own.size, move || encode(&own.data)).await?;
                 if self.size > INLINE_BYTES_MAX {
-                    tokio::spawn(async move {
-                        tokio::time::sleep(LARGE_LIFETIME).await;
-                        let Some(own) = weak.upgrade() else { return };
-                        lock(&own.encodings).retain(|(own, _)| *own != name);
-                    });
+                    tokio::spawn(expire(Arc::downgrade(self), name));
                 }
                 Ok(bytes)
             })
@@ -102,7 +101,7 @@ impl Selected {
         self.cell(name).get_or_try_init(make).await.cloned()
     }
 
-    fn cell(&self, name: Encoding) -> Arc<OnceCell<Bytes>> {
+    fn cell(&self, name: Encoding) -> Cell {
         let mut encodings = lock(&self.encodings);
         if let Some((_, cell)) = encodings.iter().find(|(own, _)| *own == name) {
             return Arc::clone(cell);
@@ -110,5 +109,12 @@ impl Selected {
         let cell = Arc::default();
         encodings.push((name, Arc::clone(&cell)));
         cell
+    }
+}
+
+async fn expire(selected: Weak<Selected>, name: Encoding) {
+    tokio::time::sleep(LARGE_LIFETIME).await;
+    if let Some(selected) = selected.upgrade() {
+        lock(&selected.encodings).retain(|(own, _)| *own != name);
     }
 }

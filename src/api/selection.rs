@@ -56,6 +56,7 @@ pub(crate) struct Criteria {
 
 /// The result for each [`Subject`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "it is always inside an `Arc`")]
 pub(crate) enum Data {
     Answer(Answer),
     ServiceTags(BTreeMap<String, Vec<String>>),
@@ -141,12 +142,14 @@ impl Selection {
         )
     }
 
+    /// Whether this reads one key.
+    pub(crate) const fn is_key(&self) -> bool {
+        matches!(self.subject, Subject::Query(Query::Key { .. }))
+    }
+
     /// Whether computing the result again costs less than finding callers to share it with.
     pub(crate) const fn is_single(&self) -> bool {
-        matches!(
-            self.subject,
-            Subject::Query(Query::Key { .. } | Query::Txn(_))
-        )
+        self.is_key() || matches!(self.subject, Subject::Query(Query::Txn(_)))
     }
 
     /// Whether this is the plain lookup of one service, which DNS repeats all the time.
@@ -169,7 +172,7 @@ impl Selection {
         if self.needs_nodes() || self.criteria.near.is_some() {
             rows += state.rows_read(&Query::Nodes, limit);
         }
-        rows.saturating_mul(filter::cost_factor(&self.criteria.filter))
+        filter::cost(&self.criteria.filter, rows)
     }
 
     /// Computes the result.

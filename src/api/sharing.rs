@@ -17,7 +17,16 @@ use crate::host::lock;
 /// leader would double the wait of the next one.
 const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 
-type SlotMap = Mutex<HashMap<Arc<[u8]>, Weak<Slot>>>;
+/// Identifies equal reads.
+pub(super) type SlotKey = Arc<[u8]>;
+
+/// A result after its index.
+pub(crate) type Versioned = (u64, Arc<Selected>);
+
+/// The index that a blocking read waits at, or `None` for a batch.
+type Joinable = (Option<u64>, Weak<Flight>);
+
+type SlotMap = Mutex<HashMap<SlotKey, Weak<Slot>>>;
 
 /// One [`Slot`] for each distinct read that is in progress.
 #[derive(Debug, Clone, Default)]
@@ -47,12 +56,11 @@ impl Slots {
 /// What equal reads share.
 #[derive(Debug)]
 pub(crate) struct Slot {
-    key: Arc<[u8]>,
+    key: SlotKey,
     slots: Slots,
-    latest: Mutex<Option<(u64, Arc<Selected>)>>,
-    /// The reads that callers may still join: blocking ones by their index, and under `None` the
-    /// batch that has not begun yet.
-    flights: Mutex<Vec<(Option<u64>, Weak<Flight>)>>,
+    latest: Mutex<Option<Versioned>>,
+    /// The reads that callers may still join: blocking ones, and the batch that has not begun yet.
+    flights: Mutex<Vec<Joinable>>,
     /// Held by the batch that runs.
     turn: tokio::sync::Mutex<()>,
 }
@@ -71,12 +79,12 @@ impl Drop for Slot {
 
 impl Slot {
     /// Identifies the read.
-    pub(super) const fn key(&self) -> &Arc<[u8]> {
+    pub(super) const fn key(&self) -> &SlotKey {
         &self.key
     }
 
     /// The newest result, with its index.
-    pub(crate) fn latest(&self) -> Option<(u64, Arc<Selected>)> {
+    pub(crate) fn latest(&self) -> Option<Versioned> {
         lock(&self.latest).clone()
     }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::node::{Found, Node, Read};
 use super::selection::Inputs;
-use super::{Caller, Consistency, NodeError, Selected, Selection, Workers};
+use super::{Caller, Consistency, NodeError, ROW_BYTES, Selected, Selection, Workers, filter};
 use crate::state::{Answer, Query};
 use crate::types::encoded_len;
 
@@ -129,8 +129,8 @@ pub(crate) async fn select_by_queries<F: Future<Output = Result<Found, NodeError
     {
         inputs.coordinates = all;
     }
-    let factor = super::filter::cost_factor(&selection.criteria.filter);
-    let bytes = encoded_len(&inputs.answer).saturating_mul(factor);
+    let rows = encoded_len(&inputs.answer) / ROW_BYTES;
+    let bytes = filter::cost(&selection.criteria.filter, rows).saturating_mul(ROW_BYTES);
     reading.data = Some(workers.run(bytes, move || selection.narrow(inputs)).await?);
     Ok(reading)
 }

@@ -110,7 +110,7 @@ pub(super) async fn apply_filter<T: Send + 'static>(
     let Some(text) = request.params.non_empty("filter").map(str::to_owned) else {
         return Ok(items);
     };
-    let bytes = (items.len() + 1) * ROW_BYTES * filter::cost_factor(&text);
+    let bytes = filter::cost(&text, items.len()).saturating_mul(ROW_BYTES);
     let work = move || {
         filter::retain(&mut items, &text, fields)?;
         Ok(items)

@@ -1,14 +1,30 @@
 //! Connects the DNS server with the catalogue.
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 
 use tracing::info;
 
+use crate::agent::common::runtime;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::running::Parts;
 use crate::api::Reader;
-use crate::dns::{Backend, Ports};
+use crate::config::Config;
+use crate::dns::{Backend, DnsError, Ports};
+
+/// Binds the DNS ports. A socket belongs to the runtime that opens it, so this happens on the
+/// threads that will serve it.
+pub(crate) async fn open(config: &Config) -> Result<Ports, DnsError> {
+    let users = runtime::for_users();
+    let mut binding = pin!(Ports::bind(&config.dns, &config.datacenter));
+    poll_fn(|context| {
+        let _registers_there = users.enter();
+        binding.as_mut().poll(context)
+    })
+    .await
+}
 
 /// Answers DNS queries until the agent stops. Returns the first listening address.
 pub(crate) fn serve(
@@ -33,6 +49,8 @@ pub(crate) fn serve(
         let now = Arc::clone(&settings.borrow_and_update());
         Some(((now.dns.clone(), now.dns_cache), settings))
     });
+    let users = runtime::for_users();
+    let _spawns_there = users.enter();
     let stopping = tasks.stopping().cancelled_owned();
     tasks.spawn_to_end(
         "dns",

@@ -69,9 +69,7 @@ impl ServerPort {
                 if envelope.is_last_hop {
                     self.peers.table(|table, _| table.note_request());
                 }
-                // Thousands of these may wake at once, or their results may be large.
-                let is_heavy = request.is_poll()
-                    || matches!(request, Request::Read(_) | Request::Write(Command::Txn(_)));
+                let is_heavy = is_heavy(&request);
                 let router = Arc::clone(&self.router);
                 let served = reply(serve(router, user, envelope.is_last_hop, request));
                 if is_heavy {
@@ -146,6 +144,16 @@ async fn serve(
         }
     };
     Ok(local.for_wire(response).await)
+}
+
+/// Whether a request may take long, or wake together with thousands of others. The rest takes less
+/// time than handing it to another thread.
+const fn is_heavy(request: &Request) -> bool {
+    match request {
+        Request::Select(select) => select.min_index.is_some() || !select.selection.is_key(),
+        Request::Read(_) | Request::Write(Command::Txn(_)) => true,
+        _ => false,
+    }
 }
 
 /// Runs a request away from the threads of raft and gossip.

@@ -29,7 +29,6 @@ use crate::agent::why::Why;
 use crate::api::Reader;
 use crate::config::{AgentConfig, Config, Mode};
 use crate::datadir::{DataDir, Home};
-use crate::dns::Ports;
 use crate::gossip::Gossip;
 use crate::host::{Host, Storage, is_disk_full, why_not_bound};
 use crate::rpc::{Identity, Limits, Pool};
@@ -64,7 +63,7 @@ pub(crate) async fn start(
     let (sources, tls) = (Sources::parse(&config)?, Tls::load(&config.tls_of_rpc())?);
     let https = Tls::load(&config.tls_of_https())?;
     let api = http::open(&config, &https).await?;
-    let dns = Ports::bind(&config.dns, &config.datacenter).await?;
+    let dns = dns::open(&config).await?;
     check_addresses(&*host, &config)?;
     let base = open_base(host, &config, tls.clone()).await?;
     let server = match config.mode {

@@ -13,7 +13,8 @@ use tokio_util::sync::CancellationToken;
 use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Response};
 use crate::api::{
-    INLINE_BYTES_MAX, ROW_BYTES, Reading, Select, Selected, Selection, Slot, Slots, Workers,
+    INLINE_BYTES_MAX, ROW_BYTES, Reading, Select, Selected, Selection, Slot, Slots, Versioned,
+    Workers,
 };
 use crate::host::lock;
 use crate::http::{Consistency, Found, NodeError, Read};
@@ -33,8 +34,13 @@ const LOOKUP_BYTES_MAX: usize = 8 << 20;
 /// The response that ends a request early.
 pub(super) type Rejection = Box<Response>;
 
-/// A result and its index.
-type Versioned = (u64, Arc<Selected>);
+/// The slots of recently looked-up services. The same services are asked for again and again, and
+/// rarely change.
+#[derive(Debug, Default)]
+struct Lookups {
+    slots: Vec<Arc<Slot>>,
+    bytes: usize,
+}
 
 /// The reads of one server.
 #[derive(Debug)]
@@ -43,9 +49,7 @@ pub(super) struct Reads {
     workers: Workers,
     stopping: CancellationToken,
     slots: Slots,
-    /// Keeps the results for recently looked-up services, and counts their bytes. The same services
-    /// are asked for again and again, and rarely change.
-    lookups: Mutex<(Vec<Arc<Slot>>, usize)>,
+    lookups: Mutex<Lookups>,
 }
 
 impl Reads {
@@ -186,12 +190,12 @@ impl Reads {
         let (index, data) = self.shared(&slot, selection).await?;
         // Keep only services that exist. Otherwise, made-up names would displace them.
         if is_first_lookup && !data.is_empty() {
-            let (kept, bytes) = &mut *lock(&self.lookups);
-            if *bytes > LOOKUP_BYTES_MAX {
-                (*kept, *bytes) = Default::default();
+            let mut lookups = lock(&self.lookups);
+            if lookups.bytes > LOOKUP_BYTES_MAX {
+                *lookups = Lookups::default();
             }
-            *bytes += data.size() + ROW_BYTES;
-            kept.push(slot);
+            lookups.bytes += data.size() + ROW_BYTES;
+            lookups.slots.push(slot);
         }
         Ok((index, data))
     }

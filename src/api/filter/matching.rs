@@ -13,6 +13,9 @@ pub(crate) type Predicate<T> = Box<dyn Fn(&T) -> bool>;
 /// A predicate, or why the comparison does not suit the type.
 pub(crate) type Compiled<T> = Result<Predicate<T>, FilterError>;
 
+/// Decides whether a collection has an item or a key.
+type Contains<T> = fn(&T, &str) -> bool;
+
 /// A comparison such as `Service.Meta.env == prod`.
 #[derive(Debug)]
 pub(crate) struct Condition {
@@ -83,7 +86,7 @@ impl Condition {
         self,
         kind: &'static str,
         is_empty: fn(&T) -> bool,
-        contains: Option<fn(&T, &str) -> bool>,
+        contains: Option<Contains<T>>,
     ) -> Compiled<T> {
         let (error, is_negated) = (self.error(kind), self.is_negated);
         match (self.name().is_some(), self.test, contains) {
@@ -174,11 +177,7 @@ pub(crate) fn map<V: Borrow<T> + 'static, T: ?Sized + 'static>(
     value: fn(Condition) -> Compiled<T>,
 ) -> Compiled<BTreeMap<String, V>> {
     let Some(key) = it.name().map(str::to_owned) else {
-        return it.collection(
-            "a map",
-            BTreeMap::is_empty,
-            Some(|own, key| own.contains_key(key)),
-        );
+        return it.collection("a map", BTreeMap::is_empty, Some(BTreeMap::contains_key));
     };
     let (without_key, matches) = (it.result_without_key(), value(it.step())?);
     Ok(Box::new(move |own| {

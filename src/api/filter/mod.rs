@@ -137,10 +137,11 @@ pub(crate) fn retain<T: 'static>(
     }
 }
 
-/// Estimates how many times more a row costs when this expression is applied to it.
-pub(crate) fn cost_factor(text: &str) -> usize {
-    // A regular expression can take a millisecond for a single item.
-    1 + text.len() / 256 + 16 * text.matches("matches").count()
+/// Estimates the work of filtering this many rows, as a number of plain rows.
+pub(crate) fn cost(text: &str, rows: usize) -> usize {
+    // A regular expression can take milliseconds for a single item, so it is never small work.
+    let patterns = 16 * text.matches("matches").count();
+    (rows + patterns).saturating_mul(1 + text.len() / 256 + patterns)
 }
 
 impl Expression {

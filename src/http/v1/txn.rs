@@ -249,7 +249,7 @@ fn unknown_verb(verb: &str) -> Refusal {
 #[serde(rename_all = "PascalCase")]
 struct DoneJson<'a> {
     results: Option<Each<'a, TxnResult, ResultJson>>,
-    errors: Option<Each<'a, (u64, String), Value>>,
+    errors: Option<Vec<Value>>,
 }
 
 #[derive(Serialize)]
@@ -272,6 +272,6 @@ fn encode(done: &TxnDone, json: Style) -> Encoded {
     let is_done = done.errors.is_empty();
     json.value(&DoneJson {
         results: is_done.then_some(Each(&done.results, result)),
-        errors: (!is_done).then_some(Each(&done.errors, error)),
+        errors: (!is_done).then(|| done.errors.iter().map(error).collect()),
     })
 }
