@@ -6,6 +6,7 @@ mod cuts;
 mod half;
 mod leaderless;
 mod removed;
+mod staleness;
 mod watch;
 
 use std::time::{Duration, Instant};
