@@ -194,6 +194,18 @@ impl Selection {
             Subject::Registrations(name) => {
                 Answer::Instances(state.instances_without_checks(Some(name)))
             }
+            // Filter during the scan, so that the whole table is never copied.
+            Subject::Query(Query::Checks(ChecksOf::State(
+                status @ (None | Some(Health::Passing)),
+            ))) if !self.criteria.filter.is_empty() => {
+                let text = &self.criteria.filter;
+                let needs_services = text.contains("ServiceName") || text.contains("ServiceTags");
+                Answer::Checks(filter::apply(text, fields::check, |matches| {
+                    let has_status =
+                        |it: &CheckEntry| status.is_none_or(|own| own == it.check.status);
+                    state.checks_where(needs_services, |it| has_status(it) && matches(it))
+                })?)
+            }
             Subject::Query(query) => state.answer(query),
             Subject::NodeServices(_) => state.answer(&self.query()),
         };

@@ -60,6 +60,12 @@ async fn older_servers_give_the_same_results_through_plain_queries() {
         query::owners([10, 0, 0, 7].into()).into_selection(),
         query::owners([10, 0, 0, 9].into()).into_selection(),
         query::usage().into_selection(),
+        query::checks(ChecksOf::State(None))
+            .with(filter("CheckID == c"))
+            .into_selection(),
+        query::checks(ChecksOf::State(None))
+            .with(filter("ServiceName == web"))
+            .into_selection(),
     ] {
         let expected = selection.run(state).unwrap();
         let select = Select {

@@ -230,11 +230,28 @@ impl State {
                     .filter_map(|(node, id)| catalog.check(node, id.as_str()))
                     .collect()
             }
-            ChecksOf::State(status) => {
-                let all = self.nodes.names().flat_map(|node| catalog.checks(node));
-                all.filter(|entry| status.is_none_or(|status| status == entry.check.status))
-                    .collect()
-            }
+            ChecksOf::State(status) => self.checks_where(true, |entry| {
+                status.is_none_or(|it| it == entry.check.status)
+            }),
+        }
+    }
+
+    /// All checks that `keep` accepts. It sees their services only if `needs_services`.
+    pub(crate) fn checks_where(
+        &self,
+        needs_services: bool,
+        keep: impl Fn(&CheckEntry) -> bool,
+    ) -> Vec<CheckEntry> {
+        let (catalog, nodes) = (&self.tables.catalog, self.nodes.names());
+        if needs_services {
+            nodes
+                .flat_map(|node| catalog.checks(node))
+                .filter(keep)
+                .collect()
+        } else {
+            nodes
+                .flat_map(|node| catalog.checks_where(node, &keep))
+                .collect()
         }
     }
 

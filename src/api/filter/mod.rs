@@ -20,6 +20,7 @@ mod parse;
 #[cfg(test)]
 mod tests;
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use regex_lite::Regex;
@@ -112,7 +113,7 @@ enum Test {
 /// Keeps the items that match the expression `text`. An empty text keeps all items.
 ///
 /// # Errors
-/// The expression is too long, nested too deeply or invalid, does not suit `fields`, or is too slow.
+/// See [`apply`].
 pub(crate) fn retain<T: 'static>(
     items: &mut Vec<T>,
     text: &str,
@@ -121,19 +122,33 @@ pub(crate) fn retain<T: 'static>(
     if text.is_empty() {
         return Ok(());
     }
+    apply(text, fields, |matches| items.retain(matches))
+}
+
+/// Compiles the expression `text`, and passes it to `scan`.
+///
+/// # Errors
+/// The expression is too long, nested too deeply or invalid, does not suit `fields`, or is too slow.
+pub(crate) fn apply<T: 'static, R>(
+    text: &str,
+    fields: fn(Condition) -> Compiled<T>,
+    scan: impl FnOnce(&dyn Fn(&T) -> bool) -> R,
+) -> Result<R, FilterError> {
     if text.len() > BYTES_MAX {
         return Err(FilterError::Long(text.len()));
     }
     let matches = parse::parse(lexer::tokenize(text)?)?.compile(fields)?;
-    let (deadline, mut is_late) = (Instant::now() + TIME_MAX, false);
-    items.retain(|item| {
-        is_late = is_late || Instant::now() > deadline;
-        !is_late && matches(item)
+    let (deadline, is_late) = (Instant::now() + TIME_MAX, Cell::new(false));
+    // Reading the clock costs more than a short expression.
+    let can_be_slow = cost(text, 1) > 1;
+    let result = scan(&|item| {
+        is_late.set(can_be_slow && Instant::now() > deadline);
+        !is_late.get() && matches(item)
     });
-    if is_late {
+    if is_late.get() {
         Err(FilterError::Slow)
     } else {
-        Ok(())
+        Ok(result)
     }
 }
 

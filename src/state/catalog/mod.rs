@@ -412,6 +412,19 @@ impl Catalog {
         rows.map(|(_, row)| row.entry(name, service)).collect()
     }
 
+    /// The checks of `node` that `keep` accepts. It sees them without their services, because
+    /// looking those up takes most of the time.
+    pub(super) fn checks_where<'a>(
+        &'a self,
+        node: &'a Key,
+        keep: impl Fn(&CheckEntry) -> bool,
+    ) -> impl Iterator<Item = CheckEntry> {
+        let name = self.names.get(node).unwrap_or(node).as_str();
+        let rows = rows_of(&self.checks, node).map(|(_, row)| row);
+        rows.filter(move |row| keep(&row.entry(name, |_| None)))
+            .map(|row| self.entry(node, row))
+    }
+
     /// The node and id of each check that is warning or critical, sorted.
     pub(super) fn failing(&self, status: Health) -> impl Iterator<Item = &(Key, Key)> {
         self.indexes.failing(status)
