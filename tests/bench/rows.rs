@@ -108,10 +108,11 @@ impl Wish {
                 (!values.is_empty()).then(|| median(&values))
             });
             let ratio = ours.zip(beside).map(|(ours, beside)| ours / beside);
+            let ratio = ratio.filter(|ratio| ratio.is_finite());
             let [ours, beside, ratio] = [ours, beside, ratio].map(|value| match value {
                 Some(value) if value.fract() == 0.0 || value >= 100.0 => format!("{value:.0}"),
-                Some(value) if value.is_finite() => format!("{value:.2}"),
-                _ => "-".to_owned(),
+                Some(value) => format!("{value:.2}"),
+                None => "-".to_owned(),
             });
             println!("| {what} | {ours} | {beside} | {ratio} |");
         }

@@ -111,7 +111,7 @@ pub(crate) async fn measure(catalog: &Catalog, count: u32, seconds: u32) -> Figu
             "delay of a change, p99, ms",
             quantile(&record.delays_ms, 0.99),
         ),
-        ("CPU of all agents, ms/s", per_second(cpu_ms)),
+        ("CPU of all agents, s", cpu_ms / 1e3),
     ];
     let named = |(what, value)| (format!("{count} watchers: {what}"), value);
     figures.map(named).into()
