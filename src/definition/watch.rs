@@ -88,9 +88,11 @@ impl Watched {
             "event" => ("/v1/event/list", String::new()),
             other => return Err(format!("Unsupported watch type: {other}")),
         };
+        // Keys have no leading slash, but users often write one.
+        let key = rest.strip_prefix('/').filter(|_| path == "/v1/kv/");
         Ok(Question {
             path,
-            rest,
+            rest: key.unwrap_or(&rest).to_owned(),
             params: self.params(),
         })
     }
@@ -113,12 +115,19 @@ impl Watched {
     }
 
     /// Converts an API response to the JSON that the watch's handler expects. For a `key` watch,
-    /// unwraps the single entry from its list. For a `keyprefix` watch, replaces null with an empty
-    /// list.
+    /// unwraps the single entry from its list. Every key has a `Session`, which is empty unless the
+    /// key is locked.
     fn shape(&self, answer: Value) -> Value {
         match (self.kind.as_str(), answer) {
-            ("key", Value::Array(mut keys)) => keys.pop().unwrap_or(Value::Null),
-            ("keyprefix", Value::Null) => json!([]),
+            (kind @ ("key" | "keyprefix"), Value::Array(mut keys)) => {
+                for key in keys.iter_mut().filter_map(Value::as_object_mut) {
+                    key.entry("Session").or_insert_with(|| json!(""));
+                }
+                match kind {
+                    "key" => keys.pop().unwrap_or(Value::Null),
+                    _ => Value::Array(keys),
+                }
+            }
             (_, other) => other,
         }
     }
@@ -212,7 +221,12 @@ impl WatchDefinition {
     ///
     /// # Errors
     /// A field is missing or invalid. Messages match Consul's where it has an equivalent error.
-    pub fn read(mut from: Loose) -> Result<Self, DefinitionError> {
+    pub fn read(from: Loose) -> Result<Self, DefinitionError> {
+        Self::read_with_shell(from, "/bin/sh")
+    }
+
+    /// Like [`Self::read`], with the shell that runs a `handler` script.
+    pub(crate) fn read_with_shell(mut from: Loose, shell: &str) -> Result<Self, DefinitionError> {
         // Ignored, because there are no ACLs.
         drop(from.text("token")?);
         let watched = Watched {
@@ -229,13 +243,13 @@ impl WatchDefinition {
             datacenter: from.text("datacenter")?,
         };
         watched.question().map_err(DefinitionError::Invalid)?;
-        let handler = handler(&mut from)?;
+        let handler = handler(&mut from, shell)?;
         reject_unknown_fields(&from)?;
         Ok(Self { watched, handler })
     }
 }
 
-fn handler(from: &mut Loose) -> Result<Handler, DefinitionError> {
+fn handler(from: &mut Loose, shell: &str) -> Result<Handler, DefinitionError> {
     let kind = from.text("handler_type")?;
     let script = from.text("handler")?;
     let args = from.texts("args")?;
@@ -247,7 +261,7 @@ fn handler(from: &mut Loose) -> Result<Handler, DefinitionError> {
         )),
         ("" | "script", true, false, _) => Ok(Handler::Program(args)),
         ("" | "script", false, true, _) => {
-            let shell = ["/bin/sh", "-c", &script].map(str::to_owned);
+            let shell = [shell, "-c", &script].map(str::to_owned);
             Ok(Handler::Program(shell.into()))
         }
         ("" | "script", true, true, _) => {
@@ -351,6 +365,22 @@ mod tests {
         ] {
             assert_eq!(read(block), Err(why.to_owned()));
         }
+    }
+
+    #[test]
+    fn key_watch_drops_a_leading_slash_and_delivers_go_s_json() {
+        let block = json!({"type": "keyprefix", "prefix": "/", "handler": "true"});
+        let watch = WatchDefinition::read_with_shell(Loose::new(block).unwrap(), "bash").unwrap();
+        let program = ["bash", "-c", "true"].map(str::to_owned);
+        assert_eq!(watch.handler, Handler::Program(program.into()));
+        assert_eq!(watch.watched.question().unwrap().rest, "");
+        let mut seen = Seen::default();
+        assert_eq!(seen.news(&watch.watched, 1, Value::Null), Some(Value::Null));
+        let keys = seen.news(&watch.watched, 2, json!([{"Key": "a"}, {"Session": "s"}]));
+        let expected = json!([{"Key": "a", "Session": ""}, {"Session": "s"}]);
+        assert_eq!(keys, Some(expected));
+        let watch = read(json!({"type": "key", "key": "/app/k", "args": ["true"]})).unwrap();
+        assert_eq!(watch.watched.question().unwrap().rest, "app/k");
     }
 
     #[test]
