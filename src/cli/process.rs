@@ -9,9 +9,7 @@ use super::Failure;
 /// true, the words are joined into one shell script.
 pub(super) fn program_command(words: &[String], uses_shell: bool) -> Command {
     if uses_shell {
-        // Prefer `$SHELL` to `/bin/sh`, as Consul does. The script may use that shell's syntax.
-        let shell = std::env::var_os("SHELL").filter(|shell| !shell.is_empty());
-        let mut command = Command::new(shell.unwrap_or_else(|| "/bin/sh".into()));
+        let mut command = Command::new(crate::services::shell());
         command.arg("-c").arg(words.join(" "));
         return command;
     }

@@ -222,10 +222,7 @@ impl Fields {
     fn probe(self) -> Probe {
         let tls = self.http.tls.clone();
         let with = |is_used: bool| is_used.then_some(tls.clone());
-        if !self.grpc.is_empty() {
-            let (target, tls) = (self.grpc, with(self.grpc_tls));
-            Probe::Grpc { target, tls }
-        } else if !self.http.url.is_empty() {
+        if !self.http.url.is_empty() {
             Probe::Http(self.http)
         } else if !self.ttl.is_zero() {
             Probe::Ttl(self.ttl)
@@ -234,10 +231,13 @@ impl Fields {
             Probe::Tcp { address, tls }
         } else if !self.udp.is_empty() {
             Probe::Udp { address: self.udp }
+        } else if !self.grpc.is_empty() {
+            let (target, tls) = (self.grpc, with(self.grpc_tls));
+            Probe::Grpc { target, tls }
         } else if self.is_alias() {
             let (node, service) = (self.alias_node, self.alias_service);
             Probe::Alias { node, service }
-        } else if !self.docker.is_empty() {
+        } else if !self.docker.is_empty() && !self.args.is_empty() {
             let (container, shell, args) = (self.docker, self.shell, self.args);
             Probe::Docker {
                 container,

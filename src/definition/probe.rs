@@ -48,8 +48,7 @@ pub enum Probe {
         /// The program and its arguments.
         args: Vec<String>,
     },
-    /// A check that runs a program in a Docker container. Quorate accepts such a check, but never
-    /// runs it.
+    /// The exit code of a program that runs in a Docker container.
     Docker {
         /// The container's id.
         container: String,

@@ -147,6 +147,15 @@ fn kinds() -> Vec<(&'static str, Value)> {
             "tcp",
             json!({"tcp": "a:1", "interval": "5s", "tcp_use_tls": true}),
         ),
+        // Of several kinds, the one that Consul runs is chosen.
+        (
+            "tcp",
+            json!({"grpc": "a:1", "tcp": "a:1", "interval": "5s"}),
+        ),
+        (
+            "http",
+            json!({"grpc": "a:1", "http": "http://a", "interval": "5s"}),
+        ),
         ("udp", json!({"udp": "a:1", "interval": "5s"})),
         (
             "grpc",

@@ -41,6 +41,7 @@ use crate::types::Service;
 pub use files::{FileChange, Keeper};
 pub use registering::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, ServicesError};
 pub use run::hand_over;
+pub(crate) use run::shell;
 pub use sync::Catalogue;
 use sync::Progress;
 use table::{Moment, Table};

@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 
 use super::material::identity_error;
@@ -39,13 +38,11 @@ impl Caller {
         let builder = ClientConfig::builder_with_provider(Arc::clone(&ring))
             .with_safe_default_protocol_versions()
             .map_err(|_none| TlsError::Missing("this build supports no TLS version"))?;
-        let builder = if self.skips_verify || self.ca.is_some() || self.server_name.is_some() {
-            let verifier = self.verifier(ring)?;
-            builder
+        let builder = match self.verifier(ring)? {
+            Some(verifier) => builder
                 .dangerous()
-                .with_custom_certificate_verifier(verifier)
-        } else {
-            builder.with_root_certificates(system_roots())
+                .with_custom_certificate_verifier(Arc::new(verifier)),
+            None => builder.with_root_certificates(RootCertStore::empty()),
         };
         match (&self.cert_file, &self.key_file) {
             (Some(cert), Some(key)) => {
@@ -63,9 +60,11 @@ impl Caller {
         }
     }
 
-    fn verifier(&self, ring: Arc<CryptoProvider>) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
+    /// Returns `None` if nothing is configured and the machine trusts no certificate. That is no
+    /// error, because the caller may never use TLS.
+    fn verifier(&self, ring: Arc<CryptoProvider>) -> Result<Option<Verifier>, TlsError> {
         if self.skips_verify {
-            return Ok(Arc::new(Verifier::AnyCertificate));
+            return Ok(Some(Verifier::AnyCertificate));
         }
         let name = self.server_name.clone().map(ServerName::try_from);
         let name = name.transpose().map_err(|_no_name| {
@@ -73,13 +72,16 @@ impl Caller {
         })?;
         let (roots, listed) = match &self.ca {
             Some(path) => (files::roots(path)?, files::trusted(path)?),
-            None => (system_roots(), Vec::new()),
+            None => system_roots(),
         };
+        if roots.is_empty() && self.ca.is_none() && name.is_none() {
+            return Ok(None);
+        }
         let chain = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), ring).build();
         let chain = chain.map_err(|_no_roots| {
             TlsError::Missing("this machine has no trusted CA certificates; specify a CA file")
         })?;
-        Ok(Arc::new(Verifier::SignedOrListed {
+        Ok(Some(Verifier::SignedOrListed {
             chain,
             listed,
             name,
@@ -88,10 +90,11 @@ impl Caller {
 }
 
 /// Loads the operating system's CA certificates. Skips any that rustls cannot parse.
-fn system_roots() -> RootCertStore {
+fn system_roots() -> (RootCertStore, Vec<CertificateDer<'static>>) {
+    let listed = rustls_native_certs::load_native_certs().certs;
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    roots
+    roots.add_parsable_certificates(listed.iter().cloned());
+    (roots, listed)
 }
 
 #[cfg(test)]
@@ -99,6 +102,7 @@ mod tests {
     use std::time::Duration;
 
     use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+    use rustls::client::danger::ServerCertVerifier as _;
     use rustls::pki_types::UnixTime;
 
     use super::*;
@@ -119,7 +123,7 @@ mod tests {
             let cert = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
             std::fs::write(file.path(), cert.pem()).unwrap();
             let ring = Arc::new(rustls::crypto::ring::default_provider());
-            let verifier = caller.verifier(ring).unwrap();
+            let verifier = caller.verifier(ring).unwrap().unwrap();
             let accepted = [2019, 2021, 2023].map(|year| {
                 let seconds = date_time_ymd(year, 1, 1).unix_timestamp().unsigned_abs();
                 let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));

@@ -11,11 +11,14 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// Selects which server certificates to accept. Every variant still verifies the handshake
-/// signature, to confirm that the server holds the certificate's key.
+/// Selects which server certificates to accept.
 #[derive(Debug)]
 pub(super) enum Verifier {
     /// Accepts any certificate. Used when the user has turned verification off.
+    ///
+    /// The handshake's signature is not verified either. It would only prove that the server holds
+    /// the key of a certificate that anyone could have made, and verifying it fails for version 1
+    /// certificates and for keys that `ring` does not support.
     AnyCertificate,
     /// Accepts any valid certificate signed by one of these CAs, without checking its host name.
     /// This corresponds to Consul's `verify_outgoing` without `verify_server_hostname`.
@@ -71,6 +74,9 @@ impl ServerCertVerifier for Verifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
+        if matches!(self, Self::AnyCertificate) {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
         verify_tls12_signature(message, cert, dss, &algorithms())
     }
 
@@ -80,11 +86,18 @@ impl ServerCertVerifier for Verifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
+        if matches!(self, Self::AnyCertificate) {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
         verify_tls13_signature(message, cert, dss, &algorithms())
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        algorithms().supported_schemes()
+        let mut schemes = algorithms().supported_schemes();
+        if matches!(self, Self::AnyCertificate) {
+            schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
+        }
+        schemes
     }
 }
 

@@ -164,3 +164,29 @@ async fn the_list_of_services_keeps_its_index_when_only_a_check_changes() {
     register(&agent, "db").await;
     assert!(index().await > before);
 }
+
+#[tokio::test]
+async fn self_signed_certificate_among_the_system_roots_is_trusted_by_checks() {
+    let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let key = rcgen::KeyPair::generate().unwrap();
+    let cert = params.self_signed(&key).unwrap();
+    let key = rustls::pki_types::PrivateKeyDer::Pkcs8(key.serialize_der().into());
+    let ring = rustls::crypto::ring::default_provider().into();
+    let config = rustls::ServerConfig::builder_with_provider(ring)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![cert.der().clone()], key);
+    let acceptor = tokio_rustls::TlsAcceptor::from(std::sync::Arc::new(config.unwrap()));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let world = World::new();
+    let roots = world.write("roots.pem", &cert.pem()).display().to_string();
+    let check = format!(
+        r#"-hcl=check {{ name = "c", tcp = "{address}", tcp_use_tls = true, interval = "1s" }}"#
+    );
+    let _agent = world.agent_in(1, &[&check], vec![("SSL_CERT_FILE".to_owned(), roots)]);
+    let accepted = tokio::time::timeout(crate::support::PATIENCE, listener.accept()).await;
+    acceptor.accept(accepted.unwrap().unwrap().0).await.unwrap();
+}

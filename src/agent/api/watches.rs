@@ -13,7 +13,7 @@ use tracing::{debug, warn};
 use crate::config::AgentConfig;
 use crate::definition::{Seen, WatchDefinition};
 use crate::http::Api;
-use crate::services::hand_over;
+use crate::services::{hand_over, shell};
 use crate::types::Loose;
 
 /// Backoff after a failed query, multiplied by the number of consecutive failures.
@@ -31,7 +31,8 @@ pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<AgentConfig>
             for block in &wanted {
                 // Parse errors can be ignored: invalid watches are rejected when the configuration
                 // is loaded.
-                let read = Loose::new(block.clone()).ok().map(WatchDefinition::read);
+                let block = Loose::new(block.clone()).ok();
+                let read = block.map(|block| WatchDefinition::read_with_shell(block, &shell()));
                 if let Some(Ok(watch)) = read {
                     running.spawn(follow(api.clone(), watch));
                 }

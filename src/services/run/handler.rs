@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
-use tokio::time::timeout;
 
 use super::output::Tail;
-use super::script::{ProcessGroup, command, finish};
+use super::script::{command, finish};
 use super::tls::Connector;
 use super::{Outcome, http};
 use crate::definition::{Handler, HttpProbe};
-use crate::types::{Health, duration};
+use crate::types::Health;
 
 /// Maximum number of bytes of a handler's output that are kept.
 const OUTPUT_MAX: usize = 4 << 10;
@@ -30,6 +29,19 @@ pub async fn hand_over(handler: &Handler, index: u64, answer: &Value) -> Result<
     }
 }
 
+/// The shell that runs a script: `$SHELL` as in Consul, or else `/bin/sh`.
+pub(crate) fn shell() -> String {
+    usable_shell(std::env::var("SHELL").unwrap_or_default())
+}
+
+/// systemd sets `$SHELL` to the login shell of the agent's account, which often refuses to run.
+fn usable_shell(shell: String) -> String {
+    match shell.rsplit('/').next() {
+        Some("" | "false" | "nologin") => "/bin/sh".to_owned(),
+        _ => shell,
+    }
+}
+
 async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, String> {
     let (program, rest) = args.split_first().ok_or("no command specified")?;
     let spawned = command(program, rest)
@@ -37,7 +49,6 @@ async fn run(args: &[String], index: u64, answer: &Value) -> Result<String, Stri
         .stdin(Stdio::piped())
         .spawn();
     let mut child = spawned.map_err(|error| format!("exec {program:?}: {error}"))?;
-    let _group = ProcessGroup(child.id());
     let (stdin, mut output) = (child.stdin.take(), Tail::new(OUTPUT_MAX));
     let text = format!("{answer}\n");
     let feeding = async {
@@ -74,11 +85,7 @@ async fn send(
     }
     request.body = answer.to_string();
     let tls = Connector::default();
-    let result = timeout(within, http::run(&request, &tls, OUTPUT_MAX)).await;
-    let Ok(Outcome { health, output }) = result else {
-        let within = duration::format(within);
-        return Err(format!("timed out after {within}"));
-    };
+    let Outcome { health, output } = http::run(&request, &tls, within, OUTPUT_MAX).await;
     if health == Health::Passing {
         Ok(output)
     } else {
@@ -91,6 +98,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn shell_of_an_account_without_login_is_replaced() {
+        for shell in ["", "/bin/false", "/usr/sbin/nologin"] {
+            assert_eq!(usable_shell(shell.to_owned()), "/bin/sh");
+        }
+        assert_eq!(usable_shell("/bin/bash".to_owned()), "/bin/bash");
+    }
 
     #[tokio::test]
     async fn a_program_reads_the_answer_and_its_failure_is_told_with_what_it_said() {

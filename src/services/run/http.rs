@@ -2,25 +2,29 @@
 
 use std::error::Error;
 use std::net::IpAddr;
+use std::time::Duration;
 
-use reqwest::header::{ACCEPT, HOST, HeaderMap, HeaderName, HeaderValue, USER_AGENT};
+use reqwest::header::{
+    ACCEPT, CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue, USER_AGENT,
+};
 use reqwest::redirect::Policy;
-use reqwest::{Client, Method, RequestBuilder, Url};
-use tokio::net::lookup_host;
+use reqwest::{Client, ClientBuilder, Method, RequestBuilder, Url};
+use tokio::time::{Instant, timeout};
 
-use super::Outcome;
 use super::output::Tail;
 use super::socket::describe_error;
 use super::tls::Connector;
+use super::{Outcome, address};
 use crate::definition::HttpProbe;
 use crate::types::Health;
 
 /// Sends one request, on a new connection.
-pub(super) async fn run(http: &HttpProbe, tls: &Connector, max: usize) -> Outcome {
-    ask(http, tls, max).await.unwrap_or_else(Outcome::critical)
-}
-
-async fn ask(http: &HttpProbe, tls: &Connector, max: usize) -> Result<Outcome, String> {
+pub(super) async fn run(
+    http: &HttpProbe,
+    tls: &Connector,
+    time_limit: Duration,
+    max: usize,
+) -> Outcome {
     let method = if http.method.is_empty() {
         "GET"
     } else {
@@ -28,21 +32,63 @@ async fn ask(http: &HttpProbe, tls: &Connector, max: usize) -> Result<Outcome, S
     };
     let shown = shown(&http.url);
     let failed = |error: reqwest::Error| format!("{method} {shown:?}: {}", cause(&error));
-    let request = request(http, method, tls).await?;
-    let mut answer = request.send().await.map_err(failed)?;
-    let status = answer.status();
+    let sending = async {
+        request(http, method, tls)
+            .await?
+            .send()
+            .await
+            .map_err(failed)
+    };
+    let started = Instant::now();
+    let mut response = match timeout(time_limit, sending).await {
+        Ok(Ok(response)) => response,
+        Ok(Err(error)) => return Outcome::critical(error),
+        Err(_elapsed) => return Outcome::timed_out(time_limit),
+    };
+    let status = response.status();
     let mut body = Tail::new(max);
-    // If reading the body fails, keep the partial output. The status code alone determines health.
-    while let Ok(Some(chunk)) = answer.chunk().await {
-        body.push(&chunk);
-    }
+    let reading = async {
+        while let Ok(Some(chunk)) = response.chunk().await {
+            body.push(&chunk);
+        }
+    };
+    // The status alone determines health, even if the body breaks off or never ends.
+    let _partial = timeout(time_limit.saturating_sub(started.elapsed()), reading).await;
     let health = match status.as_u16() {
         200..=299 => Health::Passing,
         429 => Health::Warning,
         _ => Health::Critical,
     };
     let output = format!("HTTP {method} {shown}: {status} Output: {}", body.text());
-    Ok(Outcome { health, output })
+    Outcome { health, output }
+}
+
+/// A client that writes header names in Go's case, and accepts the malformed headers that Go does.
+pub(super) fn client_builder(tls: &Connector, skips_verify: bool) -> Result<ClientBuilder, String> {
+    let config = tls.config(skips_verify);
+    Ok(Client::builder()
+        .tls_backend_preconfigured(config.map_err(|error| error.to_string())?)
+        .pool_max_idle_per_host(0)
+        .http1_title_case_headers()
+        .http1_allow_spaces_after_header_name_in_responses(true)
+        .http1_allow_obsolete_multiline_headers_in_responses(true))
+}
+
+/// Parses a URL whose host may have any form that [`address`] knows. Also returns that host.
+fn parse_url(text: &str) -> Result<(Url, &str), String> {
+    let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    let host_and_port = authority.rsplit('@').next().unwrap_or_default();
+    let (host, port) = address::split(host_and_port);
+    let name = address::server_name(host);
+    let url = if scheme.is_empty() || authority.is_empty() || name.contains(':') {
+        Url::parse(text)
+    } else {
+        let user = authority.strip_suffix(host_and_port).unwrap_or_default();
+        let path = rest.strip_prefix(authority).unwrap_or_default();
+        Url::parse(&format!("{scheme}://{user}{name}:{port}{path}"))
+    };
+    Ok((url.map_err(|error| format!("invalid URL: {error}"))?, host))
 }
 
 /// Builds the request of an HTTP check. If the check sets a TLS server name, that name replaces the
@@ -54,32 +100,35 @@ async fn request(
     tls: &Connector,
 ) -> Result<RequestBuilder, String> {
     let wrong = |what: &str| format!("{what} of the check is invalid");
-    let mut url = Url::parse(&http.url).map_err(|error| format!("invalid URL: {error}"))?;
+    let (mut url, host) = parse_url(&http.url)?;
     let method = Method::from_bytes(method.as_bytes()).map_err(|_no_token| wrong("the method"))?;
-    let config = tls.config(http.tls.skips_verify);
-    let mut builder = Client::builder()
-        .tls_backend_preconfigured(config.map_err(|error| error.to_string())?)
-        .pool_max_idle_per_host(0);
+    let mut builder = client_builder(tls, http.tls.skips_verify)?;
     if http.keeps_redirects {
         builder = builder.redirect(Policy::none());
     }
-    let host = url.host_str().unwrap_or_default().to_owned();
     // As in Consul, requests to the local machine don't go through a proxy.
-    if is_loopback(&host) {
+    if is_local(host) {
         builder = builder.no_proxy();
     }
     let mut headers = HeaderMap::new();
     headers.insert(USER_AGENT, HeaderValue::from_static("Consul Health Check"));
     headers.insert(ACCEPT, HeaderValue::from_static("text/plain, text/*, */*"));
-    let name = &http.tls.server_name;
-    if !name.is_empty() && url.scheme() == "https" {
+    // Some servers mark the end of the body only by closing the connection.
+    headers.insert(CONNECTION, HeaderValue::from_static("close"));
+    let is_renamed = !http.tls.server_name.is_empty() && url.scheme() == "https";
+    if is_renamed || address::is_wildcard(host) {
         let port = url.port_or_known_default().unwrap_or(443);
-        let bare = host.trim_start_matches('[').trim_end_matches(']');
-        let found = lookup_host((bare, port)).await;
+        let found = address::resolve_host(host, port).await;
         let found = found.map_err(|error| format!("lookup {host}: {}", describe_error(&error)))?;
-        builder = builder.resolve_to_addrs(name, &found.collect::<Vec<_>>());
-        let authority = HeaderValue::from_str(&format!("{host}:{port}"));
-        headers.insert(HOST, authority.map_err(|_unprintable| wrong("the host"))?);
+        let name = if is_renamed {
+            let authority = format!("{}:{port}", url.host_str().unwrap_or_default());
+            let authority = HeaderValue::from_str(&authority);
+            headers.insert(HOST, authority.map_err(|_unprintable| wrong("the host"))?);
+            &http.tls.server_name
+        } else {
+            address::server_name(host)
+        };
+        builder = builder.resolve_to_addrs(name, &found);
         url.set_host(Some(name))
             .map_err(|_no_name| wrong("the server name"))?;
     }
@@ -91,20 +140,23 @@ async fn request(
     }
     // A configured header replaces the default header of the same name.
     headers.extend(configured);
+    if !http.body.is_empty() || [Method::POST, Method::PUT, Method::PATCH].contains(&method) {
+        headers.insert(CONTENT_LENGTH, http.body.len().into());
+    }
     let client = builder.build().map_err(|error| cause(&error))?;
     let request = client.request(method, url).headers(headers);
     Ok(request.body(http.body.clone()))
 }
 
-fn is_loopback(host: &str) -> bool {
-    let ip: Result<IpAddr, _> = host.trim_matches(['[', ']']).parse();
-    host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
+fn is_local(host: &str) -> bool {
+    let is_local = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified();
+    address::server_name(host) == "localhost" || host.parse().is_ok_and(is_local)
 }
 
 /// The URL without its password.
 fn shown(url: &str) -> String {
-    match Url::parse(url) {
-        Ok(mut url) if url.password().is_some() => {
+    match parse_url(url) {
+        Ok((mut url, _)) if url.password().is_some() => {
             // `set_password` fails only for URLs that cannot hold a password, and this URL already
             // has one.
             let _masked = url.set_password(Some("***"));
@@ -115,7 +167,7 @@ fn shown(url: &str) -> String {
 }
 
 /// The innermost error.
-fn cause(error: &reqwest::Error) -> String {
+pub(super) fn cause(error: &reqwest::Error) -> String {
     let mut inner: &dyn Error = error;
     while let Some(source) = inner.source() {
         inner = source;

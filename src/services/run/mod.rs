@@ -4,7 +4,9 @@
 //! second run comes at a random point in the check's interval. This spreads out checks that were
 //! registered together.
 
+mod address;
 mod alias;
+mod docker;
 mod handler;
 mod http;
 mod http2;
@@ -30,6 +32,7 @@ use crate::definition::{CheckDefinition, Probe};
 use crate::host::propagate_panic;
 use crate::types::Health;
 pub use handler::hand_over;
+pub(crate) use handler::shell;
 pub(super) use tls::Connector;
 
 /// Maximum delay before the first run of a check.
@@ -68,6 +71,10 @@ impl Outcome {
         let output = output.into();
         let health = Health::Critical;
         Self { health, output }
+    }
+
+    fn timed_out(time_limit: Duration) -> Self {
+        Self::critical(format!("timed out after {} s", time_limit.as_secs_f64()))
     }
 }
 
@@ -174,7 +181,7 @@ impl Resources {
             }
         };
         let (slots, time_limit) = match check.probe {
-            Probe::Script { .. } => (&self.programs, within(SCRIPT_TIMEOUT)),
+            Probe::Script { .. } | Probe::Docker { .. } => (&self.programs, within(SCRIPT_TIMEOUT)),
             Probe::Udp { .. } => (&self.sockets, within(UDP_TIMEOUT)),
             _ => (&self.sockets, within(SOCKET_TIMEOUT)),
         };
@@ -183,7 +190,10 @@ impl Resources {
             match &check.probe {
                 Probe::Script { args } => script::run(args, time_limit, max).await,
                 Probe::Udp { address } => socket::udp(address, time_limit).await,
-                Probe::Http(http) => http::run(http, tls, max).await,
+                Probe::Http(http) => http::run(http, tls, time_limit, max).await,
+                Probe::Docker {
+                    container, args, ..
+                } => docker::run(&docker::host(), container, args, tls, max).await,
                 Probe::Tcp { address, tls: with } => socket::tcp(address, with.as_ref(), tls).await,
                 Probe::Grpc { target, tls: with } => {
                     http2::health(target, with.as_ref(), tls).await
@@ -191,25 +201,19 @@ impl Resources {
                 Probe::H2Ping { address, tls: with } => {
                     http2::ping(address, with.as_ref(), tls).await
                 }
-                probe @ (Probe::Ttl(_)
-                | Probe::Alias { .. }
-                | Probe::Docker { .. }
-                | Probe::OsService { .. }) => {
+                probe @ (Probe::Ttl(_) | Probe::Alias { .. } | Probe::OsService { .. }) => {
                     let kind = probe.kind();
                     Outcome::critical(format!("checks of type {kind} are not supported"))
                 }
             }
         };
-        if matches!(check.probe, Probe::Script { .. } | Probe::Udp { .. }) {
-            // Script and UDP checks enforce their own timeouts. A script that times out must be
-            // killed. A UDP check that times out passes, because no error came back.
+        if let Probe::Script { .. } | Probe::Udp { .. } | Probe::Http(_) = check.probe {
+            // These checks enforce their own timeouts. A script that times out must be killed. A
+            // UDP check passes, because no error came back. An HTTP check may have its status.
             return probing.await;
         }
-        timeout(time_limit, probing)
-            .await
-            .unwrap_or_else(|_elapsed| {
-                Outcome::critical(format!("timed out after {} s", time_limit.as_secs_f64()))
-            })
+        let result = timeout(time_limit, probing).await;
+        result.unwrap_or_else(|_elapsed| Outcome::timed_out(time_limit))
     }
 }
 

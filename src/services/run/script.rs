@@ -21,7 +21,6 @@ pub(super) async fn run(args: &[String], time_limit: Duration, max: usize) -> Ou
         Ok(child) => child,
         Err(error) => return Outcome::critical(format!("exec {program:?}: {error}")),
     };
-    let _group = ProcessGroup(child.id());
     let mut tail = Tail::new(max);
     let Ok(ended) = timeout(time_limit, finish(&mut child, &mut tail)).await else {
         let time = duration::format(time_limit);
@@ -29,14 +28,21 @@ pub(super) async fn run(args: &[String], time_limit: Duration, max: usize) -> Ou
         let gap = if captured.is_empty() { "" } else { "\n\n" };
         return Outcome::critical(format!("Timed out ({time}) running check{gap}{captured}"));
     };
-    let health = match ended.map(|status| status.code()) {
-        Ok(Some(0)) => Health::Passing,
-        Ok(Some(1)) => Health::Warning,
-        Ok(_) => Health::Critical,
+    let health = match ended {
+        Ok(status) => health_of(status.code().map(i64::from)),
         Err(error) => return Outcome::critical(format!("wait for {program:?}: {error}")),
     };
     let output = tail.text_with_count();
     Outcome { health, output }
+}
+
+/// The state that a program's exit code stands for. A program that was killed has no code.
+pub(super) const fn health_of(code: Option<i64>) -> Health {
+    match code {
+        Some(0) => Health::Passing,
+        Some(1) => Health::Warning,
+        _ => Health::Critical,
+    }
 }
 
 /// Builds a command that runs a program in its own process group and captures its output.
@@ -49,10 +55,14 @@ pub(super) fn command(program: &str, args: &[String]) -> Command {
 
 /// Copies the child's stdout and stderr into `tail` until both are closed, then waits for the child
 /// to exit.
+///
+/// If the future is dropped before that, the child's process group is killed. After a normal end,
+/// what the child started in the background keeps running: a handler may restart a program.
 pub(super) async fn finish(
     child: &mut Child,
     tail: &mut Tail,
 ) -> std::io::Result<std::process::ExitStatus> {
+    let mut group = ProcessGroup(child.id());
     let (mut out, mut err) = (child.stdout.take(), child.stderr.take());
     let (mut from_out, mut from_err) = ([0; 1024], [0; 1024]);
     while out.is_some() || err.is_some() {
@@ -71,7 +81,9 @@ pub(super) async fn finish(
             }
         }
     }
-    child.wait().await
+    let status = child.wait().await?;
+    group.0 = None;
+    Ok(status)
 }
 
 /// Reads from a pipe and returns the number of bytes read. An error, such as a broken pipe, counts
@@ -83,9 +95,8 @@ async fn read(from: &mut Option<impl AsyncRead + Unpin>, into: &mut [u8]) -> usi
     }
 }
 
-/// A guard that kills a program's process group when dropped. This also stops any child processes
-/// that the program left running.
-pub(super) struct ProcessGroup(pub(super) Option<u32>);
+/// A guard that kills a program's process group when dropped.
+struct ProcessGroup(Option<u32>);
 
 impl Drop for ProcessGroup {
     fn drop(&mut self) {

@@ -4,9 +4,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tokio::net::{TcpStream, UdpSocket, lookup_host};
+use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
+use rustls::Error::AlertReceived;
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
+use super::address::{resolve, server_name, split};
 use super::tls::{Connector, Stream};
 use super::{Outcome, SOCKET_TIMEOUT};
 use crate::definition::ProbeTls;
@@ -24,24 +27,33 @@ pub(super) async fn dial(
     connector: &Connector,
 ) -> Result<Stream, String> {
     let refused = |error: io::Error| format!("dial tcp {address}: {}", describe_error(&error));
-    let stream = TcpStream::connect(address).await.map_err(refused)?;
+    let addresses = resolve(address).await.map_err(refused)?;
+    let stream = TcpStream::connect(&*addresses).await.map_err(refused)?;
     match with {
         None => Ok(Stream::Left(stream)),
         Some(with) => {
-            let secured = connector.secure(stream, host_of(address), with, alpn).await;
-            secured.map_err(|error| format!("tls: {error}"))
+            let host = server_name(split(address).0);
+            let secured = connector.secure(stream, host, with, alpn).await;
+            secured.map_err(|error| format!("tls: {}", describe_error(&error)))
         }
     }
 }
 
-/// The host of `host:port`, without the brackets of an IPv6 address.
-pub(super) fn host_of(address: &str) -> &str {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    host.trim_start_matches('[').trim_end_matches(']')
-}
-
 /// Formats an I/O error. A refused connection gets Go's wording, which users know from Consul.
 pub(super) fn describe_error(error: &io::Error) -> String {
+    if let Some(inner) = error.get_ref() {
+        if let Some(inner) = inner.downcast_ref() {
+            return describe_error(inner);
+        }
+        if let Some(AlertReceived(HandshakeFailure | ProtocolVersion | InsufficientSecurity)) =
+            inner.downcast_ref()
+        {
+            return format!(
+                "{error}; the server may want a client certificate, or it lacks TLS 1.2 or 1.3 \
+                 with ECDHE and AES-GCM or ChaCha20"
+            );
+        }
+    }
     match error.kind() {
         io::ErrorKind::ConnectionRefused => "connect: connection refused".to_owned(),
         _ => error.to_string(),
@@ -64,24 +76,32 @@ pub(super) async fn udp(address: &str, time_limit: Duration) -> Outcome {
     let probe = async {
         // Give the DNS lookup at least `SOCKET_TIMEOUT`. A UDP check's own timeout is usually too
         // short for the resolver to retry a lost query.
-        let found = timeout(time_limit.max(SOCKET_TIMEOUT), lookup_host(address)).await;
+        let found = timeout(time_limit.max(SOCKET_TIMEOUT), resolve(address)).await;
         let found = found.map_err(|_elapsed| io::Error::other("name resolution timed out"))?;
-        let to = found?.next();
-        let to = to.ok_or_else(|| io::Error::other("no such host"))?;
-        let own = if to.is_ipv4() {
-            SocketAddr::from(([0_u8; 4], 0))
-        } else {
-            SocketAddr::from(([0_u16; 8], 0))
-        };
-        let socket = UdpSocket::bind(own).await?;
-        socket.connect(to).await?;
-        socket.send(&[]).await?;
-        timeout(time_limit, socket.recv(&mut [0]))
-            .await
-            .unwrap_or(Ok(0))
+        let mut result = Err(io::Error::other("no such host"));
+        for to in found? {
+            result = send_datagram(to, time_limit).await;
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
     };
     match probe.await {
-        Ok(_) => Outcome::passing(format!("UDP connect {address}: Success")),
+        Ok(()) => Outcome::passing(format!("UDP connect {address}: Success")),
         Err(error) => Outcome::critical(format!("dial udp {address}: {}", describe_error(&error))),
     }
+}
+
+async fn send_datagram(to: SocketAddr, time_limit: Duration) -> io::Result<()> {
+    let local = if to.is_ipv4() {
+        SocketAddr::from(([0_u8; 4], 0))
+    } else {
+        SocketAddr::from(([0_u16; 8], 0))
+    };
+    let socket = UdpSocket::bind(local).await?;
+    socket.connect(to).await?;
+    socket.send(&[]).await?;
+    let received = timeout(time_limit, socket.recv(&mut [0])).await;
+    received.unwrap_or(Ok(0)).map(drop)
 }

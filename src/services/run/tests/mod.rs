@@ -1,5 +1,10 @@
 //! Checks against real sockets and programs.
 
+mod docker;
+mod http;
+mod http2;
+mod tls;
+
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -7,10 +12,15 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::net::{TcpListener, UdpSocket};
 use tokio_rustls::LazyConfigAcceptor;
 
+use super::http::run as run_http;
+use super::http2::{health, ping};
 use super::output::Tail;
 use super::tls::Connector;
 use super::*;
 use crate::definition::{HttpProbe, ProbeTls};
+
+/// A time limit that only a hang reaches.
+const LIMIT: Duration = Duration::from_secs(30);
 
 /// Serves one connection with a fixed answer, and returns the address.
 async fn answering(answer: Vec<u8>) -> String {
@@ -47,7 +57,7 @@ async fn the_status_of_an_answer_is_the_state() {
             url: format!("http://user:secret@{address}/health"),
             ..HttpProbe::default()
         };
-        let outcome = http::run(&http, &Connector::default(), 100).await;
+        let outcome = run_http(&http, &Connector::default(), LIMIT, 100).await;
         assert_eq!(outcome.health, health, "{outcome:?}");
         let shown = format!("HTTP GET http://user:***@{address}/health: {status} Output: ");
         assert_eq!(outcome.output, shown);
@@ -71,11 +81,11 @@ async fn where_nobody_listens_a_check_is_critical_in_words_that_users_know() {
     );
     drop(datagrams);
     for outcome in [
-        http::run(&http, &tls, 100).await,
+        run_http(&http, &tls, LIMIT, 100).await,
         socket::tcp(&address, None, &tls).await,
         socket::udp(&silent, Duration::from_secs(10)).await,
-        http2::ping(&address, None, &tls).await,
-        http2::health(&address, None, &tls).await,
+        ping(&address, None, &tls).await,
+        health(&address, None, &tls).await,
     ] {
         assert_eq!(outcome.health, Health::Critical, "{outcome:?}");
         assert!(outcome.output.contains("connection refused"), "{outcome:?}");
@@ -87,29 +97,6 @@ async fn where_nobody_listens_a_check_is_critical_in_words_that_users_know() {
         outcome,
         Outcome::passing(format!("TCP connect {address}: Success"))
     );
-}
-
-#[tokio::test]
-async fn all_values_of_a_header_are_sent_and_replace_the_default() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let http = HttpProbe {
-        url: format!("http://{}/", listener.local_addr().unwrap()),
-        headers: ["a/b", "c/d"]
-            .map(|value| ("Accept".to_owned(), value.to_owned()))
-            .into(),
-        ..HttpProbe::default()
-    };
-    let server = async {
-        let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
-        let mut values = Vec::new();
-        while let Some(line) = lines.next_line().await.unwrap().filter(|it| !it.is_empty()) {
-            values.extend(line.strip_prefix("accept: ").map(str::to_owned));
-        }
-        values
-    };
-    let tls = Connector::default();
-    let (values, _) = tokio::join!(server, http::run(&http, &tls, 100));
-    assert_eq!(values, ["a/b", "c/d"]);
 }
 
 #[tokio::test]
@@ -129,7 +116,7 @@ async fn only_http2_checks_offer_an_application_protocol() {
         skips_verify: true,
     };
     let tls = Connector::default();
-    let (protocols, _) = tokio::join!(offered(), http2::ping(&address, Some(&with), &tls));
+    let (protocols, _) = tokio::join!(offered(), ping(&address, Some(&with), &tls));
     assert_eq!(protocols, [b"h2".to_vec()]);
     let (protocols, _) = tokio::join!(offered(), socket::tcp(&address, Some(&with), &tls));
     assert!(protocols.is_empty(), "{protocols:?}");
@@ -154,54 +141,6 @@ fn a_udp_check_is_critical_if_name_resolution_hangs() {
         let expected = format!("dial udp {address}: name resolution timed out");
         assert_eq!(check.await, Outcome::critical(expected));
     });
-}
-
-fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
-    let len = u8::try_from(payload.len()).unwrap();
-    let head = [0, 0, len, kind, flags, 0, 0, 0, stream];
-    [&head, payload].concat()
-}
-
-#[tokio::test]
-async fn a_server_of_grpc_says_how_it_is() {
-    let settings = frame(4, 0, 0, &[]);
-    let body = |message: &[u8]| {
-        let len = u8::try_from(message.len()).unwrap();
-        frame(0, 0, 1, &[&[0, 0, 0, 0, len], message].concat())
-    };
-    let over = frame(1, 0x5, 1, &[0x88]);
-    let rows = [
-        (body(&[8, 1]), Health::Passing, "success"),
-        (
-            body(&[8, 2]),
-            Health::Critical,
-            "serving status: NOT_SERVING",
-        ),
-        (body(&[]), Health::Critical, "serving status: UNKNOWN"),
-        (over, Health::Critical, "has no serving status"),
-        (frame(3, 0, 1, &[0; 4]), Health::Critical, "reset"),
-        (
-            b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(),
-            Health::Critical,
-            "not HTTP/2",
-        ),
-    ];
-    for (answer, health, text) in rows {
-        let address = answering([settings.clone(), answer].concat()).await;
-        let target = format!("{address}/web");
-        let outcome = http2::health(&target, None, &Connector::default()).await;
-        assert_eq!(outcome.health, health, "{outcome:?}");
-        assert!(outcome.output.contains(text), "{outcome:?}");
-    }
-}
-
-#[tokio::test]
-async fn a_ping_has_to_come_back() {
-    let question = frame(6, 0, 0, b"12345678");
-    let answer = frame(6, 1, 0, b"quorate!");
-    let address = answering([question, answer].concat()).await;
-    let outcome = http2::ping(&address, None, &Connector::default()).await;
-    assert_eq!(outcome, Outcome::passing("HTTP2 ping was successful"));
 }
 
 async fn script(text: &str, time_limit: Duration) -> Outcome {
@@ -249,6 +188,26 @@ async fn a_program_that_takes_too_long_is_killed_with_what_it_started() {
         }
     };
     timeout(Duration::from_secs(30), gone).await.unwrap();
+}
+
+#[tokio::test]
+async fn background_job_outlives_a_check_or_handler_that_ends_normally() {
+    for is_handler in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let fifo = dir.path().join("fifo");
+        // The job waits until the pipe has a reader, which it gets only after the program's end.
+        let text = "mkfifo $0; (echo alive >$0) >/dev/null 2>&1 &";
+        let args = ["/bin/sh", "-c", text, fifo.to_str().unwrap()].map(str::to_owned);
+        if is_handler {
+            let handler = crate::definition::Handler::Program(args.into());
+            hand_over(&handler, 1, &1.into()).await.unwrap();
+        } else {
+            assert_eq!(script::run(&args, LIMIT, 8).await, Outcome::passing(""));
+        }
+        let pipe = tokio::net::unix::pipe::OpenOptions::new().open_receiver(&fifo);
+        let first = timeout(LIMIT, pipe.unwrap().read_u8()).await;
+        assert_eq!(first.unwrap().unwrap(), b'a');
+    }
 }
 
 #[test]
