@@ -20,8 +20,9 @@ use crate::state::Instance;
 
 /// The service name under which the cluster's servers are registered in the catalogue.
 const SERVERS: &str = "consul";
-/// Maximum number of host names that are resolved for one response.
-const HOSTS_MAX: usize = 8;
+/// Maximum number of host names that are resolved for one response. Each may need a query to a
+/// recursor, and one response must not take more than a quarter of those that may be in flight.
+const HOSTS_MAX: usize = 64;
 /// Maximum length of a CNAME chain that is followed within the domain. Matches Consul.
 const CNAME_DEPTH_MAX: u8 = 3;
 

@@ -55,17 +55,38 @@ enum Endpoint<'a> {
 
 impl<'a> Endpoint<'a> {
     fn read(text: &'a str) -> Self {
-        text.parse().map_or(Self::Host(text), Self::Address)
+        let address = |ip: IpAddr| Self::Address(ip.to_canonical());
+        text.parse().map_or(Self::Host(text), address)
+    }
+
+    /// The tagged address that answers an A or AAAA query, if `find` has a valid one.
+    fn tagged(kind: RecordType, find: impl Fn(&str) -> Option<&'a String>) -> Option<Self> {
+        let tag = match kind {
+            RecordType::A => "lan_ipv4",
+            RecordType::AAAA => "lan_ipv6",
+            _ => return None,
+        };
+        let address = find(tag)?.parse::<IpAddr>().ok()?.to_canonical();
+        is_wanted(kind, address).then_some(Self::Address(address))
+    }
+
+    fn of_node(node: &'a NodeInfo, kind: RecordType) -> Self {
+        let tagged = Self::tagged(kind, |tag| node.tagged_addresses.get(tag));
+        tagged.unwrap_or_else(|| Self::read(&node.address))
     }
 
     /// The instance's own address if it has one, otherwise its node's address.
-    fn of(instance: &'a Instance, asked: &Name) -> Self {
-        let node = Self::read(&instance.node.info.address);
-        let own = instance.service.service.address.as_str();
-        if own.is_empty() {
+    fn of(instance: &'a Instance, question: &Question<'_>) -> Self {
+        let service = &instance.service.service;
+        let find = |tag: &str| Some(&service.tagged_addresses.get(tag)?.address);
+        if let Some(tagged) = Self::tagged(question.kind, find) {
+            return tagged;
+        }
+        let node = Self::of_node(&instance.node.info, question.kind);
+        if service.address.is_empty() {
             return node;
         }
-        let own = Self::read(own);
+        let (own, asked) = (Self::read(&service.address), question.name);
         // If the service's address is the queried name, use the node's address to avoid a CNAME
         // loop.
         let is_loop = matches!(own, Self::Host(host) if host_name(host).as_ref() == Some(asked));
@@ -120,7 +141,7 @@ fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
     let mut seen = HashSet::new();
     let mut host = None;
     for instance in instances {
-        match Endpoint::of(instance, question.name) {
+        match Endpoint::of(instance, question) {
             Endpoint::Address(address) => {
                 if is_wanted(question.kind, address) && seen.insert(address) {
                     let record = address_record(question.name.clone(), address, question.ttl);
@@ -150,7 +171,7 @@ fn targets(instances: &[&Instance], question: &Question<'_>) -> Records {
         if !seen.insert((node, service.address.as_str(), service.port)) {
             continue;
         }
-        let (target, address) = match Endpoint::of(instance, question.name) {
+        let (target, address) = match Endpoint::of(instance, question) {
             Endpoint::Host(host) => (host_name(host), None),
             Endpoint::Address(address) => {
                 let by_node = Some(node).filter(|_| service.address.is_empty());
@@ -201,7 +222,7 @@ fn weight(instance: &Instance) -> u16 {
 /// Builds the records for a node lookup: the node's address, and its metadata as TXT records.
 pub(super) fn of_node(node: &NodeInfo, question: &Question<'_>) -> Records {
     let mut records = Records::default();
-    match Endpoint::read(&node.address) {
+    match Endpoint::of_node(node, question.kind) {
         Endpoint::Address(address) => records = of_address(address, question),
         Endpoint::Host(host) if question.kind != RecordType::TXT => {
             records.add_alias(host, question);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, Record, RecordType};
 use rand::seq::SliceRandom as _;
+use tokio::io::Interest;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -125,7 +126,11 @@ async fn exchange_datagrams(to: SocketAddr, question: &[u8]) -> io::Result<Vec<u
     socket.send(question).await?;
     loop {
         // Wait for a datagram first, so that pending queries do not each hold a 64 KiB buffer.
-        socket.readable().await?;
+        // A closed port is reported as an error of the socket, which does not make it readable.
+        socket.ready(Interest::READABLE | Interest::ERROR).await?;
+        if let Some(error) = socket.take_error()? {
+            return Err(error);
+        }
         let mut answer = vec![0; usize::from(u16::MAX)];
         match socket.try_recv(&mut answer) {
             Ok(length) => answer.truncate(length),

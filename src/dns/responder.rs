@@ -172,12 +172,17 @@ impl Responder {
         request: &Message,
         transport: Transport,
     ) -> Option<Vec<u8>> {
-        if self.recursors.is_empty() {
-            let mut answer = request::answer(request);
-            answer.metadata.response_code = ResponseCode::Refused;
-            return answer.to_vec().ok();
+        if let Some(answer) = self.recursors.ask(packet, transport).await {
+            return Some(answer);
         }
-        let answer = self.recursors.ask(packet, transport).await;
-        answer.or_else(|| request::refusal(packet, ResponseCode::ServFail))
+        // Clients match a response by its question, and ignore one that does not repeat it.
+        let mut answer = request::answer(request);
+        answer.metadata.recursion_available = !self.recursors.is_empty();
+        answer.metadata.response_code = if self.recursors.is_empty() {
+            ResponseCode::Refused
+        } else {
+            ResponseCode::ServFail
+        };
+        answer.to_vec().ok()
     }
 }

@@ -112,6 +112,82 @@ async fn other_names_are_answered_by_the_first_name_server_that_can() {
         .ask("example.org.", RecordType::A, Transport::Udp)
         .await;
     assert_eq!(answer.metadata.response_code, ResponseCode::ServFail);
+    assert!(answer.metadata.recursion_available && answer.queries.len() == 1);
+}
+
+#[tokio::test]
+async fn recursor_with_a_closed_port_is_skipped_at_once() {
+    let able = name_server(ResponseCode::NoError).await;
+    let closed = UdpSocket::bind("127.0.0.1:0").await.unwrap().local_addr();
+    let responder = Fake::default().responder(&format!(
+        r#"recursors = ["{}", "{able}"], dns_config {{ recursor_timeout = "1h" }}"#,
+        closed.unwrap()
+    ));
+    let asking = responder.answers_over_udp("example.org.");
+    let answers = tokio::time::timeout(Duration::from_secs(30), asking).await;
+    assert_eq!(answers.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn srv_answer_has_the_addresses_of_twelve_host_names() {
+    let fake = (1..=12).fold(Fake::default(), |fake, n| {
+        fake.instance(n, &format!("n{n}.node.consul"), Health::Passing)
+    });
+    let (responder, name) = (fake.responder(""), "web.service.consul.");
+    let answer = responder.ask(name, RecordType::SRV, Transport::Tcp).await;
+    assert_eq!(answer.additionals.len(), 12);
+}
+
+#[tokio::test]
+async fn tagged_addresses_answer_for_their_family() {
+    let mut fake = Fake::default();
+    let node = NodeInfo {
+        id: None,
+        name: "n1".parse().unwrap(),
+        address: "::ffff:10.0.0.1".to_owned(),
+        datacenter: "dc1".to_owned(),
+        tagged_addresses: [("lan_ipv6".to_owned(), "fd00::1".to_owned())].into(),
+        meta: [].into(),
+        locality: None,
+    };
+    let tagged = crate::types::ServiceAddress {
+        address: "fd00::2".to_owned(),
+        port: 0,
+    };
+    let rows = [
+        ("plain", "", None),
+        ("dual", "10.0.0.2", Some(tagged)),
+        ("single", "10.0.0.3", None),
+    ];
+    let registrations = rows.map(|(name, address, tagged)| Registration {
+        node: node.clone(),
+        skip_node_update: false,
+        checks: Vec::new(),
+        service: Some(Service {
+            id: name.to_owned(),
+            name: name.to_owned(),
+            address: address.to_owned(),
+            tagged_addresses: tagged
+                .map(|it| ("lan_ipv6".to_owned(), it))
+                .into_iter()
+                .collect(),
+            ..Service::default()
+        }),
+    });
+    fake.state
+        .apply(1, &Command::Register(registrations.into()));
+    let responder = fake.responder("");
+    for (name, expected) in [
+        ("n1.node.consul.", ["10.0.0.1", "fd00::1"]),
+        ("plain.service.consul.", ["10.0.0.1", "fd00::1"]),
+        ("dual.service.consul.", ["10.0.0.2", "fd00::2"]),
+        ("single.service.consul.", ["10.0.0.3", ""]),
+    ] {
+        for (kind, address) in [RecordType::A, RecordType::AAAA].into_iter().zip(expected) {
+            let answers = responder.answers(name, kind).await.concat();
+            assert_eq!(answers.rsplit(' ').next(), Some(address), "{name} {kind}");
+        }
+    }
 }
 
 impl Responder {
