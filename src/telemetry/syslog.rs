@@ -1,16 +1,24 @@
 //! Sends log lines to the local syslog socket in RFC 3164 format.
 //!
-//! Messages carry no timestamp, because the syslog daemon adds its own. Sending never blocks. If no
-//! daemon is running, messages are dropped silently, since the log also goes to standard output.
+//! Messages carry no timestamp, because the syslog daemon adds its own. Sending never blocks: when
+//! the daemon is behind, messages wait in a bounded queue. If no daemon is running, messages are
+//! dropped silently, since the log also goes to standard output.
 
+use std::io::ErrorKind;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::process;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::{process, thread};
 
 use super::Level;
 
 /// The socket paths of the syslog daemon on different operating systems.
 const SOCKETS: [&str; 3] = ["/dev/log", "/var/run/syslog", "/var/run/log"];
+
+/// Maximum number of lines that wait for the daemon: several for each check of a busy agent.
+const QUEUE_MAX: usize = 4096;
 
 /// Names of facilities with their numbers (RFC 3164, section 4.1.1).
 const FACILITIES: [(&str, u8); 20] = [
@@ -67,48 +75,125 @@ impl Facility {
     }
 }
 
-/// The connection to the syslog daemon.
+/// The syslog output.
 #[derive(Debug)]
 pub(super) struct Syslog {
-    facility: Facility,
-    /// The syslog tag, which is the name of the program.
-    tag: String,
-    /// Where the daemon may listen.
-    paths: Vec<PathBuf>,
-    socket: Option<UnixDatagram>,
+    format: Format,
+    connection: Connection,
+    queue: SyncSender<String>,
+    backlog: Arc<Backlog>,
+}
+
+/// Counts the lines that the daemon could not take at once.
+#[derive(Debug, Default)]
+struct Backlog {
+    waiting: AtomicUsize,
+    dropped: AtomicUsize,
 }
 
 impl Syslog {
     pub(super) fn new(facility: Facility) -> Self {
+        Self::at(SOCKETS.map(PathBuf::from).to_vec(), facility)
+    }
+
+    fn at(paths: Vec<PathBuf>, facility: Facility) -> Self {
         let program = std::env::args_os().next().unwrap_or_default();
         let name = Path::new(&program).file_name().unwrap_or_default();
+        let tag = format!("{}[{}]", name.to_string_lossy(), process::id());
+        let (queue, queued) = sync_channel(QUEUE_MAX);
+        let syslog = Self {
+            format: Format { facility, tag },
+            connection: Connection::new(paths.clone(), false),
+            queue,
+            backlog: Arc::default(),
+        };
+        let (format, backlog) = (syslog.format.clone(), Arc::clone(&syslog.backlog));
+        let draining = move || drain(queued, Connection::new(paths, true), &format, &backlog);
+        // Without the thread, lines that would have to wait are dropped.
+        drop(thread::Builder::new().name("syslog".into()).spawn(draining));
+        syslog
+    }
+
+    /// Sends a line. It bypasses an empty queue, so that the last line before an exit arrives.
+    pub(super) fn send(&mut self, level: Level, line: &[u8]) {
+        let message = self.format.message(level, &String::from_utf8_lossy(line));
+        let Backlog { waiting, dropped } = &*self.backlog;
+        if waiting.load(Ordering::SeqCst) == 0 && self.connection.send(&message) {
+            return;
+        }
+        waiting.fetch_add(1, Ordering::SeqCst);
+        if self.queue.try_send(message).is_err() {
+            dropped.fetch_add(1, Ordering::SeqCst);
+            waiting.fetch_sub(1, Ordering::SeqCst);
+        }
+    }
+}
+
+/// Sends queued lines as fast as the daemon takes them, and tells it how many were dropped.
+fn drain(queued: Receiver<String>, mut connection: Connection, format: &Format, backlog: &Backlog) {
+    for message in queued {
+        connection.send(&message);
+        let dropped = backlog.dropped.swap(0, Ordering::SeqCst);
+        if dropped > 0 {
+            let text = format!("agent: syslog is too slow, lines were dropped: count={dropped}");
+            connection.send(&format.message(Level::Warn, &text));
+        }
+        backlog.waiting.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+/// A connection to the daemon.
+#[derive(Debug)]
+struct Connection {
+    /// Where the daemon may listen.
+    paths: Vec<PathBuf>,
+    is_blocking: bool,
+    socket: Option<UnixDatagram>,
+}
+
+impl Connection {
+    const fn new(paths: Vec<PathBuf>, is_blocking: bool) -> Self {
         Self {
-            facility,
-            tag: format!("{}[{}]", name.to_string_lossy(), process::id()),
-            paths: SOCKETS.map(PathBuf::from).to_vec(),
+            paths,
+            is_blocking,
             socket: None,
         }
     }
 
-    /// Sends a line. If that fails, retries once on a new socket, because the daemon may have
-    /// restarted.
-    pub(super) fn send(&mut self, level: Level, line: &[u8]) {
-        let message = self.message(level, &String::from_utf8_lossy(line));
+    /// Sends a message, and returns false if the daemon is behind. After another failure, retries
+    /// once on a new socket, because the daemon may have restarted.
+    fn send(&mut self, message: &str) -> bool {
         for _attempt in 0..2 {
             if self.socket.is_none() {
-                self.socket = self.paths.iter().find_map(|path| connect(path));
+                self.socket = self.paths.iter().find_map(|path| self.connect(path));
             }
-            let sent = self
-                .socket
-                .as_ref()
-                .map(|socket| socket.send(message.as_bytes()));
-            match sent {
-                None | Some(Ok(_)) => return,
+            let socket = self.socket.as_ref();
+            match socket.map(|socket| socket.send(message.as_bytes())) {
+                None | Some(Ok(_)) => break,
+                Some(Err(error)) if error.kind() == ErrorKind::WouldBlock => return false,
                 Some(Err(_gone)) => self.socket = None,
             }
         }
+        true
     }
 
+    fn connect(&self, path: &Path) -> Option<UnixDatagram> {
+        let socket = UnixDatagram::unbound().ok()?;
+        socket.connect(path).ok()?;
+        socket.set_nonblocking(!self.is_blocking).ok()?;
+        Some(socket)
+    }
+}
+
+/// What every message starts with.
+#[derive(Debug, Clone)]
+struct Format {
+    facility: Facility,
+    /// The syslog tag, which is the name of the program.
+    tag: String,
+}
+
+impl Format {
     /// Formats a log line as a syslog message. If the line is in the text format, strips its time
     /// and level, because syslog records both itself.
     fn message(&self, level: Level, line: &str) -> String {
@@ -128,25 +213,15 @@ impl Syslog {
     }
 }
 
-fn connect(path: &Path) -> Option<UnixDatagram> {
-    let socket = UnixDatagram::unbound().ok()?;
-    socket.connect(path).ok()?;
-    // Use non-blocking sends, so that a hung syslog daemon cannot stall the agent.
-    socket.set_nonblocking(true).ok()?;
-    Some(socket)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_line_is_filed_by_facility_and_level_without_its_own_time() {
-        let syslog = Syslog {
+        let syslog = Format {
             facility: Facility::from_word("local1").unwrap(),
             tag: "consul[7]".to_owned(),
-            paths: Vec::new(),
-            socket: None,
         };
         let line = "2025-01-02T03:04:05.678Z [WARN]  agent: a [b] c\n";
         assert_eq!(
@@ -163,13 +238,37 @@ mod tests {
     }
 
     #[test]
+    fn burst_arrives_in_order_and_lines_beyond_the_queue_are_counted() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        let daemon = UnixDatagram::bind(&path).unwrap();
+        let patience = std::time::Duration::from_secs(30);
+        daemon.set_read_timeout(Some(patience)).unwrap();
+        let mut syslog = Syslog::at(vec![path], Facility::default());
+        let total = 2 * QUEUE_MAX;
+        for number in 0..total {
+            syslog.send(Level::Info, format!("line={number}").as_bytes());
+        }
+        let (mut numbers, mut dropped, mut buffer) = (Vec::new(), 0, [0; 200]);
+        while numbers.len() + dropped < total {
+            let len = daemon.recv(&mut buffer).unwrap();
+            let line = str::from_utf8(&buffer[..len]).unwrap();
+            let (text, number) = line.rsplit_once('=').unwrap();
+            let number: usize = number.parse().unwrap();
+            if text.ends_with("count") {
+                dropped += number;
+            } else {
+                numbers.push(number);
+            }
+        }
+        assert!(numbers.is_sorted() && numbers.len() >= QUEUE_MAX && dropped > 0);
+    }
+
+    #[test]
     fn lines_reach_a_daemon_that_was_started_anew() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
-        let mut syslog = Syslog {
-            paths: vec![path.clone()],
-            ..Syslog::new(Facility::default())
-        };
+        let mut syslog = Syslog::at(vec![path.clone()], Facility::default());
         syslog.send(Level::Info, b"nobody");
         for word in ["first", "second"] {
             let daemon = UnixDatagram::bind(&path).unwrap();
