@@ -109,19 +109,13 @@ fn connect(from: &mut Loose) -> Result<(String, bool), LooseError> {
 }
 
 fn tagged_addresses(from: &mut Loose) -> Result<BTreeMap<String, ServiceAddress>, LooseError> {
-    let Some(mut all) = from.object("TaggedAddresses")? else {
-        return Ok(BTreeMap::new());
-    };
-    let names: Vec<String> = all.left().map(str::to_owned).collect();
     let mut addresses = BTreeMap::new();
-    for name in names {
-        if let Some(mut one) = all.object(&name)? {
-            let address = ServiceAddress {
-                address: one.text("Address")?,
-                port: one.number("Port")?.unwrap_or(0),
-            };
-            addresses.insert(name, address);
-        }
+    for (name, mut one) in from.named_objects("TaggedAddresses")? {
+        let address = ServiceAddress {
+            address: one.text("Address")?,
+            port: one.number("Port")?.unwrap_or(0),
+        };
+        addresses.insert(name, address);
     }
     Ok(addresses)
 }

@@ -60,11 +60,16 @@ impl Loose {
         format!("{}{name}", self.within)
     }
 
-    /// Removes a field and returns its raw value; `None` if it is absent or null.
+    /// Removes a field and returns its raw value; `None` if it is absent or null. Of several
+    /// spellings, one with a value that is not blank wins, and then the one that equals `name`.
     pub fn take(&mut self, name: &str) -> Option<Value> {
-        let known = self.fields.keys().find(|known| is_same(known, name))?;
-        let known = known.clone();
-        self.fields.remove(&known).filter(|value| !value.is_null())
+        let spellings = self.fields.keys().filter(|known| is_same(known, name));
+        let spellings: Vec<String> = spellings.cloned().collect();
+        let values = spellings.iter().filter_map(|known| {
+            let value = self.fields.remove(known).filter(|value| !value.is_null())?;
+            Some(((!is_blank(&value), known == name), value))
+        });
+        values.max_by_key(|(rank, _)| *rank).map(|(_, value)| value)
     }
 
     /// Whether a field is present and is not null.
@@ -113,7 +118,10 @@ impl Loose {
             return Ok(None);
         };
         let number = match &value {
-            Value::Number(number) => number.as_i64(),
+            // A float without a fraction, such as `8080.0`, is written as an integer.
+            Value::Number(number) => number
+                .as_i64()
+                .or_else(|| number.as_f64()?.to_string().parse().ok()),
             Value::String(text) if text.is_empty() => return Ok(None),
             Value::String(text) => text.parse().ok(),
             _ => None,
@@ -138,7 +146,10 @@ impl Loose {
         let found = match &value {
             Value::String(text) if text.is_empty() => return Ok(None),
             Value::String(text) => duration::parse(text),
-            Value::Number(nanos) => nanos.as_u64().map(Duration::from_nanos),
+            Value::Number(nanos) => {
+                let whole = || nanos.as_f64()?.trunc().to_string().parse().ok();
+                nanos.as_u64().or_else(whole).map(Duration::from_nanos)
+            }
             _ => None,
         };
         // The error must contain "invalid duration", because Consul's clients look for those words.
@@ -208,6 +219,17 @@ impl Loose {
             .collect()
     }
 
+    /// Removes the field `name` and parses it as objects under names that the user chose.
+    pub(crate) fn named_objects(&mut self, name: &str) -> Parsed<Vec<(String, Self)>> {
+        let Self { fields, within } = self.object(name)?.unwrap_or_default();
+        let given = fields.into_iter().filter(|(_, value)| !value.is_null());
+        let objects = given.map(|(name, value)| {
+            let object = Self::within(value, format!("{within}{name}."))?;
+            Ok((name, object))
+        });
+        objects.collect()
+    }
+
     fn values(&mut self, name: &str) -> Vec<Value> {
         match self.take(name) {
             None => Vec::new(),
@@ -218,11 +240,25 @@ impl Loose {
 }
 
 fn is_same(one: &str, other: &str) -> bool {
-    let plain = |name: &str| {
-        let letters = name.chars().filter(|c| *c != '_');
-        letters.map(|c| c.to_ascii_lowercase()).collect::<String>()
-    };
-    one == other || plain(one) == plain(other)
+    letters(one).eq(letters(other))
+}
+
+/// What counts in the name of a field.
+fn letters(name: &str) -> impl Iterator<Item = u8> {
+    let letters = name.bytes().filter(|byte| *byte != b'_');
+    letters.map(|byte| byte.to_ascii_lowercase())
+}
+
+/// Whether a value is what Go clients send for a field that is not set.
+pub(crate) fn is_blank(value: &Value) -> bool {
+    match value {
+        Value::Null => true,
+        Value::Bool(flag) => !flag,
+        Value::Number(number) => number.as_f64() == Some(0.0),
+        Value::String(text) => text.is_empty(),
+        Value::Array(values) => values.is_empty(),
+        Value::Object(fields) => fields.is_empty(),
+    }
 }
 
 /// Converts a JSON scalar to a string. If `value` is a list or an object, hands it back in `Err`.
@@ -296,6 +332,21 @@ mod tests {
             .into_iter()
             .map(|mut check| check.text("HTTP").unwrap());
         assert_eq!(texts.collect::<Vec<_>>(), ["x", "1"]);
+    }
+
+    #[test]
+    fn floats_and_repeated_spellings_are_accepted() {
+        let mut object = open(json!({
+            "Port": 8080.0, "Half": 0.5, "Interval": 1e10,
+            "EnableTagOverride": false, "enable_tag_override": true, "ID": "a", "id": "b",
+        }));
+        assert_eq!(object.number::<u16>("Port"), Ok(Some(8080)));
+        assert!(object.number::<u16>("Half").is_err());
+        let interval = object.duration("Interval");
+        assert_eq!(interval, Ok(Some(Duration::from_secs(10))));
+        assert_eq!(object.flag("EnableTagOverride"), Ok(true));
+        assert_eq!(object.text("ID").unwrap(), "a");
+        assert_eq!(object.left().count(), 0);
     }
 
     #[test]

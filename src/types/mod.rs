@@ -10,6 +10,7 @@ mod address;
 mod autopilot;
 mod catalog;
 mod coordinate;
+pub(crate) mod decode;
 pub(crate) mod duration;
 mod id;
 mod list;

@@ -1,12 +1,10 @@
 //! `kv put`.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-
 use super::{PATH, is_done, missing_key, read_data, too_many, without_slash};
 use crate::cli::connect::{AgentOptions, ServerOptions};
 use crate::cli::{Failure, World};
 use crate::config::WRITE_BYTES_MAX;
+use crate::types::decode;
 
 /// Write a key
 ///
@@ -78,14 +76,12 @@ impl Put {
             let text = "Error! Missing -session (required with -acquire and -release)";
             return Err(Failure::new(text));
         }
-        // Input is truncated at `limit`. Keep that limit slightly above the largest valid value,
-        // even in base64 (4 bytes for every 3). A truncated value is then still too large, so the
-        // agent rejects it instead of storing it.
-        let limit = u64::try_from(WRITE_BYTES_MAX).unwrap_or(u64::MAX) * 4 / 3 + 8;
-        let mut value = read_data(data, limit, world)?;
-        if self.base64 {
-            value = STANDARD
-                .decode(value)
+        // Input is truncated at `limit`, which leaves room for base64 with line breaks.
+        let limit = WRITE_BYTES_MAX * 2;
+        let mut value = read_data(data, u64::try_from(limit).unwrap_or(u64::MAX), world)?;
+        // Truncated input is not decoded. It stays too large, so the agent rejects it.
+        if self.base64 && value.len() < limit {
+            value = decode::base64(&String::from_utf8_lossy(&value))
                 .map_err(Failure::context("Error! Cannot base 64 decode data"))?;
         }
         let client = self.agent.client(&world.env)?;

@@ -1,27 +1,41 @@
 //! The `kv export` and `kv import` commands. They use the same JSON format as Consul.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
+use serde_json::Value;
 
 use super::{PATH, one_key, read_data, without_slash};
 use crate::cli::connect::{AgentOptions, ReadOptions, ServerOptions};
 use crate::cli::{Failure, World};
 use crate::http::LockedKvJson;
+use crate::types::{Loose, decode};
 
 /// Maximum input size for `kv import`, in bytes. This is ten times the size of a typical key-value
 /// store.
 const IMPORT_BYTES_MAX: u64 = 1 << 30;
 
 /// A key in the exported JSON.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 struct Entry {
     key: String,
-    #[serde(default)]
     flags: u64,
     /// The value, in base64.
-    #[serde(default)]
     value: String,
+}
+
+impl Entry {
+    /// Reads an entry of `kv export`, or of a response of the API.
+    fn read(entry: Value) -> Result<Self, Box<dyn std::error::Error>> {
+        let mut entry = Loose::new(entry)?;
+        if !entry.has("key") {
+            return Err("missing field `key`".into());
+        }
+        let flags = entry.take("flags").map(serde_json::from_value);
+        Ok(Self {
+            key: entry.text("key")?,
+            flags: flags.transpose()?.unwrap_or_default(),
+            value: entry.text("value")?,
+        })
+    }
 }
 
 /// Print the keys below a prefix as JSON
@@ -98,10 +112,14 @@ impl Import {
             .map_err(|why| Failure::new(format!("Error! {why}")))?;
         let wrong =
             |error: &dyn std::fmt::Display| Failure::new(format!("Cannot unmarshal data: {error}"));
-        let entries: Vec<Entry> = serde_json::from_str(&text).map_err(|error| wrong(&error))?;
+        let entries: Option<Vec<Value>> =
+            serde_json::from_str(&text).map_err(|error| wrong(&error))?;
+        let entries: Result<Vec<Entry>, _> =
+            entries.into_iter().flatten().map(Entry::read).collect();
+        let entries = entries.map_err(|error| wrong(&error))?;
         let client = self.agent.client(&world.env)?;
         for entry in entries {
-            let value = STANDARD.decode(&entry.value).map_err(|error| {
+            let value = decode::base64(&entry.value).map_err(|error| {
                 Failure::new(format!(
                     "Error base 64 decoding value for key {}: {error}",
                     entry.key

@@ -54,6 +54,16 @@ async fn keys_that_are_exported_can_be_imported_below_another_prefix() {
 }
 
 #[tokio::test]
+async fn import_accepts_any_case_null_and_line_breaks() {
+    let served = serve_fake().await;
+    served.node.applies_writes();
+    let data = r#"[{"Key":"b","Flags":null,"Value":null},{"key":"d","VALUE":"Y\nQ=="}]"#;
+    let imported = run(&served, &["kv", "import", data]).await;
+    assert_eq!(imported, done("Imported: b\nImported: d\n"));
+    assert_eq!(run(&served, &["kv", "get", "d"]).await, done("a\n"));
+}
+
+#[tokio::test]
 async fn an_event_needs_a_name_and_a_watch_a_type() {
     let served = serve_fake().await;
     served.node.applies_writes();

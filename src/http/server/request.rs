@@ -17,8 +17,7 @@ use crate::api::Options;
 use crate::config::HttpConfig;
 use crate::http::Consistency;
 use crate::http::server::reply::Refusal;
-use crate::types::Loose;
-use crate::types::duration;
+use crate::types::{Loose, decode, duration};
 
 /// Default maximum size of a KV value in bytes (`kv_max_value_size`).
 pub const VALUE_BYTES_MAX: usize = 512 * 1024;
@@ -339,10 +338,7 @@ impl BodyLimit {
 
 /// Parses JSON; an empty body is null.
 pub(in crate::http) fn parse_json(body: &[u8]) -> Result<Value, Refusal> {
-    if body.is_empty() {
-        return Ok(Value::Null);
-    }
-    serde_json::from_slice(body).map_err(|error| Refusal::decode(&error))
+    decode::json(body).map_err(|error| Refusal::decode(&error))
 }
 
 /// Reads a body into memory, and fails once it exceeds `limit`. This counts the bytes as they
