@@ -43,8 +43,8 @@ pub(super) struct Members {
     #[arg(long, conflicts_with = "format")]
     watch: bool,
 
-    /// Not supported: there is no WAN gossip pool, so the agent returns an error
-    #[arg(long, hide = true)]
+    /// List only the servers, each named NODE.DATACENTER
+    #[arg(long)]
     wan: bool,
 
     /// Consul Enterprise feature: only `_all` is accepted
@@ -178,7 +178,7 @@ fn overview(members: &[MemberJson]) -> Vec<Vec<String>> {
 fn role(kind: &str, member: &MemberJson) -> [String; 6] {
     let build = match tag(member, "build") {
         "" => "< 0.3",
-        build => build.split(':').next().unwrap_or_default(),
+        build => build.rsplit(':').next().unwrap_or_default(),
     };
     let tag = |name| tag(member, name);
     [

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::connect::{AgentOptions, ServerOptions};
 use super::{Failure, World};
 use crate::config;
-use crate::types::Loose;
+use crate::types::{Loose, is_same_field};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Services {
@@ -113,8 +113,9 @@ impl Register {
         });
         let services = definitions(from_flags, "-name", &self.files)?;
         let (client, params) = (self.agent.client(&world.env)?, self.server.params());
-        for service in services {
+        for mut service in services {
             let name = field(&service, "Name").unwrap_or_default();
+            add_warning_weight(&mut service);
             let body = Bytes::from(service.to_string());
             let done = client
                 .put("/v1/agent/service/register", "", &params, body)
@@ -170,6 +171,18 @@ fn definitions(
             )),
             loaded => loaded.map_err(|errors| Failure::new(format!("Error: {errors}"))),
         },
+    }
+}
+
+/// Sets an omitted `Weights.Warning` to 1, its default in files. The API would take 0.
+fn add_warning_weight(service: &mut Value) {
+    for (name, value) in service.as_object_mut().into_iter().flatten() {
+        if let Value::Object(weights) = value
+            && is_same_field(name, "Weights")
+            && !weights.keys().any(|name| is_same_field(name, "Warning"))
+        {
+            weights.insert("Warning".to_owned(), 1.into());
+        }
     }
 }
 

@@ -66,7 +66,7 @@ pub fn read_service(content: Value) -> Result<Service, DefinitionError> {
     let inner = file.object("Service")?;
     let mut inner = inner.ok_or_else(|| DefinitionError::Shape("missing field Service".into()))?;
     let name = inner.text("Service")?;
-    let (service, _) = service::read(&mut inner, name)?;
+    let (service, _) = service::read(&mut inner, name, 1)?;
     if service.id.is_empty() {
         return Err(DefinitionError::Shape("the service has no ID".into()));
     }

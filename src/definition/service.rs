@@ -34,7 +34,16 @@ impl ServiceDefinition {
     ///
     /// # Errors
     /// The definition is invalid.
-    pub fn read(mut from: Loose) -> Result<Self, DefinitionError> {
+    pub fn read(from: Loose) -> Result<Self, DefinitionError> {
+        Self::read_with(from, Weights::default().warning)
+    }
+
+    /// Like [`Self::read`], for the API. There, `Weights` without `Warning` mean 0 for it.
+    pub(crate) fn read_request(from: Loose) -> Result<Self, DefinitionError> {
+        Self::read_with(from, 0)
+    }
+
+    fn read_with(mut from: Loose, warning: u32) -> Result<Self, DefinitionError> {
         let one = from.object("Check")?.map(Fields::read).transpose()?;
         let more = from.objects("Checks")?.into_iter().map(Fields::read);
         let more = more.collect::<Result<Vec<Fields>, _>>()?;
@@ -44,7 +53,7 @@ impl ServiceDefinition {
             .chain(more)
             .collect();
         let name = from.text("Name")?;
-        let (service, wants_sidecar) = read(&mut from, name)?;
+        let (service, wants_sidecar) = read(&mut from, name, warning)?;
         reject_unknown_fields(&from)?;
         if service.name.is_empty() {
             return Err(DefinitionError::invalid("Missing service name"));
@@ -60,8 +69,13 @@ impl ServiceDefinition {
 }
 
 /// Parses a service and removes the parsed fields from `from`. The caller parses the name and the
-/// checks. The returned flag is true if the service requests a sidecar proxy.
-pub(super) fn read(from: &mut Loose, name: String) -> Result<(Service, bool), DefinitionError> {
+/// checks. The returned flag is true if the service requests a sidecar proxy. `warning` is the
+/// default of `Weights.Warning`.
+pub(super) fn read(
+    from: &mut Loose,
+    name: String,
+    warning: u32,
+) -> Result<(Service, bool), DefinitionError> {
     let id = from.text("ID")?;
     let (connect, wants_sidecar) = connect(from)?;
     let mut service = Service {
@@ -74,7 +88,7 @@ pub(super) fn read(from: &mut Loose, name: String) -> Result<(Service, bool), De
         socket_path: from.text("SocketPath")?,
         meta: from.map("Meta")?,
         tagged_addresses: tagged_addresses(from)?,
-        weights: weights(from)?,
+        weights: weights(from, warning)?,
         enable_tag_override: from.flag("EnableTagOverride")?,
         proxy: as_text(from.take("Proxy")),
         connect,
@@ -138,12 +152,14 @@ fn add_tagged_addresses(service: &mut Service) {
     }
 }
 
-fn weights(from: &mut Loose) -> Result<Weights, DefinitionError> {
+fn weights(from: &mut Loose, warning: u32) -> Result<Weights, DefinitionError> {
     let Some(mut weights) = from.object("Weights")? else {
         return Ok(Weights::default());
     };
     let passing = weights.number::<i64>("Passing")?.unwrap_or(1);
-    let warning = weights.number::<i64>("Warning")?.unwrap_or(1);
+    let warning = weights
+        .number::<i64>("Warning")?
+        .unwrap_or_else(|| warning.into());
     let wrong = if passing < 1 {
         "Passing must be greater than 0"
     } else if warning < 0 {

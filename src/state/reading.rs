@@ -59,6 +59,10 @@ impl State {
     pub(super) fn catalog_node(&self, entry: NodeEntry) -> CatalogNode {
         let name = lower(entry.record.name.as_str());
         let mut node = CatalogNode::from(entry);
+        // Only the entry of an agent has tagged addresses that nobody registered.
+        if !node.info.meta.contains_key("consul-version") {
+            node.info.tagged_addresses.clear();
+        }
         let Some(details) = self.tables.catalog.details(name.as_str()) else {
             return node;
         };

@@ -16,6 +16,15 @@ pub(crate) fn parse(text: &str) -> Option<Duration> {
     }
 }
 
+/// Reads a duration that is either a string such as `10s` or a number of nanoseconds.
+pub(crate) fn from_json(value: &serde_json::Value) -> Option<Duration> {
+    if let Some(text) = value.as_str() {
+        return parse(text);
+    }
+    let truncated = || value.as_f64()?.trunc().to_string().parse().ok();
+    value.as_u64().or_else(truncated).map(Duration::from_nanos)
+}
+
 /// Formats a duration as Go does, such as `1h1m1s`. A duration under a second looks like `15.25ms`.
 pub(crate) fn format(time: Duration) -> String {
     let fraction = |whole: u128, digits: usize, unit: &str| {

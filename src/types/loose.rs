@@ -32,6 +32,8 @@ pub struct Loose {
     /// The path to this object, such as `Check.`, including the trailing dot. Error messages put
     /// the path before field names. The top-level object has an empty path.
     within: String,
+    /// The fields that were looked for but not found.
+    missing: Vec<String>,
 }
 
 type Parsed<T> = Result<T, LooseError>;
@@ -46,14 +48,16 @@ impl Loose {
     }
 
     fn within(value: Value, within: String) -> Parsed<Self> {
-        match value {
-            Value::Object(fields) => Ok(Self { fields, within }),
-            Value::Null => Ok(Self {
-                fields: Map::new(),
-                within,
-            }),
-            other => Err(wrong(within.trim_end_matches('.'), "an object", &other)),
-        }
+        let fields = match value {
+            Value::Object(fields) => fields,
+            Value::Null => Map::new(),
+            other => return Err(wrong(within.trim_end_matches('.'), "an object", &other)),
+        };
+        Ok(Self {
+            fields,
+            within,
+            missing: Vec::new(),
+        })
     }
 
     fn path(&self, name: &str) -> String {
@@ -65,6 +69,9 @@ impl Loose {
     pub fn take(&mut self, name: &str) -> Option<Value> {
         let spellings = self.fields.keys().filter(|known| is_same(known, name));
         let spellings: Vec<String> = spellings.cloned().collect();
+        if spellings.is_empty() {
+            self.missing.push(name.to_owned());
+        }
         let values = spellings.iter().filter_map(|known| {
             let value = self.fields.remove(known).filter(|value| !value.is_null())?;
             Some(((!is_blank(&value), known == name), value))
@@ -82,6 +89,22 @@ impl Loose {
     /// field that it supports, only unrecognized fields remain.
     pub fn left(&self) -> impl Iterator<Item = &str> {
         self.fields.keys().map(String::as_str)
+    }
+
+    /// The fields that have not been read yet, with their values.
+    pub(crate) fn remaining(&self) -> impl Iterator<Item = (&str, &Value)> {
+        let fields = self.fields.iter();
+        fields.map(|(name, value)| (name.as_str(), value))
+    }
+
+    /// Whether `name` is one typing mistake away from a field that was looked for but not found.
+    pub(crate) fn is_misspelt(&self, name: &str) -> bool {
+        let plain = |name| letters(name).map(char::from).collect::<String>();
+        let name = plain(name);
+        self.missing.iter().map(|known| plain(known)).any(|known| {
+            let is_near = known.len() > 3 && known.len().abs_diff(name.len()) <= 1;
+            is_near && strsim::osa_distance(&known, &name) <= 1
+        })
     }
 
     /// Removes the field `name` and parses it as a string. An absent field yields an empty string.
@@ -143,18 +166,12 @@ impl Loose {
         let Some(value) = self.take(name) else {
             return Ok(None);
         };
-        let found = match &value {
-            Value::String(text) if text.is_empty() => return Ok(None),
-            Value::String(text) => duration::parse(text),
-            Value::Number(nanos) => {
-                let whole = || nanos.as_f64()?.trunc().to_string().parse().ok();
-                nanos.as_u64().or_else(whole).map(Duration::from_nanos)
-            }
-            _ => None,
-        };
+        if value == "" {
+            return Ok(None);
+        }
         // The error must contain "invalid duration", because Consul's clients look for those words.
         let expected = "a duration such as 10s";
-        match found {
+        match duration::from_json(&value) {
             Some(found) => Ok(Some(found)),
             None => Err(LooseError {
                 found: "an invalid duration",
@@ -221,7 +238,7 @@ impl Loose {
 
     /// Removes the field `name` and parses it as objects under names that the user chose.
     pub(crate) fn named_objects(&mut self, name: &str) -> Parsed<Vec<(String, Self)>> {
-        let Self { fields, within } = self.object(name)?.unwrap_or_default();
+        let Self { fields, within, .. } = self.object(name)?.unwrap_or_default();
         let given = fields.into_iter().filter(|(_, value)| !value.is_null());
         let objects = given.map(|(name, value)| {
             let object = Self::within(value, format!("{within}{name}."))?;
@@ -239,7 +256,8 @@ impl Loose {
     }
 }
 
-fn is_same(one: &str, other: &str) -> bool {
+/// Whether two spellings name the same field.
+pub(crate) fn is_same(one: &str, other: &str) -> bool {
     letters(one).eq(letters(other))
 }
 

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::SessionId;
+use super::{SessionId, duration};
+
+/// The longest TTL of a session, as in Consul.
+pub(crate) const SESSION_TTL_MAX: Duration = Duration::from_hours(24);
 
 /// A session, with the settings that it was created with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +34,21 @@ pub struct Session {
     /// The ids of service checks on the session's node. The session ends if any of these checks
     /// becomes critical.
     pub service_checks: Vec<String>,
+}
+
+impl Session {
+    /// Checks the TTL against its limits. `min` is the setting `session_ttl_min`.
+    pub(crate) fn check_ttl(&self, min: Duration) -> Result<(), String> {
+        match self.ttl {
+            Some(ttl) if ttl < min || ttl > SESSION_TTL_MAX => Err(format!(
+                "Invalid Session TTL '{}', must be between [{}={}]",
+                ttl.as_nanos(),
+                duration::format(min),
+                duration::format(SESSION_TTL_MAX)
+            )),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// What becomes of locked keys when their session ends.

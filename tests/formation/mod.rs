@@ -39,6 +39,7 @@ mod replacement;
 mod rounds;
 mod service_manager;
 mod services;
+mod settings;
 mod snapshots;
 mod sources;
 mod stopping;

@@ -172,6 +172,10 @@ async fn a_hangup_takes_what_can_be_taken_and_names_what_needs_a_restart() {
     rack("b").await;
     let own = server.get_json("/v1/agent/self").await;
     assert_eq!(own["DebugConfig"]["log_level"], "DEBUG");
+    assert_eq!(
+        own["DebugConfig"]["DNSPort"],
+        own["DebugConfig"]["ports"]["dns"]
+    );
     assert_eq!(own["DebugConfig"]["raft_trailing_logs"], 10_240);
     assert_eq!(own["Meta"]["rack"], "b");
     server.get("/v1/no-such-path").await;

@@ -190,3 +190,18 @@ async fn self_signed_certificate_among_the_system_roots_is_trusted_by_checks() {
     let accepted = tokio::time::timeout(crate::support::PATIENCE, listener.accept()).await;
     acceptor.accept(accepted.unwrap().unwrap().0).await.unwrap();
 }
+
+#[tokio::test]
+async fn session_ttl_min_of_the_server_limits_sessions_made_through_a_client() {
+    let world = World::new();
+    let _servers = world.servers(1, &[r#"-hcl=session_ttl_min = "2s""#]);
+    let client = world.agent(2, &[&format!("-retry-join={}", world.addr(1))]);
+    client.led().await;
+    let create = async |ttl: &str| {
+        let body = json!({"TTL": ttl, "NodeChecks": []}).to_string();
+        client.put("/v1/session/create", &body).await
+    };
+    assert_eq!(create("5s").await.0, 200);
+    let text = "Invalid Session TTL '1000000000', must be between [2s=24h0m0s]";
+    assert_eq!(create("1s").await, (500, text.to_owned()));
+}

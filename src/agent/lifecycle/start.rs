@@ -89,6 +89,7 @@ pub(crate) async fn start(
             gossip.clone(),
             Arc::clone(&base.host),
             tasks.stopping(),
+            config.session_ttl_min,
         )
     });
     let (pool, hold) = (base.pool.clone(), config.rpc_hold_timeout);

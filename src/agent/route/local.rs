@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -41,6 +42,7 @@ pub(crate) struct Local {
     reads: Arc<Reads>,
     writes: Arc<Writes>,
     transfers: Transfers,
+    session_ttl_min: Duration,
 }
 
 impl Local {
@@ -51,6 +53,7 @@ impl Local {
         gossip: Gossip,
         host: Arc<dyn Host>,
         stopping: CancellationToken,
+        session_ttl_min: Duration,
     ) -> Self {
         let workers = Workers::default();
         Self {
@@ -65,6 +68,7 @@ impl Local {
             report: Arc::default(),
             timers: Arc::default(),
             snapshots: Arc::default(),
+            session_ttl_min,
         }
     }
 
@@ -194,6 +198,12 @@ impl Local {
             Command::BeginSession(session) => Some(session.clone()),
             _ => None,
         };
+        // Only the leader's setting counts. Another server sends the client there.
+        if let Some(Err(text)) = begun.as_ref().map(|it| it.check_ttl(self.session_ttl_min))
+            && self.raft.status().is_leader()
+        {
+            return Response::Failed(NodeError::Failed(text));
+        }
         let response = self.writes.write(command).await;
         if let (Some(session), Response::Written(Applied::Done)) = (begun, &response) {
             self.timers.renew(&session);

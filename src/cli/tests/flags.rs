@@ -43,11 +43,7 @@ async fn flags_may_be_repeated_empty_or_state_the_default_as_scripts_write_them(
     let ran = run(&served, &line.split(' ').collect::<Vec<_>>()).await;
     assert_eq!(ran, done("Success! Data written to: k\n"));
     assert!(served.node.calls().last().unwrap().contains("flags: 2"));
-    for args in [
-        &["members", "-wan"][..],
-        &["join", "-wan", "a"],
-        &["force-leave", "-wan", "a"],
-    ] {
+    for args in [&["join", "-wan", "a"][..], &["force-leave", "-wan", "a"]] {
         let ran = run(&served, args).await;
         assert!(ran.code == 1 && ran.stderr.contains("WAN"), "{ran:?}");
     }

@@ -123,7 +123,7 @@ s3    192.0.2.3:8301  failed  server  0.1.0  2         dc1  default    <all>
 
     let table = "\
 Node  Address          Status  Tags
-app1  192.0.2.50:8301  alive   ap=default,build=0.1.0,cluster=00000000-0000-0000-0000-00000000000c,\
+app1  192.0.2.50:8301  alive   ap=default,build=1.21.4:0.1.0,cluster=00000000-0000-0000-0000-00000000000c,\
 dc=dc1,id=00000000-0000-0000-0000-000000000032,role=node,segment=<default>,vsn=2,vsn_max=3,vsn_min=2
 ";
     served

@@ -3,6 +3,7 @@
 //! The types are shared by the server and the client. Field names and order match Consul.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,6 +13,9 @@ use serde_json::Value;
 use crate::api::node::{Own, RaftConfiguration, RaftPeer, Stats};
 use crate::state::{KvEntry, LockedEntry, NodeEntry};
 use crate::types::{Announcement, CONSUL_VERSION, Member, NodeId, Role};
+
+/// The date of every build, so that builds are reproducible. Clients need a valid date.
+pub(in crate::http) const BUILD_DATE: &str = "1970-01-01T00:00:01Z";
 
 /// A member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,7 +74,8 @@ fn tags(says: &Announcement) -> BTreeMap<String, String> {
         ("vsn", "2".to_owned()),
         ("vsn_min", "2".to_owned()),
         ("vsn_max", "3".to_owned()),
-        ("build", says.build.clone()),
+        // Clients derive features from the version before the colon, and ignore the rest.
+        ("build", format!("{CONSUL_VERSION}:{}", says.build)),
         ("segment", String::new()),
     ]);
     tags.extend(says.cluster.map(|id| ("cluster", id.to_string())));
@@ -129,7 +134,7 @@ pub struct SelfConfigJson {
     pub server: bool,
     /// The Consul version whose API this agent implements. Programs such as Nomad check this field.
     pub version: String,
-    /// Always empty, to keep builds reproducible.
+    /// A fixed date, to keep builds reproducible.
     pub build_date: String,
 }
 
@@ -147,9 +152,9 @@ impl SelfJson {
                 revision: String::new(),
                 server: own.says.server().is_some(),
                 version: CONSUL_VERSION.to_owned(),
-                build_date: String::new(),
+                build_date: BUILD_DATE.to_owned(),
             },
-            debug_config: with_gossip_address(own.settings, &own.says),
+            debug_config: with_consul_keys(own.settings, &own.says),
             coord: None,
             member: member.into(),
             stats: own.stats,
@@ -158,10 +163,24 @@ impl SelfJson {
     }
 }
 
-/// Adds Quorate's version and the advertised gossip address to `DebugConfig`. Consul clients read
-/// `SerfAdvertiseAddrLAN` to find the address to join.
-fn with_gossip_address(mut settings: Value, says: &Announcement) -> Value {
+/// Adds Quorate's version to `DebugConfig`, and the keys that Consul's clients read. Nomad reads
+/// the ports, and others join `SerfAdvertiseAddrLAN`.
+fn with_consul_keys(mut settings: Value, says: &Announcement) -> Value {
+    let port = settings.pointer("/ports/dns").and_then(Value::as_u64);
+    let port = port.and_then(|port| u16::try_from(port).ok());
+    let hosts = settings.pointer("/addresses/dns").and_then(Value::as_str);
+    let hosts = hosts.unwrap_or_default().split(' ');
+    let addrs = hosts.filter_map(|host| Some(SocketAddr::new(host.parse().ok()?, port?)));
+    let urls = addrs.flat_map(|addr| ["tcp", "udp"].map(|scheme| format!("{scheme}://{addr}")));
+    let keys = [
+        ("DNSAddrs", urls.collect()),
+        ("DNSPort", port.map_or(-1, i32::from).into()),
+        ("GRPCPort", Value::from(-1)),
+        ("GRPCTLSPort", Value::from(-1)),
+        ("ConnectEnabled", Value::from(false)),
+    ];
     if let Value::Object(settings) = &mut settings {
+        settings.extend(keys.map(|(name, value)| (name.to_owned(), value)));
         settings.insert("QuorateVersion".to_owned(), says.build.clone().into());
         settings
             .entry("SerfAdvertiseAddrLAN")
@@ -176,7 +195,7 @@ pub struct VersionJson {
     /// The revision of the source code. Always empty.
     #[serde(rename = "SHA")]
     pub sha: String,
-    /// The build date. Always empty.
+    /// A fixed date, to keep builds reproducible.
     #[serde(rename = "BuildDate")]
     pub build_date: String,
     /// Version of the program.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::http::json::schema::{self, CONNECT, DEFINITION, PROXY, Schema};
 use crate::state::{CatalogNode, CheckEntry, Instance, NodeItems, ServiceEntry, SessionEntry};
 use crate::types::{Locality, Service, ServiceAddress, Weights};
 
@@ -208,7 +209,7 @@ impl From<&ServiceEntry> for NodeServiceJson {
             weights: weights(service.weights),
             enable_tag_override: service.enable_tag_override,
             proxy: proxy(&service.proxy),
-            connect: object(&service.connect),
+            connect: object(&service.connect, CONNECT),
             peer_name: "",
             locality: service.locality.map(locality),
             kind: service.kind,
@@ -275,7 +276,7 @@ impl From<&CheckEntry> for CheckJson {
             interval: check.interval.clone(),
             timeout: check.timeout.clone(),
             exposed_port: check.exposed_port,
-            definition: object(&check.definition),
+            definition: object(&check.definition, DEFINITION),
             create_index: entry.create_index,
             modify_index: entry.modify_index,
         }
@@ -346,16 +347,18 @@ const fn weights(weights: Weights) -> WeightsJson {
     }
 }
 
-/// The `Proxy` field of a service. A service that is not a proxy gets Consul's empty defaults.
+/// The `Proxy` field of a service. Consul shows three of its fields even if they are empty.
 fn proxy(text: &str) -> Value {
-    if text.is_empty() {
-        return json!({"Mode": "", "MeshGateway": {}, "Expose": {}});
+    let mut shown = json!({"Mode": "", "MeshGateway": {}, "Expose": {}});
+    if let (Value::Object(shown), Some(Value::Object(set))) =
+        (&mut shown, schema::show(text, PROXY))
+    {
+        shown.extend(set);
     }
-    object(text)
+    shown
 }
 
 /// Parses JSON that was stored as text.
-fn object(text: &str) -> Value {
-    let kept = serde_json::from_str(text);
-    kept.unwrap_or_else(|_empty| json!({}))
+fn object(text: &str, schema: Schema) -> Value {
+    schema::show(text, schema).unwrap_or_else(|| json!({}))
 }

@@ -3,15 +3,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::http::json::schema::{self, CONNECT, DEFINITION, PROXY, Schema};
+use crate::http::json::unknown::refuse_mistakes;
 use crate::http::server::reply::Refusal;
 use crate::state::{NodeInfo, Registration, SERF_HEALTH};
 use crate::types::{
     Check, Health, Locality, Loose, NodeId, Service, ServiceAddress, Session, SessionBehavior,
-    SessionId, Weights, duration,
+    SessionId, Weights, duration, is_same_field,
 };
 
-/// Minimum and maximum session TTL.
-const TTL: (Duration, Duration) = (Duration::from_secs(10), Duration::from_hours(24));
+/// Fields whose data belongs elsewhere in a registration, by the object in which they are found.
+const MISPLACED_IN_NODE: &str = "Meta Tags Port Weights Definition ServiceID ServiceName \
+    ServiceTags ServiceAddress ServicePort ServiceMeta CheckID Status";
+const MISPLACED_IN_SERVICE: &str = "Check Checks NodeMeta ServiceID ServiceTags ServiceAddress \
+    ServicePort ServiceMeta";
+const MISPLACED_IN_CHECK: &str = "HTTP TCP UDP GRPC H2PING TTL Args ScriptArgs Header Method \
+    DockerContainerID DeregisterCriticalServiceAfter Service";
 
 /// The default `LockDelay` of a session. When a session is invalidated, nobody can acquire its
 /// locks for this long.
@@ -27,14 +34,20 @@ pub(in crate::http) fn registration(
     datacenter: &str,
 ) -> Result<Registration, Refusal> {
     let skip_node_update = body.flag("SkipNodeUpdate")?;
-    let service = body.object("Service")?;
-    let service = service.map(service_of).transpose()?;
+    let mut service = None;
+    if let Some(mut given) = body.object("Service")? {
+        let read = service_of(&mut given)?;
+        refuse_mistakes(&given, MISPLACED_IN_SERVICE)?;
+        service = Some(valid_service(read)?);
+    }
     let mut checks = Vec::new();
     let single = body.object("Check")?;
-    for check in body.objects("Checks")?.into_iter().chain(single) {
-        checks.push(check_of(check)?);
+    for mut check in body.objects("Checks")?.into_iter().chain(single) {
+        checks.push(check_of(&mut check)?);
+        refuse_mistakes(&check, MISPLACED_IN_CHECK)?;
     }
-    let node = node_of(body, "NodeMeta", datacenter)?;
+    let node = node_of(&mut body, "NodeMeta", datacenter, false)?;
+    refuse_mistakes(&body, MISPLACED_IN_NODE)?;
     if node.address.is_empty() && !skip_node_update {
         return Err(Refusal::failed(
             "Must provide address if SkipNodeUpdate is not set",
@@ -61,17 +74,21 @@ pub(in crate::http) fn registration(
     })
 }
 
-/// Parses a node. `meta` names the JSON field that holds the node's metadata.
+/// Parses a node. `meta` names the JSON field that holds the node's metadata. With
+/// `is_lookup`, an id is enough, and also stands in for the name.
 pub(in crate::http) fn node_of(
-    mut body: Loose,
+    body: &mut Loose,
     meta: &str,
     datacenter: &str,
+    is_lookup: bool,
 ) -> Result<NodeInfo, Refusal> {
-    let name = body.text("Node")?;
+    let (mut name, id) = (body.text("Node")?, body.text("ID")?);
+    if name.is_empty() && is_lookup {
+        name.clone_from(&id);
+    }
     if name.is_empty() {
         return Err(Refusal::failed("Must provide node"));
     }
-    let id = body.text("ID")?;
     let id: Option<NodeId> = Some(id)
         .filter(|id| !id.is_empty())
         .map(|id| id.parse())
@@ -89,16 +106,36 @@ pub(in crate::http) fn node_of(
             .unwrap_or_else(|| datacenter.to_owned()),
         tagged_addresses: body.map("TaggedAddresses")?,
         meta: body.map(meta)?,
-        locality: locality(&mut body)?,
+        locality: locality(body)?,
     })
 }
 
 /// Parses a service instance in the catalogue's JSON format, where the `Service` field holds the
 /// service name.
-pub(in crate::http) fn service_of(mut body: Loose) -> Result<Service, Refusal> {
+pub(in crate::http) fn service_of(body: &mut Loose) -> Result<Service, Refusal> {
     let (id, name) = (body.text("ID")?, body.text("Service")?);
-    if name.is_empty() {
-        let when = if id.is_empty() {
+    Ok(Service {
+        id: if id.is_empty() { name.clone() } else { id },
+        name,
+        kind: body.text("Kind")?,
+        tags: body.texts("Tags")?,
+        address: body.text("Address")?,
+        port: body.number("Port")?.unwrap_or_default(),
+        socket_path: body.text("SocketPath")?,
+        meta: body.map("Meta")?,
+        tagged_addresses: tagged_addresses(body)?,
+        weights: weights(body)?,
+        enable_tag_override: body.flag("EnableTagOverride")?,
+        proxy: stored_json(body, "Proxy", PROXY)?,
+        connect: stored_json(body, "Connect", CONNECT)?,
+        locality: locality(body)?,
+    })
+}
+
+/// Refuses a service that cannot be stored.
+pub(in crate::http) fn valid_service(service: Service) -> Result<Service, Refusal> {
+    if service.name.is_empty() {
+        let when = if service.id.is_empty() {
             ""
         } else {
             " when service ID is provided"
@@ -106,32 +143,16 @@ pub(in crate::http) fn service_of(mut body: Loose) -> Result<Service, Refusal> {
         let text = format!("Must provide service name (Service.Service){when}");
         return Err(Refusal::failed(text));
     }
-    let address = body.text("Address")?;
-    let ip: Result<std::net::IpAddr, _> = address.parse();
+    let ip: Result<std::net::IpAddr, _> = service.address.parse();
     if ip.is_ok_and(|ip| ip.is_unspecified()) {
         return Err(Refusal::failed("Invalid service address"));
     }
-    Ok(Service {
-        id: if id.is_empty() { name.clone() } else { id },
-        name,
-        kind: body.text("Kind")?,
-        tags: body.texts("Tags")?,
-        address,
-        port: body.number("Port")?.unwrap_or_default(),
-        socket_path: body.text("SocketPath")?,
-        meta: body.map("Meta")?,
-        tagged_addresses: tagged_addresses(&mut body)?,
-        weights: weights(&mut body)?,
-        enable_tag_override: body.flag("EnableTagOverride")?,
-        proxy: raw_json(&mut body, "Proxy"),
-        connect: raw_json(&mut body, "Connect"),
-        locality: locality(&mut body)?,
-    })
+    Ok(service)
 }
 
 /// Parses a health check, and returns the name of its node together with the check. The name is
 /// empty if the body has no `Node` field.
-pub(in crate::http) fn check_of(mut body: Loose) -> Result<(String, Check), Refusal> {
+pub(in crate::http) fn check_of(body: &mut Loose) -> Result<(String, Check), Refusal> {
     let node = body.text("Node")?;
     let id = body.text("CheckID")?;
     let name = body.text("Name")?;
@@ -142,7 +163,7 @@ pub(in crate::http) fn check_of(mut body: Loose) -> Result<(String, Check), Refu
             .parse()
             .map_err(|error| Refusal::failed(format!("Bad check status: {error}")))?,
     };
-    let definition = raw_json(&mut body, "Definition");
+    let definition = stored_json(body, "Definition", DEFINITION)?;
     let kind = body.text("Type")?;
     let check = Check {
         id: if id.is_empty() { name.clone() } else { id },
@@ -166,7 +187,7 @@ pub(in crate::http) fn check_of(mut body: Loose) -> Result<(String, Check), Refu
 
 /// Infers a check's type from the field that is set in its definition (`HTTP`, `TCP`, ...).
 fn kind_of(definition: &str) -> &'static str {
-    let Ok(Ok(mut definition)) = serde_json::from_str(definition).map(Loose::new) else {
+    let Ok(Ok(definition)) = serde_json::from_str(definition).map(Loose::new) else {
         return "";
     };
     let kinds = [
@@ -182,12 +203,7 @@ fn kind_of(definition: &str) -> &'static str {
         ("AliasNode", "alias"),
         ("AliasService", "alias"),
     ];
-    // Go clients send every field, with empty strings for the unused ones.
-    let found = kinds.iter().find(|(field, _)| {
-        definition
-            .take(field)
-            .is_some_and(|it| it != "" && !it.is_null())
-    });
+    let found = kinds.iter().find(|(field, _)| definition.has(field));
     found.map_or("", |(_, kind)| kind)
 }
 
@@ -230,9 +246,10 @@ pub(in crate::http) fn session(
 /// `NodeChecks` and the legacy field `Checks`.
 ///
 /// By default, a session also depends on `serfHealth`, the gossip liveness check. A client opts out
-/// by sending `NodeChecks`, or by sending an empty `Checks` list.
+/// by sending `NodeChecks`, or by sending `Checks` as null or an empty list.
 fn node_checks(body: &mut Loose) -> Result<Vec<String>, Refusal> {
-    let (has_new, has_old) = (body.has("NodeChecks"), body.has("Checks"));
+    let is_sent = |name| body.left().any(|sent| is_same_field(sent, name));
+    let (has_new, has_old) = (is_sent("NodeChecks"), is_sent("Checks"));
     let (mut checks, more) = (body.texts("NodeChecks")?, body.texts("Checks")?);
     if !has_new && (!has_old || !more.is_empty()) {
         checks.push(SERF_HEALTH.to_owned());
@@ -259,43 +276,23 @@ fn ttl(text: &str) -> Result<Option<Duration>, Refusal> {
         let why = "use a number with a unit, such as 15s";
         Refusal::failed(format!("Session TTL '{text}' invalid: {why}"))
     })?;
-    if ttl.is_zero() {
-        return Ok(None);
-    }
-    let (min, max) = TTL;
-    if ttl < min || ttl > max {
-        let (min, max) = (duration::format(min), duration::format(max));
-        return Err(Refusal::failed(format!(
-            "Invalid Session TTL '{}', must be between [{min}={max}]",
-            ttl.as_nanos()
-        )));
-    }
-    Ok(Some(ttl))
+    Ok(Some(ttl).filter(|ttl| !ttl.is_zero()))
 }
 
 fn lock_delay(body: &mut Loose) -> Result<Duration, Refusal> {
     let Some(value) = body.take("LockDelay") else {
         return Ok(LOCK_DELAY);
     };
-    let delay = match &value {
-        serde_json::Value::String(text) => duration::parse(text),
-        value => value.as_u64().map(|number| {
-            if number < SECONDS_BELOW {
-                Duration::from_secs(number)
-            } else {
-                Duration::from_nanos(number)
-            }
-        }),
-    };
+    let delay = duration::from_json(&value).map(|delay| match u64::try_from(delay.as_nanos()) {
+        Ok(number) if value.is_number() && number < SECONDS_BELOW => Duration::from_secs(number),
+        _ => delay,
+    });
     delay.ok_or_else(|| Refusal::decode(&"LockDelay: a duration such as 15s is expected"))
 }
 
 fn tagged_addresses(body: &mut Loose) -> Result<BTreeMap<String, ServiceAddress>, Refusal> {
-    let Some(serde_json::Value::Object(fields)) = body.take("TaggedAddresses") else {
-        return Ok(BTreeMap::new());
-    };
-    let addresses = fields.into_iter().map(|(name, value)| {
-        let mut address = Loose::new(value)?;
+    let given = body.named_objects("TaggedAddresses")?;
+    let addresses = given.into_iter().map(|(name, mut address)| {
         let address = ServiceAddress {
             address: address.text("Address")?,
             port: address.number("Port")?.unwrap_or_default(),
@@ -316,7 +313,7 @@ fn weights(body: &mut Loose) -> Result<Weights, Refusal> {
         None | Some(0) => Weights::default(),
         Some(passing) => Weights {
             passing,
-            warning: warning.unwrap_or(1),
+            warning: warning.unwrap_or(0),
         },
     })
 }
@@ -331,13 +328,6 @@ fn locality(body: &mut Loose) -> Result<Option<Locality>, Refusal> {
     }))
 }
 
-/// Removes the field `name` from `body` and returns it as JSON text. This is for fields that
-/// Quorate stores but does not interpret. Returns an empty string if the field is missing or is
-/// `{}`.
-fn raw_json(body: &mut Loose, name: &str) -> String {
-    let value = body.take(name);
-    let is_empty =
-        |value: &serde_json::Value| value.as_object().is_some_and(serde_json::Map::is_empty);
-    let value = value.filter(|value| !is_empty(value));
-    value.map_or_else(String::new, |value| value.to_string())
+fn stored_json(body: &mut Loose, name: &'static str, schema: Schema) -> Result<String, Refusal> {
+    schema::parse(name, body.take(name), schema)
 }

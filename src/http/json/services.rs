@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::http::json::content_hash::content_hash;
+use crate::http::json::schema::{self, PROXY};
 use crate::services::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use crate::state::CheckEntry;
 use crate::types::{Health, Service};
@@ -64,7 +65,7 @@ impl AgentServiceJson {
             }),
             enable_tag_override: service.enable_tag_override,
             content_hash: String::new(),
-            proxy: serde_json::from_str(&service.proxy).ok(),
+            proxy: schema::show(&service.proxy, PROXY),
             connect: serde_json::from_str(&service.connect).ok(),
             datacenter: datacenter.to_owned(),
             locality: locality.map(|place| json!({"Region": place.region, "Zone": place.zone})),

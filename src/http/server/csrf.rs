@@ -7,6 +7,7 @@
 
 use axum::http::{HeaderMap, Method, header};
 
+use crate::config::HttpConfig;
 use crate::http::server::reply::Refusal;
 
 /// The header in which a browser states whether a request is cross-origin. Browsers send it only to
@@ -17,7 +18,8 @@ const SITE: &str = "sec-fetch-site";
 /// the header, because the browser would require a CORS preflight that the agent does not approve.
 const REQUESTED_WITH: &str = "x-requested-with";
 
-/// Rejects cross-origin writes from browsers.
+/// Rejects cross-origin writes from browsers, unless the configured `response_headers` allow both
+/// the origin and the method.
 ///
 /// A different port on the same host counts as a different origin.
 ///
@@ -26,6 +28,7 @@ const REQUESTED_WITH: &str = "x-requested-with";
 pub(in crate::http) fn reject_cross_origin(
     method: &Method,
     headers: &HeaderMap,
+    config: &HttpConfig,
 ) -> Result<(), Refusal> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let is_same_origin = match text(SITE) {
@@ -36,7 +39,17 @@ pub(in crate::http) fn reject_cross_origin(
                 || host.is_some_and(|host| matches_host(origin.as_bytes(), host.as_bytes()))
         }),
     };
-    if is_same_origin || method.is_safe() {
+    let allows = |header: &str, wanted: &str| {
+        let configured = config.response_headers.iter();
+        let lists = configured.filter(|(name, _)| name.eq_ignore_ascii_case(header));
+        let mut allowed = lists.flat_map(|(_, list)| list.split(',')).map(str::trim);
+        allowed.any(|allowed| allowed == "*" || allowed.eq_ignore_ascii_case(wanted))
+    };
+    let is_allowed = |origin| {
+        allows("access-control-allow-origin", origin)
+            && allows("access-control-allow-methods", method.as_str())
+    };
+    if is_same_origin || method.is_safe() || text("origin").is_some_and(is_allowed) {
         return Ok(());
     }
     Err(Refusal::forbidden(
@@ -60,7 +73,29 @@ mod tests {
         let headers = headers
             .iter()
             .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-        reject_cross_origin(method, &headers.collect()).is_err()
+        reject_cross_origin(method, &headers.collect(), &HttpConfig::default()).is_err()
+    }
+
+    #[test]
+    fn foreign_write_needs_its_origin_and_its_method_allowed() {
+        let headers = [(header::ORIGIN, "https://app.test".parse().unwrap())];
+        let headers = HeaderMap::from_iter(headers);
+        for (origin, methods, is_allowed) in [
+            ("*", "GET, PUT", true),
+            ("https://app.test", "*", true),
+            ("https://app.test.evil", "PUT", false),
+            ("*", "GET,DELETE", false),
+            ("*", "", false),
+        ] {
+            let pairs = [("Origin", origin), ("Methods", methods)];
+            let pairs = pairs.map(|(name, it)| (format!("Access-Control-Allow-{name}"), it.into()));
+            let config = HttpConfig {
+                response_headers: pairs.into(),
+                ..HttpConfig::default()
+            };
+            let result = reject_cross_origin(&Method::PUT, &headers, &config);
+            assert_eq!(result.is_ok(), is_allowed, "{origin} {methods}");
+        }
     }
 
     #[test]

@@ -22,12 +22,14 @@ use crate::api::node::Node;
 use crate::api::{Caller, Reader};
 use crate::http::server::compression;
 use crate::http::server::csrf::reject_cross_origin;
-use crate::http::server::endpoints::{ENDPOINTS, Endpoint};
+use crate::http::server::endpoints::Endpoint;
 use crate::http::server::listener::Origin;
+use crate::http::server::path::{clean, route};
 use crate::http::server::reply::{Refusal, Reply};
 use crate::http::server::request::{ApiRequest, Params, decode_path, is_printable};
 use crate::http::server::rules::Rules;
 use crate::http::ui::Page;
+use crate::http::v1::event::EventHorizon;
 use crate::services::Services;
 use crate::types::Announcement;
 
@@ -74,6 +76,8 @@ pub(in crate::http) struct Shared {
     pub(in crate::http) restoring: Arc<Mutex<()>>,
     /// The settings of the API.
     pub(in crate::http) rules: Rules,
+    /// Which user events this agent lists.
+    pub(in crate::http) events: EventHorizon,
     page: Page,
     /// Cancelled when the agent is about to stop.
     stopping: CancellationToken,
@@ -92,6 +96,7 @@ impl Context {
             page: Page::new(&node.ui(), own.datacenter.as_str()),
             rules: Rules::new(node.http()),
             node_for,
+            events: EventHorizon::new(node.now_ms()),
             own,
             restoring: Arc::default(),
             stopping,
@@ -125,8 +130,10 @@ impl Context {
         origin: Origin,
     ) -> impl Future<Output = Response<Body>> {
         let accepts_gzip = compression::accepts_gzip(request.headers());
-        let answering = if let Some(endpoint) = endpoint_of(request.uri().path()) {
-            serve(endpoint, self, request, origin)
+        let routed = route(request.method(), request.uri().path());
+        let routed = routed.map(|(endpoint, rest)| (endpoint, rest.to_owned()));
+        let answering = if let Some((endpoint, rest)) = routed {
+            serve(endpoint, &rest, self, request, origin)
         } else {
             let page = self.page.answer(&request);
             ready(page.unwrap_or_else(|| unknown(request.uri().path()))).boxed()
@@ -159,15 +166,6 @@ impl Context {
     }
 }
 
-/// Finds the endpoint for a path. The longest match wins.
-fn endpoint_of(path: &str) -> Option<&'static Endpoint> {
-    let matching = ENDPOINTS.iter().filter(|endpoint| {
-        let rest = path.strip_prefix(endpoint.path);
-        rest.is_some_and(|rest| rest.is_empty() || endpoint.path.ends_with('/'))
-    });
-    matching.max_by_key(|endpoint| endpoint.path.len())
-}
-
 /// The response for an unknown path.
 fn unknown(path: &str) -> Response<Body> {
     let text = match path {
@@ -180,14 +178,17 @@ fn unknown(path: &str) -> Response<Body> {
     Refusal::not_found(text).into_response()
 }
 
+/// Serves a request. `rest` is the undecoded path after that of the endpoint.
 fn serve(
     endpoint: &Endpoint,
+    rest: &str,
     context: &Context,
     request: Request,
     origin: Origin,
 ) -> BoxFuture<'static, Response<Body>> {
     let at_once = |response| ready(response).boxed();
-    let Some(path) = decode_path(request.uri().path()).filter(|path| is_printable(path)) else {
+    let whole = |rest: &str| [endpoint.path, rest].concat();
+    let Some(path) = decode_path(&whole(rest)).filter(|path| is_printable(path)) else {
         return at_once(Refusal::bad("").into_response());
     };
     if let Err(refusal) = context.rules.check_path(&path) {
@@ -203,9 +204,12 @@ fn serve(
     }
     let replying = match check(endpoint, context, &request, origin) {
         Ok(params) => {
+            let cleaned = clean(rest).and_then(|cleaned| decode_path(&cleaned));
             let rest = path.strip_prefix(endpoint.path).unwrap_or_default();
             let context = context.for_caller(caller_of(&params, request.headers()));
-            let request = ApiRequest::new(request, rest.to_owned(), params, rand::random());
+            let mut request = ApiRequest::new(request, rest.to_owned(), params, rand::random());
+            let is_allowed = |rest: &String| context.rules.check_path(&whole(rest)).is_ok();
+            request.cleaned_rest = cleaned.filter(is_allowed).map(Box::from);
             endpoint.handler.call(context, request)
         }
         Err(refusal) => ready(Err(refusal)).boxed(),
@@ -241,7 +245,7 @@ fn check(
     origin: Origin,
 ) -> Result<Params, Refusal> {
     context.rules.check_write(request.method(), origin)?;
-    reject_cross_origin(request.method(), request.headers())?;
+    reject_cross_origin(request.method(), request.headers(), &context.rules.config)?;
     let params = Params::new(request.uri()).with_defaults(&context.rules.config, endpoint.path);
     refuse_enterprise(&params, request.headers())?;
     for parameter in endpoint.refuses {

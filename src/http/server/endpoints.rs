@@ -92,7 +92,6 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         &snapshot::serve,
     ),
     local("/v1/agent/members", GET, &agent::members).refusing(&[
-        WAN,
         // Consul's command `members` sends `_all`.
         unsupported("segment", &["", "_all"], "there are no network segments"),
     ]),
@@ -133,6 +132,9 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
     cluster("/v1/operator/usage", GET, &usage::usage),
     local("/v1/agent/connect/ca/roots", GET, &mesh::roots),
     cluster("/v1/connect/ca/roots", GET, &mesh::roots),
+    cluster("/v1/config/", GET, &mesh::empty_list),
+    cluster("/v1/peerings", GET, &mesh::empty_list),
+    cluster("/v1/query", GET, &mesh::empty_list),
     cluster(
         "/v1/acl/",
         &[Method::GET, Method::PUT, Method::POST, Method::DELETE],

@@ -10,8 +10,10 @@ pub(super) mod compression;
 pub(super) mod csrf;
 pub(super) mod endpoint;
 pub(super) mod endpoints;
+mod escape;
 pub(super) mod in_process;
 pub(super) mod listener;
+mod path;
 pub(super) mod reply;
 pub(super) mod request;
 pub(super) mod rules;
@@ -250,7 +252,8 @@ impl Api {
             let answer = self.context.answer(request.map(Body::new), origin);
             answer.map(announce_close).never_error()
         });
-        let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+        let stream = TokioIo::new(escape::Escaping::new(stream));
+        let mut connection = pin!(builder.serve_connection(stream, service));
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
             () = self.stopping.cancelled() => {

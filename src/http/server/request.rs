@@ -227,6 +227,8 @@ pub(in crate::http) struct ApiRequest {
     pub(in crate::http) method: Method,
     /// The decoded path after the endpoint's prefix: `a/b` for `/v1/kv/a/b`. May be empty.
     pub(in crate::http) rest: String,
+    /// `rest` without surplus slashes and dots, if it has any and that path is not blocked.
+    pub(in crate::http) cleaned_rest: Option<Box<str>>,
     /// The query parameters.
     pub(in crate::http) params: Params,
     /// A random number in `0.0..1.0`, used for the jitter of a blocking query.
@@ -256,6 +258,7 @@ impl ApiRequest {
         Self {
             method: parts.method,
             rest,
+            cleaned_rest: None,
             params,
             random,
             accept: accept.and_then(|value| value.to_str().ok()).map(Box::from),

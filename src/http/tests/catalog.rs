@@ -146,9 +146,9 @@ async fn a_body_that_is_wrong_is_told_by_its_field() {
         ("PUT /v1/catalog/deregister", "", 500, "Must provide node"),
         (
             "PUT /v1/session/create",
-            r#"{"TTL":"5s"}"#,
+            r#"{"TTL":"25h"}"#,
             500,
-            "Invalid Session TTL '5000000000', must be between [10s=24h0m0s]",
+            "Invalid Session TTL '90000000000000', must be between [",
         ),
         (
             "PUT /v1/session/create",

@@ -6,6 +6,7 @@ mod catalog;
 mod client;
 mod keys;
 mod listeners;
+mod requests;
 mod rules;
 mod services;
 mod shapes;
@@ -179,7 +180,6 @@ async fn a_path_or_method_that_is_not_there_is_told_so() {
 async fn a_parameter_without_a_meaning_here_is_refused() {
     let served = serve_fake().await;
     for request in [
-        "GET /v1/agent/members?wan=1",
         "GET /v1/agent/members?segment=alpha",
         "PUT /v1/agent/join/x?wan=false",
         "PUT /v1/agent/force-leave/x?wan",

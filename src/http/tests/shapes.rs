@@ -5,6 +5,8 @@ use serde_json::{Value, json};
 use super::get;
 use crate::http::fake::serve_fake;
 
+const DATE: &str = "1970-01-01T00:00:01Z";
+
 async fn get_json(target: &str) -> Value {
     let served = serve_fake().await;
     let seen = get(&served, target).await;
@@ -23,7 +25,7 @@ fn s1() -> Value {
         "Addr": "192.0.2.1",
         "Port": 8301,
         "Tags": {
-            "acls": "0", "build": "0.1.0", "cluster": id(0xc), "dc": "dc1", "expect": "3",
+            "acls": "0", "build": "1.21.4:0.1.0", "cluster": id(0xc), "dc": "dc1", "expect": "3",
             "id": id(1), "port": "8300", "raft_vsn": "3", "role": "consul", "segment": "",
             "vsn": "2", "vsn_max": "3", "vsn_min": "2",
         },
@@ -38,7 +40,7 @@ async fn members_have_consuls_tags() {
     let members = get_json("/v1/agent/members").await;
     assert_eq!(members[0], s1());
     let client = json!({
-        "build": "0.1.0", "cluster": id(0xc), "dc": "dc1", "id": id(50), "role": "node",
+        "build": "1.21.4:0.1.0", "cluster": id(0xc), "dc": "dc1", "id": id(50), "role": "node",
         "segment": "", "vsn": "2", "vsn_max": "3", "vsn_min": "2",
     });
     assert_eq!(members[2]["Tags"], client);
@@ -51,11 +53,13 @@ async fn an_agent_shows_itself() {
     let expected = json!({
         "Config": {
             "Datacenter": "dc1", "PrimaryDatacenter": "dc1", "NodeName": "s1", "NodeID": id(1),
-            "Revision": "", "Server": true, "Version": "1.21.4", "BuildDate": "",
+            "Revision": "", "Server": true, "Version": "1.21.4", "BuildDate": DATE,
         },
         "DebugConfig": {
             "Encrypt": "hidden", "QuorateVersion": "0.1.0",
             "SerfAdvertiseAddrLAN": "tcp://192.0.2.1:8301",
+            "DNSAddrs": [], "DNSPort": -1, "GRPCPort": -1, "GRPCTLSPort": -1,
+            "ConnectEnabled": false,
         },
         "Coord": {"Vec": vec![0.0; 8], "Error": 1.5, "Adjustment": 0.0, "Height": 1e-5},
         "Member": s1(),
@@ -67,7 +71,7 @@ async fn an_agent_shows_itself() {
 
 #[tokio::test]
 async fn versions_nodes_and_datacenters_have_consuls_shape() {
-    let version = json!({"SHA": "", "BuildDate": "", "HumanVersion": "0.1.0", "FIPS": ""});
+    let version = json!({"SHA": "", "BuildDate": DATE, "HumanVersion": "0.1.0", "FIPS": ""});
     assert_eq!(get_json("/v1/agent/version").await, version);
     assert_eq!(get_json("/v1/catalog/datacenters").await, json!(["dc1"]));
     let nodes = json!([{
@@ -75,10 +79,7 @@ async fn versions_nodes_and_datacenters_have_consuls_shape() {
         "Node": "s1",
         "Address": "192.0.2.1",
         "Datacenter": "dc1",
-        "TaggedAddresses": {
-            "lan": "192.0.2.1", "lan_ipv4": "192.0.2.1",
-            "wan": "192.0.2.1", "wan_ipv4": "192.0.2.1",
-        },
+        "TaggedAddresses": {},
         "Meta": {"rack": "a"},
         "CreateIndex": 4,
         "ModifyIndex": 5,

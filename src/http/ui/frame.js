@@ -126,7 +126,7 @@ function identity() {
       h("span", {}, h("b", {}, self.Config.NodeName)),
       h("span", {}, self.Config.Server ? "server" : "client"),
       h("span", {}, cluster ? ["cluster ", short(cluster)] : "in no cluster"),
-      h("span", {}, "version ", self.Member.Tags.build ?? self.Config.Version),
+      h("span", {}, "version ", self.Member.Tags.build?.split(":").pop() ?? self.Config.Version),
     ],
     h("span", { class: "open", title: "There is no access control: whoever reaches this address may read and change keys." }, "no token needed"),
     h("a", { class: "end", href: links.settings(), "aria-current": here.page === "settings" ? "page" : null }, "Settings"));

@@ -51,7 +51,7 @@ function nodesOf(members, entries) {
       state: GOSSIP[member.Status] ?? "not known",
       role: member.Tags.role === "consul" ? "server" : "client",
       address: withPort(member.Addr, member.Port),
-      build: member.Tags.build ?? "",
+      build: member.Tags.build?.split(":").pop() ?? "",
       listed: entries ? (isListed ? "listed" : "not listed") : "",
     };
   });
@@ -80,7 +80,7 @@ pages.node = ({ name }) => {
               fact("State", state(STATE_KINDS[GOSSIP[member.Status]] ?? "idle", GOSSIP[member.Status] ?? "not known")),
               fact("Role", member.Tags.role === "consul" ? "server" : "client"),
               fact("Gossip", withPort(member.Addr, member.Port)),
-              fact("Version", member.Tags.build ?? ""),
+              fact("Version", member.Tags.build?.split(":").pop() ?? ""),
               fact("Id", member.Tags.id ?? ""),
             ],
             node && [

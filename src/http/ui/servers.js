@@ -65,7 +65,7 @@ function serverRow(row, last, isKnown) {
     h("td", { class: "number" }, peer?.Leader ? "–" : health ? rounded(health.LastContact) : "not known"),
     h("td", { class: "number" }, peer ? behind : ""),
     h("td", {}, address),
-    h("td", {}, member?.Tags.build ?? ""));
+    h("td", {}, member?.Tags.build?.split(":").pop() ?? ""));
 }
 
 /** What the two pictures of one server come to. */

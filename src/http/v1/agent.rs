@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::api::filter::fields::fields;
 use crate::api::filter::matching::{number, text, text_map};
 use crate::api::node::{NodeError, OWN_ADDRESS};
-use crate::http::json::agent::{MemberJson, SelfJson, VersionJson};
+use crate::http::json::agent::{BUILD_DATE, MemberJson, SelfJson, VersionJson};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
@@ -32,17 +32,25 @@ pub(in crate::http) async fn own(context: Context, request: ApiRequest) -> Handl
 pub(in crate::http) async fn version(context: Context, request: ApiRequest) -> HandlerResult {
     let version = VersionJson {
         sha: String::new(),
-        build_date: String::new(),
+        build_date: BUILD_DATE.to_owned(),
         human_version: context.node.own().says.build,
         fips: String::new(),
     };
     Reply::json(&request.params, &version)
 }
 
-/// All members that gossip knows.
+/// All members that gossip knows. With `?wan`, the servers, named as in a WAN pool of one
+/// datacenter.
 pub(in crate::http) async fn members(context: Context, request: ApiRequest) -> HandlerResult {
     let members = context.node.members();
-    let members = members.iter().map(MemberJson::from).collect();
+    let is_wan = request.params.non_empty("wan").is_some();
+    let members = members
+        .iter()
+        .filter(|member| !is_wan || member.says.server().is_some());
+    let mut members: Vec<MemberJson> = members.map(MemberJson::from).collect();
+    for member in members.iter_mut().filter(|_| is_wan) {
+        member.name = format!("{}.{}", member.name, context.own.datacenter);
+    }
     let members = listing::apply_filter(&context, &request, members, member_fields).await?;
     Reply::json(&request.params, &members)
 }

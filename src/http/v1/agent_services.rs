@@ -8,6 +8,7 @@ use crate::api::filter::fields::{fields, service as service_fields};
 use crate::api::filter::matching::text;
 use crate::config::parse_switch;
 use crate::definition::ServiceDefinition;
+use crate::http::json::schema::{self, PROXY};
 use crate::http::json::services::AgentServiceJson;
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
@@ -78,7 +79,9 @@ pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> H
 pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
     let replaces = request.params.value("replace-existing-checks");
     let replaces = replaces.is_some_and(|value| matches!(value, "" | "true"));
-    let definition = ServiceDefinition::read(request.into_object().await?)?;
+    let definition = ServiceDefinition::read_request(request.into_object().await?)?;
+    let proxy = serde_json::from_str(&definition.service.proxy).ok();
+    schema::parse("Proxy", proxy, PROXY)?;
     if definition.wants_sidecar {
         let text = "Invalid SidecarService: service mesh is not supported; remove this field";
         return Err(Refusal::bad(text));

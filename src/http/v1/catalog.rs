@@ -5,6 +5,7 @@ use crate::http::json::catalog::{
     CatalogNodeJson, NodeServiceJson, NodeServicesJson, ServiceNodeJson,
 };
 use crate::http::json::catalog_body::registration;
+use crate::http::json::unknown::refuse_all;
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
@@ -43,6 +44,8 @@ pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -
         service_id: named(body.text("ServiceID")?),
         check_id: named(body.text("CheckID")?),
     };
+    // Without `ServiceID` and `CheckID` the whole node is removed, so a misspelling is fatal.
+    refuse_all(&body, "Address")?;
     if what.node.is_empty() {
         return Err(Refusal::failed("Must provide node"));
     }

@@ -1,7 +1,7 @@
 //! `/v1/event/`: short messages to all agents.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,7 +10,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::catalog::write;
-use crate::api::{Options, query};
+use crate::api::{Consistency, Options, query};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
@@ -24,6 +24,40 @@ const PAYLOAD_BYTES_MAX: usize = 512;
 
 /// Maximum compiled size of an event filter's regular expression, the same as for `?filter`.
 const PATTERN_BYTES_MAX: usize = 32 * 1024;
+
+/// How far the time is shifted in an event's id. It takes the first 48 bits, as in a UUID of
+/// version 7.
+const TIME_SHIFT: u32 = 80;
+
+/// Separates the events that were fired before this agent started from the later ones. The servers
+/// store both, but a handler must not run an old deployment again.
+///
+/// Events that arrive after the agent's first look at the list are new. Only for those that it
+/// finds there does the time in the id decide, so a watch does not depend on synchronised clocks.
+#[derive(Debug)]
+pub(in crate::http) struct EventHorizon {
+    started_ms: u64,
+    /// The raft index of the last event at the first look, and the time of that look.
+    first_look: OnceLock<(u64, u64)>,
+}
+
+impl EventHorizon {
+    pub(in crate::http) const fn new(started_ms: u64) -> Self {
+        Self {
+            started_ms,
+            first_look: OnceLock::new(),
+        }
+    }
+
+    fn retain_new(&self, events: &mut Vec<(u64, UserEvent)>, now_ms: u64) {
+        let last = events.last().map_or(0, |(index, _)| *index);
+        let &(last, looked_ms) = self.first_look.get_or_init(|| (last, now_ms));
+        let running = u128::from(self.started_ms)..=u128::from(looked_ms);
+        events.retain(|(index, event)| {
+            *index > last || running.contains(&(event.id.bits() >> TIME_SHIFT))
+        });
+    }
+}
 
 /// An event in Consul's format.
 #[derive(Debug, Serialize)]
@@ -63,8 +97,9 @@ impl EventJson {
 pub(in crate::http) async fn fire(context: Context, request: ApiRequest) -> HandlerResult {
     request.require_rest("name")?;
     let filter = |name: &str| request.params.value(name).unwrap_or_default().to_owned();
+    let time = u128::from(context.node.now_ms()) << TIME_SHIFT;
     let mut event = UserEvent {
-        id: EventId::random(rand::random()),
+        id: EventId::random(time | (rand::random::<u128>() >> (u128::BITS - TIME_SHIFT))),
         name: request.rest.clone(),
         payload: bytes::Bytes::new(),
         node_filter: filter("node"),
@@ -92,7 +127,7 @@ pub(in crate::http) async fn fire(context: Context, request: ApiRequest) -> Hand
     Reply::json(&params, &EventJson::new(0, &event))
 }
 
-/// Lists the recent events whose filters match this agent, oldest first.
+/// Lists the events since this agent started whose filters match it, oldest first.
 ///
 /// Here, `X-Consul-Index` is derived from the id of the newest event, as Consul's clients expect.
 /// It is not a raft index. A blocking query returns as soon as the header's value would differ from
@@ -105,11 +140,17 @@ pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> Hand
         min_index: None,
         ..asked
     };
+    if context.events.first_look.get().is_none() && read.consistency == Consistency::Stale {
+        // A server that is catching up lacks old events, which would later count as new.
+        read.consistency = Consistency::Default;
+    }
     let (node, until) = (context.own.name.clone(), Instant::now() + asked.wait);
     loop {
         let waited_at = read.min_index;
         let found = listing::read_with(&context, query::events(), read).await?;
         let (mut events, found) = (found.value()?.clone(), found.reading);
+        let now_ms = context.node.now_ms();
+        context.events.retain_new(&mut events, now_ms);
         events.retain(|(_, event)| name.is_none_or(|name| event.name == name));
         let services = context.services()?.services();
         events.retain(|(_, event)| is_for(event, node.as_str(), &services));

@@ -1,13 +1,14 @@
 //! `/v1/kv/`: keys and their values.
 //!
 //! The key is the percent-decoded path after `/v1/kv/`. It may contain any printable character,
-//! including repeated slashes.
+//! including repeated slashes. A read that finds nothing under such a key tries the cleaned key.
 
 use axum::http::Method;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use crate::api::query;
+use crate::api::query::{self, Typed};
+use crate::api::{Options, Response};
 use crate::http::json::agent::LockedKvJson;
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
@@ -39,13 +40,29 @@ pub(in crate::http) fn serve(
 /// an empty 404.
 async fn get(context: &Context, request: &ApiRequest) -> HandlerResult {
     let is_tree = request.params.recurses();
-    let query = if is_tree {
-        query::tree(request.rest.clone())
-    } else {
-        query::key(request.require_rest("key name")?.to_owned())
+    if !is_tree {
+        request.require_rest("key name")?;
+    }
+    let query = move |key| {
+        if is_tree {
+            query::tree(key)
+        } else {
+            query::key(key)
+        }
     };
     let options = request.params.options(request.random)?;
-    let found = listing::read_with(context, query, options).await?;
+    let found = match &request.cleaned_rest {
+        None => listing::read_with(context, query(request.rest.clone()), options).await?,
+        Some(cleaned) => {
+            Box::pin(read_either(
+                context,
+                [&request.rest, cleaned],
+                query,
+                options,
+            ))
+            .await?
+        }
+    };
     let reply = match found.value()?.first() {
         None => Reply::nothing(),
         Some(one) if request.params.has("raw") && !is_tree => Reply::raw(one.entry.value.clone()),
@@ -67,12 +84,55 @@ async fn keys(context: Context, request: ApiRequest) -> HandlerResult {
     let separator = separator.or_else(|| request.params.value("seperator"));
     let separator = separator.filter(|text| !text.is_empty()).map(str::to_owned);
     let options = request.params.options(request.random)?;
-    let query = query::keys(request.rest.clone(), separator);
-    let found = listing::read_with(&context, query, options).await?;
-    if found.value()?.is_empty() && !request.rest.is_empty() {
+    let query = move |prefix| query::keys(prefix, separator.clone());
+    let found = match &request.cleaned_rest {
+        None => listing::read_with(&context, query(request.rest.clone()), options).await?,
+        Some(cleaned) => {
+            Box::pin(read_either(
+                &context,
+                [&request.rest, cleaned],
+                query,
+                options,
+            ))
+            .await?
+        }
+    };
+    let prefix = request.cleaned_rest.as_deref().unwrap_or(&request.rest);
+    if found.value()?.is_empty() && !prefix.is_empty() {
         return Ok(Reply::nothing().with_freshness(&found.reading, options.consistency));
     }
     listing::reply(&context, &request, &found, |keys, json| json.value(keys)).await
+}
+
+/// Reads the key as it was sent, or else the cleaned one.
+async fn read_either<T: 'static>(
+    context: &Context,
+    [exact, cleaned]: [&str; 2],
+    query: impl Fn(String) -> Typed<Vec<T>>,
+    options: Options,
+) -> Result<Response<Vec<T>>, Refusal> {
+    let read = |key: &str, min_index| {
+        let options = Options {
+            min_index,
+            ..options
+        };
+        listing::read_with(context, query(key.to_owned()), options)
+    };
+    if options.min_index.is_some() {
+        let is_missing = read(exact, None).await?.value()?.is_empty();
+        tokio::select! {
+            woken = read(exact, options.min_index) => drop(woken?),
+            woken = read(cleaned, options.min_index), if is_missing => drop(woken?),
+        }
+    }
+    let found = read(exact, None).await?;
+    if !found.value()?.is_empty() {
+        return Ok(found);
+    }
+    let mut other = read(cleaned, None).await?;
+    // The next blocking query waits for both keys, so its index must cover both.
+    other.reading.index = other.reading.index.max(found.reading.index);
+    Ok(other)
 }
 
 async fn put(context: Context, request: ApiRequest) -> HandlerResult {

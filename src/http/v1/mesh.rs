@@ -72,3 +72,20 @@ fn root() -> Result<Value, rcgen::Error> {
 pub(in crate::http) async fn no_acls(_context: Context, _request: ApiRequest) -> HandlerResult {
     Err(Refusal::no_acls())
 }
+
+/// Lists things that cannot be created here, such as prepared queries, for tools that enumerate
+/// them. The list never changes, so a blocking query waits until it times out.
+pub(in crate::http) async fn empty_list(context: Context, request: ApiRequest) -> HandlerResult {
+    if request.rest.contains('/') {
+        return Err(Refusal::not_found("Config entry not found"));
+    }
+    if request
+        .params
+        .non_empty("index")
+        .is_some_and(|it| it != "0")
+    {
+        let wait = tokio::time::sleep(request.params.wait(request.random)?);
+        context.unless_stopping(wait).await?;
+    }
+    Ok(Reply::json::<[u8]>(&request.params, &[])?.with_index(1))
+}

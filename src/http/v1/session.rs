@@ -8,8 +8,8 @@ use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
-use crate::state::{Command, SessionsOf};
-use crate::types::SessionId;
+use crate::state::{Applied, Command, SessionsOf};
+use crate::types::{SESSION_TTL_MAX, SessionId, duration};
 
 /// Creates a session, and returns its id.
 pub(in crate::http) async fn create(context: Context, request: ApiRequest) -> HandlerResult {
@@ -17,8 +17,18 @@ pub(in crate::http) async fn create(context: Context, request: ApiRequest) -> Ha
     let own = context.own.name.clone();
     let id = SessionId::random(rand::random());
     let session = catalog_body::session(request.into_object().await?, own.as_str(), id)?;
-    let begun = write(&context, Command::BeginSession(session)).await;
-    begun.map_err(|refused| refused.with_prefix("apply failed"))?;
+    // The leader checks the TTL, but one of an earlier version does not, and cannot time any TTL.
+    if session.ttl.is_some_and(|ttl| ttl > SESSION_TTL_MAX) {
+        let settings = context.node.own().settings;
+        let min = settings
+            .get("session_ttl_min")
+            .and_then(duration::from_json);
+        let checked = session.check_ttl(min.unwrap_or_default());
+        checked.map_err(Refusal::failed)?;
+    }
+    if let Applied::Refused(text) = context.node.apply(Command::BeginSession(session)).await? {
+        return Err(Refusal::failed(format!("apply failed: {text}")));
+    }
     Reply::json(&params, &serde_json::json!({"ID": id.to_string()}))
 }
 

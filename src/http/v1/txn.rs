@@ -1,15 +1,14 @@
 //! `/v1/txn`: applies several operations atomically.
 
 use axum::http::StatusCode;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::api::{Options, query};
 use crate::http::json::agent::LockedKvJson;
 use crate::http::json::catalog::{CatalogNodeJson, CheckJson, NodeServiceJson};
-use crate::http::json::catalog_body::{check_of, node_of, service_of};
+use crate::http::json::catalog_body::{check_of, node_of, service_of, valid_service};
+use crate::http::json::unknown::refuse_all;
 use crate::http::json::{Each, Encoded, Style};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
@@ -18,7 +17,7 @@ use crate::http::server::request::{ApiRequest, BodyLimit, Params, parse_json};
 use crate::state::{
     Applied, Command, KvVerb, RESULTS_TOO_LARGE, TxnDone, TxnOp, TxnResult, TxnVerb,
 };
-use crate::types::{Loose, Service, encoded_len};
+use crate::types::{Loose, decode, encoded_len, is_blank};
 
 /// Maximum number of operations in one transaction. Consul has the same limit.
 const OPS_MAX: usize = 128;
@@ -126,65 +125,79 @@ fn check_values(ops: &[TxnOp], max: usize) -> Result<(), Refusal> {
     Ok(())
 }
 
+/// Parses an operation. It replaces what is stored, so any field that is not understood is refused.
 fn operation(op: Value, datacenter: &str) -> Result<TxnOp, Refusal> {
+    const KINDS: [&str; 5] = ["KV", "Node", "Service", "Check", "Session"];
     let mut op = Loose::new(op)?;
-    if let Some(kv) = op.object("KV")? {
-        return key_operation(kv);
-    }
-    if let Some(mut node) = op.object("Node")? {
-        let verb = verb(&node.text("Verb")?)?;
-        let mut body = node.object("Node")?.unwrap_or_default();
-        let index = body.number("ModifyIndex")?.unwrap_or_default();
-        let node = node_of(body, "Meta", datacenter)?;
-        return Ok(TxnOp::Node { verb, node, index });
-    }
-    if let Some(mut service) = op.object("Service")? {
-        let verb = verb(&service.text("Verb")?)?;
-        let node = service.text("Node")?;
-        let mut body = service.object("Service")?.unwrap_or_default();
-        let index = body.number("ModifyIndex")?.unwrap_or_default();
-        let service = if matches!(verb, TxnVerb::Set | TxnVerb::Cas) {
-            service_of(body)?
-        } else {
-            // Read and delete operations need only the service's id.
-            Service {
-                id: body.text("ID")?,
-                ..Service::default()
-            }
-        };
-        return Ok(TxnOp::Service {
-            verb,
-            node,
-            service,
-            index,
-        });
-    }
-    if let Some(mut check) = op.object("Check")? {
-        let verb = verb(&check.text("Verb")?)?;
-        let mut body = check.object("Check")?.unwrap_or_default();
-        let index = body.number("ModifyIndex")?.unwrap_or_default();
-        let (node, check) = check_of(body)?;
-        return Ok(TxnOp::Check {
-            verb,
-            node,
-            check,
-            index,
-        });
-    }
-    if let Some(mut session) = op.object("Session")? {
-        let verb = session.text("Verb")?;
-        if verb != "delete" {
-            return Err(unknown_verb(&verb));
+    let mut found = None;
+    for kind in KINDS {
+        // Go clients send the other kinds as null. A second operation stays, and is refused.
+        if found.is_none() || !op.has(kind) {
+            found = op.object(kind)?.map(|given| (kind, given)).or(found);
         }
-        let mut body = session.object("Session")?.unwrap_or_default();
-        let id = body.text("ID")?.parse();
-        let id = id.map_err(|error| Refusal::decode(&error))?;
-        return Ok(TxnOp::EndSession(id));
     }
-    Err(Refusal::bad("Failed to parse body: an operation is empty"))
+    refuse_all(&op, "")?;
+    let empty = || Refusal::bad("Failed to parse body: an operation is empty");
+    let (kind, mut given) = found.ok_or_else(empty)?;
+    let parsed = match kind {
+        "KV" => key_operation(&mut given),
+        "Session" => session_operation(&mut given),
+        _ => catalog_operation(kind, &mut given, datacenter),
+    }?;
+    refuse_all(&given, "LockIndex")?;
+    Ok(parsed)
 }
 
-fn key_operation(mut kv: Loose) -> Result<TxnOp, Refusal> {
+fn catalog_operation(kind: &str, given: &mut Loose, datacenter: &str) -> Result<TxnOp, Refusal> {
+    let verb = verb(&given.text("Verb")?)?;
+    let body = &mut given.object(kind)?.unwrap_or_default();
+    let index = body.number("ModifyIndex")?.unwrap_or_default();
+    match kind {
+        "Node" => {
+            let node = node_of(body, "Meta", datacenter, verb == TxnVerb::Get)?;
+            refuse_all(body, "")?;
+            Ok(TxnOp::Node { verb, node, index })
+        }
+        "Service" => {
+            let mut service = service_of(body)?;
+            refuse_all(body, "ContentHash")?;
+            // Read and delete operations need only the service's id.
+            if matches!(verb, TxnVerb::Set | TxnVerb::Cas) {
+                service = valid_service(service)?;
+            }
+            Ok(TxnOp::Service {
+                verb,
+                node: given.text("Node")?,
+                service,
+                index,
+            })
+        }
+        _ => {
+            let (node, check) = check_of(body)?;
+            refuse_all(body, "ServiceName ServiceTags")?;
+            Ok(TxnOp::Check {
+                verb,
+                node,
+                check,
+                index,
+            })
+        }
+    }
+}
+
+fn session_operation(given: &mut Loose) -> Result<TxnOp, Refusal> {
+    let verb = given.text("Verb")?;
+    if verb != "delete" {
+        return Err(unknown_verb(&verb));
+    }
+    let mut body = given.object("Session")?.unwrap_or_default();
+    let id = body.text("ID")?.parse();
+    Ok(TxnOp::EndSession(
+        id.map_err(|error| Refusal::decode(&error))?,
+    ))
+}
+
+fn key_operation(kv: &mut Loose) -> Result<TxnOp, Refusal> {
     let verb = match kv.text("Verb")?.as_str() {
         "set" => KvVerb::Set,
         "cas" => KvVerb::Cas,
@@ -205,8 +218,7 @@ fn key_operation(mut kv: Loose) -> Result<TxnOp, Refusal> {
     if key.is_empty() && !matches!(verb, KvVerb::GetTree | KvVerb::DeleteTree) {
         return Err(Refusal::bad("Must provide key"));
     }
-    let value = STANDARD
-        .decode(kv.text("Value")?)
+    let value = decode::base64(&kv.text("Value")?)
         .map_err(|_no_base64| Refusal::decode(&"KV.Value: base64 is expected"))?;
     let session = kv.text("Session")?;
     let session = Some(session).filter(|session| !session.is_empty());
@@ -215,7 +227,7 @@ fn key_operation(mut kv: Loose) -> Result<TxnOp, Refusal> {
         verb,
         key,
         value: value.into(),
-        flags: flags(&mut kv)?,
+        flags: flags(kv)?,
         index: kv.number("Index")?.unwrap_or_default(),
         session: session.map_err(|error| Refusal::failed(format!("invalid session {error}")))?,
     })
@@ -256,15 +268,26 @@ struct DoneJson<'a> {
 enum ResultJson {
     #[serde(rename = "KV")]
     Key(LockedKvJson),
-    Node(CatalogNodeJson),
+    Node(Value),
     Service(NodeServiceJson),
     Check(CheckJson),
+}
+
+/// Shows the empty maps of a node as null. Go clients compare them with the nil maps that they sent.
+fn with_null_maps(node: &CatalogNodeJson) -> Value {
+    let mut shown = serde_json::json!(node);
+    for field in ["TaggedAddresses", "Meta"] {
+        if let Some(map) = shown.get_mut(field).filter(|map| is_blank(map)) {
+            *map = Value::Null;
+        }
+    }
+    shown
 }
 
 fn encode(done: &TxnDone, json: Style) -> Encoded {
     let result = |result: &TxnResult| match result {
         TxnResult::Key(key) => ResultJson::Key(key.clone().into()),
-        TxnResult::Node(node) => ResultJson::Node(node.into()),
+        TxnResult::Node(node) => ResultJson::Node(with_null_maps(&node.into())),
         TxnResult::Service(service) => ResultJson::Service(service.into()),
         TxnResult::Check(check) => ResultJson::Check(CheckJson::from(check).in_txn()),
     };

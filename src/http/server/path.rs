@@ -1,0 +1,64 @@
+//! Finds the endpoint of a request's path, and forgives surplus slashes.
+//!
+//! Consul redirects to the cleaned path. Here ids and keys may contain `//`, so only the
+//! endpoint's part of a path is cleaned. A write or a delete thus affects exactly what it names.
+
+use axum::http::Method;
+
+use crate::http::server::endpoints::{ENDPOINTS, Endpoint};
+
+/// Returns the endpoint with the longest matching path, and the undecoded rest of `path`.
+pub(super) fn route<'a>(method: &Method, path: &'a str) -> Option<(&'static Endpoint, &'a str)> {
+    let exact = longest(|prefix| path.strip_prefix(prefix));
+    if exact.is_some() && !path.contains("//") {
+        return exact;
+    }
+    let (endpoint, rest) = longest(|prefix| strip_loosely(path, prefix, method.is_safe()))?;
+    // Names of nodes and services, unlike keys and ids, never begin with a slash.
+    let takes_name = ["/v1/catalog/", "/v1/health/", "/v1/session/"];
+    if takes_name.iter().any(|api| endpoint.path.starts_with(api)) {
+        return Some((endpoint, rest.trim_start_matches('/')));
+    }
+    Some((endpoint, rest))
+}
+
+/// Finds the longest endpoint for whose path `rest_of` returns a fitting rest.
+fn longest<'a>(rest_of: impl Fn(&str) -> Option<&'a str>) -> Option<(&'static Endpoint, &'a str)> {
+    let matching = ENDPOINTS.iter().filter_map(|endpoint| {
+        let rest = rest_of(endpoint.path)?;
+        (rest.is_empty() || endpoint.path.ends_with('/')).then_some((endpoint, rest))
+    });
+    matching.max_by_key(|(endpoint, _)| endpoint.path.len())
+}
+
+/// Like `strip_prefix`, but a slash before a segment may be repeated. In a read, the slash at the
+/// end of `prefix` may be missing.
+fn strip_loosely<'a>(path: &'a str, prefix: &str, is_read: bool) -> Option<&'a str> {
+    let mut segments = prefix.split('/').filter(|segment| !segment.is_empty());
+    let rest = segments.try_fold(path, |rest, segment| {
+        let rest = rest.strip_prefix('/')?.trim_start_matches('/');
+        rest.strip_prefix(segment)
+    })?;
+    if !prefix.ends_with('/') || (rest.is_empty() && is_read) {
+        return Some(rest);
+    }
+    rest.strip_prefix('/')
+}
+
+/// Removes empty, `.` and `..` segments from a key, but keeps a slash at its end. Returns `None`
+/// if that changes nothing.
+pub(super) fn clean(key: &str) -> Option<String> {
+    if !key.starts_with(['/', '.']) && !key.contains("//") && !key.contains("/.") {
+        return None;
+    }
+    let mut segments = Vec::new();
+    for segment in key.split('/') {
+        match segment {
+            "" | "." => {}
+            ".." => segments.truncate(segments.len().checked_sub(1)?),
+            name => segments.push(name),
+        }
+    }
+    segments.extend(key.ends_with('/').then_some(""));
+    Some(segments.join("/")).filter(|cleaned| cleaned != key)
+}
