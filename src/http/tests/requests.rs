@@ -241,7 +241,7 @@ async fn events_from_before_the_start_are_not_listed() {
     let served = serve_fake().await;
     let fire_elsewhere = |name: &str| {
         served.node.change(&Command::FireEvent(UserEvent {
-            id: EventId::random(7),
+            id: EventId::new(0x7 << 76),
             name: name.to_owned(),
             payload: bytes::Bytes::new(),
             node_filter: String::new(),

@@ -25,15 +25,18 @@ const PAYLOAD_BYTES_MAX: usize = 512;
 /// Maximum compiled size of an event filter's regular expression, the same as for `?filter`.
 const PATTERN_BYTES_MAX: usize = 32 * 1024;
 
-/// How far the time is shifted in an event's id. It takes the first 48 bits, as in a UUID of
-/// version 7.
+/// How far the time is shifted in an event's id, which is a UUID of version 7.
 const TIME_SHIFT: u32 = 80;
+
+/// The version bits of such an id. Quorate 0.2 wrote UUIDs of version 4, which have no time.
+const VERSION_7: u128 = 0x7 << 76;
 
 /// Separates the events that were fired before this agent started from the later ones. The servers
 /// store both, but a handler must not run an old deployment again.
 ///
 /// Events that arrive after the agent's first look at the list are new. Only for those that it
 /// finds there does the time in the id decide, so a watch does not depend on synchronised clocks.
+/// Events that Quorate 0.2 stored have no time. They stay listed, like all data of a release.
 #[derive(Debug)]
 pub(in crate::http) struct EventHorizon {
     started_ms: u64,
@@ -54,7 +57,8 @@ impl EventHorizon {
         let &(last, looked_ms) = self.first_look.get_or_init(|| (last, now_ms));
         let running = u128::from(self.started_ms)..=u128::from(looked_ms);
         events.retain(|(index, event)| {
-            *index > last || running.contains(&(event.id.bits() >> TIME_SHIFT))
+            let id = event.id.bits();
+            *index > last || id & VERSION_7 != VERSION_7 || running.contains(&(id >> TIME_SHIFT))
         });
     }
 }
@@ -98,8 +102,9 @@ pub(in crate::http) async fn fire(context: Context, request: ApiRequest) -> Hand
     request.require_rest("name")?;
     let filter = |name: &str| request.params.value(name).unwrap_or_default().to_owned();
     let time = u128::from(context.node.now_ms()) << TIME_SHIFT;
+    let id = EventId::random(time | (rand::random::<u128>() >> (u128::BITS - TIME_SHIFT)));
     let mut event = UserEvent {
-        id: EventId::random(time | (rand::random::<u128>() >> (u128::BITS - TIME_SHIFT))),
+        id: EventId::new(id.bits() | VERSION_7),
         name: request.rest.clone(),
         payload: bytes::Bytes::new(),
         node_filter: filter("node"),
