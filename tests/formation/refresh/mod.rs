@@ -311,7 +311,8 @@ async fn a_file_that_changes_is_not_left_waiting_for_the_next_attempt() {
     server.led().await;
     // No agent is at the other address.
     let source = Source::start(Kind::File, &world, &[9], &[]).await;
-    let client = world.agent(2, &[&source.flags(&world)[0]]);
+    // With the default interval, a new agent would read the file every few seconds anyway.
+    let client = world.agent(2, &[&source.flags(&world)[0], "-retry-interval=29s"]);
     let until_next = eventually("it will not look again soon", || async {
         let said = why(&client).await;
         let next = said["Sources"][0]["NextAttemptSeconds"].as_f64()?;
