@@ -99,7 +99,8 @@ impl Upstream {
                     let current = Box::pin(self.current(max_stale)).await;
                     let is_final = match &current {
                         Ok(reading) => reading.index > index,
-                        Err(error) => !is_temporary(error),
+                        // The next attempt may find a better server.
+                        Err(error) => matches!(error, NodeError::Invalid(_) | NodeError::NoServers),
                     };
                     if is_final || Instant::now() >= deadline {
                         return current;

@@ -16,7 +16,7 @@ use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::bootstrap::Speech;
 use crate::host::propagate_panic;
-use crate::http::NodeError;
+use crate::http::{Consistency, NodeError};
 use crate::peers::Table;
 use crate::raft::Raft;
 use crate::rpc::{Caller, Refusal, Service};
@@ -137,7 +137,18 @@ async fn serve(
     let response = if is_last_hop {
         local.answer(&request).await
     } else {
-        match Box::pin(router.forward(user, request)).await {
+        // A client may know a server that has a leader, so do not hold its read at one that is cut
+        // off. The client keeps trying by itself.
+        let needs_leader =
+            matches!(&request, Request::Select(it) if it.consistency != Consistency::Stale);
+        let forwarded = Box::pin(async {
+            tokio::select! {
+                biased;
+                forwarded = router.forward(user, request) => forwarded,
+                () = local.lost_quorum(), if needs_leader => Err(NodeError::NoLeader),
+            }
+        });
+        match forwarded.await {
             Ok(response) => response,
             Err(NodeError::NoLeader) if router.is_stopping() => Response::NotLeader,
             Err(error) => Response::Failed(error),

@@ -82,6 +82,11 @@ impl Local {
         self.raft.contact().state == ServerState::Leader
     }
 
+    /// Returns once this server has had no contact with the quorum for a while.
+    pub(crate) async fn lost_quorum(&self) {
+        self.raft.lost_quorum().await;
+    }
+
     /// The session expiry timers.
     pub(crate) fn timers(&self) -> Arc<SessionTimers> {
         Arc::clone(&self.timers)
