@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt as _, TryFutureExt as _};
 
 use super::cache::Cache;
 use super::query::{Pick, Typed};
@@ -73,21 +75,20 @@ impl Reader {
             consistency: options.consistency,
         };
         let pick = query.pick;
-        async move {
-            let (reading, cache_age) = if options.is_cached {
-                Box::pin(self.cache.read(&upstream, options)).await?
-            } else if let Some(index) = options.min_index {
-                let next = upstream.next(index, options.wait, options.max_stale);
-                (Box::pin(next).await?, None)
-            } else {
-                (upstream.current(options.max_stale).await?, None)
-            };
-            Ok(Response {
-                reading,
-                cache_age,
-                pick,
-            })
-        }
+        // One box for each kind of read, so that a waiting one holds only what it needs.
+        let reading: BoxFuture<'_, Result<_, NodeError>> = if options.is_cached {
+            async move { self.cache.read(&upstream, options).await }.boxed()
+        } else if let Some(index) = options.min_index {
+            let (wait, max_stale) = (options.wait, options.max_stale);
+            async move { Ok((upstream.next(index, wait, max_stale).await?, None)) }.boxed()
+        } else {
+            async move { Ok((upstream.current(options.max_stale).await?, None)) }.boxed()
+        };
+        reading.map_ok(move |(reading, cache_age)| Response {
+            reading,
+            cache_age,
+            pick,
+        })
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::sharing::Flight;
@@ -79,8 +80,15 @@ impl Upstream {
     ) -> Result<Reading, NodeError> {
         let (slot, deadline) = (self.slot(), Instant::now() + wait);
         loop {
-            let (flight, is_own) = self.poll(&slot, index, wait);
-            match timeout_at(deadline, flight.outcome()).await {
+            // Most keys have a single watcher. It saves a task by sending its own request.
+            let (polling, is_own) = if self.selection.is_key() && Arc::strong_count(&slot) == 1 {
+                let select = self.select(Some(index), wait);
+                (self.source.select(&self.caller, select), true)
+            } else {
+                let (flight, is_own) = self.poll(&slot, index, wait);
+                (flight.outcome().boxed(), is_own)
+            };
+            match timeout_at(deadline, polling).await {
                 Ok(Ok(polled)) => match polled.data.clone().map(|data| polled.with(data)) {
                     // The request of another caller timed out. The result is still the same.
                     None if Instant::now() < deadline => index = index.max(polled.index),

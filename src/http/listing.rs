@@ -28,17 +28,23 @@ pub(super) fn criteria(context: &Context, request: &ApiRequest) -> Criteria {
 
 /// Runs a query. A blocking query fails as soon as the agent starts to shut down, so that it does
 /// not delay the shutdown.
-pub(super) async fn read_with<T>(
+pub(super) fn read_with<T>(
     context: &Context,
     query: Typed<T>,
     options: Options,
-) -> Result<Response<T>, Refusal> {
-    if options.min_index.is_none() {
-        return Ok(context.reader.read(query, options).await?);
+) -> impl Future<Output = Result<Response<T>, Refusal>> {
+    // This is no `async fn`, whose future would keep room for the query while it waits.
+    let (is_blocking, reading) = (
+        options.min_index.is_some(),
+        context.reader.read(query, options),
+    );
+    async move {
+        if is_blocking {
+            Ok(context.unless_stopping(reading).await??)
+        } else {
+            Ok(reading.await?)
+        }
     }
-    // Boxed, so that other reads do not pay for a second copy of the future.
-    let reading = Box::pin(context.reader.read(query, options));
-    Ok(context.unless_stopping(reading).await??)
 }
 
 /// Runs a query with the request's consistency, blocking and cache parameters.

@@ -135,7 +135,7 @@ async fn serve(
         .local()
         .ok_or_else(|| Refusal::new("this agent is no server"))?;
     let response = if is_last_hop {
-        local.answer(&request).await
+        Box::pin(local.answer(&request)).await
     } else {
         // A client may know a server that has a leader, so do not hold its read at one that is cut
         // off. The client keeps trying by itself.
