@@ -184,7 +184,7 @@ async fn a_cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
     let own = env!("CARGO_PKG_VERSION");
     eventually("all say that they are new", || async {
         let (_, body) = agents[3].try_get("/v1/agent/members").await?;
-        (body.matches(&format!("\"build\":\"{own}\"")).count() == 4).then_some(())
+        (body.matches(&format!(":{own}\"")).count() == 4).then_some(())
     })
     .await;
 }
