@@ -117,8 +117,9 @@ pub(crate) fn ambiguity(gossip: &Gossip) -> Option<Said> {
     if !gossip.counters().is_torn {
         return None;
     }
+    // A stray datagram is a conflict too, but does not tell its cluster.
     latest(gossip, Duration::MAX, |seen| {
-        seen.conflict.kind == ConflictKind::AmbiguousCluster
+        seen.conflict.kind == ConflictKind::AmbiguousCluster && seen.conflict.is_named()
     })
 }
 
