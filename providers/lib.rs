@@ -14,7 +14,8 @@
 //! ```
 //!
 //! This file has the list of providers and the functions of the crate. The crate knows nothing of
-//! any agent.
+//! any agent. Every folder is one provider, except `common` (the code that they share), `tests`,
+//! `examples` and `benches`.
 //!
 //! # How to add a provider
 //!
@@ -50,42 +51,17 @@
 //!    [`Seen::fresh_for`]. A provider that reads files lists their directories in
 //!    [`Provider::folders`].
 //! 7. Do not log, start tasks, sleep or retry. Do all input and output through [`Io`].
-//! 8. Test with recorded answers in their real form (`tape/`), and check each request. The
+//! 8. Test with recorded answers in their real form (`tests/tape`), and check each request. The
 //!    provider `http` is an example.
-//! 9. Add a line to `conformance/samples.rs` with a query and a good answer. The conformance suite
-//!    plays it, and then every kind of bad answer.
+//! 9. Add a line to `common/conformance/samples.rs` with a query and a good answer. The conformance
+//!    suite plays it, and then every kind of bad answer.
 //!
 //! Providers in other crates do the same and are added to a [`Registry`]. The suite is the module
 //! `conformance`, behind the feature of that name.
 
-mod answer;
-mod auth;
-mod error;
-mod grammar;
-mod io;
-mod keys;
-mod list;
-mod machine;
-mod names;
-mod options;
-mod place;
-mod policy;
-mod provider;
-mod query;
-mod redaction;
-mod registry;
-mod resolve;
-mod rest;
-mod secret;
+mod common;
 #[cfg(test)]
-mod tape;
-mod text;
-mod time;
-mod yaml;
-
-#[cfg(any(test, feature = "conformance"))]
-pub mod conformance;
-pub mod watch;
+mod tests;
 
 mod aliyun;
 mod auto;
@@ -93,8 +69,6 @@ mod auto;
 mod aws;
 #[cfg(feature = "azure")]
 mod azure;
-#[cfg(test)]
-mod catalog;
 mod consul;
 mod digitalocean;
 mod dns;
@@ -111,49 +85,51 @@ mod linode;
 mod mdns;
 mod nomad;
 mod oci;
-#[cfg(test)]
-mod operator;
 mod os;
 mod proxmox;
-#[cfg(test)]
-mod readme;
 mod scaleway;
 mod srv;
 mod r#static;
 mod tencentcloud;
-#[cfg(test)]
-mod tests;
 mod upcloud;
 mod vsphere;
 mod vultr;
 
 use std::path::PathBuf;
 
-pub use answer::{Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, Notes, Seen};
-pub use error::{Kind, ResolveError, Retry};
-pub use grammar::{
+use common::{grammar, names, redaction, registry};
+
+#[cfg(any(test, feature = "conformance"))]
+pub use common::conformance;
+pub use common::watch;
+
+pub use common::answer::{
+    Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, Notes, Seen,
+};
+pub use common::error::{Kind, ResolveError, Retry};
+pub use common::grammar::{
     Broken, GrammarError, KEYS_MAX, Mistake, Pairs, Picture, TEXT_BYTES_MAX, is_plain,
 };
-pub use io::{
+pub use common::io::{
     BoxFuture, Clock, Command, Dns, DnsError, Environment, Exec, ExecError, FakeClock, FakeDns,
     FakeExec, FakeFiles, File, FileError, Files, Found, Http, HttpError, Identity, Io, Kept, Known,
     Multicast, Output, Question, RealHttp, Record, RecordData, RecordKind, Reply, Request, Route,
     SystemClock, SystemDns, SystemExec, SystemFiles, SystemMulticast,
 };
-pub use keys::{Check, Key, Keys, Need};
-pub use options::{HTTP_KEYS, LOGIN_KEYS};
-pub use policy::{ADDRESS_KEYS, AddressPolicy};
-pub use provider::{About, Cost, Limits, Lookup, Pace, Provider};
-pub use query::{Query, QueryError};
-pub use registry::Registry;
+pub use common::keys::{Check, Key, Keys, Need};
+pub use common::options::{HTTP_KEYS, LOGIN_KEYS};
+pub use common::policy::{ADDRESS_KEYS, AddressPolicy};
+pub use common::provider::{About, Cost, Limits, Lookup, Pace, Provider};
+pub use common::query::{Query, QueryError};
+pub use common::registry::Registry;
 #[cfg(any(feature = "aws", feature = "azure"))]
-use rest::code;
+use common::rest::code;
 #[cfg(feature = "aws")]
-use rest::element;
-pub use rest::{Call, Judge, Pages, Rest, escape, judge_status};
-pub use secret::Secret;
-pub use text::{TextError, decode_text};
-pub use time::parse_duration;
+use common::rest::element;
+pub use common::rest::{Call, Judge, Pages, Rest, escape, judge_status};
+pub use common::secret::Secret;
+pub use common::text::{TextError, decode_text};
+pub use common::time::parse_duration;
 
 /// The providers of this build, sorted by name.
 pub const PROVIDERS: &[&dyn Provider] = &[

@@ -13,10 +13,11 @@ mod sign;
 #[cfg(test)]
 mod tests;
 
-use crate::machine::{Account, Cloud, group};
+use crate::common::machine::{Account, Cloud, group};
+use crate::common::options;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Key, Keys, Lookup, Pages, Provider, Query,
-    ResolveError, Rest, Seen, options,
+    ResolveError, Rest, Seen,
 };
 
 const NAME: &str = "aliyun";

@@ -9,11 +9,11 @@ use reqwest::Url;
 use reqwest::header::HeaderValue;
 
 use super::OPERATION;
-use crate::auth::{self, Signer, hmac_sha256, sha256};
+use crate::common::auth::{self, Signer, hmac_sha256, sha256};
+use crate::common::io::Request;
+use crate::common::machine::KeyPair;
+use crate::common::time::rfc3339;
 use crate::escape;
-use crate::io::Request;
-use crate::machine::KeyPair;
-use crate::time::rfc3339;
 
 /// The version of the API.
 const VERSION: &str = "2014-05-26";

@@ -4,10 +4,10 @@
 use super::NAME;
 use super::own::ThisMachine;
 use super::plan::{self, Pairs};
-use crate::machine::Cloud;
-use crate::machine::group::INSTANCE_ID;
-use crate::options::ENDPOINT_TYPE;
-use crate::provider::Lookup;
+use crate::common::machine::Cloud;
+use crate::common::machine::group::INSTANCE_ID;
+use crate::common::options::ENDPOINT_TYPE;
+use crate::common::provider::Lookup;
 use crate::{
     ADDRESS_KEYS, AddressPolicy, Fate, Kind, PROVIDERS, Provider, Query, ResolveError, Seen, find,
     tables,

@@ -17,8 +17,8 @@ mod task;
 #[cfg(test)]
 mod tests;
 
-use crate::machine::{Cloud, Facts, group, recognise};
-use crate::options::ENDPOINT_TYPE;
+use crate::common::machine::{Cloud, Facts, group, recognise};
+use crate::common::options::ENDPOINT_TYPE;
 use crate::{
     ADDRESS_KEYS, About, BoxFuture, Key, Keys, Kind, Lookup, Provider, Query, QueryError,
     ResolveError, Seen,

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::NAME;
 use super::plan::{Pairs, group_of_google, with_tag};
-use crate::machine::{Cloud, Metadata, disabled_by};
-use crate::provider::Lookup;
+use crate::common::machine::{Cloud, Metadata, disabled_by};
+use crate::common::provider::Lookup;
 use crate::{Host, Instance, Kind, ResolveError, Rest, escape};
 
 /// Maximum size of a local file. cloud-init's instance data is about 20 KiB.

@@ -3,7 +3,7 @@
 //!
 //! This module does no I/O.
 
-use crate::machine::Cloud;
+use crate::common::machine::Cloud;
 
 /// Keys of a query with their values.
 pub(super) type Pairs = Vec<(&'static str, String)>;

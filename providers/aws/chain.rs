@@ -23,7 +23,8 @@ use aws_smithy_runtime_api::client::result::ConnectorError;
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
-use crate::{HttpError, Reply, Request, ResolveError, options};
+use crate::common::options;
+use crate::{HttpError, Reply, Request, ResolveError};
 
 use super::transport::{Signed, Transport, to_sdk};
 

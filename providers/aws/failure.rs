@@ -10,7 +10,7 @@ use std::error::Error;
 use aws_sdk_ec2::config::http::HttpResponse;
 use aws_sdk_ec2::error::SdkError;
 
-use crate::error::{causes, chain};
+use crate::common::error::{causes, chain};
 use crate::{HttpError, Kind, Reply, ResolveError, code, judge_status};
 
 use super::NAME;

@@ -3,8 +3,8 @@
 //! This module does no I/O. [`super::settings`] checks combinations of keys.
 
 use crate::Key;
-use crate::machine::group::INSTANCE_ID;
-use crate::options::{NO_PROXY, PROXY, check_url};
+use crate::common::machine::group::INSTANCE_ID;
+use crate::common::options::{NO_PROXY, PROXY, check_url};
 
 /// The keys of `provider=aws`, sorted. The common HTTP keys are repeated here, so that `ca_file`
 /// can default to `AWS_CA_BUNDLE`.

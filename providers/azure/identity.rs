@@ -12,7 +12,8 @@ use std::path::Path;
 
 use reqwest::Url;
 
-use crate::{Call, FileError, Kind, Reply, ResolveError, Rest, Secret, judge_status, machine};
+use crate::common::machine;
+use crate::{Call, FileError, Kind, Reply, ResolveError, Rest, Secret, judge_status};
 
 use super::keys::Cloud;
 use super::login;

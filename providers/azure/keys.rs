@@ -3,7 +3,7 @@
 //! This module does no I/O. Names are inserted into URL paths, so they are validated against
 //! Azure's naming rules.
 
-use crate::keys::check_words;
+use crate::common::keys::check_words;
 use crate::{Key, Query, QueryError};
 
 /// Provider-specific query keys, sorted by name. They are compatible with go-discover.

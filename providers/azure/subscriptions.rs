@@ -4,7 +4,7 @@
 //! API: <https://learn.microsoft.com/azure/virtual-machines/instance-metadata-service>, accessed in
 //! 2026.
 
-use crate::machine::{Cloud, metadata_url};
+use crate::common::machine::{Cloud, metadata_url};
 use crate::{Kind, Lookup, ResolveError, Rest};
 
 use super::identity::TIMEOUT_DIVISOR;

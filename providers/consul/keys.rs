@@ -5,8 +5,8 @@
 //! However, it ignores `CONSUL_HTTP_SSL_VERIFY` (certificates are always checked),
 //! `CONSUL_HTTP_AUTH` and `CONSUL_CAPATH`.
 
-use crate::keys::go_bool;
-use crate::options::{NO_PROXY, PROXY, check_url, socket_path};
+use crate::common::keys::go_bool;
+use crate::common::options::{NO_PROXY, PROXY, check_url, socket_path};
 use crate::{Key, Kind, Lookup, Query, QueryError, ResolveError, Secret};
 
 use super::NAME;

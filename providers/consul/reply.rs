@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::{Address, Instance, place};
+use crate::common::place;
+use crate::{Address, Instance};
 
 pub(super) const HEALTH: &str = "health/service";
 pub(super) const CATALOG: &str = "catalog/service";

@@ -3,8 +3,8 @@
 //! This module does no I/O. `tag_name` or `group_of` is required, unlike in go-discover, which by
 //! default lists every droplet of an account.
 
-use crate::answer::not_in_state;
-use crate::keys::check_words;
+use crate::common::answer::not_in_state;
+use crate::common::keys::check_words;
 use crate::{Key, Query};
 
 /// Provider-specific query keys, sorted by name.

@@ -12,10 +12,11 @@ mod response;
 #[cfg(test)]
 mod tests;
 
-use crate::machine::group;
+use crate::common::machine::group;
+use crate::common::options;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Key, Keys, Lookup, Pages, Provider, Query,
-    QueryError, ResolveError, Rest, Seen, options,
+    QueryError, ResolveError, Rest, Seen,
 };
 
 const NAME: &str = "digitalocean";

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::PAGE;
 use super::response::Links;
-use crate::machine::group;
+use crate::common::machine::group;
 use crate::{ResolveError, Rest, escape};
 
 const PATH: &str = "v2/droplets/autoscale";

@@ -12,9 +12,10 @@ mod tests;
 
 use futures_util::{StreamExt as _, stream};
 
+use crate::common::names;
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, Cost, Instance, Key, Keys, Known, Lookup, Provider,
-    ResolveError, Seen, names,
+    ResolveError, Seen,
 };
 
 const NAME: &str = "dns";

@@ -3,8 +3,9 @@
 //! This module does no I/O. Errors are sentence fragments such as "is empty", which the caller
 //! prefixes with "the output".
 
-use crate::list::{self, Entry};
-use crate::{Host, Instance, place};
+use crate::common::list::{self, Entry};
+use crate::common::place;
+use crate::{Host, Instance};
 
 /// Parses a program's standard output into instances.
 pub(super) fn instances(stdout: &[u8], call: &'static str) -> Result<Vec<Instance>, String> {

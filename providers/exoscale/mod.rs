@@ -11,7 +11,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use crate::machine::{self, Cloud, group};
+use crate::common::machine::{self, Cloud, group};
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Kind, Lookup, Provider,
     Query, QueryError, ResolveError, Rest, Seen, escape,

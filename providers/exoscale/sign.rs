@@ -7,8 +7,8 @@ use base64::prelude::BASE64_STANDARD;
 use reqwest::header::{AUTHORIZATION, HeaderValue};
 
 use crate::Secret;
-use crate::auth::{Signer, hmac_sha256};
-use crate::io::Request;
+use crate::common::auth::{Signer, hmac_sha256};
+use crate::common::io::Request;
 
 /// How long a signature is valid, as in the vendor's client.
 const VALIDITY: Duration = Duration::from_mins(10);

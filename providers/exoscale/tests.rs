@@ -1,7 +1,7 @@
 //! Replies in the format of the vendor's client.
 
 use super::sign::Exo2;
-use crate::tape::{Take, Tape, gaps, shown};
+use crate::tests::tape::{Take, Tape, gaps, shown};
 use crate::{Answer, Kind, ResolveError, Secret};
 
 const TAG: &str = "tag_key=role tag_value=server";
@@ -53,7 +53,7 @@ fn the_signature_is_that_of_the_vendors_client() {
 #[tokio::test]
 async fn every_listed_zone_is_read() {
     let list = r#"{"instances":[{"id":"i","state":"running","labels":{"role":"server"},"public-ip":"203.0.113.N"}]}"#;
-    let network = crate::machine::tests::Network::default()
+    let network = crate::common::machine::tests::Network::default()
         .with(
             "GET https://api-a.exoscale.com/v2/instance",
             200,

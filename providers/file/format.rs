@@ -5,8 +5,9 @@
 
 use std::path::Path;
 
-use crate::list::{self, Entry};
-use crate::{Instance, yaml};
+use crate::Instance;
+use crate::common::list::{self, Entry};
+use crate::common::yaml;
 
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

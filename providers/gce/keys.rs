@@ -5,7 +5,7 @@
 
 use regex_lite::Regex;
 
-use crate::keys::check_words;
+use crate::common::keys::check_words;
 use crate::{Key, Query, QueryError};
 
 /// Provider-specific query keys, sorted by name. They are compatible with go-discover.

@@ -6,7 +6,7 @@
 
 use serde::Deserialize;
 
-use crate::machine::GOOGLE_VARIABLE;
+use crate::common::machine::GOOGLE_VARIABLE;
 use crate::{Kind, Reply, ResolveError, Rest, Secret};
 
 use super::keys::PROJECT_CHARS_MAX;

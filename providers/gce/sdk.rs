@@ -14,7 +14,7 @@ use google_cloud_auth::credentials::{
 };
 use serde_json::Value;
 
-use crate::error::causes;
+use crate::common::error::causes;
 use crate::{Kind, ResolveError, Secret};
 
 use super::NAME;

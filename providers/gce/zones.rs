@@ -7,7 +7,7 @@
 use futures_util::{StreamExt as _, stream};
 use serde::Deserialize;
 
-use crate::keys::distance;
+use crate::common::keys::distance;
 use crate::{Kind, ResolveError, Seen};
 
 use super::groups::Members;

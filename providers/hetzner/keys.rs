@@ -2,8 +2,8 @@
 //!
 //! This module does no I/O.
 
-use crate::answer::not_in_state;
-use crate::keys::check_words;
+use crate::common::answer::not_in_state;
+use crate::common::keys::check_words;
 use crate::{Key, Query, QueryError};
 
 use super::NAME;

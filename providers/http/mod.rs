@@ -11,8 +11,8 @@ mod tests;
 
 use reqwest::Url;
 
-use crate::list::{self, Entry};
-use crate::options::check_url;
+use crate::common::list::{self, Entry};
+use crate::common::options::check_url;
 use crate::{
     ADDRESS_KEYS, About, BoxFuture, HTTP_KEYS, Key, Keys, Kind, LOGIN_KEYS, Lookup, Provider,
     ResolveError, Rest, Seen,

@@ -13,10 +13,11 @@ use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::machine::{self, Cloud, group};
+use crate::common::machine::{self, Cloud, group};
+use crate::common::options;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Kind, Lookup, Pages,
-    Provider, Query, QueryError, ResolveError, Rest, Secret, Seen, escape, judge_status, options,
+    Provider, Query, QueryError, ResolveError, Rest, Secret, Seen, escape, judge_status,
 };
 
 const ABOUT: About = About {

@@ -3,8 +3,9 @@
 //! This module does no I/O. go-discover's keys have the same names and meaning here.
 
 use super::NAME;
-use crate::keys::go_bool;
-use crate::{Key, Query, QueryError, place};
+use crate::common::keys::go_bool;
+use crate::common::place;
+use crate::{Key, Query, QueryError};
 
 /// The provider's own keys, sorted.
 pub(super) const KEYS: &[Key] = &[

@@ -14,7 +14,8 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{decode_text, yaml};
+use crate::common::yaml;
+use crate::decode_text;
 
 /// The cluster, user and namespace of the selected kubeconfig context.
 pub(super) struct Chosen {

@@ -8,7 +8,7 @@
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::list::or_empty;
+use crate::common::list::or_empty;
 use crate::{Instance, Kind, Pages, ResolveError, Rest};
 
 /// Page size, as in kubectl.

@@ -21,10 +21,11 @@ mod tests;
 
 use list::List;
 
-use crate::machine::group;
+use crate::common::machine::group;
+use crate::common::place;
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Provider,
-    Query, QueryError, ResolveError, Seen, escape, judge_status, place,
+    Query, QueryError, ResolveError, Seen, escape, judge_status,
 };
 
 const NAME: &str = "k8s";

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::keys::{AddressSource, Wanted};
-use crate::answer::not_running;
+use crate::common::answer::not_running;
 use crate::{Address, Instance};
 
 pub(super) const OPERATION: &str = "list pods";

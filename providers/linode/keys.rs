@@ -2,7 +2,7 @@
 //!
 //! This module does no I/O.
 
-use crate::keys::check_words;
+use crate::common::keys::check_words;
 use crate::{AddressKind, Instance, Key, Query};
 
 /// Provider-specific query keys, sorted by name.

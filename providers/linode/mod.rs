@@ -14,10 +14,11 @@ mod tests;
 
 use serde::de::DeserializeOwned;
 
-use crate::rest::add_details;
+use crate::common::options;
+use crate::common::rest::add_details;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Instance, Key, Keys, Kind, Lookup, Pages,
-    Provider, Query, ResolveError, Rest, Seen, options,
+    Provider, Query, ResolveError, Rest, Seen,
 };
 
 const NAME: &str = "linode";

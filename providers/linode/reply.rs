@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::{LINODES, keys};
-use crate::answer::not_in_state;
+use crate::common::answer::not_in_state;
 use crate::{Address, AddressKind, Instance, Query};
 
 /// A page of any list.

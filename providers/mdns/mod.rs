@@ -15,10 +15,11 @@ use std::time::Duration;
 
 use hickory_proto::rr::Name;
 
-use crate::keys::{BOOLEANS, go_bool};
+use crate::common::keys::{BOOLEANS, go_bool};
+use crate::common::time;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, Cost, Key, Keys, Kind, Lookup, Provider, Query,
-    QueryError, ResolveError, Seen, time,
+    QueryError, ResolveError, Seen,
 };
 
 use records::Records;

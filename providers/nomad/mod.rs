@@ -10,9 +10,10 @@ mod tests;
 
 use serde::Deserialize;
 
+use crate::common::options;
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, Instance, Key, Keys, Lookup, Provider, ResolveError,
-    Rest, Seen, escape, options,
+    Rest, Seen, escape,
 };
 
 const NAME: &str = "nomad";
@@ -101,7 +102,7 @@ impl Provider for Nomad {
             let mut call = rest.get(OPERATION, &path);
             for key in ["namespace", "region"] {
                 if let Some(value) = lookup.value(key) {
-                    crate::machine::searched(lookup, key, &value);
+                    crate::common::machine::searched(lookup, key, &value);
                     call = call.query(key, &value);
                 }
             }

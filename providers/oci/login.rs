@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::sign::{self, Rsa};
 use super::{NAME, principal};
-use crate::machine::{self, Cloud};
+use crate::common::machine::{self, Cloud};
 use crate::{FileError, Kind, Lookup, ResolveError, Rest, decode_text};
 
 const LOG_IN: &str = "find the credentials";

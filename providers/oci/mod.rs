@@ -16,8 +16,8 @@ mod tests;
 
 use serde::de::DeserializeOwned;
 
-use crate::machine::group::INSTANCE_ID;
-use crate::rest::add_details;
+use crate::common::machine::group::INSTANCE_ID;
+use crate::common::rest::add_details;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Lookup, Pages,
     Provider, Query, ResolveError, Rest, Seen, escape,

@@ -13,8 +13,9 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::sign::{self, Rsa};
-use crate::machine::Metadata;
-use crate::{Kind, ResolveError, Rest, auth};
+use crate::common::auth;
+use crate::common::machine::Metadata;
+use crate::{Kind, ResolveError, Rest};
 
 const LOG_IN: &str = "log in as the instance";
 

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::INSTANCES;
-use crate::answer::not_running;
+use crate::common::answer::not_running;
 use crate::{Address, Instance, Kind, Reply, judge_status};
 
 /// The defined tags of one namespace.

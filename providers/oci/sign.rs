@@ -14,8 +14,8 @@ use ring::{digest, signature};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use crate::auth::{self, Signer};
-use crate::io::Request;
+use crate::common::auth::{self, Signer};
+use crate::common::io::Request;
 
 /// Signs requests with an RSA private key. `id` tells Oracle which key to verify them with.
 pub(super) struct Rsa {

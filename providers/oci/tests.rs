@@ -5,8 +5,8 @@ use base64::prelude::BASE64_STANDARD;
 use ring::signature::{RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey};
 
 use super::sign;
-use crate::machine::tests::Network;
-use crate::tape::{Take, Tape, dropped, fate, shown};
+use crate::common::machine::tests::Network;
+use crate::tests::tape::{Take, Tape, dropped, fate, shown};
 use crate::{FakeFiles, Kind, Query, resolve};
 
 const INSTANCES: &str = include_str!("testdata/instances.json");

@@ -3,8 +3,8 @@
 //! This module does no I/O. The keys fall back to the same environment variables that `OpenStack`'s
 //! own tools read. Clouds offer an `openrc` file that sets these variables.
 
-use crate::machine::group;
-use crate::options::check_url;
+use crate::common::machine::group;
+use crate::common::options::check_url;
 use crate::{Key, Query, QueryError};
 
 /// Provider-specific query keys, sorted by name.

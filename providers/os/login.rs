@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::machine::{self, Cloud};
+use crate::common::machine::{self, Cloud};
 use crate::{Kind, Lookup, ResolveError, Rest, Secret};
 
 const LOG_IN: &str = "log in to the identity service";

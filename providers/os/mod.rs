@@ -16,10 +16,11 @@ mod tests;
 
 use std::time::Duration;
 
-use crate::machine::group;
+use crate::common::machine::group;
+use crate::common::options;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, Key, Keys, Lookup, Pace, Pages, Provider, Query,
-    QueryError, ResolveError, Rest, Seen, options,
+    QueryError, ResolveError, Rest, Seen,
 };
 
 const NAME: &str = "os";

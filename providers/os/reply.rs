@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::OPERATION;
-use crate::answer::not_running;
+use crate::common::answer::not_running;
 use crate::{Address, Instance};
 
 #[derive(Debug, Deserialize)]

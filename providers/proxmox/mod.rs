@@ -9,8 +9,8 @@ mod reply;
 #[cfg(test)]
 mod tests;
 
-use crate::options::{check_host, host_url};
-use crate::rest::add_details;
+use crate::common::options::{check_host, host_url};
+use crate::common::rest::add_details;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,
     Provider, Query, ResolveError, Rest, Secret, Seen,

@@ -5,7 +5,7 @@
 use serde::Deserialize;
 
 use super::GUESTS;
-use crate::answer::{is_reachable, not_running};
+use crate::common::answer::{is_reachable, not_running};
 use crate::{Address, Instance, Kind, Reply, escape, judge_status};
 
 /// The envelope around every response of the API.

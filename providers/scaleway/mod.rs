@@ -15,10 +15,11 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use crate::machine::{self, Cloud};
+use crate::common::machine::{self, Cloud};
+use crate::common::options;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Key, Keys, Kind, Lookup, Pages, Provider,
-    Query, ResolveError, Rest, Seen, escape, options,
+    Query, ResolveError, Rest, Seen, escape,
 };
 
 const NAME: &str = "scaleway";

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use serde::Deserialize;
 
 use super::SERVERS;
-use crate::answer::not_running;
+use crate::common::answer::not_running;
 use crate::{Address, Instance};
 
 #[derive(Debug, Deserialize)]

@@ -17,9 +17,10 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
 
+use crate::common::{names, place};
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, Cost, Host, Instance, Key, Keys, Kind, Known, Lookup,
-    Provider, Query, QueryError, Record, RecordData, RecordKind, ResolveError, Seen, names, place,
+    Provider, Query, QueryError, Record, RecordData, RecordKind, ResolveError, Seen,
 };
 
 const NAME: &str = "srv";

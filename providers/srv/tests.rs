@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
 
-use crate::io::dns::server::{DnsServer, Response, address, srv as wire};
-use crate::tape::{gaps, shown};
+use crate::common::io::dns::server::{DnsServer, Response, address, srv as wire};
+use crate::tests::tape::{gaps, shown};
 use crate::{
     Answer, Environment, FakeDns, Io, Kind, Query, Question, Record, RecordData, RecordKind,
     ResolveError, SystemDns, resolve,

@@ -7,9 +7,10 @@
 #[cfg(test)]
 mod tests;
 
+use crate::common::list;
 use crate::{
     ADDRESS_KEYS, About, BoxFuture, Cost, Instance, Key, Keys, Lookup, Provider, Query, QueryError,
-    ResolveError, Seen, list,
+    ResolveError, Seen,
 };
 
 const NAME: &str = "static";

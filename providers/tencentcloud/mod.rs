@@ -14,10 +14,11 @@ mod tests;
 
 use serde_json::{Value, json};
 
-use crate::machine::{Account, Cloud, group};
+use crate::common::machine::{Account, Cloud, group};
+use crate::common::options;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Key, Keys, Lookup, Pages, Provider,
-    Query, QueryError, ResolveError, Rest, Seen, options,
+    Query, QueryError, ResolveError, Rest, Seen,
 };
 
 const NAME: &str = "tencentcloud";

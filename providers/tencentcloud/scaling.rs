@@ -6,7 +6,7 @@ use serde_json::json;
 use super::PAGE;
 use super::reply::Envelope;
 use super::sign::{Action, Tc3};
-use crate::machine::{Account, group};
+use crate::common::machine::{Account, group};
 use crate::{Pages, ResolveError, Rest};
 
 const ACTION: Action = Action {

@@ -4,10 +4,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
 
-use crate::auth::{self, Signer, hmac_sha256, sha256};
-use crate::io::Request;
-use crate::machine::{Account, KeyPair};
-use crate::time::rfc3339;
+use crate::common::auth::{self, Signer, hmac_sha256, sha256};
+use crate::common::io::Request;
+use crate::common::machine::{Account, KeyPair};
+use crate::common::time::rfc3339;
 
 /// Identifies a Tencent Cloud API operation.
 #[derive(Debug)]

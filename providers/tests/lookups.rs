@@ -4,10 +4,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::{End, Scripted, parse};
-use crate::tape::shown;
+use crate::common::resolve::run;
+use crate::tests::tape::shown;
 use crate::{
     Answer, BoxFuture, Dns, Environment, FakeDns, Fate, Found, Io, Kind, Limits, Lookup, Question,
-    Record, RecordData, RecordKind, ResolveError, lookup, resolve::run,
+    Record, RecordData, RecordKind, ResolveError, lookup,
 };
 
 fn closed() -> Io {

@@ -1,7 +1,9 @@
-//! The crate's functions, with providers that need no vendor.
+//! Test support for all providers, and tests of the crate's functions with a scripted provider.
 
 mod lookups;
+mod pages;
 mod queries;
+pub(crate) mod tape;
 
 use crate::{
     About, Address, BoxFuture, Instance, Key, Keys, Kind, Lookup, Provider, Query, QueryError,

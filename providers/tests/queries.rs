@@ -299,7 +299,7 @@ proptest! {
             ("tag_key", &*tag), ("region", &*region), ("provider", "scripted"),
             ("tag_value", &*value),
         ];
-        crate::grammar::write(&mut text, pairs).unwrap();
+        crate::common::grammar::write(&mut text, pairs).unwrap();
         let query = parse(&text).unwrap();
         prop_assert_eq!(parse(&query.to_string()), Ok(query));
     }

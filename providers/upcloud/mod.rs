@@ -9,8 +9,8 @@ mod reply;
 #[cfg(test)]
 mod tests;
 
-use crate::machine::group;
-use crate::rest::add_details;
+use crate::common::machine::group;
+use crate::common::rest::add_details;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Lookup, Provider,
     Query, QueryError, ResolveError, Rest, Seen, escape,

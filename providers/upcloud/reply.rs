@@ -5,7 +5,7 @@
 use serde::Deserialize;
 
 use super::OPERATION;
-use crate::answer::not_running;
+use crate::common::answer::not_running;
 use crate::{Address, Instance};
 
 #[derive(Debug, Deserialize)]

@@ -2,8 +2,9 @@
 //!
 //! This module does no I/O.
 
-use crate::keys::go_bool;
-use crate::{Key, options, time};
+use crate::Key;
+use crate::common::keys::go_bool;
+use crate::common::{options, time};
 
 /// Provider-specific query keys, sorted by name.
 pub(super) const KEYS: &[Key] = &[

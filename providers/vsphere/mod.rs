@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::rest::add_details;
+use crate::common::rest::add_details;
 use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Pace,
     Provider, Query, ResolveError, Rest, Seen, escape,

@@ -5,7 +5,7 @@
 use serde::Deserialize;
 
 use super::MACHINES;
-use crate::answer::{is_reachable, not_running};
+use crate::common::answer::{is_reachable, not_running};
 use crate::{Address, Instance, Kind, Reply, judge_status};
 
 #[derive(Debug, Deserialize)]

@@ -8,8 +8,9 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::NAME;
-use crate::options::host_url;
-use crate::{Kind, Lookup, ResolveError, Rest, Secret, escape, time};
+use crate::common::options::host_url;
+use crate::common::time;
+use crate::{Kind, Lookup, ResolveError, Rest, Secret, escape};
 
 const LOG_IN: &str = "log in";
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::machine::tests::Network;
-use crate::tape::{Take, Tape, dropped, fate, parts, shown};
+use crate::common::machine::tests::Network;
+use crate::tests::tape::{Take, Tape, dropped, fate, parts, shown};
 use crate::{FakeFiles, Kind, Query, resolve};
 
 const QUERY: &str =

@@ -4,7 +4,7 @@
 
 use serde::Deserialize;
 
-use crate::answer::not_running;
+use crate::common::answer::not_running;
 use crate::{Address, Instance};
 
 #[derive(Debug, Deserialize)]

@@ -74,11 +74,11 @@ const PROVIDER_MODULES: &[(&str, u8)] = &[
     ("conformance", 10),
     ("watch", 10),
     ("lib", 10),
-    ("operator", 11),
-    ("readme", 11),
-    ("catalog", 11),
+    ("pages", 11),
     ("stand_ins", 11),
-    ("tests", 11),
+    ("lookups", 11),
+    ("queries", 11),
+    ("mod", 11),
 ];
 
 /// The level of one provider; above the runner of lookups, through which a provider is tested.
@@ -135,7 +135,18 @@ fn a_module_imports_from_lower_modules_only() {
 #[test]
 fn a_module_of_the_providers_imports_from_lower_modules_only() {
     let level = |module: &str| level_in(PROVIDER_MODULES, module).or(Some(PROVIDER));
-    let wrong = judge(&sources("providers"), level);
+    let mut all = sources("providers");
+    for source in &mut all {
+        // These two folders only group modules, each of which has its own level.
+        for folder in ["common", "tests"] {
+            let prefix = format!("crate::{folder}::");
+            source.code = source.code.replace(&prefix, "crate::");
+            if source.module == folder {
+                source.module = source.parts.remove(0);
+            }
+        }
+    }
+    let wrong = judge(&all, level);
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
 }
 

@@ -6,10 +6,10 @@ mod metadata;
 use super::own::{self, Group, ThisMachine};
 use super::plan::group_of_google;
 use super::pod::service;
-use crate::machine::Cloud;
-use crate::machine::tests::Network;
-use crate::provider::Lookup;
-use crate::tape::shown;
+use crate::common::machine::Cloud;
+use crate::common::machine::tests::Network;
+use crate::common::provider::Lookup;
+use crate::tests::tape::shown;
 use crate::{
     Answer, Environment, FakeClock, FakeDns, FakeFiles, Io, Kind, Limits, Query, ResolveError,
     resolve,

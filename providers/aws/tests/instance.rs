@@ -15,7 +15,7 @@ use super::super::transport::Transport;
 use super::cloud::{Cloud, Play, good, refusal};
 use super::process::{ask_in, ask_in_child, signer};
 use super::{THREE, three};
-use crate::tape::RuntimeClock;
+use crate::tests::tape::RuntimeClock;
 use crate::{Environment, FakeDns, Io, Limits, Lookup, Query, resolve};
 
 /// The credentials of an instance's role, in the format of the metadata service.

@@ -1,6 +1,6 @@
 //! Which agent is asked, with which token, and which queries are refused.
 
-use crate::tape::{Take, Tape};
+use crate::tests::tape::{Take, Tape};
 use crate::{Answer, FakeDns, FakeFiles, Io, Kind, Query, RealHttp, ResolveError, resolve_within};
 
 /// Resolves a query without `endpoint=`, as users write it.
@@ -74,7 +74,7 @@ async fn tls_and_certificates_come_from_consuls_variables_too() {
 
 #[tokio::test]
 async fn socket_in_the_environment_is_used() {
-    let network = crate::machine::tests::Network::default();
+    let network = crate::common::machine::tests::Network::default();
     let variables = [("CONSUL_HTTP_ADDR", "unix:///agent.sock")];
     let error = network
         .resolve("provider=consul service=a", &variables)
@@ -82,7 +82,7 @@ async fn socket_in_the_environment_is_used() {
         .unwrap_err();
     // The in-memory network has no sockets, and says so.
     assert!(
-        crate::error::causes(&error).contains("a Unix socket"),
+        crate::common::error::causes(&error).contains("a Unix socket"),
         "{error}"
     );
 }

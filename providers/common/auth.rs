@@ -1,0 +1,48 @@
+//! Request signing, for cloud APIs that do not accept a bearer token.
+//!
+//! This module contains the code that all signature schemes share. Each provider implements its own
+//! vendor's scheme on top.
+
+use std::fmt::Write as _;
+use std::time::SystemTime;
+
+use ring::{digest, hmac};
+
+use crate::common::io::Request;
+
+/// Signs requests. Each retry is signed again, because APIs reject a signature that is too old or
+/// was already used.
+pub(crate) trait Signer: Send + Sync {
+    /// Adds the signature. The request must not change afterwards.
+    fn sign(&self, request: &mut Request, now: SystemTime);
+}
+
+/// The SHA-256 hash in hexadecimal.
+pub(crate) fn sha256(bytes: &[u8]) -> String {
+    hex(digest::digest(&digest::SHA256, bytes).as_ref())
+}
+
+/// HMAC with SHA-256.
+pub(crate) fn hmac_sha256(key: &[u8], text: &str) -> Vec<u8> {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, key);
+    hmac::sign(&key, text.as_bytes()).as_ref().to_vec()
+}
+
+/// Bytes in hexadecimal, in lower case.
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(2 * bytes.len());
+    for byte in bytes {
+        // Writing to a string cannot fail.
+        write!(text, "{byte:02x}").unwrap_or_default();
+    }
+    text
+}
+
+/// The value of the header `Host`: the host, and the port if it is not the default one.
+pub(crate) fn host(request: &Request) -> String {
+    let host = request.url.host_str().unwrap_or_default();
+    match request.url.port() {
+        Some(port) => format!("{host}:{port}"),
+        None => host.to_owned(),
+    }
+}

@@ -1,0 +1,29 @@
+//! The code that all providers share: queries, results, input and output, and repeated lookups.
+//!
+//! Only `conformance` and `watch` may use the list of providers.
+
+pub(crate) mod answer;
+pub(crate) mod auth;
+#[cfg(any(test, feature = "conformance"))]
+pub mod conformance;
+pub(crate) mod error;
+pub(crate) mod grammar;
+pub(crate) mod io;
+pub(crate) mod keys;
+pub(crate) mod list;
+pub(crate) mod machine;
+pub(crate) mod names;
+pub(crate) mod options;
+pub(crate) mod place;
+pub(crate) mod policy;
+pub(crate) mod provider;
+pub(crate) mod query;
+pub(crate) mod redaction;
+pub(crate) mod registry;
+pub(crate) mod resolve;
+pub(crate) mod rest;
+pub(crate) mod secret;
+pub(crate) mod text;
+pub(crate) mod time;
+pub mod watch;
+pub(crate) mod yaml;

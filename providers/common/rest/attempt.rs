@@ -1,0 +1,187 @@
+//! Retries an API call after transient failures, with exponential backoff and jitter.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use reqwest::{Method, Url};
+
+use super::Call;
+use super::pages::is_same_server;
+use super::verdict::{is_transient, pause};
+use crate::common::io::{HttpError, Reply, Request};
+use crate::{Kind, ResolveError};
+
+/// Maximum number of attempts per API call. The goal is to survive four failures in a row: two
+/// throttled responses, a 5xx and a connection reset. That takes five attempts, and the sixth is a
+/// margin.
+const ATTEMPTS_MAX: u32 = 6;
+
+/// Initial backoff, doubled with each attempt. The actual delay is a random 50 to 100 % of it.
+const BACKOFF_INITIAL: Duration = Duration::from_millis(250);
+
+/// Cap on the exponential backoff. The cap is low because the lookup timeout is short. If the API
+/// asks for a delay, that delay may exceed the cap.
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+
+/// Maximum jitter before the first retry of a throttled call. It doubles with each attempt. The
+/// jitter is added to any delay that the API requests.
+///
+/// Jitter spreads out the retries of agents that start together. We simulated 20,000 starts of 200
+/// agents against an API that allows 20 calls per second. With 6 s of jitter, 1.7 % of the agents
+/// needed a fifth call. With 7 s, 0.3 % did, and with 8 s none. We add 2 s as a margin for slow
+/// machines.
+const JITTER_INITIAL: Duration = Duration::from_secs(10);
+
+/// One attempt may take a third of the lookup's timeout. If a request hangs, there is still time to
+/// retry it.
+const ATTEMPT_TIMEOUT_DIVISOR: u32 = 3;
+
+/// Maximum number of redirects followed in one attempt.
+const REDIRECTS_MAX: usize = 3;
+
+/// A failed attempt that may be retried.
+struct TransientFailure {
+    error: ResolveError,
+    /// The retry delay that the API requested, if any.
+    pause: Option<Duration>,
+}
+
+/// Sends the call, and retries transient failures until the attempts or the time run out.
+pub(super) async fn with_retries(call: &Call<'_>) -> Result<Reply, ResolveError> {
+    let clock = call.rest.lookup.io.clock();
+    let mut attempt = 0;
+    loop {
+        attempt += 1;
+        let failure = match once(call).await {
+            Ok(outcome) => return outcome,
+            Err(failure) => failure,
+        };
+        let left = call.rest.until.saturating_sub(clock.elapsed());
+        let pause = failure.pause(attempt, left, clock.chance());
+        if attempt >= ATTEMPTS_MAX || pause >= left {
+            return Err(failure.error.with("tries", &attempt.to_string()));
+        }
+        clock.sleep(pause).await;
+    }
+}
+
+impl TransientFailure {
+    /// Returns the delay before the next attempt. If the API requested a delay, the result is at
+    /// least that long. `left` is the time until the deadline, and `chance` is a random number from
+    /// 0 to 1.
+    fn pause(&self, attempt: u32, left: Duration, chance: f64) -> Duration {
+        let chance = chance.clamp(0.0, 1.0);
+        let own = doubled(BACKOFF_INITIAL, attempt).min(BACKOFF_MAX);
+        let least = self
+            .pause
+            .unwrap_or_else(|| own.mul_f64(0.5 + chance / 2.0));
+        if self.error.kind() != Kind::Throttled {
+            return least;
+        }
+        // Spend at most half of the remaining time on jitter, so that the retry has time to run.
+        let room = left.saturating_sub(least) / 2;
+        let spread = doubled(JITTER_INITIAL, attempt).min(room);
+        least.saturating_add(spread.mul_f64(chance))
+    }
+}
+
+/// Exponential backoff: `first` for attempt 1, and twice as long for each further attempt.
+pub(crate) fn doubled(first: Duration, attempt: u32) -> Duration {
+    first.saturating_mul(1 << attempt.saturating_sub(1).min(16))
+}
+
+/// Sends the call once. `Err` is a transient failure that may be retried. `Ok` holds the final
+/// outcome, which is either a response or a permanent error.
+async fn once(call: &Call<'_>) -> Result<Result<Reply, ResolveError>, TransientFailure> {
+    let lookup = call.rest.lookup;
+    let left = call.rest.until.saturating_sub(lookup.io.clock().elapsed());
+    let time = left.min(lookup.limits.deadline / ATTEMPT_TIMEOUT_DIVISOR);
+    let without_pause = |error| TransientFailure { error, pause: None };
+    let reply = match tokio::time::timeout(time, follow_redirects(call)).await {
+        Err(_elapsed) => {
+            let error = call.rest.error(Kind::Timeout, call.operation);
+            return Err(without_pause(
+                error.with("timeout per attempt", &format!("{time:?}")),
+            ));
+        }
+        Ok(Err((error, true))) => return Err(without_pause(error)),
+        Ok(Err((error, false))) => return Ok(Err(error)),
+        Ok(Ok(reply)) => reply,
+    };
+    match (call.rest.judge)(&reply).filter(|kind| is_transient(*kind)) {
+        None => Ok(Ok(reply)),
+        Some(kind) => Err(TransientFailure {
+            error: call.refused(kind, &reply),
+            pause: pause(&reply, lookup.io.clock().now()),
+        }),
+    }
+}
+
+/// Sends the request, following same-origin redirects for GET and HEAD. The flag returned with an
+/// error is `true` if the request may be retried.
+async fn follow_redirects(call: &Call<'_>) -> Result<Reply, (ResolveError, bool)> {
+    let mut url = call.url.clone();
+    for _redirect in 0..=REDIRECTS_MAX {
+        let (http, request) = (call.rest.lookup.io.http(), request(call, url.clone()));
+        let sent = match (&call.rest.socket, &call.rest.server_name) {
+            (Some(path), _) => http.send_to_socket(request, path),
+            (None, Some(name)) => http.send_with_server_name(request, name),
+            (None, None) => http.send(request),
+        };
+        let reply = sent.await.map_err(|error| failed(call, error))?;
+        let is_redirect = matches!(reply.status, 301 | 302 | 303 | 307 | 308);
+        let Some(target) = reply.header("location").filter(|_| is_redirect) else {
+            return Ok(reply);
+        };
+        let next = url.join(target).ok();
+        let is_followed = call.method == Method::GET || call.method == Method::HEAD;
+        url = match next.filter(|next| is_followed && is_same_server(next, &call.url)) {
+            Some(next) => next,
+            None => {
+                return Err((
+                    redirect_error(call, reply.status, "a redirect to another server"),
+                    false,
+                ));
+            }
+        };
+    }
+    Err((redirect_error(call, 302, "too many redirects"), false))
+}
+
+fn redirect_error(call: &Call<'_>, status: u16, what: &str) -> ResolveError {
+    let error = call.rest.error(Kind::Answer, call.operation);
+    error
+        .with("status", &status.to_string())
+        .with("reply", what)
+}
+
+fn request(call: &Call<'_>, url: Url) -> Request {
+    let mut request = Request {
+        method: call.method.clone(),
+        url,
+        headers: call.headers.clone(),
+        body: call.body.clone(),
+        body_bytes_max: call.rest.lookup.limits.body_bytes,
+        route: Arc::clone(&call.rest.route),
+    };
+    if let Some(signer) = &call.rest.signer {
+        let now = call.rest.lookup.io.clock().now();
+        signer.sign(&mut request, call.signed_at.unwrap_or(now));
+    }
+    request
+}
+
+/// Converts a transport error, and returns whether the request may be retried.
+fn failed(call: &Call<'_>, error: HttpError) -> (ResolveError, bool) {
+    let (kind, is_retryable) = match error {
+        HttpError::Connect { .. } | HttpError::Broken { .. } => (Kind::Unavailable, true),
+        HttpError::Cut { .. } => (Kind::Answer, true),
+        HttpError::TooLarge { .. } => (Kind::Answer, false),
+        // The TLS or proxy settings are unusable. An operator can fix a certificate file while the
+        // agent runs, so avoid `Kind::Query`: that kind would stop all further lookups.
+        HttpError::Route { .. } => (Kind::Unavailable, false),
+        HttpError::Shut => (Kind::Internal, false),
+    };
+    let failed = call.rest.error(kind, call.operation);
+    (failed.with_source(error), is_retryable)
+}

@@ -1,0 +1,250 @@
+//! Generates the README's table of clouds and the example files in `config/clouds` from each
+//! provider's description.
+//!
+//! Run `UPDATE=1 cargo test -p quorate-providers catalog` to update both. If a provider is not
+//! compiled in, its rows are left unchanged.
+
+use std::path::{Path, PathBuf};
+
+use crate::{About, PROVIDERS, Provider, Query, find};
+
+const BEGIN: &str = "<!-- choice: made from what the providers say of themselves -->\n";
+const END: &str = "<!-- end of the choice -->\n";
+
+const HEAD: &str =
+    "| machines are in | string to copy | least permission | credentials |\n|---|---|---|---|\n";
+
+/// A row of the README's table: the name of a cloud or service, its file in `config/clouds` if it
+/// has one, and its `provider=...` string.
+type Row = (&'static str, &'static str, &'static str);
+
+const ROWS: [Row; 33] = [
+    ("any cloud, one group of machines", "auto", "provider=auto"),
+    (
+        "any cloud, with a tag",
+        "auto-tag",
+        "provider=auto tag_key=role tag_value=server",
+    ),
+    (
+        "Alibaba Cloud",
+        "aliyun",
+        "provider=aliyun tag_key=role tag_value=server",
+    ),
+    ("AWS", "aws", "provider=aws tag_key=role tag_value=server"),
+    (
+        "AWS, tasks of ECS",
+        "ecs",
+        "provider=aws service=ecs tag_key=role tag_value=server",
+    ),
+    (
+        "Azure",
+        "azure",
+        "provider=azure subscription_id=00000000-0000-0000-0000-000000000000 tag_name=role tag_value=server",
+    ),
+    (
+        "DigitalOcean",
+        "digitalocean",
+        "provider=digitalocean tag_name=role:server",
+    ),
+    (
+        "Exoscale",
+        "exoscale",
+        "provider=exoscale tag_key=role tag_value=server",
+    ),
+    (
+        "Google Cloud",
+        "gce",
+        "provider=gce label_key=role label_value=server",
+    ),
+    (
+        "Hetzner Cloud",
+        "hetzner",
+        "provider=hetzner label_selector=\"role=server\"",
+    ),
+    ("IBM Cloud VPC", "ibm", "provider=ibm tag_name=role:server"),
+    (
+        "Kubernetes",
+        "k8s",
+        "provider=k8s namespace=own label_selector=\"role=server\"",
+    ),
+    (
+        "Kubernetes, a StatefulSet",
+        "",
+        "provider=dns name=quorate.default.svc.cluster.local",
+    ),
+    ("Linode", "linode", "provider=linode tag_name=role:server"),
+    ("Nomad", "nomad", "provider=nomad service=quorate"),
+    (
+        "OpenStack",
+        "openstack",
+        "provider=os auth_url=https://identity.example.org/v3 region=RegionOne tag_key=role tag_value=server",
+    ),
+    (
+        "Oracle Cloud",
+        "oci",
+        "provider=oci tag_key=role tag_value=server",
+    ),
+    (
+        "OVH Public Cloud",
+        "ovh",
+        "provider=os auth_url=https://auth.cloud.ovh.net/v3 region=GRA11 tag_key=role tag_value=server",
+    ),
+    (
+        "Proxmox",
+        "proxmox",
+        "provider=proxmox host=pve.example.org tag_name=role-server",
+    ),
+    (
+        "Scaleway",
+        "scaleway",
+        "provider=scaleway region=fr-par tag_name=role:server",
+    ),
+    (
+        "Tencent Cloud",
+        "tencentcloud",
+        "provider=tencentcloud tag_key=role tag_value=server",
+    ),
+    (
+        "UpCloud",
+        "upcloud",
+        "provider=upcloud tag_key=role tag_value=server",
+    ),
+    (
+        "vSphere",
+        "vsphere",
+        "provider=vsphere host=vcenter.example.org category_name=role tag_name=server",
+    ),
+    ("Vultr", "vultr", "provider=vultr tag=role:server"),
+    ("Docker Swarm", "", "provider=dns name=tasks.quorate"),
+    (
+        "a network with DNS",
+        "",
+        "provider=dns name=quorate.example.org",
+    ),
+    (
+        "a network with SRV records",
+        "",
+        "provider=srv service=quorate domain=example.org",
+    ),
+    (
+        "a home or an office",
+        "",
+        "provider=mdns service=_quorate._tcp",
+    ),
+    (
+        "a catalogue of Consul",
+        "",
+        "provider=consul service=quorate",
+    ),
+    (
+        "a list over HTTP",
+        "",
+        "provider=http url=https://sd.example.org/quorate",
+    ),
+    ("a file", "", "provider=file path=/etc/quorate/peers.json"),
+    (
+        "what a program knows",
+        "",
+        "provider=exec command=/usr/local/bin/peers",
+    ),
+    (
+        "places that do not change",
+        "",
+        "provider=static addrs=10.0.0.1,10.0.0.2,10.0.0.3",
+    ),
+];
+
+/// Describes the provider named in a `provider=...` string; `None` if this build lacks it.
+fn about(string: &str) -> Option<&'static About> {
+    let name = string.split(' ').next()?.strip_prefix("provider=")?;
+    find(name, PROVIDERS).map(Provider::about)
+}
+
+fn or_none(text: &str) -> &str {
+    if text.is_empty() { "none needed" } else { text }
+}
+
+fn line((place, _, string): Row, about: &About) -> String {
+    let (right, login) = (or_none(about.permissions), or_none(about.credentials));
+    format!("| {place} | `{string}` | {right} | {login} |\n")
+}
+
+fn file((place, name, string): Row, about: &About) -> String {
+    let string = string.replace('"', "\\\"");
+    format!(
+        "# One of three servers that find each other in {place}. The same file on each of them:
+#   quorate agent -config-file config/clouds/{name}.hcl
+# Least permission: {}.
+# Credentials: {}.
+
+data_dir         = \"/var/lib/quorate\"
+server           = true
+bootstrap_expect = 3
+retry_join       = [\"{string}\"]
+",
+        or_none(about.permissions),
+        or_none(about.credentials)
+    )
+}
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).to_owned()
+}
+
+#[test]
+fn the_table_for_those_who_choose_is_that_of_the_providers() {
+    let path = root().join("README.md");
+    let text = std::fs::read_to_string(&path).unwrap();
+    let (before, rest) = text.split_once(BEGIN).expect("the README has the table");
+    let (found, after) = rest.split_once(END).expect("the table has an end");
+    let known = |row: Row| {
+        let string = format!("| `{}` |", row.2);
+        let mut lines = found.lines();
+        let line = lines.find(|line| line.contains(&string));
+        line.map(|line| format!("{line}\n")).unwrap_or_default()
+    };
+    let lines = ROWS.map(|row| about(row.2).map_or_else(|| known(row), |about| line(row, about)));
+    let wanted = format!("{HEAD}{}", lines.concat());
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(&path, format!("{before}{BEGIN}{wanted}{END}{after}")).unwrap();
+        return;
+    }
+    let hint = "the README's table is old: UPDATE=1 cargo test -p quorate-providers catalog";
+    assert_eq!(found, wanted, "{hint}");
+}
+
+#[test]
+fn each_cloud_has_a_file_to_start_from() {
+    let folder = root().join("../config/clouds");
+    for row in ROWS.into_iter().filter(|(_, name, _)| !name.is_empty()) {
+        let path = folder.join(format!("{}.hcl", row.1));
+        let Some(about) = about(row.2) else {
+            assert!(path.is_file(), "{}", path.display());
+            continue;
+        };
+        let wanted = file(row, about);
+        if std::env::var_os("UPDATE").is_some() {
+            std::fs::write(&path, wanted).unwrap();
+            continue;
+        }
+        let found = std::fs::read_to_string(&path).unwrap_or_default();
+        let hint = "is old: UPDATE=1 cargo test -p quorate-providers catalog";
+        assert_eq!(found, wanted, "{} {hint}", path.display());
+    }
+}
+
+#[test]
+fn every_string_is_right_and_every_provider_has_one() {
+    for (place, _, string) in ROWS {
+        if about(string).is_some() {
+            assert!(Query::parse(string).is_ok(), "{place}: {string}");
+        }
+    }
+    for provider in PROVIDERS {
+        let name = format!("provider={}", provider.name());
+        let is_shown = ROWS
+            .iter()
+            .any(|(_, _, string)| string.split(' ').next() == Some(name.as_str()));
+        assert!(is_shown, "{name}");
+    }
+}
