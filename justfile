@@ -122,7 +122,7 @@ model:
 # Parse random bytes as config strings; needs a nightly toolchain and `cargo install cargo-fuzz`: just fuzz 300
 fuzz SECONDS="60":
     mkdir -p "${CARGO_TARGET_DIR:-target}/fuzz-corpus"
-    cargo +nightly fuzz run --sanitizer none query "${CARGO_TARGET_DIR:-target}/fuzz-corpus" fuzz/corpus/query -- -max_total_time={{SECONDS}}
+    cargo +nightly fuzz run --fuzz-dir tests/fuzz --sanitizer none query "${CARGO_TARGET_DIR:-target}/fuzz-corpus" tests/fuzz/corpus/query -- -max_total_time={{SECONDS}}
 
 # Build the documentation, with warnings as errors.
 doc *ARGS:

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-#[path = "../fuzz/oracle.rs"]
+#[path = "fuzz/oracle.rs"]
 mod oracle;
 
 #[test]
 fn no_nasty_string_breaks_a_promise_of_the_grammar() {
-    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus/query");
+    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fuzz/corpus/query");
     let mut count = 0;
     for file in fs::read_dir(corpus).unwrap() {
         let nasty = fs::read(file.unwrap().path()).unwrap();
