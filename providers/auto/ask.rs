@@ -2,7 +2,7 @@
 //! runs that query.
 
 use super::NAME;
-use super::own::ThisMachine;
+use super::identity::ThisMachine;
 use super::plan::{self, Pairs};
 use crate::common::machine::Cloud;
 use crate::common::machine::group::INSTANCE_ID;

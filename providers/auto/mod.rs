@@ -10,6 +10,7 @@
 //! instead. The lookup never falls back to all machines of an account.
 
 mod ask;
+mod identity;
 mod own;
 mod plan;
 mod pod;
@@ -157,9 +158,9 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
     }
     let pairs = match (tag, &own.group) {
         (Some(tag), _) => plan::with_tag(cloud, tag),
-        (None, own::Group::ById) => vec![(group::KEY, own.label())],
-        (None, own::Group::Of(pairs)) => pairs.clone(),
-        (None, own::Group::Tagged(key, any)) => {
+        (None, identity::Group::ById) => vec![(group::KEY, own.label())],
+        (None, identity::Group::Of(pairs)) => pairs.clone(),
+        (None, identity::Group::Tagged(key, any)) => {
             let value = ask::own_tag(lookup, cloud, &own, [key, any]).await?;
             plan::with_tag(cloud, [key, &value])
         }

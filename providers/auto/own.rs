@@ -1,85 +1,20 @@
 //! Reads this machine's identity, location and group from the cloud's metadata service.
 
-use std::net::IpAddr;
-use std::path::Path;
-
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::NAME;
-use super::plan::{Pairs, group_of_google, with_tag};
+use super::identity::{Group, ThisMachine, file, no_group_error};
+use super::plan::{group_of_google, with_tag};
 use crate::common::machine::{Cloud, Metadata, disabled_by};
 use crate::common::provider::Lookup;
-use crate::{Host, Instance, Kind, ResolveError, Rest, escape};
-
-/// Maximum size of a local file. cloud-init's instance data is about 20 KiB.
-const FILE_BYTES_MAX: usize = 1 << 20;
+use crate::{Kind, ResolveError, Rest, escape};
 
 /// The tag that AWS puts on the machines of an Auto Scaling group.
 const AWS_GROUP: &str = "aws:autoscaling:groupName";
 
 /// The tag that Oracle puts on the machines of an instance pool.
 const ORACLE_GROUP: &str = "oci:compute:instancepool";
-
-/// This machine's identity, location and group.
-#[derive(Debug, Default)]
-pub(super) struct ThisMachine {
-    /// The machine's id, in the form that appears in lookup results.
-    pub(super) id: Option<String>,
-    /// The machine's name. Identifies the machine in a lookup's results if its id is unknown.
-    pub(super) name: Option<String>,
-    /// The machine's address. Identifies the machine in results that have no ids, such as DNS
-    /// records.
-    pub(super) ip: Option<IpAddr>,
-    /// The `key=value` pairs that restrict a query to this machine's region, project or the like.
-    pub(super) place: Pairs,
-    pub(super) group: Group,
-    /// `true` if this machine is known to have the tag that the query searches for.
-    pub(super) has_tag: bool,
-}
-
-/// How to find the other members of this machine's instance group, such as an Auto Scaling group.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) enum Group {
-    /// Pass this machine's id to the provider. The provider then finds the machine's group.
-    #[default]
-    ById,
-    /// List the group's members by running a query with these `key=value` pairs.
-    Of(Pairs),
-    /// All machines in the group share the same value for a tag. Holds the tag's name, and the
-    /// wildcard that a query uses to match any value.
-    Tagged(&'static str, &'static str),
-}
-
-impl ThisMachine {
-    /// Whether an instance is this machine.
-    pub(super) fn is(&self, instance: &Instance) -> bool {
-        let same = |id: &String| {
-            let own = self.id.as_deref();
-            own.is_some_and(|own| own.eq_ignore_ascii_case(id))
-        };
-        let ip = self.ip.map(Host::Ip);
-        let mut hosts = instance.addresses.iter().map(|address| &address.host);
-        instance.id.as_ref().is_some_and(same)
-            || (self.name.is_some() && self.name == instance.name)
-            || hosts.any(|host| ip.as_ref() == Some(host))
-    }
-
-    /// Whether this machine is among the instances.
-    pub(super) fn is_among(&self, instances: &[Instance]) -> bool {
-        instances.iter().any(|instance| self.is(instance))
-    }
-
-    /// Identifies the machine in messages: its id, else its name, else its address.
-    pub(super) fn label(&self) -> String {
-        let ip = self.ip.map(|ip| ip.to_string());
-        self.id
-            .clone()
-            .or_else(|| self.name.clone())
-            .or(ip)
-            .unwrap_or_default()
-    }
-}
 
 /// Reads this machine's identity, location and instance group from the cloud's metadata. Where the
 /// metadata allows, also checks whether the machine has `tag`.
@@ -317,20 +252,4 @@ pub(super) async fn cloud_init_name(lookup: Lookup<'_>) -> Option<String> {
     let document: Value = serde_json::from_str(&text).ok()?;
     let name = document.pointer("/v1/cloud_name")?.as_str()?;
     Some(name.to_owned())
-}
-
-pub(super) async fn file(lookup: Lookup<'_>, path: &str) -> Option<String> {
-    let file = lookup
-        .io
-        .files()
-        .read(Path::new(path), FILE_BYTES_MAX)
-        .await;
-    String::from_utf8(file.ok()?.bytes).ok()
-}
-
-pub(super) fn no_group_error(group: &str, id: &str) -> ResolveError {
-    let cause = format!(
-        "{id} is in no {group}; add `tag_key` and `tag_value`, and tag the machines to match"
-    );
-    ResolveError::new(Kind::Query, NAME, "find the group of this machine").with("cause", &cause)
 }

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::NAME;
-use super::own::{Group, ThisMachine, file};
+use super::identity::{Group, ThisMachine, file};
 use crate::{Kind, Lookup, ResolveError};
 
 /// Identifies this pod and decides how to find its peers. A `StatefulSet` pod resolves its

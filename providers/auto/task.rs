@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::own::{Group, ThisMachine, no_group_error};
+use super::identity::{Group, ThisMachine, no_group_error};
 use crate::{ResolveError, Rest};
 
 #[derive(Debug, Default, Deserialize)]

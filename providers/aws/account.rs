@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use crate::{Environment, Kind, Lookup, ResolveError};
 
+use super::chain::Chain;
 use super::failure::{self, HOP_LIMIT_HINT, LOAD};
 use super::settings::{Role, Settings};
 use super::transport::Transport;
@@ -58,7 +59,7 @@ impl Account {
         let pair = key_pair(lookup).await?;
         let config = ProviderConfig::without_region()
             .with_behavior_version(Some(behavior()))
-            .with_http_client(transport.chain());
+            .with_http_client(Chain::new(transport.clone()));
         let (mut regions, mut origin) = (settings.regions.clone(), None);
         if regions.is_empty() {
             let (region, found_in) = default_region::find(&transport, &config).await?;
@@ -134,7 +135,7 @@ async fn from_process(
 ) -> Result<SdkConfig, ResolveError> {
     let region = Region::new(region.to_owned());
     let mut loader = aws_config::defaults(behavior())
-        .http_client(transport.chain())
+        .http_client(Chain::new(transport.clone()))
         .region(region.clone());
     let has = |name| transport.lookup().io.environment().value(name).is_some();
     let has_pair = has("AWS_ACCESS_KEY_ID") && has("AWS_SECRET_ACCESS_KEY");

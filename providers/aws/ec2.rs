@@ -14,11 +14,10 @@ use aws_sdk_ec2::{Client, config};
 
 use crate::{Environment, Kind, ResolveError, Seen};
 
-use super::regions::RegionSearch;
+use super::failure;
+use super::instances::{self, OPERATION};
+use super::search::RegionSearch;
 use super::truncation::EndsWith;
-use super::{failure, instances};
-
-pub(super) const OPERATION: &str = "DescribeInstances";
 
 /// The highest `MaxResults` that the API accepts.
 const PAGE_SIZE: i32 = 1_000;

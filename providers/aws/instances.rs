@@ -10,9 +10,10 @@ use aws_sdk_ec2::types::{Instance as Machine, InstanceStateName, Tag};
 
 use crate::{Address, Instance, ResolveError, Seen};
 
-use super::ec2::OPERATION;
 use super::failure;
 use super::settings::Settings;
+
+pub(super) const OPERATION: &str = "DescribeInstances";
 
 fn malformed(what: &str) -> ResolveError {
     failure::malformed(OPERATION, what)

@@ -30,6 +30,7 @@ mod instances;
 mod keys;
 mod regions;
 mod role;
+mod search;
 mod settings;
 mod task;
 #[cfg(test)]

@@ -10,22 +10,13 @@ use futures_util::stream::FuturesUnordered;
 use crate::{Kind, ResolveError, Seen};
 
 use super::account::Account;
+use super::search::RegionSearch;
 use super::settings::{Service, Settings};
-use super::transport::Transport;
 use super::{ec2, ecs};
 
 /// Limits each region of a multi-region lookup to 90% of the remaining time. A slow region then
 /// reports a specific error before the whole lookup times out.
 const TIMEOUT_TENTHS: u32 = 9;
-
-/// Everything needed to search one region.
-#[derive(Debug, Clone)]
-pub(super) struct RegionSearch<'a> {
-    pub(super) account: &'a Account,
-    pub(super) settings: &'a Settings,
-    pub(super) region: &'a str,
-    pub(super) transport: Transport,
-}
 
 /// Adds the instances or tasks of each region.
 pub(super) async fn read(

@@ -2,7 +2,7 @@
 //!
 //! The transport owns a clone of the lookup's [`Io`], because the SDK requires a `'static` HTTP
 //! client. API calls ([`Transport::calls`]) get this crate's usual retries and limits, so the SDK's
-//! retries are disabled. Requests of the SDK's credential chain ([`Transport::chain`]) are sent
+//! retries are disabled. Requests of the SDK's credential chain ([`super::chain`]) are sent
 //! once, because the chain has its own delays and limits.
 
 use std::sync::Arc;
@@ -22,9 +22,9 @@ use reqwest::{Method, Url};
 
 use crate::{Io, Kind, Limits, Lookup, Query, Reply, ResolveError, Rest, Secret, element};
 
+use super::NAME;
 use super::clock::Clock;
 use super::failure::{REQUEST_ID_HEADER, judge};
-use super::{NAME, chain};
 
 /// Sends the AWS requests of one lookup and enforces its deadline.
 #[derive(Debug, Clone)]
@@ -130,11 +130,6 @@ impl Transport {
             transport,
             operation,
         }
-    }
-
-    /// Returns the HTTP client that the AWS SDK uses while it searches for credentials.
-    pub(super) fn chain(&self) -> chain::Chain {
-        chain::Chain::new(self.clone())
     }
 
     /// Sends a request that is already signed.

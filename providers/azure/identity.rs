@@ -16,7 +16,7 @@ use crate::common::machine;
 use crate::{Call, FileError, Kind, Reply, ResolveError, Rest, Secret, judge_status};
 
 use super::keys::Cloud;
-use super::login;
+use super::token;
 
 const GET_TOKEN: &str = "get a managed identity token";
 
@@ -146,7 +146,7 @@ async fn request(
             server.with_header("authorization", &key)
         }
     };
-    login::read(GET_TOKEN, &call(&server, url, &query)).await
+    token::read(GET_TOKEN, &call(&server, url, &query)).await
 }
 
 fn call<'r>(server: &'r Rest<'_>, url: &Url, query: &[(&str, &str)]) -> Call<'r> {

@@ -4,14 +4,13 @@
 //! matches if it is on either the machine or its interface. Tag names are case-insensitive, as in
 //! Azure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 
 use crate::{Address, Instance, Kind, ResolveError, Seen};
 
 use super::NAME;
 use super::keys::{Settings, Wanted};
-use super::machines::Machines;
 use super::nics::{Config, Id, Nic, PublicAddresses};
 
 const OPERATION: &str = "network interfaces, list";
@@ -25,6 +24,9 @@ pub(super) struct Machine {
     pub(super) state: Option<String>,
     pub(super) tags: BTreeMap<String, String>,
 }
+
+/// Machines by lowercase id. Azure's APIs capitalise the same id inconsistently.
+pub(super) type Machines = HashMap<String, Machine>;
 
 /// The interfaces and machines of a subscription or scale set.
 #[derive(Debug)]

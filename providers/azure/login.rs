@@ -8,22 +8,15 @@
 
 use std::path::Path;
 
-use serde::Deserialize;
+use crate::{Kind, Reply, ResolveError, Rest, Secret, judge_status};
 
-use crate::{Call, Kind, Reply, ResolveError, Rest, Secret, judge_status};
-
-use super::identity;
 use super::keys::Cloud;
+use super::{identity, token};
 
 const LOG_IN: &str = "log in";
 
 /// Maximum size of a token file. A workload identity token is about 2 KiB.
 const FILE_BYTES_MAX: usize = 64 << 10;
-
-#[derive(Deserialize)]
-struct Token {
-    access_token: String,
-}
 
 /// Fetches a new access token for the Resource Manager API of `cloud`.
 pub(super) async fn token(rest: &Rest<'_>, cloud: Cloud) -> Result<Secret, ResolveError> {
@@ -77,7 +70,7 @@ async fn client_credentials(
     ];
     form.extend_from_slice(proof);
     let call = server.post(LOG_IN, &path).form(&form);
-    read(LOG_IN, &call).await
+    token::read(LOG_IN, &call).await
 }
 
 async fn assertion(rest: &Rest<'_>, path: &str) -> Result<Secret, ResolveError> {
@@ -93,17 +86,6 @@ async fn assertion(rest: &Rest<'_>, path: &str) -> Result<Secret, ResolveError> 
         return Err(error().with("cause", "the file is empty or not text"));
     }
     Ok(Secret::new(text.trim()))
-}
-
-/// Sends a token request, and extracts the access token from the response.
-pub(super) async fn read(operation: &'static str, call: &Call<'_>) -> Result<Secret, ResolveError> {
-    let reply = call.send().await?;
-    let error = call.rest().error(Kind::Answer, operation);
-    // Discard the parse error, because it could quote the token.
-    match serde_json::from_slice::<Token>(&reply.body) {
-        Ok(token) if !token.access_token.is_empty() => Ok(Secret::new(token.access_token)),
-        _ => Err(error.with("reply", "no token")),
-    }
 }
 
 /// Classifies a response. A rejected login has status 400 or 401, depending on what is wrong.

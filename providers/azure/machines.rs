@@ -1,14 +1,12 @@
 //! Virtual machines and scale sets, through the Azure SDK: names, tags, zones and power states.
 
-use std::collections::HashMap;
-
 use azure_mgmt_compute::package_2024_07_01::models;
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::{Kind, ResolveError, Seen};
 
-use super::join::{Found, Machine};
+use super::join::{Found, Machine, Machines};
 use super::keys::{Settings, Wanted};
 use super::session::Session;
 use super::transport::{self, Page};
@@ -23,9 +21,6 @@ const GET_SET: &str = "virtual machine scale sets, get";
 /// The compute API version for the requests that bypass the Azure SDK. It matches the version
 /// that the SDK uses.
 pub(super) const VERSION: &str = "2024-07-01";
-
-/// Machines by lowercase id. Azure's APIs capitalise the same id inconsistently.
-pub(super) type Machines = HashMap<String, Machine>;
 
 impl Page for models::VirtualMachineListResult {
     fn next(&self) -> Option<&str> {

@@ -25,6 +25,7 @@ mod sets;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
+mod token;
 mod transport;
 
 use std::collections::HashSet;

@@ -15,6 +15,7 @@ use scan::{bare, names};
 
 mod agent;
 mod citations;
+mod cycles;
 mod scan;
 
 /// Modules of the agent with their levels.

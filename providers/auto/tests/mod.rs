@@ -3,7 +3,8 @@
 mod groups;
 mod metadata;
 
-use super::own::{self, Group, ThisMachine};
+use super::identity::{Group, ThisMachine};
+use super::own;
 use super::plan::group_of_google;
 use super::pod::service;
 use crate::common::machine::Cloud;

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use crate::{Kind, Pages, ResolveError};
 
 use super::super::NAME;
-use super::super::regions::RegionSearch;
+use super::super::search::RegionSearch;
 use super::super::transport::Signed;
 use super::BATCH;
 

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::{Kind, ResolveError, Seen};
 
-use super::regions::RegionSearch;
+use super::search::RegionSearch;
 use super::settings::Settings;
 use api::{Api, List};
 

@@ -15,6 +15,7 @@ use super::super::transport::Transport;
 use super::cloud::{Cloud, Play, good, refusal};
 use super::process::{ask_in, ask_in_child, signer};
 use super::{THREE, three};
+use crate::aws::chain::Chain;
 use crate::tests::tape::RuntimeClock;
 use crate::{Environment, FakeDns, Io, Limits, Lookup, Query, resolve};
 
@@ -152,7 +153,8 @@ async fn a_token_that_gets_lost_on_the_way_is_waited_for_once() {
         limits: &limits,
     });
     for _service in 0..2 {
-        let config = ProviderConfig::without_region().with_http_client(transport.chain());
+        let config =
+            ProviderConfig::without_region().with_http_client(Chain::new(transport.clone()));
         let service = imds::Client::builder().configure(&config);
         let service = service.endpoint("http://169.254.169.254").unwrap().build();
         let region = service.get("/latest/meta-data/placement/region").await;
