@@ -5,6 +5,7 @@
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::SystemTime;
 
+use data_encoding::HEXLOWER;
 use reqwest::Url;
 use reqwest::header::HeaderValue;
 
@@ -91,7 +92,7 @@ fn authorization(
     let hash = hash.map_or("", |(_, hash)| hash);
     let request = format!("{method}\n{path}\n{query}\n{lines}\n{names}\n{hash}");
     let text = format!("ACS3-HMAC-SHA256\n{}", sha256(request.as_bytes()));
-    let signature = auth::hex(&hmac_sha256(pair.secret.reveal().as_bytes(), &text));
+    let signature = HEXLOWER.encode(&hmac_sha256(pair.secret.reveal().as_bytes(), &text));
     let id = &pair.id;
     format!("ACS3-HMAC-SHA256 Credential={id},SignedHeaders={names},Signature={signature}")
 }

@@ -3,9 +3,9 @@
 //! This module contains the code that all signature schemes share. Each provider implements its own
 //! vendor's scheme on top.
 
-use std::fmt::Write as _;
 use std::time::SystemTime;
 
+use data_encoding::HEXLOWER;
 use ring::{digest, hmac};
 
 use crate::common::io::Request;
@@ -19,23 +19,13 @@ pub(crate) trait Signer: Send + Sync {
 
 /// The SHA-256 hash in hexadecimal.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    hex(digest::digest(&digest::SHA256, bytes).as_ref())
+    HEXLOWER.encode(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
 /// HMAC with SHA-256.
 pub(crate) fn hmac_sha256(key: &[u8], text: &str) -> Vec<u8> {
     let key = hmac::Key::new(hmac::HMAC_SHA256, key);
     hmac::sign(&key, text.as_bytes()).as_ref().to_vec()
-}
-
-/// Bytes in hexadecimal, in lower case.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        // Writing to a string cannot fail.
-        write!(text, "{byte:02x}").unwrap_or_default();
-    }
-    text
 }
 
 /// The value of the header `Host`: the host, and the port if it is not the default one.

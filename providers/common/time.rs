@@ -4,21 +4,14 @@
 
 use std::time::{Duration, SystemTime};
 
-/// The names of months in HTTP dates.
-const MONTHS: [&str; 12] = [
-    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-];
+use time::UtcDateTime;
+use time::macros::format_description;
 
 /// A time in UTC, such as `2026-12-18T17:30:00Z` (RFC 3339). The first ten characters are the date.
 pub(crate) fn rfc3339(time: SystemTime) -> String {
-    // Let `httpdate` do the calendar arithmetic, then rearrange its output. That output looks like
-    // `Fri, 18 Dec 2026 17:30:00 GMT`.
-    let text = httpdate::fmt_http_date(time);
-    let mut words = text.split(' ').skip(1);
-    let mut word = || words.next().unwrap_or_default();
-    let (day, month, year, clock) = (word(), word(), word(), word());
-    let month = MONTHS.iter().take_while(|name| **name != month).count() + 1;
-    format!("{year}-{month:02}-{day}T{clock}Z")
+    let format = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]Z");
+    // Formatting fails only if the format names a part that the value lacks.
+    UtcDateTime::from(time).format(format).unwrap_or_default()
 }
 
 /// Each unit of a duration with its length in nanoseconds.

@@ -6,6 +6,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use data_encoding::HEXLOWER;
 use ring::digest;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -13,7 +14,6 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::sign::{self, Rsa};
-use crate::common::auth;
 use crate::common::machine::Metadata;
 use crate::{Kind, ResolveError, Rest};
 
@@ -87,7 +87,7 @@ fn tenancy(certificate: &[u8]) -> Option<String> {
 fn fingerprint(certificate: &[u8]) -> String {
     let hash = digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, certificate);
     let bytes = hash.as_ref().iter();
-    let bytes: Vec<String> = bytes.map(|byte| auth::hex(&[*byte])).collect();
+    let bytes: Vec<String> = bytes.map(|byte| HEXLOWER.encode(&[*byte])).collect();
     bytes.join(":")
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use data_encoding::HEXLOWER;
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
 
 use crate::common::auth::{self, Signer, hmac_sha256, sha256};
@@ -70,7 +71,7 @@ fn authorization(
     let signature = parts
         .iter()
         .fold(first, |key, part| hmac_sha256(&key, part));
-    let signature = auth::hex(&signature);
+    let signature = HEXLOWER.encode(&signature);
     let id = &pair.id;
     format!(
         "TC3-HMAC-SHA256 Credential={id}/{scope}, SignedHeaders={signed}, Signature={signature}"

@@ -28,11 +28,8 @@ pub(crate) fn pin<T: Serialize + DeserializeOwned>(name: &str) {
 pub(crate) fn pin_as<T: DeserializeOwned>(name: &str, encode: impl Fn(T) -> Vec<u8>) {
     let mut now = String::new();
     for (label, value) in samples() {
-        write!(now, "{label} ").unwrap();
-        for byte in encode(value) {
-            write!(now, "{byte:02x}").unwrap();
-        }
-        now.push('\n');
+        let hex = data_encoding::HEXLOWER.encode(&encode(value));
+        writeln!(now, "{label} {hex}").unwrap();
     }
     pin_lines(name, &now);
 }

@@ -5,7 +5,6 @@
 //! `state.bin` uses Quorate's own encoding. All functions here stream and block, and take longer
 //! for larger snapshots.
 
-use std::fmt::Write as _;
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Write};
 
 use flate2::Compression;
@@ -184,10 +183,7 @@ fn decode(content: &mut dyn Read) -> io::Result<Result<State, DecodeError>> {
 
 /// A line as `sha256sum` prints it.
 fn sum(name: &str, digest: Digest) -> String {
-    let mut hex = String::new();
-    for byte in digest.as_ref() {
-        let _infallible = write!(hex, "{byte:02x}");
-    }
+    let hex = data_encoding::HEXLOWER.encode(digest.as_ref());
     format!("{hex}  {name}")
 }
 

@@ -89,7 +89,5 @@ impl FileChange {
 /// Returns the name of the file that stores the service or check `id`. An id may contain characters
 /// that are invalid in file names, so the name is the id's SHA-256 hash in hexadecimal.
 pub(super) fn name_of(id: &str) -> String {
-    let sum = digest(&SHA256, id.as_bytes());
-    let hex = sum.as_ref().iter().map(|byte| format!("{byte:02x}"));
-    hex.collect()
+    data_encoding::HEXLOWER.encode(digest(&SHA256, id.as_bytes()).as_ref())
 }

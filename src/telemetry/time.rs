@@ -1,10 +1,10 @@
-//! Formats timestamps in UTC, computing the date from the days since 1970.
+//! Formats timestamps as RFC 3339 in UTC.
 
 use std::fmt::{self, Write};
 use std::time::{Duration, SystemTime};
 
-/// The number of seconds in a day. Unix time has no leap seconds.
-const DAY: u64 = 86_400;
+use time::UtcDateTime;
+use time::macros::format_description;
 
 /// How many decimal places a timestamp shows after the seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,30 +15,24 @@ pub(super) enum Precision {
     Micros,
 }
 
-/// Writes a time as RFC 3339 in UTC. A time before 1970 is written as 1970.
+/// Writes a time as RFC 3339 in UTC, limited to the years 1970 to 9999.
 pub(super) fn write_time(
     out: &mut impl Write,
     time: SystemTime,
     precision: Precision,
 ) -> fmt::Result {
-    let since = time
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or(Duration::ZERO);
-    write_seconds(out, since)?;
-    match precision {
-        Precision::Millis => write!(out, ".{:03}Z", since.subsec_millis()),
-        Precision::Micros => write!(out, ".{:06}Z", since.subsec_micros()),
-    }
-}
-
-fn write_seconds(out: &mut impl Write, since: Duration) -> fmt::Result {
-    let (days, second) = (since.as_secs() / DAY, since.as_secs() % DAY);
-    let (year, month, day) = date(days);
-    let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
-    write!(
-        out,
-        "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}"
-    )
+    let since = time.duration_since(SystemTime::UNIX_EPOCH);
+    let since = since.unwrap_or_default().try_into();
+    let time = UtcDateTime::UNIX_EPOCH.saturating_add(since.unwrap_or(time::Duration::MAX));
+    let format = match precision {
+        Precision::Millis => format_description!(
+            "[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:3]Z"
+        ),
+        Precision::Micros => format_description!(
+            "[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:6]Z"
+        ),
+    };
+    out.write_str(&time.format(format).map_err(|_missing_part| fmt::Error)?)
 }
 
 /// Formats a Unix time in milliseconds as an RFC 3339 timestamp in UTC, such as
@@ -53,31 +47,6 @@ pub fn rfc3339(since_ms: u64) -> String {
         Precision::Millis,
     );
     out
-}
-
-/// Converts a number of days since 1970-01-01 to `(year, month, day)` in the proleptic Gregorian
-/// calendar.
-///
-/// This is `civil_from_days` from H. Hinnant, "chrono-Compatible Low-Level Date Algorithms". It
-/// starts each year in March, so that the leap day comes last. It groups years into eras of 400,
-/// because every such era has 146,097 days.
-const fn date(days: u64) -> (u64, u64, u64) {
-    // Add the days from 0000-03-01 to 1970-01-01.
-    let days = days.saturating_add(719_468);
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
-    let leap_days = day_of_era / 1_460 + day_of_era / 146_096 - day_of_era / 36_524;
-    let year_of_era = (day_of_era - leap_days) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    // Starting in March, month lengths repeat in groups of five (31, 30, 31, 30, 31). Each group
-    // has 153 days.
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let (month, carry) = if month_from_march < 10 {
-        (month_from_march + 3, 0)
-    } else {
-        (month_from_march - 9, 1)
-    };
-    (era * 400 + year_of_era + carry, month, day)
 }
 
 #[cfg(test)]
@@ -117,8 +86,9 @@ mod tests {
         let is_leap = |year| year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
         let mut expected = (1970, 1, 1);
         for days in 0..146_097 {
-            assert_eq!(date(days), expected, "day {days}");
             let (year, month, day) = expected;
+            let midnight = format!("{year}-{month:02}-{day:02}T00:00:00.000Z");
+            assert_eq!(rfc3339(days * 86_400_000), midnight);
             let length = match month {
                 2 if is_leap(year) => 29,
                 2 => 28,
@@ -131,6 +101,11 @@ mod tests {
                 _ => (year, month, day + 1),
             };
         }
+    }
+
+    #[test]
+    fn time_after_9999_is_clamped() {
+        assert_eq!(rfc3339(u64::MAX), "9999-12-31T23:59:59.999Z");
     }
 
     #[test]

@@ -31,18 +31,9 @@ pub(super) fn decode_form(body: &[u8]) -> BTreeMap<String, String> {
 }
 
 fn decode(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = parts
-        .next()
-        .unwrap_or_default()
-        .replace('+', " ")
-        .into_bytes();
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2).unwrap_or((part, ""));
-        bytes.extend(u8::from_str_radix(digits, 16).ok());
-        bytes.extend(rest.replace('+', " ").bytes());
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    let text = text.replace('+', " ");
+    let decoded = percent_encoding::percent_decode_str(&text);
+    decoded.decode_utf8_lossy().into_owned()
 }
 
 /// A page of instances, and the token of the next.

@@ -11,13 +11,7 @@ use crate::types::{Announcement, ClusterId, NodeId, RaftId, Role, ServerRole};
 const CLUSTER: Option<ClusterId> = Some(ClusterId::new(7 << 64));
 
 fn hex(text: &str) -> Vec<u8> {
-    let digits = text
-        .as_bytes()
-        .chunks(2)
-        .map(|it| str::from_utf8(it).unwrap());
-    digits
-        .map(|it| u8::from_str_radix(it, 16).unwrap())
-        .collect()
+    data_encoding::HEXLOWER.decode(text.as_bytes()).unwrap()
 }
 
 #[track_caller]

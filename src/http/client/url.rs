@@ -1,9 +1,9 @@
 //! Builds request URLs from agent addresses and KV keys.
 
-use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Url;
 
 use super::ClientError;
@@ -67,18 +67,14 @@ pub(super) fn is_loopback(url: &Url) -> bool {
 /// Percent-encodes a path. If any segment is `.` or `..`, the slashes are encoded too, so that URL
 /// parsing doesn't resolve those segments.
 pub(in crate::http) fn encode_path(path: &str) -> String {
+    const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'~');
+    const PATH: &AsciiSet = &SEGMENT.remove(b'/');
     let has_steps = path.split('/').any(|segment| matches!(segment, "." | ".."));
-    let mut encoded = String::with_capacity(path.len());
-    for byte in path.bytes() {
-        let is_plain =
-            byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) || (byte == b'/' && !has_steps);
-        if is_plain {
-            encoded.push(char::from(byte));
-        } else {
-            let _infallible = write!(encoded, "%{byte:02X}");
-        }
-    }
-    encoded
+    utf8_percent_encode(path, if has_steps { SEGMENT } else { PATH }).to_string()
 }
 
 #[cfg(test)]

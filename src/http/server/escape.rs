@@ -9,6 +9,7 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use percent_encoding::percent_encode_byte;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// How much of a header line is looked at: `Content-Length: ` and any length that fits a `u64`.
@@ -120,7 +121,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Escaping<S> {
             }
             for (at, byte) in input.iter().enumerate() {
                 match offsets.binary_search(&at) {
-                    Ok(_) => self.pending.extend(format!("%{byte:02X}").bytes()),
+                    Ok(_) => self.pending.extend(percent_encode_byte(*byte).bytes()),
                     Err(_) => self.pending.push_back(*byte),
                 }
             }

@@ -362,18 +362,12 @@ async fn collect(body: Body, limit: BodyLimit) -> Result<Bytes, Refusal> {
 
 /// Decodes a path; `None` if an escape is invalid or the bytes are not UTF-8.
 pub(in crate::http) fn decode_path(path: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(path.len());
-    let mut rest = path.bytes();
-    while let Some(byte) = rest.next() {
-        if byte == b'%' {
-            let high = char::from(rest.next()?).to_digit(16)?;
-            let low = char::from(rest.next()?).to_digit(16)?;
-            bytes.push(u8::try_from(high * 16 + low).ok()?);
-        } else {
-            bytes.push(byte);
-        }
-    }
-    String::from_utf8(bytes).ok()
+    // The library would pass an invalid escape through.
+    let is_hex = |digits: &str| digits.bytes().all(|digit| digit.is_ascii_hexdigit());
+    let mut escapes = path.split('%').skip(1);
+    let is_valid = escapes.all(|rest| rest.get(..2).is_some_and(is_hex));
+    let decoded = percent_encoding::percent_decode_str(path).decode_utf8();
+    Some(decoded.ok().filter(|_| is_valid)?.into_owned())
 }
 
 /// Whether every character of a decoded path is printable. Consul rejects other paths with 400.

@@ -166,6 +166,8 @@ async fn a_path_or_method_that_is_not_there_is_told_so() {
         ("OPTIONS /v1/kv/a", 200, ""),
         ("GET /v1/kv/a%01b", 400, ""),
         ("GET /v1/kv/a%ff", 400, ""),
+        ("GET /v1/kv/a%zz", 400, ""),
+        ("GET /v1/kv/a%2", 400, ""),
     ];
     assert_rows(&served, &rows).await;
     let seen = send(&served, "POST /v1/kv/a", "").await;

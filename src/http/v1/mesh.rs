@@ -3,6 +3,7 @@
 
 use std::sync::OnceLock;
 
+use data_encoding::HEXLOWER;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, SerialNumber};
 use serde_json::{Value, json};
 
@@ -43,7 +44,7 @@ fn root() -> Result<Value, rcgen::Error> {
     let certificate = params.self_signed(&KeyPair::generate()?)?;
     let digest = ring::digest::digest(&ring::digest::SHA256, certificate.der());
     let hex = |bytes: &[u8]| {
-        let pairs: Vec<String> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        let pairs: Vec<String> = bytes.chunks(1).map(|it| HEXLOWER.encode(it)).collect();
         pairs.join(":")
     };
     let time = |unix_seconds: i64| {
