@@ -5,21 +5,17 @@
 //! and its regional equivalent, accessed in 2026. The list of group members has no addresses, so
 //! addresses are read from the list of instances.
 
-use std::collections::HashSet;
-
 use serde::Deserialize;
 
 use crate::{Kind, Pages, ResolveError, Seen, escape};
 
 use super::keys::{Settings, quoted};
 use super::lists::{self, List, PAGE_SIZE};
+use super::machine::Members;
 use super::session::Session;
 
 const FIND: &str = "instanceGroupManagers.aggregatedList";
 const LIST: &str = "instanceGroupManagers.listManagedInstances";
-
-/// The zone and name of each instance in a managed instance group.
-pub(super) type Members = HashSet<(String, String)>;
 
 /// A page of a managed instance group's members. All fields are optional, because the API returns
 /// `{}` for an empty group. Rejecting unknown fields keeps unrelated JSON from parsing as an empty

@@ -11,8 +11,8 @@ use serde::de::DeserializeOwned;
 
 use crate::{Kind, Pages, ResolveError, Seen};
 
-use super::instances::Machine;
 use super::keys::Settings;
+use super::machine::Machine;
 use super::session::Session;
 
 /// The highest `maxResults` that the API accepts.

@@ -22,6 +22,7 @@ mod groups;
 mod instances;
 mod keys;
 mod lists;
+mod machine;
 mod metadata;
 mod project;
 mod sdk;
@@ -94,7 +95,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         Some(group) => Some(groups::members(&session, group, &settings, seen).await?),
         None => None,
     };
-    if members.as_ref().is_some_and(groups::Members::is_empty) {
+    if members.as_ref().is_some_and(machine::Members::is_empty) {
         return Ok(());
     }
     instances::read(&session, &settings, members.as_ref(), seen).await

@@ -10,10 +10,9 @@ use serde::Deserialize;
 use crate::common::keys::distance;
 use crate::{Kind, ResolveError, Seen};
 
-use super::groups::Members;
-use super::instances::{self, Machine};
 use super::keys::Settings;
 use super::lists::{self, Warning};
+use super::machine::{FIELDS, Machine, Members, instance};
 use super::session::Session;
 
 const ZONES: &str = "zones.list";
@@ -127,7 +126,7 @@ async fn one(
     seen: &mut Seen,
 ) -> Result<(), ResolveError> {
     let path = session.path(&format!("zones/{}/instances", crate::escape(zone)));
-    let fields = format!("kind,nextPageToken,warning,items({})", instances::FIELDS);
+    let fields = format!("kind,nextPageToken,warning,items({FIELDS})");
     let query = [
         ("returnPartialSuccess", "true"),
         ("fields", &fields),
@@ -142,9 +141,7 @@ async fn one(
             seen.gap(format!("zone {zone}"), error);
         }
         for machine in page.items {
-            seen.add(instances::instance(
-                INSTANCES, machine, zone, settings, members,
-            )?);
+            seen.add(instance(INSTANCES, machine, zone, settings, members)?);
         }
         Ok(page.next_page_token)
     })
