@@ -13,8 +13,9 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 
+use super::credentials::{Login, failed};
 use super::kubeconfig::{self, Chosen, Cluster, File, User};
-use super::{NAME, plugin};
+use super::plugin;
 use crate::{FileError, Identity, Kind, Lookup, Reply, ResolveError, Rest, Secret, judge_status};
 
 /// The directory with the credentials of a pod's service account.
@@ -22,19 +23,6 @@ pub(super) const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 /// Maximum file size. A kubeconfig with a hundred clusters is about 600 KiB.
 const FILE_BYTES_MAX: usize = 4 << 20;
-
-/// The address, certificates and credentials needed to connect to the Kubernetes API.
-#[derive(Default)]
-pub(super) struct Login {
-    server: String,
-    pub(super) roots_pem: Option<Vec<u8>>,
-    pub(super) identity: Option<Identity>,
-    pub(super) token: Option<Secret>,
-    password: Option<(String, Secret)>,
-    namespace: Option<String>,
-    /// The kubeconfig's `tls-server-name`.
-    server_name: Option<String>,
-}
 
 /// Creates a Kubernetes API client. Also returns the login's default namespace, which a query
 /// selects with `namespace=own`.
@@ -294,8 +282,4 @@ fn read_error(path: &Path, error: FileError) -> ResolveError {
 async fn read_text(lookup: Lookup<'_>, path: &Path) -> Result<String, ResolveError> {
     let text = crate::decode_text(&read(lookup, path).await?).unwrap_or_default();
     Ok(text.trim().to_owned())
-}
-
-pub(super) const fn failed(operation: &'static str) -> ResolveError {
-    ResolveError::new(Kind::Credentials, NAME, operation)
 }

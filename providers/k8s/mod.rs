@@ -8,6 +8,7 @@
 //! family; the address listed first is used unless `addr` says otherwise. The sources `ordinal` and
 //! `service_dns` do not use the API.
 
+mod credentials;
 mod keys;
 mod kubeconfig;
 mod list;

@@ -12,8 +12,8 @@ use base64::prelude::BASE64_STANDARD;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::credentials::{Login, failed};
 use super::kubeconfig::{Cluster, Plugin};
-use super::login::{Login, failed};
 use crate::{Command, Identity, Lookup, ResolveError, Secret};
 
 /// Timeout for the credential plugin. If the lookup has a shorter timeout, that timeout applies.
