@@ -126,7 +126,7 @@ impl fmt::Display for Waiting {
             ),
             Self::LedgerLost => f.write_str(
                 "the data directory holds raft data but no record of its cluster; restore it \
-                 completely, or start with an empty one",
+                 completely, or move it aside",
             ),
             Self::Ambiguous { clusters } => {
                 let clusters = short_list(clusters);

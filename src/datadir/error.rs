@@ -86,7 +86,7 @@ pub enum DataDirError {
     /// owns the log.
     #[error(
         "{} contains a raft log, but its raft-id file is missing; restore that file from a \
-         backup of this same agent, or empty {} to start as a new agent",
+         backup of this same agent, or move {} aside to start as a new agent",
         log.display(),
         dir.display()
     )]
@@ -106,14 +106,16 @@ fn advice(path: &Path) -> &'static str {
             "remove it, and the agent finds the servers through its join addresses"
         }
         Some("last-seen.record") => "remove it, and the agent recreates it; nothing else is lost",
-        Some("keyring.record") => "set `encrypt` to the cluster's current key, and remove the file",
+        Some("keyring.record") => {
+            "set `encrypt` to the cluster's current key, and move the file aside"
+        }
         Some("generation.record") => {
             "check that the clock is right and remove it, and the agent recreates it"
         }
         Some("cluster.record") => {
             "remove it if founding.record is beside it (a server recreates it from that file) or \
-             if this is a client (it joins the cluster that it finds); otherwise empty the data \
-             directory"
+             if this is a client (it joins the cluster that it finds); otherwise move the data \
+             directory aside"
         }
         Some("recovery.record") => {
             "a recovery was interrupted at an unknown step: restore the contents of the newest \
@@ -121,8 +123,8 @@ fn advice(path: &Path) -> &'static str {
              recover again"
         }
         _ => {
-            "restore it from a backup of this same agent, or empty the data directory to start as \
-             a new agent (do not copy it from another agent)"
+            "restore it from a backup of this same agent, or move the data directory aside to \
+             start as a new agent (do not copy it from another agent)"
         }
     }
 }

@@ -99,8 +99,7 @@ reasons! {
     Joining, Well, "joining",
         "a cluster exists, and this agent is waiting to be added to it",
         "Nothing while the cluster has a leader; otherwise bring its servers back. If it is gone \
-         for good, empty this agent's data directory, which holds no cluster data yet, and \
-         restart the agent.";
+         for good, move this agent's data directory aside and restart the agent.";
     Formed, Well, "formed",
         "the agent is in a cluster with a leader and is catching up",
         "Nothing; it is ready once it has applied what was committed and its node is in the \
@@ -153,16 +152,16 @@ reasons! {
          a reload applies them.";
     ClusterConflict, Refused, "cluster-conflict",
         "the others belong to another cluster",
-        "Correct the addresses; or, to move this agent to their cluster, start it with an empty \
-         data directory.";
+        "Correct the addresses; or, to move this agent to their cluster, move its data directory \
+         aside and restart it.";
     AmbiguousCluster, Refused, "ambiguous-cluster",
         "the others belong to more than one cluster",
-        "Make the sources list one cluster only, empty this agent's data directory, which holds \
-         no cluster data yet, and restart the agent.";
+        "Make the sources list one cluster only, move this agent's data directory aside, and \
+         restart the agent.";
     NodeIdConflict, Refused, "node-id-conflict",
         "two live agents have the same node id, and the one that came later is refused",
         "Stop the agent that came later, or give it another node id; if its data directory is a \
-         copy of the other's, start it with an empty one.";
+         copy of the other's, move that aside.";
     NameConflict, Refused, "name-conflict",
         "two live agents have the same name, and the one that came later is refused",
         "Give the agent that came later another `node_name`, or stop one of the two.";
@@ -194,7 +193,7 @@ reasons! {
         "Bring them back; if they are lost for good, run `quorate operator bootstrap abandon`.";
     LedgerLost, Founding, "ledger-lost",
         "the data directory holds raft data but no record of its cluster",
-        "Restore the complete directory, or start with an empty one.";
+        "Restore the complete directory; or, if other servers have the data, move it aside.";
     QuorumLost, Serving, "quorum-lost",
         "too many voters are missing to elect a leader",
         "Start the servers whose data is intact, and check whether running servers hang or have \
@@ -212,7 +211,7 @@ reasons! {
         "Open the servers' port 8300 for this client.";
     Removed, Serving, "removed",
         "this server was removed from its cluster",
-        "To bring it back, start it with an empty data directory. It stops by itself, and does \
+        "To bring it back, move its data directory aside and start it. It stops by itself, and does \
          not start with the old directory.";
 }
 
@@ -247,6 +246,14 @@ mod tests {
             assert_eq!(reason.code().parse(), Ok(*reason));
         }
         assert!("Ready".parse::<Reason>().is_err());
+    }
+
+    #[test]
+    fn no_advice_deletes_a_data_directory() {
+        for reason in Reason::ALL {
+            let deletes = |verb: &&str| reason.advice().to_lowercase().contains(verb);
+            assert_eq!(["empty", "delete", "wipe"].into_iter().find(deletes), None);
+        }
     }
 
     #[test]

@@ -127,7 +127,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::LedgerLost,
-        "ledger-lost: the data directory holds raft data but no record of its cluster; restore it completely, or start with an empty one",
+        "ledger-lost: the data directory holds raft data but no record of its cluster; restore it completely, or move it aside",
     ),
     (
         Reason::QuorumLost,

@@ -157,11 +157,11 @@ async fn an_empty_agent_whose_list_leads_to_two_clusters_joins_neither() {
         assert_eq!(torn.stat("quorate", "founding").await, "ambiguous-cluster");
         pair.agents.pop();
         assert_eq!(pair.facts().await, before);
-        // Following the advice must work: list only one cluster, and empty the data directory.
+        // Following the advice must work: list only one cluster, and start without the data.
         let told = torn.get_json("/v1/agent/why").await;
         let advice = told["Advice"].as_str().unwrap();
         assert!(
-            advice.contains("empty this agent's data directory"),
+            advice.contains("move this agent's data directory aside"),
             "{told}"
         );
         torn.kill().await;

@@ -241,7 +241,7 @@ async fn every_damaged_file_is_named_in_one_line_with_what_to_do() {
             assert!(!said.contains("::"), "no name of a function: {said}");
             let can_be_missed = ["generation.record", "cluster.record"];
             let can_be_missed = can_be_missed.iter().any(|name| file.ends_with(name));
-            let advice = ["empty the", "remove it"][usize::from(can_be_missed)];
+            let advice = ["data directory aside", "remove it"][usize::from(can_be_missed)];
             assert!(said.contains(advice), "{said}");
         }
         fs::write(file, good).unwrap();

@@ -66,7 +66,8 @@ const fn advice(is_id_configured: bool) -> &'static str {
         "a live agent has the node id that is configured here: remove node_id (-node-id) from the \
          configuration, or set a different id"
     } else {
-        "this data directory is a copy of a live agent's: remove it, and the agent starts as a new one"
+        "this data directory is a copy of a live agent's: move it aside, and the agent starts as a \
+         new one"
     }
 }
 

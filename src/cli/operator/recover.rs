@@ -182,7 +182,7 @@ fn advice() -> Vec<String> {
          still running, it continues as the old cluster.",
         "If more than one server is left, run --plan on each. Choose the one whose last entry has \
          the highest term, and among those the highest index. Run --apply only on that server.",
-        "After: start every other server with an empty data directory and let it join. A server \
+        "After: move the data directory of every other server aside and let it join. A server \
          that still has its old data keeps it, but is rejected. On each client, delete \
          cluster.record from the data directory and restart the agent.",
     ]

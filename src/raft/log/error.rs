@@ -110,9 +110,10 @@ impl LogError {
     }
 }
 
-/// The remedy when a server has lost data that other servers still have.
-const WIPE_ADVICE: &str = "empty the whole data directory to rejoin as a new server and \
-    replicate the state from the leader";
+/// The remedy when a server has lost data. It deletes nothing, because the others may have lost
+/// theirs too.
+const WIPE_ADVICE: &str = "if other servers have the data, move the whole data directory aside \
+    to rejoin as a new server";
 
 fn index(index: Option<u64>) -> String {
     index.map_or_else(String::new, |index| format!(" (index {index})"))

@@ -36,8 +36,8 @@ pub enum SnapshotError {
     /// the cluster.
     #[error(
         "the raft log in {} begins after index {purged} and no snapshot in {dir} covers it{}; \
-         restore the snapshot file, or empty the whole data directory to rejoin as a new server \
-         and replicate the state from the leader",
+         restore the snapshot file, or, if other servers have the data, move the whole data \
+         directory aside to rejoin as a new server",
         dir.with_file_name("log").display(),
         not_readable(damaged)
     )]

@@ -47,8 +47,8 @@ pub enum AgentError {
     /// votes and entries. If it started with its old raft id, it could vote twice in one term, and
     /// acknowledged writes could be lost.
     #[error(
-        "the data directory {} belongs to a member of a cluster, but its raft log is gone; remove \
-         the whole directory, and the server comes back as a new one",
+        "the data directory {} belongs to a member of a cluster, but its raft log is gone; \
+         restore it, or move the whole directory aside, and the server comes back as a new one",
         dir.display()
     )]
     LogLost {
@@ -64,8 +64,8 @@ pub enum AgentError {
         "refusing to rejoin cluster because server has been offline for more than the configured \
          server_rejoin_age_max ({max_hours}h0m0s): it was last seen {hours} hours ago; raise the \
          setting if the other servers were offline too, because {} may hold the only copy of the \
-         data; only if the others are running and healthy, remove that directory to rejoin as a \
-         new server",
+         data; only if the others are running and healthy, move that directory aside to rejoin \
+         as a new server",
         dir.display()
     )]
     TooOld {

@@ -94,7 +94,7 @@ pub(super) fn apply(dir: &DataDir, path: &Path) -> Result<(), RecoverError> {
     if peers.iter().all(|peer| peer.id != found.raft_id) {
         return Err(invalid(format!(
             "it leaves out this server, whose raft id is {}; add it, or leave the server stopped \
-             and start it later with an empty data directory",
+             and move its data directory aside before it starts again",
             found.raft_id
         )));
     }
