@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use super::agent::check_query;
 use super::{Failure, World};
-use crate::config;
+use crate::config::{self, Mode};
+use crate::datadir::DataDir;
 
 /// Check configuration files or directories without starting an agent
 #[derive(Debug, clap::Args)]
@@ -29,8 +30,15 @@ impl Validate {
         if self.paths.is_empty() {
             return Err(Failure::new(config::ConfigError::NoFiles.to_string()));
         }
-        let checked = config::load_files(&self.paths, self.format.as_deref(), check_query);
-        let warnings = checked.map_err(Failure::context("Config validation failed"))?;
+        let checked = config::check_files(&self.paths, self.format.as_deref(), check_query);
+        let (config, mut warnings) =
+            checked.map_err(Failure::context("Config validation failed"))?;
+        // Only a warning, because operators validate their files while Consul still runs.
+        if let Some(dir) = config.data_dir.filter(|_| config.mode == Mode::Server)
+            && let Err(error) = DataDir::check_not_consul(dir.as_path())
+        {
+            warnings.push(error.to_string());
+        }
         for warning in warnings {
             world.out.problem(warning);
         }

@@ -124,6 +124,15 @@ pub fn load_files(
     format: Option<&str>,
     check_query: QueryCheck,
 ) -> Result<Vec<String>, ConfigErrors> {
+    check_files(paths, format, check_query).map(|(_config, warnings)| warnings)
+}
+
+/// Like [`load_files`], but also returns the settings.
+pub(crate) fn check_files(
+    paths: &[PathBuf],
+    format: Option<&str>,
+    check_query: QueryCheck,
+) -> Result<(Config, Vec<String>), ConfigErrors> {
     if paths.is_empty() {
         return Err(ConfigErrors::one(ConfigError::NoFiles));
     }
@@ -132,7 +141,8 @@ pub fn load_files(
         format: format.map(ToOwned::to_owned),
         ..CommandLine::default()
     };
-    load_given(given, check_query, &Machine::any()).map(|(loaded, _merged)| loaded.warnings)
+    let (loaded, _merged) = load_given(given, check_query, &Machine::any())?;
+    Ok((loaded.config.base, loaded.warnings))
 }
 
 /// Reads the service definitions from the given files and directories. The files need not form a

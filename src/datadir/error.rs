@@ -96,6 +96,17 @@ pub enum DataDirError {
         /// The data directory.
         dir: PathBuf,
     },
+    /// The directory holds the raft data of a Consul server.
+    #[error(
+        "{} holds the data of a Consul server, which Quorate cannot read; keep it, for it may be \
+         the only copy: start Consul on it, run `consul snapshot save FILE`, stop Consul and move \
+         that folder aside; then start Quorate and run `quorate snapshot restore FILE`",
+        log.display()
+    )]
+    Consul {
+        /// The directory of Consul's raft data.
+        log: PathBuf,
+    },
 }
 
 /// Returns instructions for recovering from damage to the file at `path`. Some files are only
@@ -106,7 +117,7 @@ fn advice(path: &Path) -> &'static str {
             "remove it, and the agent finds the servers through its join addresses"
         }
         Some("last-seen.record") => "remove it, and the agent recreates it; nothing else is lost",
-        Some("keyring.record") => {
+        Some("keyring.record" | "local.keyring") => {
             "set `encrypt` to the cluster's current key, and move the file aside"
         }
         Some("generation.record") => {

@@ -17,6 +17,7 @@
 //! All methods block, except for [`DataDir::work`]. Methods that write also wait for the disk.
 
 mod backend;
+mod consul;
 mod disk;
 mod envelope;
 mod error;

@@ -117,7 +117,7 @@ impl Keyring {
     }
 
     /// Persists the keys that result from a keyring operation.
-    pub(super) fn store(&mut self, keys: &Keys) -> Result<(), String> {
+    pub(crate) fn store(&mut self, keys: &Keys) -> Result<(), String> {
         self.save(&self.configured, Some(keys))?;
         self.managed = Some(keys.clone());
         self.revision += 1;

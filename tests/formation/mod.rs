@@ -8,6 +8,7 @@ mod clients;
 mod clusters;
 mod commands;
 mod config_files;
+mod consul_directory;
 mod consul_failures;
 mod coordinates;
 mod damaged_snapshots;

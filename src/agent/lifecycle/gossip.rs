@@ -27,7 +27,7 @@ pub(crate) async fn start(
         cluster: base.membership.cluster(),
         role: role.map_or(Role::Client, |role| Role::Server(role.clone())),
     };
-    let (keyring, keys) = gossip_keys::open(config, &base.dir).await?;
+    let (keyring, keys) = gossip_keys::open(config, &base.dir, base.former.is_none()).await?;
     let options = Options {
         accepts_unencrypted: !config.encrypt_verify_incoming,
         sends_unencrypted: !config.encrypt_verify_outgoing,

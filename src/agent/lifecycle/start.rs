@@ -233,7 +233,14 @@ async fn open_dir(host: &dyn Host, config: &Config) -> Result<DataDir, AgentErro
         return Ok(DataDir::memory());
     };
     let place = Storage::Directory(path.as_path().to_owned());
-    Ok(place.work(move || DataDir::open(path.as_path())).await?)
+    let is_server = config.mode == Mode::Server;
+    let opened = place.work(move || {
+        if is_server {
+            DataDir::check_not_consul(path.as_path())?;
+        }
+        DataDir::open(path.as_path())
+    });
+    Ok(opened.await?)
 }
 
 /// Checks that the gossip and server ports can be bound, before anything is written to disk.
