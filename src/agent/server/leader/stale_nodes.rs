@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::raft::Raft;
-use crate::state::{Answer, Command, NodeRecord, Query, SERF_HEALTH, State};
+use crate::state::{Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State};
 use crate::types::{Member, MemberStatus, NodeId};
 
 /// A node is removed from the catalogue once it has been missing from the gossip member list for
@@ -49,7 +49,7 @@ impl StaleNodes {
         for node in nodes {
             let reason = match status(node.record.id) {
                 Some(MemberStatus::Left) => "left",
-                None if self.is_stale(node.record.id) => "reaped",
+                None if self.is_stale(&state, &node.record) => "reaped",
                 _ => continue,
             };
             info!(target: "agent.server", member = %node.record.name, reason,
@@ -77,11 +77,21 @@ impl StaleNodes {
     }
 
     /// Whether the node has been missing from the member list long enough to be removed.
-    fn is_stale(&self, id: NodeId) -> bool {
-        self.since
-            .get(&id)
-            .is_some_and(|since| since.elapsed() >= STALE_AFTER)
+    fn is_stale(&self, state: &State, node: &NodeRecord) -> bool {
+        let missing = self.since.get(&node.id).map(Instant::elapsed);
+        missing.is_some_and(|time| time >= STALE_AFTER && time >= longest_ttl(state, node))
     }
+}
+
+/// The longest TTL among the node's sessions. Removing the node ends them, but after a restore a
+/// lock's holder may still be running, and relies on that time.
+fn longest_ttl(state: &State, node: &NodeRecord) -> Duration {
+    let query = Query::Sessions(SessionsOf::Node(node.name.to_string()));
+    let (_, Answer::Sessions(sessions)) = state.query(&query) else {
+        return Duration::ZERO;
+    };
+    let ttls = sessions.iter().filter_map(|entry| entry.session.ttl);
+    ttls.max().unwrap_or_default()
 }
 
 /// Returns whether an agent runs on this catalogue node. Nodes without an agent were registered
@@ -100,7 +110,7 @@ mod tests {
     use super::*;
     use crate::http::fake::server;
     use crate::raft::tests::{Cluster, leader};
-    use crate::types::RaftId;
+    use crate::types::{RaftId, Session, SessionBehavior, SessionId};
 
     /// A node that is in the catalogue, and in no member list.
     const STALE_NODE: u8 = 7;
@@ -179,6 +189,30 @@ mod tests {
         tokio::time::sleep(RETRY_DELAY).await;
         stale_nodes.sweep(&leading, &known).await;
         assert_eq!(catalogue(&leading), ["s1"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unknown_node_stays_for_the_ttl_of_its_session() {
+        let (raft, _follower) = two().await;
+        let ttl = STALE_AFTER * 3;
+        let session = Session {
+            id: SessionId::new(1),
+            name: String::new(),
+            node: "s7".to_owned(),
+            lock_delay: Duration::ZERO,
+            behavior: SessionBehavior::Release,
+            ttl: Some(ttl),
+            ttl_text: "45s".to_owned(),
+            node_checks: Vec::new(),
+            service_checks: Vec::new(),
+        };
+        raft.write(Command::BeginSession(session)).await.unwrap();
+        let mut stale = StaleNodes::default();
+        for (wait, left) in [(0.0, 2), (0.9, 1), (0.2, 0)] {
+            tokio::time::sleep(ttl.mul_f64(wait)).await;
+            stale.sweep(&raft, &[]).await;
+            assert_eq!(catalogue(&raft).len(), left);
+        }
     }
 
     #[tokio::test(start_paused = true)]
