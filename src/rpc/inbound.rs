@@ -60,15 +60,15 @@ impl<S: Service> Inbound<S> {
     ///
     /// When this agent shuts down, it sends a `Closing` frame and waits for the peer to disconnect.
     /// Closing the socket from this side could lose the last response.
-    pub(super) async fn run(mut self, stream: Stream) -> io::Result<()> {
-        let ended = self.serve(stream).await;
+    pub(super) async fn run(mut self, stream: Stream, is_plain: bool) -> io::Result<()> {
+        let ended = self.serve(stream, is_plain).await;
         while let Some(done) = self.running.join_next().await {
             propagate_panic(done);
         }
         ended
     }
 
-    async fn serve(&mut self, stream: Stream) -> io::Result<()> {
+    async fn serve(&mut self, stream: Stream, is_plain: bool) -> io::Result<()> {
         let limits = self.shared.limits;
         let stop = self.shared.stop.clone();
         let (from, mut to) = tokio::io::split(stream);
@@ -82,9 +82,11 @@ impl<S: Service> Inbound<S> {
         tokio::pin!(idle_timer);
         let mut stopping = false;
         loop {
+            self.check_tls(is_plain)?;
             tokio::select! {
                 frame = frames.next(), if self.has_room() => {
                     let Some(frame) = frame else { return Ok(()) };
+                    self.check_tls(is_plain)?;
                     last_frame = Instant::now();
                     // Ignore new requests during shutdown. We have already queued a `Closing`
                     // frame, which tells the peer that these requests will not run.
@@ -110,6 +112,14 @@ impl<S: Service> Inbound<S> {
                 }
             }
         }
+    }
+
+    /// Ends a plaintext connection once a reload has made TLS mandatory.
+    fn check_tls(&self, is_plain: bool) -> io::Result<()> {
+        if is_plain && self.shared.identity.tls().takes_tls_only() {
+            return Err(io::Error::other("TLS is required now"));
+        }
+        Ok(())
     }
 
     /// Whether no request is running and nothing waits to be written.

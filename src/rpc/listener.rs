@@ -166,9 +166,9 @@ impl<S: Service> Shared<S> {
             () = self.stop.cancelled() => return,
         };
         match handshake.unwrap_or(Err(HelloError::Slow)) {
-            Ok(Some((accepted, remote))) => {
+            Ok(Some((accepted, remote, is_plain))) => {
                 let inbound = Inbound::new(self, remote, accepted.may_be_server);
-                let result = inbound.run(accepted.stream).await;
+                let result = inbound.run(accepted.stream, is_plain).await;
                 let error = result.err().map(tracing::field::display);
                 tracing::debug!(addr = %from, error, "connection ended");
             }
@@ -185,16 +185,18 @@ impl<S: Service> Shared<S> {
     }
 
     /// Reads the peer's handshake message and sends ours. Returns `None` if the peer is in another
-    /// cluster.
+    /// cluster. The flag says whether the connection is plaintext.
     ///
     /// We reply even if the cluster id or protocol version differs, so that the peer can report why
     /// the connection failed.
     async fn handshake(
         &self,
-        stream: Stream,
+        mut stream: Stream,
         addr: SocketAddr,
-    ) -> Result<Option<(Accepted, Arc<Remote>)>, HelloError> {
-        let (first, mut accepted) = self.open(stream).await?;
+    ) -> Result<Option<(Accepted, Arc<Remote>, bool)>, HelloError> {
+        let opening = hello::first(&mut stream).await?;
+        let is_plain = opening != TLS_FIRST_BYTE;
+        let (first, mut accepted) = self.open(stream, opening).await?;
         let stream = &mut accepted.stream;
         let party = match hello::receive(first, stream).await {
             Ok(party) => party,
@@ -208,7 +210,9 @@ impl<S: Service> Shared<S> {
         let remote = Remote { party, addr };
         let admitted = self.identity.admit(&remote, remote.party.cluster);
         hello::send(stream, &self.identity).await?;
-        Ok(admitted.is_ok().then(|| (accepted, Arc::new(remote))))
+        Ok(admitted
+            .is_ok()
+            .then(|| (accepted, Arc::new(remote), is_plain)))
     }
 
     /// Starts TLS if the peer uses it. Returns the stream and the one byte already read from it:
@@ -216,9 +220,8 @@ impl<S: Service> Shared<S> {
     ///
     /// Fails if the peer uses TLS but this agent does not accept TLS, or if the peer uses plaintext
     /// but this agent requires TLS. In both cases the peer is notified first.
-    async fn open(&self, mut stream: Stream) -> Result<(u8, Accepted), HelloError> {
+    async fn open(&self, mut stream: Stream, first: u8) -> Result<(u8, Accepted), HelloError> {
         let tls = self.identity.tls();
-        let first = hello::first(&mut stream).await?;
         if first == TLS_FIRST_BYTE {
             if !tls.takes_tls() {
                 hello::send_prelude(&mut stream).await?;

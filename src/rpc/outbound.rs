@@ -34,6 +34,8 @@ pub(super) struct Outgoing {
 pub(super) struct Connection {
     requests: mpsc::Sender<Outgoing>,
     frames_received: Arc<AtomicU64>,
+    /// Whether outgoing TLS was off when the connection was opened.
+    pub(super) is_plain: bool,
 }
 
 impl Connection {
@@ -41,8 +43,10 @@ impl Connection {
     pub(super) fn open(dialler: Dialler) -> Self {
         let (sender, requests) = mpsc::channel(dialler.limits.queued);
         let frames_received = Arc::clone(&dialler.frames_received);
+        let is_plain = !dialler.identity.tls().dials_tls();
         tokio::spawn(dialler.run(requests));
         Self {
+            is_plain,
             requests: sender,
             frames_received,
         }

@@ -160,6 +160,8 @@ impl Pool {
         let mut connections = self.shared.connections();
         if let Some(connection) = connections.get(&addr)
             && !connection.is_closed()
+            // A reload has turned TLS on. Pending requests keep the old connection.
+            && !(connection.is_plain && self.shared.identity.tls().dials_tls())
         {
             return connection.clone();
         }

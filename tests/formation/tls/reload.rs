@@ -161,3 +161,16 @@ async fn checks_use_the_agents_certificate_once_that_is_enabled() {
     let passes = || async { (state().await["Status"] == "passing").then_some(()) };
     eventually("the check passes", passes).await;
 }
+
+#[tokio::test]
+async fn open_plaintext_connection_ends_once_a_reload_requires_tls() {
+    let world = World::new();
+    let pki = Pki::new(&world, "pki");
+    let files = ["n1.hcl", "n2.hcl"].map(|name| flag(&world.write(name, "")));
+    let server = world.agent(1, &["-server", "-bootstrap", &files[0]]);
+    let client = world.agent(2, &[&world.list([1])[0], &files[1]]);
+    says(&client, "ready").await;
+    pki.mutual(&world, "n1.hcl", "server");
+    reload(&server).await;
+    says(&client, "tls-mismatch").await;
+}
