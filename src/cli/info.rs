@@ -9,7 +9,7 @@ use super::format::{Format, print_json};
 use super::live::{Frame, watch};
 use super::screen::Part;
 use super::{DONE, Failure, NOT_READY, World, why};
-use crate::http::{Client, ClientError, DetailedWhyJson, SelfJson, Stats, WhyJson};
+use crate::http::{Client, ClientError, DetailedWhyJson, SelfJson, Stats, WarnedWhyJson};
 
 const SELF: &str = "/v1/agent/self";
 /// The endpoint that reports why an agent is not ready.
@@ -99,9 +99,9 @@ impl Info {
             print_json(&why, world)?;
             why.ready
         } else {
-            let why: WhyJson = fetch(&client, WHY).await?;
-            world.out.lines(why::lines(&why));
-            why.ready
+            let report: WarnedWhyJson = fetch(&client, WHY).await?;
+            world.out.lines(why::lines(&report));
+            report.why.ready
         };
         Ok(if is_ready { DONE } else { NOT_READY })
     }
@@ -109,10 +109,14 @@ impl Info {
     /// Fetches the agent's state for one refresh of `-watch`.
     async fn frame(&self, client: &Client, is_drawn: bool) -> Result<Frame, Failure> {
         if self.why {
-            let why: WhyJson = fetch(client, WHY).await?;
+            let report: WarnedWhyJson = fetch(client, WHY).await?;
+            let warnings = report.warnings.iter();
+            let warnings =
+                warnings.map(|it| (it.code.clone(), format!("{}: {}", it.code, it.line)));
+            let headline = ("why".to_owned(), why::headline(&report.why));
             return Ok(Frame {
-                lines: BTreeMap::from([("why".to_owned(), why::headline(&why))]),
-                parts: vec![text(why::lines(&why))],
+                lines: warnings.chain([headline]).collect(),
+                parts: vec![text(why::lines(&report))],
             });
         }
         let SelfJson { stats, .. } = fetch(client, SELF).await?;

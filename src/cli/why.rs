@@ -1,6 +1,6 @@
 //! Prints why an agent is not ready to serve requests.
 
-use crate::http::{SourceJson, WhyJson};
+use crate::http::{SourceJson, WarnedWhyJson, WhyJson};
 
 /// Width of the label column in the output of `info -why`, including padding.
 pub(super) const INDENT: usize = 11;
@@ -8,7 +8,7 @@ pub(super) const INDENT: usize = 11;
 /// Formats the report on why an agent is not ready. After a summary line, the report explains the
 /// problem, what is missing and what to do. It ends with the status of each source of join
 /// addresses. A `retry_join` entry is one such source.
-pub(super) fn lines(why: &WhyJson) -> Vec<String> {
+pub(super) fn lines(WarnedWhyJson { why, warnings }: &WarnedWhyJson) -> Vec<String> {
     let held = seconds(why.since_seconds);
     let mut lines = vec![headline(why)];
     let mut row = |name: &str, text: &str| {
@@ -22,7 +22,13 @@ pub(super) fn lines(why: &WhyJson) -> Vec<String> {
         row("meaning", &why.meaning);
     }
     row("missing", &why.missing.join(", "));
-    row("to do", &why.advice);
+    if !why.ready || warnings.is_empty() {
+        row("to do", &why.advice);
+    }
+    for warning in warnings {
+        row("warning", &format!("{}: {}", warning.code, warning.line));
+        row("to do", &warning.advice);
+    }
     for source in &why.sources {
         row("source", &line(source));
     }

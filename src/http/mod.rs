@@ -32,7 +32,7 @@ pub use json::autopilot::{
     AutopilotConfigJson, AutopilotServerJson, AutopilotStateJson, GoDuration,
 };
 pub use json::operator::AbandonedJson;
-pub(crate) use json::why::DetailedWhyJson;
+pub(crate) use json::why::{DetailedWhyJson, WarnedWhyJson};
 pub use json::why::{
     FoundJson, FoundingJson, GapJson, RefusedJson, ServerWhyJson, SourceJson, WhyJson,
 };

@@ -43,10 +43,12 @@ mod report;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
+mod warning;
 mod words;
 
 pub use decide::decide;
 pub use report::{Details, Report};
+pub(crate) use warning::{Warning, WarningCode};
 pub(crate) use words::with_auto_query;
 
 use std::net::{IpAddr, SocketAddr};

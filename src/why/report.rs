@@ -1,9 +1,10 @@
 //! The readiness report for operators. It says why the agent is or is not ready, and for how long
 //! that has been so. It also gives the status of each `retry_join` entry.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Founding, Listing, Said, Source};
+use super::{Founding, Listing, Said, Source, Warning, WarningCode};
 use crate::types::Reason;
 
 /// Explains why the agent is or is not ready.
@@ -34,6 +35,7 @@ pub struct Details {
     /// This server's progress in bootstrapping a cluster. It is `None` if a cluster already exists,
     /// or if the agent is a client.
     pub founding: Option<Founding>,
+    pub(crate) warnings: BTreeMap<WarningCode, Warning>,
 }
 
 impl Report {

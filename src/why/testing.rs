@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Details, Doing, Founding, Gap, Listing, Refused, Report, Said, Source};
+use super::{
+    Details, Doing, Founding, Gap, Listing, Refused, Report, Said, Source, Warning, WarningCode,
+};
 use crate::types::Reason;
 
 /// Returns a sample readiness report. It describes a server that needs two more servers to
@@ -57,5 +59,10 @@ pub(crate) fn details() -> Details {
             proposer: None,
             cluster: None,
         }),
+        warnings: [(
+            WarningCode::UdpBlocked,
+            Warning::new("no UDP packet arrives", "Open the port."),
+        )]
+        .into(),
     }
 }

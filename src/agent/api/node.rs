@@ -225,6 +225,7 @@ impl Node for AgentNode {
         Details {
             founding: bootstrap.and_then(|bootstrap| bootstrap.progress().borrow().clone()),
             listings: self.parts.why.listings(),
+            warnings: self.parts.why.warnings.now(),
         }
     }
 

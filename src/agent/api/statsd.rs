@@ -86,6 +86,7 @@ mod tests {
         let plain = [metrics.statsd(None), metrics.statsd(None)].concat();
         assert!(plain.concat().len() > DATAGRAM_BYTES);
         assert!(plain.contains(&"quorate.why.ready:0|g\n".to_owned()));
+        assert!(plain.contains(&"quorate.warning.udp-blocked:1|g\n".to_owned()));
         let tagged = metrics.statsd(Some(&["env:prod".to_owned()]));
         assert!(tagged.contains(&"quorate.why:0|g|#code:ready,env:prod\n".to_owned()));
         let addr = server.local_addr().unwrap().to_string();

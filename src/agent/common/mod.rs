@@ -4,6 +4,7 @@ pub(crate) mod error;
 pub(crate) mod members;
 pub(crate) mod runtime;
 pub(crate) mod tasks;
+pub(crate) mod warnings;
 
 use std::error::Error;
 use std::time::Duration;

@@ -12,7 +12,7 @@ use crate::agent::common::tasks::Tasks;
 use crate::agent::join::{self, JoinDriver, SourceStatus, Sources};
 use crate::agent::membership::cluster_id;
 use crate::agent::membership::evidence::Evidence;
-use crate::agent::membership::{adopt, conflicts, duplicate, lost_cluster, member_log, udp_check};
+use crate::agent::membership::{adopt, conflicts, duplicate, lost_cluster, member_log};
 use crate::agent::peers::Prober;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::route::session_timers;
@@ -38,7 +38,6 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
     }
     tasks.spawn("coordinate", coordinate::publish(Arc::clone(parts)));
     tasks.spawn("member-log", member_log::run(gossip.watch()));
-    tasks.spawn("udp-check", udp_check::run(gossip.clone()));
     tasks.spawn(
         "announce",
         cluster_id::announce(membership.watch(), gossip.clone()),
@@ -157,6 +156,10 @@ pub(super) fn why(parts: &Parts, tasks: &Tasks, publisher: Publisher) {
         host: Arc::clone(&parts.host),
         bootstrap_expect: parts.config.bootstrap_expect,
     };
+    tasks.spawn(
+        "monitor",
+        why::monitor::run(inputs.clone(), parts.dir.clone()),
+    );
     tasks.spawn("why", why::run(inputs, publisher));
 }
 

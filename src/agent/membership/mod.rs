@@ -9,4 +9,3 @@ pub(crate) mod evidence;
 pub(crate) mod gossip_keys;
 pub(crate) mod lost_cluster;
 pub(crate) mod member_log;
-pub(crate) mod udp_check;

@@ -26,7 +26,7 @@ use crate::why::{Facts, Said, Voter};
 const KEY_MISMATCH_TTL: Duration = Duration::from_secs(40);
 
 /// The components whose state determines the agent's readiness.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Inputs {
     pub(crate) why: Why,
     pub(crate) gossip: Gossip,

@@ -6,6 +6,7 @@
 //! liveness check: the agent counts as live as long as the loop keeps running.
 
 mod facts;
+pub(crate) mod monitor;
 mod peers;
 
 #[cfg(test)]
@@ -18,6 +19,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
+use crate::agent::common::warnings::Warnings;
 use crate::agent::join::SourceStatus;
 use crate::agent::peers::ServerReason;
 use crate::raft::view::RaftView;
@@ -65,6 +67,7 @@ pub(crate) struct Why {
     leaving: Arc<watch::Sender<Option<Vec<String>>>>,
     /// Set if this server was removed from its cluster.
     removed: Arc<watch::Sender<Option<Said>>>,
+    pub(crate) warnings: Warnings,
 }
 
 /// The sending side of [`Why`], owned by the readiness loop.
@@ -95,6 +98,7 @@ impl Why {
             heartbeat: last_heartbeat,
             leaving: Arc::new(watch::Sender::new(None)),
             removed: Arc::new(watch::Sender::new(None)),
+            warnings: Warnings::default(),
         };
         let logged = Mutex::new(None);
         let publisher = Publisher {
@@ -171,13 +175,15 @@ impl Why {
             .collect()
     }
 
-    /// Waits until the agent's readiness or the status of a `retry_join` entry changes.
+    /// Waits until the agent's readiness, a warning or the status of a `retry_join` entry changes.
     pub(crate) fn next_change(&self) -> impl Future<Output = ()> + use<> {
         let (mut shown, mut source_statuses) = (self.shown.clone(), self.source_statuses.clone());
         shown.mark_unchanged();
         source_statuses.mark_unchanged();
+        let mut warnings = self.warnings.watch();
         async move {
             tokio::select! {
+                Ok(()) = warnings.changed() => {}
                 Ok(()) = shown.changed() => {}
                 Ok(()) = source_statuses.changed() => {}
                 else => std::future::pending().await,

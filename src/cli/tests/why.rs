@@ -16,6 +16,8 @@ waiting-for-servers: 1 of 3 servers are here: s1
   meaning  fewer servers were found than `bootstrap_expect` requires
   missing  2 more servers
   to do    Start the missing servers, and join each to one of the listed servers.
+  warning  udp-blocked: no UDP packet arrives
+  to do    Open the port.
   source   192.0.2.2: waiting, attempt 3, next in 0.2 s; last: gossip-key-mismatch 1.5 s ago: \
          gossip key mismatch
 ";

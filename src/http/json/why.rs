@@ -56,6 +56,27 @@ pub(crate) struct DetailedWhyJson {
     /// agent. Also null once the cluster exists.
     #[serde(default)]
     founding: Option<FoundingJson>,
+    #[serde(default)]
+    warnings: Vec<WarningJson>,
+}
+
+/// The parts of `/v1/agent/why` that `info -why` prints.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct WarnedWhyJson {
+    #[serde(flatten)]
+    pub(crate) why: WhyJson,
+    #[serde(default)]
+    pub(crate) warnings: Vec<WarningJson>,
+}
+
+/// Trouble that the agent knows of, whether or not it is ready.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct WarningJson {
+    pub(crate) code: String,
+    pub(crate) line: String,
+    pub(crate) advice: String,
 }
 
 /// The status of one `retry_join` entry, including the addresses that it resolved to.
@@ -190,7 +211,13 @@ impl DetailedWhyJson {
             status,
             found: listings.next().flatten().map(FoundJson::from),
         });
+        let warnings = details.warnings.into_iter().map(|(code, it)| WarningJson {
+            code: code.as_str().to_owned(),
+            line: it.line,
+            advice: it.advice,
+        });
         Self {
+            warnings: warnings.collect(),
             code: why.code,
             line: why.line,
             meaning: why.meaning,

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use crate::api::node::{Node, Stats};
 use crate::telemetry::series::{self, Series, Values};
 use crate::types::Reason;
-use crate::why::Report;
+use crate::why::{Details, Report, WarningCode};
 
 /// The numeric values in these sections of the `quorate info` output are exported as gauges.
 const GROUPS: [&str; 3] = ["autopilot", "raft", "serf_lan"];
@@ -47,6 +47,7 @@ impl Metrics {
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
         let host = host.filter(|_| !config.disable_hostname);
         let mut gauges = own_gauges(&node.why(), &own.stats);
+        gauges.extend(warning_gauges(&node.why_details()));
         gauges.extend(consul::gauges(node, &own).into_iter().map(|gauge| {
             let with_host = |host: &str| config.name(&format!("{}.{}", host.trim(), gauge.name));
             Gauge {
@@ -121,6 +122,14 @@ fn own_gauges(report: &Report, stats: &Stats) -> Vec<Gauge> {
         }
     }
     all
+}
+
+/// Builds `quorate.warning`, with one series per code like `quorate.why`.
+fn warning_gauges(details: &Details) -> impl Iterator<Item = Gauge> {
+    WarningCode::ALL.iter().map(|code| {
+        let value = u8::from(details.warnings.contains_key(code)).into();
+        gauge("warning", value, "1 for each current warning").with("code", code.as_str())
+    })
 }
 
 fn gauge(name: &str, value: f64, help: &str) -> Gauge {

@@ -55,6 +55,11 @@ async fn the_reason_comes_with_who_is_missing_since_when_and_how_each_source_doe
             "Proposer": null,
             "Cluster": null,
         },
+        "Warnings": [{
+            "Code": "udp-blocked",
+            "Line": "no UDP packet arrives",
+            "Advice": "Open the port.",
+        }],
     });
     assert_eq!(serde_json::from_str::<Value>(&seen.body).unwrap(), expected);
 }

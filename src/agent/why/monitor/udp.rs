@@ -4,23 +4,22 @@
 
 use std::time::Duration;
 
-use tokio::time::{MissedTickBehavior, interval};
-use tracing::warn;
-
+use super::every;
+use crate::agent::common::warnings::Warnings;
 use crate::gossip::{Counters, Gossip};
+use crate::why::{Warning, WarningCode};
 
 /// Interval at which the agent checks whether UDP packets still arrive. Gossip pings a member every
-/// second, so each interval should see several replies.
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The agent logs a warning once this many consecutive checks find that no UDP packet has arrived.
-/// Several checks are required so that brief packet loss causes no warning.
-const WARN_AFTER_CHECKS: u32 = 2;
+/// second, so each interval should see replies.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The agent warns once this many consecutive checks find that no UDP packet has arrived. Several
+/// checks are required so that brief packet loss causes no warning.
+const WARN_AFTER_CHECKS: u32 = 4;
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(gossip: Gossip) {
-    let mut tick = interval(POLL_INTERVAL);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+pub(super) async fn run(gossip: &Gossip, warnings: &Warnings) {
+    let mut tick = every(POLL_INTERVAL);
     let (mut before, mut failed_checks) = (Counters::default(), 0_u32);
     loop {
         tick.tick().await;
@@ -30,11 +29,19 @@ pub(crate) async fn run(gossip: Gossip) {
         } else {
             0
         };
-        if failed_checks == WARN_AFTER_CHECKS {
-            let addr = gossip.own().gossip_addr;
-            warn!(target: "agent", %addr, "no UDP packets received from other members: check whether \
-                 `advertise_addr` is an address of this machine and its gossip port is open for UDP");
-        }
+        let warning = (failed_checks >= WARN_AFTER_CHECKS).then(|| {
+            let own = gossip.own();
+            let (name, addr) = (&own.name, own.gossip_addr);
+            Warning::new(
+                format!("no UDP packets received from other members at {addr}"),
+                format!(
+                    "Allow UDP to and from port {} of {name} in every firewall on the way, or \
+                     correct its `advertise_addr`.",
+                    addr.port()
+                ),
+            )
+        });
+        warnings.set(WarningCode::UdpBlocked, warning);
         before = now;
     }
 }

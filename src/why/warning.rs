@@ -1,0 +1,59 @@
+//! Warnings: trouble that an agent knows of, whether or not it is ready.
+//!
+//! The codes are stable, like reason codes, and are listed on the same page of the manual.
+
+macro_rules! codes {
+    ($($name:ident, $code:literal;)*) => {
+        /// The kind of a warning. An agent has at most one warning of each kind.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub(crate) enum WarningCode {
+            $($name,)*
+        }
+
+        impl WarningCode {
+            /// All codes, in the order in which warnings are shown.
+            pub(crate) const ALL: &[Self] = &[$(Self::$name,)*];
+
+            pub(crate) const fn as_str(self) -> &'static str {
+                match self { $(Self::$name => $code,)* }
+            }
+        }
+    };
+}
+
+codes! {
+    UdpBlocked, "udp-blocked";
+    DiskNearlyFull, "disk-nearly-full";
+    Unencrypted, "unencrypted-connections";
+}
+
+/// What was observed, and what to do about it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Warning {
+    /// The observation, in lower case and without a full stop. A change wakes blocking requests, so
+    /// it holds no running counter.
+    pub(crate) line: String,
+    /// Whole sentences that name the machine to fix.
+    pub(crate) advice: String,
+}
+
+impl Warning {
+    pub(crate) fn new(line: impl Into<String>, advice: impl Into<String>) -> Self {
+        let (line, advice) = (line.into(), advice.into());
+        Self { line, advice }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_code_is_in_the_manual() {
+        let page = include_str!("../docs/codes.md");
+        for code in WarningCode::ALL {
+            let row = format!("| `{}` |", code.as_str());
+            assert!(page.contains(&row), "add {row} to tests/codes/after.md");
+        }
+    }
+}
