@@ -26,7 +26,8 @@ impl Warnings {
             };
             let before = all.insert(code, warning.clone());
             if before.is_none() {
-                warn!(target: "agent", reason, detail = warning.line, "warning raised");
+                warn!(target: "agent", reason, detail = warning.line, advice = warning.advice,
+                    "warning raised");
             }
             before != Some(warning)
         });
