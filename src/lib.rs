@@ -17,6 +17,8 @@ pub mod gossip;
 pub mod host;
 pub mod http;
 pub mod join;
+#[cfg_attr(not(test), expect(dead_code, reason = "the routes for login follow"))]
+mod login;
 pub mod peers;
 pub mod raft;
 pub mod rpc;

@@ -40,11 +40,12 @@ const MODULES: &[(&str, u8)] = &[
     ("rpc", 2),
     ("services", 2),
     ("api", 3),
-    ("dns", 4),
-    ("http", 4),
-    ("agent", 5),
-    ("cli", 6),
-    ("main", 7),
+    ("login", 4),
+    ("dns", 5),
+    ("http", 5),
+    ("agent", 6),
+    ("cli", 7),
+    ("main", 8),
 ];
 
 /// Modules of the providers crate with their levels; any other is a provider.
