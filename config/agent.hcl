@@ -198,6 +198,66 @@ tls {
 }
 
 
+### Access control
+
+acl {
+  # Enforce access control lists. Set it on the servers first, then on the clients.
+  #enabled = true
+
+  # What a token may do where it has no rule: allow or deny.
+  default_policy = "allow"
+
+  # What a client does with a token while no server answers: extend-cache, async-cache, deny or
+  # allow.
+  down_policy = "extend-cache"
+
+  # How long a client caches a token for its own endpoints.
+  token_ttl = "30s"
+
+  # How long a client caches the policies of a token.
+  policy_ttl = "30s"
+
+  # How long a client caches a token that has roles.
+  role_ttl = "0s"
+
+  # Require the level list on a prefix to list its keys.
+  enable_key_list_policy = false
+
+  # Keep tokens that are set through the API in the data directory. They win over these
+  # settings.
+  enable_token_persistence = false
+
+  tokens {
+    # Former name of acl.tokens.initial_management.
+    #master = "..."
+
+    # A management token that the leader creates if it is missing.
+    #initial_management = "..."
+
+    # The token for requests that have none. A reload takes it.
+    #default = "..."
+
+    # The token with which the agent registers its node, and removes services and checks. A
+    # reload takes it.
+    #agent = "..."
+
+    # Former name of acl.tokens.agent_recovery. A reload takes it.
+    #agent_master = "..."
+
+    # A token for this agent's own endpoints that needs no server. Defaults to a random one in
+    # the file agent-recovery-token of the data directory. A reload takes it.
+    #agent_recovery = "..."
+
+    # The token for services and checks in configuration files that have none. A reload takes
+    # it.
+    #config_file_service_registration = "..."
+
+    # The token for all DNS queries. A reload takes it.
+    #dns = "..."
+  }
+}
+
+
 ### Addresses and ports
 
 # IP address that gossip and the server port listen on. Defaults to 127.0.0.1 with -dev. All

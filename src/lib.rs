@@ -1,6 +1,7 @@
 //! Quorate joins machines into one cluster, and serves the cluster's nodes, services and keys over
 //! Consul's API.
 
+mod acl;
 pub mod agent;
 mod api;
 pub mod autopilot;
@@ -17,7 +18,6 @@ pub mod gossip;
 pub mod host;
 pub mod http;
 pub mod join;
-#[cfg_attr(not(test), expect(dead_code, reason = "the routes for login follow"))]
 mod login;
 pub mod peers;
 pub mod raft;

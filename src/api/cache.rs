@@ -1,7 +1,8 @@
 //! The agent's cache, for `?cached` and `dns_config.use_cache`.
 //!
 //! A cache miss goes to the servers. A background task then keeps the entry current with blocking
-//! reads. While that fails, the entry still answers, and reports its age.
+//! reads. While that fails, the entry still answers, and reports its age. If the servers
+//! refuse the caller, the entry is dropped.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -57,6 +58,10 @@ impl Cache {
         options: Options,
     ) -> Result<(Reading, Option<Duration>), NodeError> {
         let key = Arc::clone(upstream.slot().key());
+        let access = upstream.source.access();
+        if access.is_some_and(|access| access.is_revoked(&upstream.caller)) {
+            return Ok((upstream.current(None).await?, None));
+        }
         let (mut latest, mut is_hit) = if let Some(latest) = self.get(&key) {
             (latest, true)
         } else {
@@ -70,9 +75,14 @@ impl Cache {
             let seen = Arc::clone(&latest.borrow().reading.data);
             let is_new =
                 |it: &Latest| it.reading.index > min && !Arc::ptr_eq(&it.reading.data, &seen);
-            // On a timeout or an eviction, respond with the unchanged result.
+            // On a timeout, respond with the unchanged result.
             let changed = timeout(options.wait, latest.wait_for(is_new)).await;
-            is_hit &= !matches!(changed, Ok(Ok(_)));
+            match changed.map(|changed| changed.is_ok()) {
+                Ok(true) => is_hit = false,
+                // The entry is gone, perhaps because its caller was refused.
+                Ok(false) => return Ok((upstream.current(None).await?, None)),
+                Err(_elapsed) => {}
+            }
         }
         let Latest {
             mut reading,
@@ -148,9 +158,19 @@ impl Cache {
 /// Keeps an entry current until it is idle.
 async fn refresh(cache: Weak<Cache>, upstream: Upstream, latest: watch::Sender<Latest>) {
     let slot = upstream.slot();
+    let evict = || {
+        drop(
+            cache
+                .upgrade()
+                .map(|it| lock(&it.entries).remove(slot.key())),
+        )
+    };
     loop {
         let index = latest.borrow().reading.index;
         let polled = upstream.poll(&slot, index, WAIT).0.outcome().await;
+        if polled.as_ref().is_err_and(NodeError::is_refusal) {
+            return evict();
+        }
         let reading = if let Ok(polled) = polled {
             let unchanged = || Arc::clone(&latest.borrow().reading.data);
             polled.with(polled.data.clone().unwrap_or_else(unchanged))
@@ -161,6 +181,7 @@ async fn refresh(cache: Weak<Cache>, upstream: Upstream, latest: watch::Sender<L
                 let (current, ()) = tokio::join!(upstream.current(None), sleep(RETRY_DELAY / 10));
                 match current {
                     Ok(reading) => break reading,
+                    Err(error) if error.is_refusal() => return evict(),
                     Err(_reported_as_age) => sleep(RETRY_DELAY).await,
                 }
             }

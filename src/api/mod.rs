@@ -9,8 +9,8 @@
 //! a result that it may share with other handlers, together with its encodings. Work that is too
 //! large for an async task runs on [`Workers`].
 
+mod access;
 mod cache;
-mod caller;
 pub(crate) mod filter;
 pub(crate) mod node;
 pub(crate) mod query;
@@ -24,7 +24,8 @@ mod tests;
 mod upstream;
 mod workers;
 
-pub(crate) use caller::Caller;
+pub(crate) use crate::acl::Caller;
+pub(crate) use access::{AccessControl, Edit, Resolution, enforce, rehearse};
 pub(crate) use node::{Consistency, NodeError};
 pub(crate) use reader::{Options, Reader, Response};
 pub(crate) use selected::Selected;

@@ -5,9 +5,11 @@ use std::net::IpAddr;
 
 use super::selection::{Data, Owners, Subject};
 use super::{Criteria, Selection, Usage};
+use crate::acl::Object;
+use crate::state::acl::Lookup;
 use crate::state::{
-    Answer, Applied, AutopilotEntry, CatalogNode, CheckEntry, ChecksOf, Instance, LockedEntry,
-    NodeItems, Query, ServiceSummary, SessionEntry, SessionsOf, TxnOp, UserEvent,
+    AclObjects, Answer, Applied, AutopilotEntry, CatalogNode, CheckEntry, ChecksOf, Instance,
+    LockedEntry, NodeItems, Query, ServiceSummary, SessionEntry, SessionsOf, TxnOp, UserEvent,
 };
 use crate::types::Coordinate;
 
@@ -111,6 +113,9 @@ queries! {
     }
     events() -> Vec<(u64, UserEvent)> {
         Query::Events, Data::Answer(Answer::Events(it)) => it
+    }
+    acl(lookup: Lookup) -> Vec<Object> {
+        Query::from(lookup), Data::Answer(Answer::Acl(AclObjects(it))) => it
     }
     autopilot() -> Option<AutopilotEntry> {
         Query::Autopilot, Data::Answer(Answer::Autopilot(it)) => it

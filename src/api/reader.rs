@@ -12,7 +12,10 @@ use super::query::{Pick, Typed};
 use super::selection::Data;
 use super::source::mismatch;
 use super::upstream::Upstream;
-use super::{Caller, Consistency, NodeError, Reading, Slots, Source, Workers};
+use super::{
+    AccessControl, Caller, Consistency, NodeError, Reading, Resolution, Slots, Source, Workers,
+};
+use crate::acl::Authorizer;
 
 /// How to read.
 #[derive(Debug, Clone, Copy, Default)]
@@ -56,6 +59,30 @@ impl Reader {
         }
     }
 
+    /// The agent's ACLs; `None` if its backend knows none.
+    pub(crate) fn access(&self) -> Option<&dyn AccessControl> {
+        self.source.access()
+    }
+
+    /// The caller as it sent its request.
+    pub(crate) const fn sender(&self) -> &Caller {
+        &self.caller
+    }
+
+    /// The caller, with the agent's token for it if it has none of its own.
+    pub(crate) fn caller(&self) -> Caller {
+        let identified = self.access().map(|access| access.identify(&self.caller));
+        identified.unwrap_or_else(|| self.caller.clone())
+    }
+
+    /// The caller's rights, for requests that no server sees.
+    pub(crate) async fn authorizer(&self, how: Resolution) -> Result<Arc<Authorizer>, NodeError> {
+        match self.access() {
+            Some(access) => access.authorizer(self.caller(), how).await,
+            None => Ok(Authorizer::unrestricted()),
+        }
+    }
+
     /// The threads for large work.
     pub(crate) fn workers(&self) -> &Workers {
         self.source.workers()
@@ -70,11 +97,11 @@ impl Reader {
         let upstream = Upstream {
             source: Arc::clone(&self.source),
             slots: self.slots.clone(),
-            caller: self.caller.clone(),
+            caller: self.caller(),
             selection: query.selection,
             consistency: options.consistency,
         };
-        let pick = query.pick;
+        let (pick, has_token) = (query.pick, !upstream.caller.is_anonymous());
         // One box for each kind of read, so that a waiting one holds only what it needs.
         let reading: BoxFuture<'_, Result<_, NodeError>> = if options.is_cached {
             async move { self.cache.read(&upstream, options).await }.boxed()
@@ -84,7 +111,8 @@ impl Reader {
         } else {
             async move { Ok((upstream.current(options.max_stale).await?, None)) }.boxed()
         };
-        reading.map_ok(move |(reading, cache_age)| Response {
+        reading.map_ok(move |(reading, cache_age): (Reading, _)| Response {
+            is_filtered: has_token && reading.data.is_filtered(),
             reading,
             cache_age,
             pick,
@@ -97,6 +125,8 @@ pub(crate) struct Response<T> {
     pub(crate) reading: Reading,
     /// On a cache hit, how long the result may have been out of date.
     pub(crate) cache_age: Option<Duration>,
+    /// Whether ACLs hid something. A caller without a token is never told.
+    pub(crate) is_filtered: bool,
     pick: Pick<T>,
 }
 

@@ -10,6 +10,7 @@ use tokio::sync::OnceCell;
 use super::selection::Data;
 use super::{INLINE_BYTES_MAX, NodeError, Workers};
 use crate::host::lock;
+use crate::state::Answer;
 use crate::types::encoded_len;
 
 /// How long a large encoding is kept for further callers. The watchers of one change arrive within
@@ -26,18 +27,33 @@ type Cell = Arc<OnceCell<Bytes>>;
 #[derive(Debug)]
 pub(crate) struct Selected {
     pub(super) data: Data,
+    is_filtered: bool,
     /// The size of `data` on the wire.
     size: usize,
     encodings: Mutex<Vec<(Encoding, Cell)>>,
 }
 
 impl Selected {
-    pub(super) fn new(data: Data) -> Arc<Self> {
+    pub(super) fn new(data: Data, is_filtered: bool) -> Arc<Self> {
         Arc::new(Self {
             size: encoded_len(&data),
             data,
+            is_filtered,
             encodings: Mutex::default(),
         })
+    }
+
+    /// Whether ACLs hid something.
+    pub(crate) const fn is_filtered(&self) -> bool {
+        self.is_filtered
+    }
+
+    /// A copy of the result of a plain query.
+    pub(crate) fn answer(&self) -> Option<Answer> {
+        match &self.data {
+            Data::Answer(answer) => Some(answer.clone()),
+            _ => None,
+        }
     }
 
     /// The size on the wire, in bytes.
@@ -52,22 +68,23 @@ impl Selected {
 
     /// Whether both results show the same.
     pub(crate) fn equals(&self, other: &Self) -> bool {
-        self.size == other.size && self.data == other.data
+        (self.size, self.is_filtered) == (other.size, other.is_filtered) && self.data == other.data
     }
 
     /// Decodes the result of [`Self::to_wire`].
     pub(crate) fn from_wire(bytes: &[u8]) -> Result<Arc<Self>, NodeError> {
         let data = postcard::from_bytes(bytes);
-        data.map(Self::new).map_err(|error| {
-            NodeError::Failed(format!("cannot decode the result from a server: {error}"))
-        })
+        data.map(|(data, is_filtered)| Self::new(data, is_filtered))
+            .map_err(|error| {
+                NodeError::Failed(format!("cannot decode the result from a server: {error}"))
+            })
     }
 
     /// Encodes the result for another agent.
     pub(crate) async fn to_wire(self: &Arc<Self>, workers: &Workers) -> Result<Bytes, NodeError> {
-        let size = self.size;
+        let (size, is_filtered) = (self.size, self.is_filtered);
         let encode = move |data: &Data| {
-            let encoded = postcard::to_extend(data, Vec::with_capacity(size));
+            let encoded = postcard::to_extend(&(data, is_filtered), Vec::with_capacity(size + 1));
             encoded.map_err(|error| NodeError::Failed(format!("cannot encode the result: {error}")))
         };
         self.encode(workers, false, encode).await

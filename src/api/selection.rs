@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::filter::{self, fields};
 use super::{NodeError, Selected};
+use crate::acl::{Authorizer, Denial, Level, Resource};
+use crate::state::acl::View;
 use crate::state::{Answer, CatalogNode, CheckEntry, ChecksOf, Instance, Query, State};
 use crate::types::{Coordinate, Health, Service};
 
@@ -37,6 +39,8 @@ pub(super) enum Subject {
     Owners(IpAddr),
     /// The numbers of nodes and instances.
     Usage,
+    /// The result of a query, unabridged. A blocking read returns at every change of its index.
+    Plain(Query),
 }
 
 /// The query parameters that select and order items. A subject ignores those that do not apply.
@@ -92,10 +96,67 @@ pub(super) struct Inputs {
 }
 
 impl Selection {
+    /// What a plain read asks for.
+    pub(crate) fn plain(query: Query) -> Self {
+        Self {
+            subject: Subject::Plain(query),
+            criteria: Criteria::default(),
+        }
+    }
+
+    /// Checks that `it` may read this at all. `guards_lists` is `acl.enable_key_list_policy`.
+    pub(crate) fn permit(&self, it: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
+        match &self.subject {
+            Subject::Query(query) | Subject::Plain(query) => query.permit(it, guards_lists),
+            Subject::Usage => it.require(Resource::Operator, Level::Read, ""),
+            Subject::ServiceTags
+            | Subject::Registrations(_)
+            | Subject::NodeServices(_)
+            | Subject::Owners(_) => Ok(()),
+        }
+    }
+
+    /// Checks that `it` could see anything in this list.
+    pub(crate) fn check_visible(&self, it: &Authorizer) -> Result<(), Denial> {
+        let query = self.query();
+        let mut filters = query.filters().into_iter().flatten();
+        filters.try_for_each(|(resource, name)| match name {
+            Some(name) => it.require(resource, Level::Read, name),
+            None => it.require_any(resource),
+        })
+    }
+
+    /// Returns `it` if the result for it can differ from that without ACLs.
+    pub(crate) fn filtering<'a>(&self, it: &'a Authorizer) -> Option<&'a Authorizer> {
+        let is_filtered = it.is_enforced()
+            && match &self.subject {
+                Subject::Query(query) | Subject::Plain(query) => query.is_filtered_for(it),
+                Subject::Usage => false,
+                _ => self.query().is_filtered_for(it),
+            };
+        is_filtered.then_some(it)
+    }
+
+    /// Whether this reads ACL objects.
+    pub(crate) const fn is_acl(&self) -> bool {
+        matches!(
+            self.subject,
+            Subject::Query(Query::Acl(_)) | Subject::Plain(Query::Acl(_))
+        )
+    }
+
+    /// Whether this is a transaction, whose errors name the caller.
+    pub(crate) const fn is_txn(&self) -> bool {
+        matches!(
+            self.subject,
+            Subject::Query(Query::Txn(_)) | Subject::Plain(Query::Txn(_))
+        )
+    }
+
     /// The query whose result holds the items.
     pub(super) fn query(&self) -> Query {
         match &self.subject {
-            Subject::Query(query) => query.clone(),
+            Subject::Query(query) | Subject::Plain(query) => query.clone(),
             Subject::ServiceTags if self.is_unfiltered() => Query::ServiceNames,
             Subject::ServiceTags | Subject::Owners(_) | Subject::Usage => {
                 Query::Instances { service: None }
@@ -126,7 +187,10 @@ impl Selection {
     /// Whether a blocking read returns at every write in its scope, even if the result stays the
     /// same. Programs watch the names under a prefix to learn that a value has changed.
     pub(crate) const fn wakes_at_every_write(&self) -> bool {
-        matches!(self.subject, Subject::Query(Query::KvKeys { .. }))
+        matches!(
+            self.subject,
+            Subject::Query(Query::KvKeys { .. }) | Subject::Plain(_)
+        )
     }
 
     /// Whether two results with the same index are equal. Distances change without the index.
@@ -139,17 +203,22 @@ impl Selection {
         matches!(
             self.subject,
             Subject::Query(Query::Tree { .. } | Query::KvKeys { .. })
+                | Subject::Plain(Query::Tree { .. } | Query::KvKeys { .. } | Query::KvList { .. })
         )
     }
 
     /// Whether this reads one key.
     pub(crate) const fn is_key(&self) -> bool {
-        matches!(self.subject, Subject::Query(Query::Key { .. }))
+        matches!(
+            self.subject,
+            Subject::Query(Query::Key { .. })
+                | Subject::Plain(Query::Key { .. } | Query::KvGet { .. })
+        )
     }
 
     /// Whether computing the result again costs less than finding callers to share it with.
     pub(crate) const fn is_single(&self) -> bool {
-        self.is_key() || matches!(self.subject, Subject::Query(Query::Txn(_)))
+        self.is_key() || self.is_txn()
     }
 
     /// Whether this is the plain lookup of one service, which DNS repeats all the time.
@@ -162,10 +231,13 @@ impl Selection {
     }
 
     /// Estimates the rows that [`Self::run`] visits, counting no further than about `limit`.
-    pub(crate) fn rows(&self, state: &State, limit: usize) -> usize {
+    pub(crate) fn rows(&self, state: &State, it: Option<&Authorizer>, limit: usize) -> usize {
+        let sees_nodes = View::new(it).shows_all(Resource::Node);
         let mut rows = match &self.subject {
-            Subject::ServiceTags if self.is_unfiltered() => state.rows_of_service_tags(),
-            Subject::Owners(_) => return OWNERS_MAX,
+            Subject::ServiceTags if self.is_unfiltered() && sees_nodes => {
+                state.rows_of_service_tags()
+            }
+            Subject::Owners(_) if sees_nodes => return OWNERS_MAX,
             Subject::Query(query) => state.rows_read(query, limit),
             _ => state.rows_read(&self.query(), limit),
         };
@@ -175,47 +247,70 @@ impl Selection {
         filter::cost(&self.criteria.filter, rows)
     }
 
-    /// Computes the result.
+    /// Computes the result, without what is hidden from `it`.
     ///
     /// # Errors
     /// `Invalid`, for a wrong filter.
-    pub(crate) fn run(&self, state: &State) -> Result<Arc<Selected>, NodeError> {
+    pub(crate) fn run(
+        &self,
+        state: &State,
+        it: Option<&Authorizer>,
+    ) -> Result<Arc<Selected>, NodeError> {
+        let view = View::new(it);
+        let done = |data| Ok(Selected::new(data, view.is_filtered()));
+        let sees_nodes = view.shows_all(Resource::Node);
+        let instances = |name: Option<&str>| {
+            let mut instances = state.instances_without_checks(name);
+            instances.retain(|instance| view.shows_instance(instance));
+            instances
+        };
         let answer = match &self.subject {
-            Subject::ServiceTags if self.is_unfiltered() => {
-                return Ok(Selected::new(Data::ServiceTags(state.service_tags())));
+            Subject::Plain(query) => return done(Data::Answer(state.answer_for(query, &view))),
+            Subject::ServiceTags if self.is_unfiltered() && sees_nodes => {
+                let mut tags = state.service_tags();
+                tags.retain(|name, _| view.shows(Resource::Service, name));
+                return done(Data::ServiceTags(tags));
             }
             Subject::Owners(address) => {
-                let owners = owners(state.nodes_at(*address), state.services_at(*address));
-                return Ok(Selected::new(owners));
+                let is_there = |it: &Instance| it.service.service.address.parse() == Ok(*address);
+                let services = state.services_at(*address).filter(|name| {
+                    view.shows(Resource::Service, name)
+                        && (sees_nodes || instances(Some(name)).iter().any(is_there))
+                });
+                let nodes = state.nodes_at(*address);
+                return done(owners(
+                    nodes.filter(|it| view.shows(Resource::Node, it)),
+                    services,
+                ));
             }
-            Subject::ServiceTags | Subject::Usage => {
-                Answer::Instances(state.instances_without_checks(None))
-            }
-            Subject::Registrations(name) => {
-                Answer::Instances(state.instances_without_checks(Some(name)))
-            }
+            Subject::ServiceTags | Subject::Usage => Answer::Instances(instances(None)),
+            Subject::Registrations(name) => Answer::Instances(instances(Some(name))),
             // Filter during the scan, so that the whole table is never copied.
             Subject::Query(Query::Checks(ChecksOf::State(
                 status @ (None | Some(Health::Passing)),
             ))) if !self.criteria.filter.is_empty() => {
                 let text = &self.criteria.filter;
-                let needs_services = text.contains("ServiceName") || text.contains("ServiceTags");
+                let needs_services =
+                    it.is_some() || text.contains("ServiceName") || text.contains("ServiceTags");
                 Answer::Checks(filter::apply(text, fields::check, |matches| {
-                    let has_status =
-                        |it: &CheckEntry| status.is_none_or(|own| own == it.check.status);
-                    state.checks_where(needs_services, |it| has_status(it) && matches(it))
+                    state.checks_where(needs_services, |it| {
+                        status.is_none_or(|own| own == it.check.status)
+                            && view.shows_check(it)
+                            && matches(it)
+                    })
                 })?)
             }
-            Subject::Query(query) => state.answer(query),
-            Subject::NodeServices(_) => state.answer(&self.query()),
+            Subject::Query(query) => state.answer_for(query, &view),
+            Subject::NodeServices(_) => state.answer_for(&self.query(), &view),
         };
         let nodes = self.needs_nodes().then(|| state.catalog_nodes());
         let coordinates = self.criteria.near.as_ref().map(|_| state.coordinates(None));
-        self.narrow(Inputs {
+        let inputs = Inputs {
             answer,
             nodes: nodes.unwrap_or_default(),
             coordinates: coordinates.unwrap_or_default(),
-        })
+        };
+        self.narrow(inputs, &view)
     }
 
     /// Whether the result needs nodes that [`Self::query`] does not return.
@@ -233,7 +328,11 @@ impl Selection {
     }
 
     /// Applies the criteria, and drops what the subject does not show.
-    pub(super) fn narrow(&self, inputs: Inputs) -> Result<Arc<Selected>, NodeError> {
+    pub(super) fn narrow(
+        &self,
+        inputs: Inputs,
+        view: &View<'_>,
+    ) -> Result<Arc<Selected>, NodeError> {
         let Inputs {
             mut answer,
             nodes,
@@ -243,7 +342,7 @@ impl Selection {
         if let Some(near) = &self.criteria.near {
             sort_by_distance(&mut answer, near, &coordinates);
         }
-        Ok(Selected::new(match (&self.subject, answer) {
+        let data = match (&self.subject, answer) {
             (Subject::ServiceTags, Answer::Services(services)) => {
                 Data::ServiceTags(services.into_iter().map(|it| (it.name, it.tags)).collect())
             }
@@ -262,7 +361,8 @@ impl Selection {
                 )
             }
             (_, answer) => Data::Answer(answer),
-        }))
+        };
+        Ok(Selected::new(data, view.is_filtered()))
     }
 
     fn retain(&self, answer: &mut Answer, nodes: &[CatalogNode]) -> Result<(), NodeError> {

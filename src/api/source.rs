@@ -9,7 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use super::node::{Found, Node, Read};
 use super::selection::Inputs;
-use super::{Caller, Consistency, NodeError, ROW_BYTES, Selected, Selection, Workers, filter};
+use super::{
+    AccessControl, Caller, Consistency, NodeError, ROW_BYTES, Selected, Selection, Workers, filter,
+};
+use crate::state::acl::View;
 use crate::state::{Answer, Query};
 use crate::types::encoded_len;
 
@@ -66,6 +69,11 @@ pub(crate) trait Source: Send + Sync + 'static {
 
     /// The threads for large work.
     fn workers(&self) -> &Workers;
+
+    /// `None` if this source knows no ACLs.
+    fn access(&self) -> Option<&dyn AccessControl> {
+        None
+    }
 }
 
 /// Makes a source of any implementation of the public trait.
@@ -131,7 +139,11 @@ pub(crate) async fn select_by_queries<F: Future<Output = Result<Found, NodeError
     }
     let rows = encoded_len(&inputs.answer) / ROW_BYTES;
     let bytes = filter::cost(&selection.criteria.filter, rows).saturating_mul(ROW_BYTES);
-    reading.data = Some(workers.run(bytes, move || selection.narrow(inputs)).await?);
+    reading.data = Some(
+        workers
+            .run(bytes, move || selection.narrow(inputs, &View::default()))
+            .await?,
+    );
     Ok(reading)
 }
 

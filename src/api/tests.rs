@@ -67,7 +67,7 @@ async fn older_servers_give_the_same_results_through_plain_queries() {
             .with(filter("ServiceName == web"))
             .into_selection(),
     ] {
-        let expected = selection.run(state).unwrap();
+        let expected = selection.run(state, None).unwrap();
         let select = Select {
             selection,
             consistency: Consistency::Default,
@@ -100,7 +100,7 @@ fn near_sorts_by_distance_with_unknown_nodes_last() {
         let found = query::nodes()
             .with(criteria)
             .into_selection()
-            .run(&state)
+            .run(&state, None)
             .unwrap();
         let Data::Answer(Answer::CatalogNodes(nodes)) = &found.data else {
             panic!("{found:?}")

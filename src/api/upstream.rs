@@ -108,7 +108,8 @@ impl Upstream {
                     let is_final = match &current {
                         Ok(reading) => reading.index > index,
                         // The next attempt may find a better server.
-                        Err(error) => matches!(error, NodeError::Invalid(_) | NodeError::NoServers),
+                        Err(NodeError::Invalid(_) | NodeError::NoServers) => true,
+                        Err(error) => error.is_refusal(),
                     };
                     if is_final || Instant::now() >= deadline {
                         return current;

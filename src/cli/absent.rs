@@ -8,13 +8,12 @@ use std::ffi::OsString;
 pub(super) const ABSENT: &[(&[&str], &str)] = &[
     (
         &["exec"],
-        "without ACLs, every client of the API could run programs on all nodes; use ssh, or send \
+        "it would let one token run any program on all nodes; use ssh, or send \
          `event -name=NAME` to a watch of type event that runs a fixed program",
     ),
     (
-        &["acl", "login", "logout"],
-        "there are no ACLs yet; restrict the API with client_addr, tls.https.verify_incoming or \
-         http_config.allow_write_http_from",
+        &["login", "logout"],
+        "use POST /v1/acl/login and /v1/acl/logout",
     ),
     (
         &["connect", "intention", "troubleshoot", "resource"],

@@ -5,6 +5,7 @@
 //! differs.
 
 mod absent;
+mod acl;
 mod agent;
 mod catalog;
 mod completion;
@@ -63,8 +64,8 @@ const ABOUT: &str = "Joins machines into one cluster, and serves its nodes, serv
 const DONE: u8 = 0;
 /// The exit code for a failure or wrong usage.
 const FAILED: u8 = 1;
-/// The exit code if `members` finds no matching member, or if `discover` finds fewer addresses than
-/// `-at-least` requires.
+/// The exit code if `members` finds no matching member, if `discover` finds fewer addresses than
+/// `-at-least` requires, or if `acl explain` finds the access denied.
 const NOTHING: u8 = 2;
 /// The exit code of `info -why` if the agent is not ready.
 const NOT_READY: u8 = 2;
@@ -178,6 +179,9 @@ enum Command {
     /// Register and deregister services with the agent
     #[command(subcommand, arg_required_else_help = true)]
     Services(services::Services),
+    /// Manage access control: tokens, policies, roles and auth methods
+    #[command(subcommand, arg_required_else_help = true)]
+    Acl(Box<acl::Acl>),
     Event(event::Event),
     Lock(lock::Lock),
     Maint(maint::Maint),
@@ -267,6 +271,7 @@ impl Command {
             Self::Members(members) => return members.run(world).await,
             Self::Info(info) => return info.run(world).await,
             Self::Discover(discover) => return discover.run(world).await,
+            Self::Acl(acl) => return Box::pin(acl.run(world)).await,
             Self::Lock(lock) => return lock.run(world).await,
             Self::Catalog(catalog) => catalog.run(world).await,
             Self::Services(services) => services.run(world).await,

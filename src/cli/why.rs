@@ -38,7 +38,12 @@ pub(super) fn lines(WarnedWhyJson { why, warnings }: &WarnedWhyJson) -> Vec<Stri
 /// Formats the first line of an agent's readiness report: a code such as `no-leader`, then a short
 /// summary.
 pub(super) fn headline(why: &WhyJson) -> String {
-    format!("{}: {}", why.code, why.line)
+    // The agent sends no line to a caller that lacks the permission.
+    let line = match why.line.as_str() {
+        "" => "for details, use a token with agent:read, such as the file agent-recovery-token",
+        line => line,
+    };
+    format!("{}: {line}", why.code)
 }
 
 fn line(source: &SourceJson) -> String {

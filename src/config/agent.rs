@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use super::{Config, SETTINGS, Setting};
+use super::{AclConfig, Config, SETTINGS, Setting};
 
 /// The configuration that an agent runs with. It dereferences to its [`Config`].
 ///
@@ -15,6 +15,7 @@ use super::{Config, SETTINGS, Setting};
 pub(crate) struct AgentConfig {
     pub(crate) base: Config,
     pub(crate) dns_cache: DnsCache,
+    pub(crate) acl: AclConfig,
 }
 
 /// The cache for DNS lookups.
@@ -32,6 +33,7 @@ impl From<Config> for AgentConfig {
         Self {
             base,
             dns_cache: DnsCache::default(),
+            acl: AclConfig::default(),
         }
     }
 }

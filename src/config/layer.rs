@@ -92,8 +92,9 @@ impl<'r> Layers<'r> {
                 setting.key
             ));
             let place = place.at(entry.pos);
+            let enables_acls = name == ACL_DATACENTER && entry.value != Tree::Null;
             self.add_value(setting, entry.value, &place);
-            if name == ACL_DATACENTER {
+            if enables_acls {
                 acls_on = Some(place);
             }
         }

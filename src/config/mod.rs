@@ -8,6 +8,8 @@
 //!
 //! This module writes no files and opens no ports. It returns warnings instead of logging them.
 
+mod acl;
+mod acl_rules;
 mod agent;
 mod checked;
 mod command;
@@ -39,6 +41,8 @@ mod tls;
 
 pub use crate::types::duration::parse_unsigned as parse_duration;
 pub use crate::types::parse_switch;
+pub(crate) use acl::{AclConfig, DownPolicy};
+pub(crate) use acl_rules::AclRules;
 pub(crate) use agent::{AgentConfig, DnsCache};
 pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
 pub use command::command;
@@ -96,6 +100,12 @@ pub(crate) struct LoadedAgent {
 /// Every error in the configuration.
 pub fn load(matches: &ArgMatches, check_query: QueryCheck) -> Result<Loaded, ConfigErrors> {
     let loaded = load_agent(matches, check_query)?;
+    if loaded.config.acl.default_policy() == Some(crate::acl::DefaultPolicy::Deny) {
+        return Err(ConfigErrors::one(ConfigError::Conflict {
+            text: "acl.default_policy = \"deny\" is not supported here".to_owned(),
+            from: "only the command `quorate agent` enforces ACLs".to_owned(),
+        }));
+    }
     let mut warnings = loaded.warnings;
     let config = loaded.config.into_base(&mut warnings);
     Ok(Loaded { config, warnings })

@@ -45,6 +45,12 @@ impl DataDir {
         Ok(files)
     }
 
+    /// Reads a file at the top of the data directory, if there is one on a real disk.
+    pub(crate) fn file(&self, name: &str) -> Result<Option<Vec<u8>>, DataDirError> {
+        self.path()
+            .map_or(Ok(None), |dir| disk::read(&dir.join(name)))
+    }
+
     /// Atomically writes a file in the subdirectory `folder`. If `is_synced` is true, the file is
     /// durable when this returns. Otherwise it survives a process crash, but may be lost in a power
     /// failure.

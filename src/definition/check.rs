@@ -120,8 +120,8 @@ impl Fields {
                 .unwrap_or_default(),
             output_max: from.number("OutputMaxSize")?.unwrap_or(0),
         };
-        // Accept and ignore these fields. `Token` has no use without ACLs, and the two proxy fields
-        // are internal to Consul's service mesh.
+        // Accept and ignore these fields. `services` reads `Token` itself, and the two proxy
+        // fields are internal to Consul's service mesh.
         for ignored in ["Token", "ProxyHTTP", "ProxyGRPC"] {
             drop(from.take(ignored));
         }

@@ -94,7 +94,7 @@ pub(super) fn read(
         connect,
         locality: locality(from)?,
     };
-    // Ignore the ACL token, because ACLs are not supported. `Namespace` and `Partition` are
+    // The module `services` reads the token itself. `Namespace` and `Partition` are
     // deliberately left unread, so that they are rejected as unknown fields.
     drop(from.take("Token"));
     add_tagged_addresses(&mut service);

@@ -227,7 +227,7 @@ impl WatchDefinition {
 
     /// Like [`Self::read`], with the shell that runs a `handler` script.
     pub(crate) fn read_with_shell(mut from: Loose, shell: &str) -> Result<Self, DefinitionError> {
-        // Ignored, because there are no ACLs.
+        // The agent reads the token itself, because this released type has no field for it.
         drop(from.text("token")?);
         let watched = Watched {
             kind: from.text("type")?,

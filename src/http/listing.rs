@@ -1,8 +1,9 @@
 //! What the endpoints that read the state share: their parameters, and the response with its headers.
 
+use crate::acl::{Authorizer, Level, Resource};
 use crate::api::filter::{self, matching};
 use crate::api::query::Typed;
-use crate::api::{Consistency, Criteria, NodeError, Options, ROW_BYTES, Response};
+use crate::api::{Consistency, Criteria, NodeError, Options, ROW_BYTES, Response, rehearse};
 use crate::http::json::{Encoded, Style};
 use crate::http::server::compression;
 use crate::http::server::endpoint::Context;
@@ -102,8 +103,27 @@ pub(super) async fn reply<T: 'static>(
         let compress = move |_: &T| compression::encode(&body).ok_or_else(failed);
         body = Box::pin(found.encode(workers, is_pretty, compress)).await?;
     }
-    let reply = Reply::encoded_json(body, is_gzip);
+    let reply = Reply::encoded_json(body, is_gzip).with_filtered(found.is_filtered);
     Ok(reply.with_freshness(&found.reading, request.params.consistency()?))
+}
+
+/// Drops from a list that this agent keeps itself what the caller may not read. `subject` returns
+/// what a rule for an item must name. Returns whether to tell the caller that something is hidden.
+pub(super) async fn hide<T>(
+    context: &Context,
+    items: &mut Vec<T>,
+    subject: impl for<'a> Fn(&'a T) -> (Resource, &'a str),
+) -> Result<bool, Refusal> {
+    let (authorizer, len) = (context.authorizer().await?, items.len());
+    let check = |it: &Authorizer, item: &T| {
+        let (resource, name) = subject(item);
+        it.require(resource, Level::Read, name)
+    };
+    items.retain(|item| check(&authorizer, item).is_ok());
+    rehearse(&authorizer, |it| {
+        items.iter().try_for_each(|item| check(it, item))
+    });
+    Ok(items.len() < len && !context.reader.caller().is_anonymous())
 }
 
 /// Applies `?filter` to a list that this agent keeps itself.

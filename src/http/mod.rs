@@ -38,6 +38,8 @@ pub use json::why::{
 };
 pub(crate) use metrics::Metrics;
 pub use server::listener::Listener;
+#[cfg(test)]
+pub(crate) use server::path::{route_of, routes};
 pub use server::request::VALUE_BYTES_MAX;
 pub use server::{Api, serve};
 pub(crate) use v1::coordinate::NodeCoordinateJson;

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::table::{SyncStatus, Table};
+use crate::acl::{Caller, Level, Resource, Rule, TokenSetting};
 use crate::state::{Command, Deregistration, NodeItems, Registration, SERF_HEALTH};
 
 /// Id of the service that the leader registers for each server.
@@ -42,6 +43,8 @@ pub(super) enum Mark {
 pub(super) struct Batch {
     pub(super) command: Command,
     pub(super) marks: Vec<Mark>,
+    /// Whose token writes it. The node and all removals belong to the agent itself.
+    pub(super) caller: Caller,
 }
 
 impl Table {
@@ -53,6 +56,7 @@ impl Table {
     /// `one_at_a_time` limits the command to one service. The caller sets it after a larger command
     /// was rejected, to find the service that caused the rejection.
     pub(super) fn next_batch(&self, one_at_a_time: bool) -> Option<Batch> {
+        let caller = Caller::of(TokenSetting::Agent);
         if let Some(id) = self.gone_services.first() {
             let checks = self
                 .gone_checks
@@ -62,12 +66,20 @@ impl Table {
             let mut marks = vec![Mark::GoneService(id.clone())];
             marks.extend(checks);
             let command = self.deregister(Some(id), None);
-            return Some(Batch { command, marks });
+            return Some(Batch {
+                command,
+                marks,
+                caller,
+            });
         }
         if let Some(id) = self.gone_checks.keys().next() {
             let marks = vec![Mark::GoneCheck(id.clone())];
             let command = self.deregister(None, Some(id));
-            return Some(Batch { command, marks });
+            return Some(Batch {
+                command,
+                marks,
+                caller,
+            });
         }
         self.registrations(one_at_a_time)
     }
@@ -80,12 +92,19 @@ impl Table {
         })
     }
 
-    /// Builds a command that registers the unsynced services and checks. If the node's own data is
-    /// unsynced, the first registration in the command updates the node too.
+    /// Builds a command that registers the unsynced services and checks of one token. If the node's
+    /// own data is unsynced, that comes first, with whatever has the agent's token.
     fn registrations(&self, one_at_a_time: bool) -> Option<Batch> {
-        let mut groups = self.groups();
+        let services = self.services.values().map(|row| (row.sync, &row.caller));
+        let checks = self.checks.values().map(|row| (row.sync, &row.caller));
+        let agent = Caller::of(TokenSetting::Agent);
+        let mut all = std::iter::once((self.node_sync, &agent))
+            .chain(services)
+            .chain(checks);
+        let caller = all.find(|(sync, _)| !sync.is_synced())?.1.clone();
+        let mut groups = self.groups(&caller);
         if one_at_a_time {
-            groups.truncate(1);
+            groups.truncate(usize::from(self.node_sync.is_synced()));
         }
         truncate_to_bytes(&mut groups);
         if !self.node_sync.is_synced() {
@@ -101,16 +120,33 @@ impl Table {
         (!registrations.is_empty()).then(|| Batch {
             command: Command::Register(registrations),
             marks: marks.concat(),
+            caller,
         })
+    }
+
+    /// The rule that a token needs to write an item.
+    pub(super) fn rule_for(&self, mark: &Mark) -> Rule {
+        let service = match mark {
+            Mark::Service(id, _) => Some(id),
+            Mark::Check(id, _) => self.checks.get(id).map(|row| &row.check.service_id),
+            Mark::Node(_) | Mark::GoneService(_) | Mark::GoneCheck(_) => None,
+        };
+        match service.and_then(|id| self.services.get(id)) {
+            Some(row) => Rule::new(Resource::Service, &row.service.name, Level::Write),
+            None => Rule::new(Resource::Node, self.node.name.as_str(), Level::Write),
+        }
     }
 
     /// Builds one registration per service from the unsynced services and health checks. Node-level
     /// checks go into a separate registration, which comes first. Each registration comes with a
     /// list of the items to mark as synced once it is written.
-    fn groups(&self) -> Vec<(Registration, Vec<Mark>)> {
+    fn groups(&self, caller: &Caller) -> Vec<(Registration, Vec<Mark>)> {
+        let token = self.tokens.token_of(caller);
+        let is_due =
+            |sync: SyncStatus, own| !sync.is_synced() && self.tokens.token_of(own) == token;
         let mut groups: BTreeMap<&str, (Registration, _)> = BTreeMap::new();
         let services = self.services.iter();
-        let services = services.filter(|(_, row)| !row.sync.is_synced());
+        let services = services.filter(|(_, row)| is_due(row.sync, &row.caller));
         for (id, row) in services.take(SERVICES_MAX) {
             let mut registration = self.registration();
             registration.service = Some((*row.service).clone());
@@ -118,7 +154,7 @@ impl Table {
             groups.insert(id, (registration, vec![mark]));
         }
         let checks = self.checks.iter();
-        let checks = checks.filter(|(_, row)| !row.sync.is_synced());
+        let checks = checks.filter(|(_, row)| is_due(row.sync, &row.caller));
         for (id, row) in checks.take(CHECKS_MAX) {
             let service = row.check.service_id.as_str();
             let owner = self.services.get(service);

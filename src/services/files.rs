@@ -5,6 +5,7 @@ use futures_util::future::BoxFuture;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
+use crate::acl::{Caller, TokenSetting};
 use crate::definition::{CheckDefinition, encode_check, encode_service};
 use crate::types::{Check, Health, Service};
 
@@ -53,12 +54,24 @@ impl FileChange {
         }
     }
 
-    pub(super) fn service(service: &Service) -> Self {
-        Self::of(SERVICES, &service.id, Some(&encode_service(service)))
+    pub(super) fn service(service: &Service, caller: &Caller) -> Self {
+        Self::of(
+            SERVICES,
+            &service.id,
+            Some(&with_token(encode_service(service), caller)),
+        )
     }
 
-    pub(super) fn check(check: &Check, definition: Option<&CheckDefinition>) -> Self {
-        Self::of(CHECKS, &check.id, Some(&encode_check(check, definition)))
+    pub(super) fn check(
+        check: &Check,
+        definition: Option<&CheckDefinition>,
+        caller: &Caller,
+    ) -> Self {
+        Self::of(
+            CHECKS,
+            &check.id,
+            Some(&with_token(encode_check(check, definition), caller)),
+        )
     }
 
     /// Builds the `FileChange` that persists a TTL check's latest state. The write skips fsync,
@@ -83,6 +96,24 @@ impl FileChange {
     /// Removes both files of a check.
     pub(super) fn no_check(id: &str) -> [Self; 2] {
         [Self::of(CHECKS, id, None), Self::of(STATES, id, None)]
+    }
+}
+
+fn with_token(mut content: Value, caller: &Caller) -> Value {
+    if let Some(token) = content.get_mut("Token") {
+        *token = caller.secret().into();
+    }
+    content
+}
+
+/// The caller whose token stands in a stored file, or in a definition of a configuration file.
+pub(super) fn caller_of(content: &Value, setting: TokenSetting) -> Caller {
+    let fields = content.as_object().into_iter().flatten();
+    let mut tokens = fields.filter(|(name, _)| name.eq_ignore_ascii_case("token"));
+    let token = tokens.find_map(|(_, token)| token.as_str());
+    Caller {
+        setting,
+        ..Caller::with_token(token.unwrap_or_default())
     }
 }
 

@@ -34,9 +34,10 @@ use rand::RngExt as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use crate::acl::{AgentTokens, Caller};
 use crate::definition::Probe;
 use crate::state::{CheckEntry, NodeInfo};
-use crate::tls::Caller;
+use crate::tls;
 use crate::types::Service;
 pub use files::{FileChange, Keeper};
 pub use registering::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, ServicesError};
@@ -51,7 +52,10 @@ pub use table::{Origin, Rules};
 
 /// The services and checks of this agent. Clones share the same data.
 #[derive(Clone)]
-pub struct Services(Arc<Shared>);
+pub struct Services(Arc<Shared>, Caller);
+
+/// Returns the catalogue as it acts for one caller.
+pub(crate) type CatalogueFor = Arc<dyn Fn(Caller) -> Arc<dyn Catalogue> + Send + Sync>;
 
 struct Shared {
     table: Mutex<Table>,
@@ -102,31 +106,54 @@ pub struct Counts {
 impl Services {
     /// Creates an empty registry of local services and checks for `node`.
     pub fn new(rules: Rules, node: NodeInfo, keeper: Arc<dyn Keeper>) -> Self {
-        Self(Arc::new(Shared {
-            table: Mutex::new(Table::new(rules, node)),
-            keeper,
-            connector: ArcSwap::default(),
-            persist_lock: tokio::sync::Mutex::default(),
-            changes: watch::Sender::default(),
-            checks_changed: watch::Sender::default(),
-            deadline_changed: Notify::new(),
-            sync_requests: watch::Sender::default(),
-            compare_requests: watch::Sender::default(),
-            progress: watch::Sender::new(Progress::IDLE),
-            is_listed: watch::Sender::default(),
-        }))
+        Self(
+            Arc::new(Shared {
+                table: Mutex::new(Table::new(rules, node)),
+                keeper,
+                connector: ArcSwap::default(),
+                persist_lock: tokio::sync::Mutex::default(),
+                changes: watch::Sender::default(),
+                checks_changed: watch::Sender::default(),
+                deadline_changed: Notify::new(),
+                sync_requests: watch::Sender::default(),
+                compare_requests: watch::Sender::default(),
+                progress: watch::Sender::new(Progress::IDLE),
+                is_listed: watch::Sender::default(),
+            }),
+            Caller::default(),
+        )
+    }
+
+    /// The same registry for another caller. What it registers is synced with that caller's token.
+    pub(crate) fn for_caller(&self, caller: Caller) -> Self {
+        Self(Arc::clone(&self.0), caller)
+    }
+
+    /// Sets the agent's tokens. New ones start a sync, because they may succeed where others failed.
+    pub(crate) fn set_tokens(&self, tokens: AgentTokens) {
+        let mut table = lock(&self.0.table);
+        if table.tokens != tokens {
+            table.tokens = tokens;
+            self.look_again();
+        }
     }
 
     /// Replaces the settings that all checks share, including their TLS client settings. The new
     /// settings take effect at each check's next run.
-    pub fn configure(&self, rules: Rules, tls: Caller) {
+    pub fn configure(&self, rules: Rules, tls: tls::Caller) {
         lock(&self.0.table).rules = rules;
         self.0.connector.store(Arc::new(run::Connector::new(tls)));
     }
 
     /// Runs the checks and keeps the catalogue up to date. Dropping the future stops both.
     pub async fn run(&self, catalogue: Arc<dyn Catalogue>) {
-        let synchronising = Box::pin(self.synchronise(&*catalogue));
+        self.run_for(Arc::new(move |_caller| Arc::clone(&catalogue)))
+            .await;
+    }
+
+    /// Like [`Self::run`], with a catalogue that knows its callers.
+    pub(crate) async fn run_for(&self, catalogue: CatalogueFor) {
+        let synchronising = Box::pin(self.synchronise(&catalogue));
         let running = Box::pin(run::supervise(self.clone(), Arc::clone(&catalogue)));
         let watching = Box::pin(self.run_timers());
         tokio::join!(synchronising, running, watching);
@@ -159,6 +186,11 @@ impl Services {
     /// All checks, sorted by id, as catalogue entries.
     pub fn checks(&self) -> Vec<CheckEntry> {
         self.read(Table::entries)
+    }
+
+    /// The check with this id, as a catalogue entry.
+    pub(crate) fn check(&self, id: &str) -> Option<CheckEntry> {
+        self.read(|table| Some(table.entry(table.checks.get(id)?)))
     }
 
     /// How many services and checks there are.

@@ -9,6 +9,7 @@ use tracing::{info, warn};
 use super::files::FileChange;
 use super::table::{Moment, Origin, Table};
 use super::{Services, run};
+use crate::acl::Caller;
 use crate::definition::{CheckDefinition, Probe, ServiceDefinition};
 use crate::types::{Check, Health};
 
@@ -66,13 +67,13 @@ impl Services {
         // Write the checks' files before the service's, in case the agent crashes in between. A
         // check without its service is discarded at the next start. A service without its checks
         // would wrongly count as healthy.
-        let mut files: Vec<_> = checks.iter().map(check_file).collect();
-        files.push(FileChange::service(&service));
+        let mut files: Vec<_> = checks.iter().map(|check| self.check_file(check)).collect();
+        files.push(FileChange::service(&service, &self.1));
         files.extend(removed.iter().flat_map(|id| FileChange::no_check(id)));
         self.store_and_apply(files, |table, at| {
-            table.set_service(service, Origin::Api);
+            table.set_service(service, self.origin());
             for check in checks {
-                table.set_check(check.check(), Some(check), Origin::Api, at);
+                table.set_check(check.check(), Some(check), self.origin(), at);
             }
             for id in &removed {
                 table.remove_check(id, at);
@@ -93,8 +94,8 @@ impl Services {
             let text = format!("ServiceID {service:?} does not exist");
             return Err(ServicesError::NotFound(text));
         }
-        self.store_and_apply(vec![check_file(&check)], |table, at| {
-            table.set_check(check.check(), Some(check), Origin::Api, at);
+        self.store_and_apply(vec![self.check_file(&check)], |table, at| {
+            table.set_check(check.check(), Some(check), self.origin(), at);
         })
         .await
     }
@@ -188,8 +189,8 @@ impl Services {
         }
         info!(target: "agent", service, is_on, "changing maintenance mode");
         if is_on {
-            let files = vec![FileChange::check(&check, None)];
-            let add = |table: &mut Table, at| table.set_check(check, None, Origin::Api, at);
+            let files = vec![FileChange::check(&check, None, &self.1)];
+            let add = |table: &mut Table, at| table.set_check(check, None, self.origin(), at);
             return self.store_and_apply(files, add).await;
         }
         self.change(|table, at| table.remove_check(&id, at));
@@ -216,6 +217,14 @@ impl Services {
             Origin::File | Origin::Api => return Ok(()),
         };
         Err(ServicesError::Failed(text.to_owned()))
+    }
+
+    fn origin(&self) -> (Origin, Caller) {
+        (Origin::Api, self.1.clone())
+    }
+
+    fn check_file(&self, check: &CheckDefinition) -> FileChange {
+        FileChange::check(&check.check(), Some(check), &self.1)
     }
 
     /// Persists `files`, then applies `change` to the in-memory table unless the write failed.
@@ -262,10 +271,6 @@ impl<F: FnOnce()> Drop for OnDrop<F> {
             action();
         }
     }
-}
-
-fn check_file(check: &CheckDefinition) -> FileChange {
-    FileChange::check(&check.check(), Some(check))
 }
 
 /// The check that marks maintenance mode.

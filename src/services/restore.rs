@@ -9,6 +9,7 @@ use tracing::{debug, warn};
 use super::Services;
 use super::files::{self, CHECKS, FileChange, SERVICES, STATES};
 use super::table::{Origin, Table};
+use crate::acl::{Caller, TokenSetting};
 use crate::definition::{
     CheckDefinition, DefinitionError, ServiceDefinition, StoredCheck, read_check, read_service,
 };
@@ -39,17 +40,20 @@ impl Services {
         let mut overridden = Vec::new();
         self.change(|table, at| {
             let mut of_services = Vec::new();
-            for ServiceDefinition {
-                service, checks, ..
-            } in services
+            for (
+                ServiceDefinition {
+                    service, checks, ..
+                },
+                caller,
+            ) in services
             {
                 if !old_services.remove(&service.id) {
                     overridden.push(FileChange::no_service(&service.id));
                 }
-                table.set_service(service, Origin::File);
-                of_services.extend(checks);
+                of_services.extend(checks.into_iter().map(|check| (check, caller.clone())));
+                table.set_service(service, (Origin::File, caller));
             }
-            for check in of_services.into_iter().chain(checks) {
+            for (check, caller) in of_services.into_iter().chain(checks) {
                 if !old_checks.remove(&check.id) {
                     // This check may also have been registered over the API. The configuration
                     // takes precedence, so delete the definition that the API saved. Keep the saved
@@ -63,7 +67,7 @@ impl Services {
                         "skipping check of unknown service");
                     continue;
                 }
-                table.set_check(check.check(), Some(check), Origin::File, at);
+                table.set_check(check.check(), Some(check), (Origin::File, caller), at);
             }
             for id in &old_checks {
                 table.remove_check(id, at);
@@ -83,7 +87,7 @@ impl Services {
         values: &[Value],
         read: fn(Loose) -> Result<T, DefinitionError>,
         checks: fn(&T) -> &[CheckDefinition],
-    ) -> Vec<T> {
+    ) -> Vec<(T, Caller)> {
         let read = |value: &Value| {
             let definition = Loose::new(value.clone()).map_err(DefinitionError::from);
             let definition = definition.and_then(read).map_err(|why| why.to_string())?;
@@ -91,7 +95,10 @@ impl Services {
                 let may = self.may_run(check, Origin::File);
                 may.map_err(|why| why.to_string())?;
             }
-            Ok::<T, String>(definition)
+            Ok::<_, String>((
+                definition,
+                files::caller_of(value, TokenSetting::ConfigFile),
+            ))
         };
         let all = values.iter().map(read);
         let valid = all.filter_map(|one| {
@@ -107,21 +114,22 @@ impl Services {
     pub async fn restore(&self) {
         let _in_order = self.0.persist_lock.lock().await;
         let mut outdated = Vec::new();
-        for service in self.load(SERVICES, read_service).await {
+        for (service, caller) in self.load(SERVICES, read_service).await {
             if self.service(&service.id).is_some() {
                 outdated.push(FileChange::no_service(&service.id));
                 continue;
             }
             debug!(target: "agent", service = service.id, "restored service definition from file");
-            self.change(|table, _| table.set_service(service, Origin::Api));
+            self.change(|table, _| table.set_service(service, (Origin::Api, caller)));
         }
-        for kept in self.load(CHECKS, read_check).await {
+        for (kept, caller) in self.load(CHECKS, read_check).await {
             let id = kept.check.id.clone();
-            if !self.restore_check(kept) {
+            if !self.restore_check(kept, caller) {
                 outdated.extend(FileChange::no_check(&id));
             }
         }
-        let states = self.load(STATES, Ok).await;
+        let states = self.load(STATES, Ok).await.into_iter();
+        let states: Vec<Value> = states.map(|(state, _)| state).collect();
         self.change(|table, at| {
             let ids: Vec<String> = table.checks.keys().cloned().collect();
             for id in ids {
@@ -145,7 +153,7 @@ impl Services {
 
     /// Restores a persisted check. Returns false if the check already exists, its service is gone,
     /// or it is a script check and scripts are now disabled.
-    fn restore_check(&self, kept: StoredCheck) -> bool {
+    fn restore_check(&self, kept: StoredCheck, caller: Caller) -> bool {
         let StoredCheck {
             mut check,
             definition,
@@ -162,7 +170,7 @@ impl Services {
             check.output.clear();
         }
         debug!(target: "agent", check = check.id, "restored health check from file");
-        self.change(|table, at| table.set_check(check, definition, Origin::Api, at));
+        self.change(|table, at| table.set_check(check, definition, (Origin::Api, caller), at));
         true
     }
 
@@ -185,7 +193,7 @@ impl Services {
         &self,
         folder: &'static str,
         read: fn(Value) -> Result<T, DefinitionError>,
-    ) -> Vec<T> {
+    ) -> Vec<(T, Caller)> {
         let files = self.0.keeper.kept(folder).await.unwrap_or_else(|error| {
             warn!(target: "agent", %error, folder, "failed to read stored registrations");
             Vec::new()
@@ -194,7 +202,10 @@ impl Services {
         let mut all = Vec::new();
         for (file, bytes) in files.into_iter().filter(|(name, _)| is_own(name)) {
             let value = serde_json::from_slice(&bytes).map_err(|error| error.to_string());
-            let found = value.and_then(|value| read(value).map_err(|error| error.to_string()));
+            let found = value.and_then(|value| {
+                let caller = files::caller_of(&value, TokenSetting::Default);
+                Ok((read(value).map_err(|error| error.to_string())?, caller))
+            });
             match found {
                 Ok(found) => all.push(found),
                 Err(error) => {

@@ -12,9 +12,10 @@ use rand::RngExt as _;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, error, info, warn};
 
-use super::Services;
 use super::difference::{Batch, Mark};
 use super::table::Table;
+use super::{CatalogueFor, Services};
+use crate::acl::{self, Caller, TokenSetting};
 use crate::state::{Applied, Command, NodeInfo, NodeItems};
 
 /// The base interval between anti-entropy runs. Each run compares all local services and checks
@@ -136,7 +137,8 @@ impl Services {
     }
 
     /// Synchronises until the future is dropped.
-    pub(super) async fn synchronise(&self, catalogue: &dyn Catalogue) {
+    pub(super) async fn synchronise(&self, catalogue_for: &CatalogueFor) {
+        let catalogue = catalogue_for(Caller::default());
         let _idle_after = IdleOnDrop(self);
         let mut state = SyncState::default();
         let mut sync_requests = self.0.sync_requests.subscribe();
@@ -155,7 +157,7 @@ impl Services {
                 state.is_compared = false;
             }
             let request = *sync_requests.borrow_and_update();
-            let outcome = self.round(catalogue, &mut state).await;
+            let outcome = self.round(catalogue_for, &mut state).await;
             Self::log_outcome(&outcome, &mut state);
             if outcome.is_err() {
                 // More sync requests may have arrived during the failed attempt. Fail them too.
@@ -217,7 +219,13 @@ impl Services {
 
     /// Syncs once: writes the unsynced services and checks to the catalogue. If a full comparison
     /// with the catalogue is due, runs the comparison first.
-    async fn round(&self, catalogue: &dyn Catalogue, state: &mut SyncState) -> Result<(), String> {
+    async fn round(
+        &self,
+        catalogue_for: &CatalogueFor,
+        state: &mut SyncState,
+    ) -> Result<(), String> {
+        let agent = Caller::of(TokenSetting::Agent);
+        let catalogue = catalogue_for(self.read(|table| table.tokens.identify(&agent)));
         let waited = state.waits_for_upgrade;
         state.waits_for_upgrade = catalogue.enter_as_before().await?;
         if state.waits_for_upgrade {
@@ -230,9 +238,14 @@ impl Services {
             return Ok(());
         }
         self.change(|table, _| table.set_node(catalogue.node()));
-        if !state.is_compared {
+        let is_comparing = !state.is_compared;
+        if is_comparing {
             let node = self.read(|table| table.node.name.to_string());
-            let (_, found) = catalogue.look(node, None).await?;
+            let found = match catalogue.look(node, None).await {
+                // Writing the node is refused too, and reports why.
+                Err(why) if acl::is_refusal(&why) => None,
+                found => found?.1,
+            };
             self.change(|table, _| {
                 table.refused = None;
                 table.compare(found.as_ref());
@@ -240,7 +253,7 @@ impl Services {
             state.is_compared = true;
             state.compare_at = Some(next_comparison(catalogue.agents()));
         }
-        let refused = self.write_all(catalogue).await?;
+        let refused = self.write_all(catalogue_for).await?;
         if refused != state.refused
             && let Some(error) = &refused
         {
@@ -249,35 +262,75 @@ impl Services {
         if refused.is_some() {
             state.compare_at = Some(Instant::now() + REJECTED_BACKOFF);
         }
+        // Only a comparison tries everything again, so only after one is a denial known to be over.
+        let is_denial = |text: &String| text.contains(acl::DENIED) || text.contains(acl::NOT_FOUND);
+        let denied = refused.clone().filter(is_denial);
+        if denied.is_some() || is_comparing {
+            self.change(|table, _| table.denied = denied);
+        }
         state.refused = refused;
         self.0.is_listed.send_replace(true);
         Ok(())
     }
 
     /// Writes all pending local changes to the catalogue. If the catalogue rejects any writes,
-    /// returns `Ok(Some(_))` with a description of the last rejection.
-    async fn write_all(&self, catalogue: &dyn Catalogue) -> Result<Option<String>, String> {
+    /// returns `Ok(Some(_))` with a description of the first few.
+    async fn write_all(&self, catalogue_for: &CatalogueFor) -> Result<Option<String>, String> {
         let mut one_at_a_time = false;
-        let mut refused = None;
+        let mut refused = Vec::new();
         while let Some(batch) = self.read(|table| table.next_batch(one_at_a_time)) {
-            let applied = catalogue.write(batch.command.clone()).await?;
-            if let Applied::Refused(why) = applied {
-                if one_at_a_time {
-                    refused = Some(format!("{}: {why}", named(&batch)));
-                    // The catalogue rejected this batch. Mark it as written anyway, so that it does
-                    // not block later batches. It is retried after the next periodic comparison of
-                    // local state with the catalogue.
-                    self.change(|table, _| table.refused.clone_from(&refused));
+            let catalogue = catalogue_for(self.read(|table| table.tokens.identify(&batch.caller)));
+            let why = match catalogue.write(batch.command.clone()).await {
+                Ok(Applied::Refused(why)) => why,
+                Err(why) if acl::is_refusal(&why) => format!("{why} ({})", self.advice(&batch)),
+                written => {
+                    written?;
+                    log(&batch.marks);
                     self.change(|table, _| table.confirm(&batch.marks));
+                    continue;
                 }
-                one_at_a_time = true;
-                continue;
+            };
+            if one_at_a_time {
+                refused.push(format!("{}: {why}", named(&batch)));
+                // The catalogue rejected this batch. Mark it as written anyway, so that it does
+                // not block later batches. It is retried after the next periodic comparison of
+                // local state with the catalogue.
+                self.change(|table, _| {
+                    table.refused = Some(summary(&refused));
+                    table.confirm(&batch.marks);
+                });
             }
-            log(&batch.marks);
-            self.change(|table, _| table.confirm(&batch.marks));
+            one_at_a_time = !one_at_a_time;
         }
-        Ok(refused)
+        Ok((!refused.is_empty()).then(|| summary(&refused)))
     }
+
+    /// Names the token that was refused, and the rule that it needs.
+    fn advice(&self, batch: &Batch) -> String {
+        let token = match batch.caller.token {
+            Some(_) => "the token that registered it".to_owned(),
+            None => format!("acl.tokens.{}", batch.caller.setting.name()),
+        };
+        let rule = self.read(|table| {
+            batch
+                .marks
+                .first()
+                .map(|mark| table.rule_for(mark).to_string())
+        });
+        format!("{token} needs the rule {}", rule.unwrap_or_default())
+    }
+
+    /// What ACLs have kept out of the catalogue in the last sync.
+    pub(crate) fn denied(&self) -> Option<String> {
+        self.read(|table| table.denied.clone())
+    }
+}
+
+fn summary(refused: &[String]) -> String {
+    const SHOWN: usize = 3;
+    let mut lines: Vec<String> = refused.iter().take(SHOWN).cloned().collect();
+    lines.extend((refused.len() > SHOWN).then(|| format!("and {} more", refused.len() - SHOWN)));
+    lines.join("; ")
 }
 
 /// A guard held by the sync task. When the task ends, the guard releases all callers that are

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::counting::Counter;
+use crate::acl::{AgentTokens, Caller};
 use crate::definition::{CheckDefinition, Probe};
 use crate::state::{CheckEntry, NodeInfo};
 use crate::types::{Check, Health, Service};
@@ -64,6 +65,8 @@ impl SyncStatus {
 pub(super) struct ServiceRow {
     pub(super) service: Arc<Service>,
     pub(super) origin: Origin,
+    /// Who registered it. It is written to the catalogue with that token.
+    pub(super) caller: Caller,
     pub(super) sync: SyncStatus,
 }
 
@@ -72,6 +75,8 @@ pub(super) struct CheckRow {
     pub(super) check: Arc<Check>,
     pub(super) definition: Option<Arc<CheckDefinition>>,
     pub(super) origin: Origin,
+    /// Who registered it. It is written to the catalogue with that token.
+    pub(super) caller: Caller,
     pub(super) sync: SyncStatus,
     /// The version of the check's definition. If the check is redefined while it runs, the result
     /// of that run carries the old version and is ignored.
@@ -108,11 +113,14 @@ pub(super) struct Table {
     /// Describes the last write that the catalogue rejected. This field is cleared whenever the
     /// agent compares all of its services and checks with the catalogue.
     pub(super) refused: Option<String>,
+    /// Like `refused`, for writes that ACLs denied. It stays while they are tried again.
+    pub(super) denied: Option<String>,
+    pub(super) tokens: AgentTokens,
     last: u64,
 }
 
 impl Table {
-    pub(super) const fn new(rules: Rules, node: NodeInfo) -> Self {
+    pub(super) fn new(rules: Rules, node: NodeInfo) -> Self {
         Self {
             rules,
             node,
@@ -127,6 +135,8 @@ impl Table {
             next_deadline: None,
             checks_version: 0,
             refused: None,
+            denied: None,
+            tokens: AgentTokens::default(),
             last: 1,
         }
     }
@@ -145,16 +155,17 @@ impl Table {
         }
     }
 
-    pub(super) fn set_service(&mut self, service: Service, origin: Origin) {
+    pub(super) fn set_service(&mut self, service: Service, (origin, caller): (Origin, Caller)) {
         let old = self.services.get(&service.id);
         let mut sync = old.map(|old| old.sync).unwrap_or_default();
-        if old.is_none_or(|old| *old.service != service) {
+        if old.is_none_or(|old| *old.service != service || old.caller != caller) {
             sync.changed = self.next();
         }
         self.gone_services.remove(&service.id);
         let row = ServiceRow {
             service: Arc::new(service),
             origin,
+            caller,
             sync,
         };
         self.services.insert(row.service.id.clone(), row);
@@ -166,7 +177,7 @@ impl Table {
         &mut self,
         mut check: Check,
         definition: Option<CheckDefinition>,
-        origin: Origin,
+        (origin, caller): (Origin, Caller),
         at: Moment,
     ) {
         let old = self.checks.get(&check.id).cloned();
@@ -175,7 +186,9 @@ impl Table {
             check.output.clone_from(&old.check.output);
         }
         let mut sync = old.as_ref().map(|old| old.sync).unwrap_or_default();
-        let is_changed = old.as_ref().is_none_or(|old| *old.check != check);
+        let is_changed = old
+            .as_ref()
+            .is_none_or(|old| *old.check != check || old.caller != caller);
         let critical_since = old.as_ref().and_then(|old| old.critical_since);
         let same = old.filter(|old| old.definition.as_deref() == definition.as_ref());
         let run = same.map(|old| (old.run, old.counter, old.is_restored));
@@ -197,6 +210,7 @@ impl Table {
             check: Arc::new(check),
             definition: definition.map(Arc::new),
             origin,
+            caller,
             sync,
             run,
             counter,
@@ -306,7 +320,7 @@ impl Table {
         rows.map(|row| self.entry(row)).collect()
     }
 
-    fn entry(&self, row: &CheckRow) -> CheckEntry {
+    pub(super) fn entry(&self, row: &CheckRow) -> CheckEntry {
         let service = self.services.get(&row.check.service_id);
         CheckEntry {
             node: self.node.name.to_string(),

@@ -111,7 +111,7 @@ async fn backlog_larger_than_a_log_entry_is_synced() {
             output_max: usize::MAX,
             ..RULES
         };
-        world.services.configure(rules, Caller::default());
+        world.services.configure(rules, tls::Caller::default());
         for n in 0..services {
             let check = |c| json!({"CheckID": format!("{n}-{c}"), "TTL": "30s"});
             let checks: Value = (0..checks).map(check).collect();

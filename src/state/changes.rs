@@ -33,6 +33,10 @@ pub(crate) enum Topic {
     Events,
     /// The settings of autopilot.
     Autopilot,
+    /// Any ACL object.
+    Acls,
+    /// The rights of any existing token.
+    Rights,
 }
 
 /// What a query waits for.

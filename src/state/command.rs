@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::txn::{KvVerb, TxnDone, TxnOp};
-use super::{Removal, RestoreStep, UserEvent};
+use super::{AclCommand, Removal, RestoreStep, UserEvent};
 use crate::types::{
     AutopilotConfig, Check, Coordinate, Locality, NodeId, NodeName, Service, Session, SessionId,
 };
@@ -95,6 +95,8 @@ pub enum Command {
         /// What this entry does.
         step: RestoreStep,
     },
+    /// Changes ACL objects.
+    Acl(AclCommand),
 }
 
 impl Command {

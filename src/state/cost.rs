@@ -3,6 +3,7 @@
 //! Callers use this to keep large work away from the threads that run raft and gossip. Counting
 //! stops at the caller's `limit`, so that the estimate itself stays cheap.
 
+use super::acl::Lookup;
 use super::catalog::lower;
 use super::{ChecksOf, Command, KvVerb, Query, SessionsOf, State, TxnOp};
 use crate::types::Health;
@@ -47,6 +48,8 @@ impl State {
             | Query::Instances { service: None } => catalog.len() + self.nodes.len(),
             Query::Sessions(_) => self.tables.sessions.len(),
             Query::Txn(ops) => self.rows_of_txn(ops, limit),
+            Query::Acl(query) if matches!(*query.0, Lookup::List(..)) => self.acls.len(),
+            Query::Acl(_) => 4,
         }
     }
 

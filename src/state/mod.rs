@@ -4,6 +4,7 @@
 //! effects as in Consul, and queries report indexes in the same way. Consul clients rely on this
 //! for locks, watches and compare-and-set loops.
 
+pub(crate) mod acl;
 mod autopilot;
 mod catalog;
 mod changes;
@@ -26,6 +27,7 @@ mod tables;
 pub(crate) mod tests;
 mod txn;
 
+pub use acl::{AclCommand, AclObjects, AclQuery};
 pub use autopilot::{Autopilot, AutopilotEntry};
 pub use catalog::register::SERF_HEALTH;
 pub(crate) use changes::{Changes, Interest, Topic};
@@ -44,6 +46,7 @@ pub use txn::{KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
 use serde::{Deserialize, Serialize};
 
 use crate::types::RaftId;
+use acl::{Acls, Lookup, View};
 use catalog::lower;
 use catalog::nodes::Nodes;
 use kv::Kv;
@@ -65,6 +68,8 @@ pub struct State {
     /// Serialized separately, see [`State::with_tables`].
     #[serde(skip)]
     tables: Tables,
+    #[serde(skip)]
+    acls: Acls,
 }
 
 impl State {
@@ -114,6 +119,7 @@ impl State {
                 return self.autopilot.set(index, config, *cas);
             }
             Command::Restore { id, step } => return self.restore(index, *id, step, changes),
+            Command::Acl(change) => return self.acls.apply(index, &change.0, changes),
             Command::FireEvent(event) => {
                 self.tables.events.add(index, event);
                 changes.note(Topic::Events);
@@ -208,6 +214,10 @@ impl State {
         Self { tables, ..self }
     }
 
+    pub(crate) const fn acls(&self) -> &Acls {
+        &self.acls
+    }
+
     /// The servers that an operator removed.
     pub const fn removals(&self) -> &Removals {
         &self.removals
@@ -270,13 +280,15 @@ impl State {
                 Answer::Locked(entries.map(|entry| self.locked(entry)).collect())
             }
             Query::CatalogNodes => Answer::CatalogNodes(self.catalog_nodes()),
-            Query::Services { node_meta } => Answer::Services(self.services(node_meta)),
+            Query::Services { node_meta } => {
+                Answer::Services(self.services(node_meta, &View::default()))
+            }
             Query::Instances { service } => Answer::Instances(self.instances(service.as_deref())),
             Query::NodeItems { node } => Answer::NodeItems(self.node_items(node)),
             Query::Checks(of) => Answer::Checks(self.checks(of)),
             Query::Sessions(of) => Answer::Sessions(self.sessions(of)),
             Query::Coordinates { node } => Answer::Coordinates(self.coordinates(node.as_deref())),
-            Query::ServiceNames => Answer::Services(self.services(&[])),
+            Query::ServiceNames => Answer::Services(self.services(&[], &View::default())),
             Query::Txn(ops) => Answer::Txn(self.clone().transact(
                 self.last_index(),
                 ops,
@@ -284,6 +296,7 @@ impl State {
                 &mut Changes::default(),
             )),
             Query::Events => Answer::Events(self.tables.events.all()),
+            Query::Acl(query) => Answer::Acl(AclObjects(self.acls.look_up(&query.0))),
         }
     }
 
@@ -321,6 +334,7 @@ impl State {
             Query::ServiceNames => self.tables.catalog.services_index(),
             Query::Txn(_) => self.last_index(),
             Query::Events => self.tables.events.index(),
+            Query::Acl(_) => self.acls.index(),
         };
         index.max(self.index_floor(query))
     }
@@ -361,6 +375,8 @@ impl State {
             // Transactions do not block.
             Query::Txn(_) => Interest::Topics(Vec::new()),
             Query::Events => one(Topic::Events),
+            Query::Acl(query) if *query.0 == Lookup::Rights => one(Topic::Rights),
+            Query::Acl(_) => one(Topic::Acls),
         }
     }
 }

@@ -241,7 +241,7 @@ proptest! {
         let mut state = State::default();
         for (index, (command, _)) in (2..).zip(&history) {
             state.apply(index, command);
-            let tags = state.services(&[]).into_iter().map(|it| (it.name, it.tags));
+            let tags = state.services(&[], &View::default()).into_iter().map(|it| (it.name, it.tags));
             prop_assert_eq!(state.service_tags(), tags.collect());
             let mut critical = state.checks(&ChecksOf::State(None));
             critical.retain(|entry| entry.check.status == Health::Critical);

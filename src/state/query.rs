@@ -6,7 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Applied, AutopilotEntry, NodeInfo, NodeRecord, TxnOp, UserEvent};
+use super::{
+    AclObjects, AclQuery, Applied, AutopilotEntry, NodeInfo, NodeRecord, TxnOp, UserEvent,
+};
 use crate::types::{Check, Coordinate, Health, Service, Session, SessionId};
 
 /// A read of the state.
@@ -83,6 +85,8 @@ pub enum Query {
     ServiceNames,
     /// Evaluates a transaction and discards its writes.
     Txn(Vec<TxnOp>),
+    /// ACL objects.
+    Acl(AclQuery),
 }
 
 /// Selects the checks that a query returns.
@@ -145,6 +149,8 @@ pub enum Answer {
     Events(Vec<(u64, UserEvent)>),
     /// The result of `Txn`.
     Txn(Applied),
+    /// The result of `Acl`.
+    Acl(AclObjects),
 }
 
 /// A key with its lock.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use super::acl::View;
 use super::catalog::lower;
 use super::key::Key;
 use super::{
@@ -164,15 +165,19 @@ impl State {
         self.tables.catalog.services_at(address)
     }
 
-    /// Summarizes each service, sorted by name. Includes only instances whose node has all the
+    /// Summarizes each service, sorted by name. Includes only visible instances whose node has all the
     /// pairs in `node_meta`.
-    pub(super) fn services(&self, node_meta: &[(String, String)]) -> Vec<ServiceSummary> {
+    pub(super) fn services(
+        &self,
+        node_meta: &[(String, String)],
+        view: &View<'_>,
+    ) -> Vec<ServiceSummary> {
         let mut summaries: BTreeMap<Key, ServiceSummary> = BTreeMap::new();
         let mut tags: BTreeMap<Key, BTreeSet<String>> = BTreeMap::new();
         for instance in self.instances(None) {
             let meta = &instance.node.info.meta;
             let has = |(name, value): &(String, String)| meta.get(name) == Some(value);
-            if !node_meta.iter().all(has) {
+            if !view.shows_instance(&instance) || !node_meta.iter().all(has) {
                 continue;
             }
             let service = &instance.service.service;

@@ -126,7 +126,7 @@ impl State {
             Query::Autopilot,
         ];
         let indexes = tables.iter().map(|query| self.index_of(query));
-        indexes.fold(self.kv.index(), u64::max)
+        indexes.fold(self.kv.index().max(self.acls.index()), u64::max)
     }
 
     /// Converts a raft index to the index that API clients see. The two are normally equal.
@@ -206,6 +206,7 @@ impl State {
             offset: old.tables.restores.offset.saturating_add(index - at),
             index,
         };
+        self.acls.prepare_to_replace(&old.acls, index);
         // Ignore the user events in the backup, and keep the current ones. Otherwise, handlers that
         // watch for events would run again for old events.
         self.tables.events = old.tables.events.clone();

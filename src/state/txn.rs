@@ -200,7 +200,7 @@ impl State {
     }
 
     fn operate(&mut self, index: u64, op: &TxnOp, changes: &mut Changes) -> Outcome {
-        match op {
+        let results = match op {
             TxnOp::Kv { .. } => self.operate_on_key(index, op, changes),
             TxnOp::Node {
                 verb,
@@ -223,7 +223,10 @@ impl State {
                 self.end_session(index, *id, changes);
                 Ok(Vec::new())
             }
-        }
+        }?;
+        absence(op)
+            .filter(|_| results.is_empty())
+            .map_or(Ok(results), Err)
     }
 
     fn operate_on_key(&mut self, index: u64, op: &TxnOp, changes: &mut Changes) -> Outcome {
@@ -368,7 +371,6 @@ impl State {
         let now = self.nodes.get(name.as_str()).map(|old| old.modify_index);
         let shown = node.name.as_str();
         match verb {
-            TxnVerb::Get if now.is_none() => return Err(format!("node {shown:?} doesn't exist")),
             TxnVerb::Get => {}
             TxnVerb::Cas if now.unwrap_or(0) != cas => {
                 return Err(format!("failed to set node {shown:?}, index is stale"));
@@ -403,11 +405,6 @@ impl State {
             format!("failed to {what} service {id:?} on node {node_name:?}, index is stale")
         };
         match verb {
-            TxnVerb::Get if now.is_none() => {
-                return Err(format!(
-                    "service {id:?} on node {node_name:?} doesn't exist"
-                ));
-            }
             TxnVerb::Get => {}
             TxnVerb::Cas if now.unwrap_or(0) != cas => return Err(stale("set")),
             TxnVerb::Set | TxnVerb::Cas => {
@@ -442,9 +439,6 @@ impl State {
             format!("failed to {what} check {id:?} on node {node_name:?}, index is stale")
         };
         match verb {
-            TxnVerb::Get if now.is_none() => {
-                return Err(format!("check {id:?} on node {node_name:?} doesn't exist"));
-            }
             TxnVerb::Get => {}
             TxnVerb::Cas if now.unwrap_or(0) != cas => return Err(stale("set")),
             TxnVerb::Set | TxnVerb::Cas => self.set_check(index, node_name, check, changes)?,
@@ -472,6 +466,24 @@ impl State {
         }
         applied
     }
+}
+
+/// If `op` gets a node, service or check, returns the error for the case that there is none.
+pub(super) fn absence(op: &TxnOp) -> Option<String> {
+    let (verb, what) = match op {
+        TxnOp::Node { verb, node, .. } => (verb, format!("node {:?}", node.name.as_str())),
+        TxnOp::Service {
+            verb,
+            node,
+            service,
+            ..
+        } => (verb, format!("service {:?} on node {node:?}", service.id)),
+        TxnOp::Check {
+            verb, node, check, ..
+        } => (verb, format!("check {:?} on node {node:?}", check.id)),
+        TxnOp::Kv { .. } | TxnOp::EndSession(_) => return None,
+    };
+    (*verb == TxnVerb::Get).then(|| format!("{what} doesn't exist"))
 }
 
 /// Converts the outcome of a write to a `Result`. If the write failed on a condition such as

@@ -25,6 +25,9 @@ codes! {
     UdpBlocked, "udp-blocked";
     DiskNearlyFull, "disk-nearly-full";
     Unencrypted, "unencrypted-connections";
+    AclSyncDenied, "acl-sync-denied";
+    AclDnsDenied, "acl-dns-denied";
+    AclNotEnforced, "acl-not-enforced";
 }
 
 /// What was observed, and what to do about it.

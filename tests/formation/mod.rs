@@ -1,5 +1,6 @@
 //! Tests with real agents on loopback, from an operator's view.
 
+mod acl;
 mod auto;
 mod autopilot;
 #[cfg(feature = "aws")]

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use tracing::debug;
 
 use super::node::AgentNode;
+use crate::acl::{Caller, TokenSetting};
 use crate::agent::protocol::upgrade;
 use crate::agent::running::Parts;
 use crate::http::{Consistency, Node, NodeError, Read};
@@ -46,7 +47,8 @@ const MOVE_SHARE: f64 = 0.2;
 
 /// Runs until the agent stops.
 pub(crate) async fn publish(parts: Arc<Parts>) {
-    let (node, mut pause) = (AgentNode::new(Arc::clone(&parts)), Duration::ZERO);
+    let node = AgentNode::new(Arc::clone(&parts)).for_caller(Caller::of(TokenSetting::Agent));
+    let mut pause = Duration::ZERO;
     sleep(FIRST_AFTER).await;
     loop {
         let members = u32::try_from(parts.gossip.members().len()).unwrap_or(u32::MAX);

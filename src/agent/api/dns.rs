@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use tracing::info;
 
+use crate::acl::{Caller, TokenSetting};
 use crate::agent::common::runtime;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::running::Parts;
@@ -30,7 +31,7 @@ pub(crate) async fn open(config: &Config) -> Result<Ports, DnsError> {
 pub(crate) fn serve(
     dns: Ports,
     parts: &Arc<Parts>,
-    reader: Reader,
+    reader: &Reader,
     tasks: &Tasks,
 ) -> Option<SocketAddr> {
     let first = dns.addrs().first().copied()?;
@@ -41,7 +42,7 @@ pub(crate) fn serve(
     }
     let host = Arc::clone(&parts.host);
     let backend = Backend {
-        reader,
+        reader: reader.for_caller(Caller::of(TokenSetting::Dns)),
         now_ms: Arc::new(move || host.now_ms()),
     };
     let reloads = futures_util::stream::unfold(parts.settings.watch(), |mut settings| async {

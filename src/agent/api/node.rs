@@ -4,15 +4,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 
 use super::stats;
+use crate::agent::peers::Prober;
 use crate::agent::protocol::call::{self, Call};
 use crate::agent::protocol::upgrade;
 use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::why;
-use crate::api::{Caller, Outcome, Select, Source, Workers, select_by_queries};
+use crate::api::{AccessControl, Caller, Outcome, Select, Source, Workers, select_by_queries};
 use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
 use crate::gossip::{KeyChange, MemberKeys};
 use crate::http::{
@@ -44,7 +45,28 @@ impl AgentNode {
     }
 
     fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
-        self.parts.router.ask_for(self.caller.clone(), call)
+        self.parts.router.ask_for(self.caller(), call)
+    }
+
+    fn caller(&self) -> Caller {
+        self.parts.access.identify(&self.caller)
+    }
+
+    /// Asks the servers again with the caller's token. They tell a client's probe only their code.
+    async fn add_details(&self, servers: &mut [ServerWord]) {
+        let (caller, members) = (self.caller(), self.parts.gossip.members());
+        let asked = servers.iter_mut().filter(|server| {
+            !caller.is_anonymous()
+                && server.said.is_ok()
+                && upgrade::server_runs(upgrade::V0_3, server.address, &members)
+        });
+        let asked = asked.map(async |server| {
+            let pool = self.parts.router.pool();
+            if let Ok(said) = Prober::ask_for(&caller, pool, server.address).await {
+                server.said = Ok(said);
+            }
+        });
+        join_all(asked.collect::<Vec<_>>()).await;
     }
 }
 
@@ -59,7 +81,12 @@ impl Source for AgentNode {
                     }))
                     .await
                 }
-                outcome => outcome,
+                outcome => {
+                    self.parts
+                        .denied_lookup
+                        .note(caller, select.selection, &outcome);
+                    outcome
+                }
             }
         }
         .boxed()
@@ -72,6 +99,10 @@ impl Source for AgentNode {
 
     fn workers(&self) -> &Workers {
         self.parts.router.workers()
+    }
+
+    fn access(&self) -> Option<&dyn AccessControl> {
+        Some(&self.parts.access)
     }
 }
 
@@ -177,6 +208,7 @@ impl Node for AgentNode {
             // Sync before returning, because the caller expects the reloaded services to be in the
             // catalogue.
             let settings = self.parts.settings.now();
+            self.parts.access.tokens.reload(&settings.acl.tokens);
             let (services, definitions) = (&self.parts.services, &settings.definitions);
             services
                 .take_files(&definitions.services, &definitions.checks)
@@ -204,7 +236,7 @@ impl Node for AgentNode {
         &self,
         consistency: Consistency,
     ) -> BoxFuture<'_, Result<SnapshotDownload, NodeError>> {
-        super::snapshot::save(Arc::clone(&self.parts), consistency).boxed()
+        super::snapshot::save(Arc::clone(&self.parts), self.caller(), consistency).boxed()
     }
 
     fn state_counts(&self) -> Vec<(&'static str, usize)> {
@@ -246,7 +278,14 @@ impl Node for AgentNode {
 
     fn servers_why(&self) -> BoxFuture<'_, Vec<ServerWord>> {
         let own = self.parts.raft.is_some().then(|| self.parts.why.said());
-        why::of_servers(&self.parts.peers, &self.parts.gossip, own).boxed()
+        async {
+            let mut servers = why::of_servers(&self.parts.peers, &self.parts.gossip, own).await;
+            if self.parts.raft.is_none() {
+                self.add_details(&mut servers).await;
+            }
+            servers
+        }
+        .boxed()
     }
 
     fn ui(&self) -> UiConfig {

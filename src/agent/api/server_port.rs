@@ -15,6 +15,7 @@ use crate::agent::route::Router;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::bootstrap::Speech;
+use crate::gossip::Gossip;
 use crate::host::propagate_panic;
 use crate::http::{Consistency, NodeError};
 use crate::peers::Table;
@@ -22,11 +23,14 @@ use crate::raft::Raft;
 use crate::rpc::{Caller, Refusal, Service};
 use crate::state::Command;
 use crate::tls::{Fault, Tls};
+use crate::types::Member;
+use crate::why::Said;
 
 /// The server port of one server.
 #[derive(Debug)]
 pub(crate) struct ServerPort {
     pub(crate) raft: Raft,
+    pub(crate) gossip: Gossip,
     pub(crate) router: Arc<Router>,
     pub(crate) bootstrap: Arc<BootstrapDriver>,
     pub(crate) generations: Generations,
@@ -41,8 +45,16 @@ impl ServerPort {
     /// Each request type has its own boxed future, because a single future for all types would be
     /// larger. Size matters because blocking queries stay in memory for minutes.
     fn start(&self, caller: &Caller, payload: &[u8]) -> Result<Reply<'_>, Refusal> {
-        let (user, envelope) = protocol::decode_request(payload).map_err(malformed)?;
+        let (mut user, envelope) = protocol::decode_request(payload).map_err(malformed)?;
         let party = &caller.remote.party;
+        // Probes name no caller, because servers of every version must understand them.
+        let is_probe = envelope.is_last_hop
+            && !user.is_sent()
+            && matches!(
+                envelope.request,
+                Request::Why | Request::RaftConfiguration { stale: true }
+            );
+        user.is_server = (user.is_server || is_probe) && self.is_server(caller);
         Ok(match envelope.request.bounded() {
             Request::Raft(message) => {
                 self.admit_server(caller)?;
@@ -64,7 +76,17 @@ impl ServerPort {
                         .map_err(|error| Refusal::new(chain(&error)))
                 })
             }
-            Request::Why => reply(ready(Ok(Response::Why(self.why.said().into())))),
+            Request::Why => {
+                let mut said = self.why.said();
+                if !self
+                    .router
+                    .local()
+                    .is_some_and(|it| it.guard().shows_details(&user))
+                {
+                    said = Said::plain(said.reason);
+                }
+                reply(ready(Ok(Response::Why(said.into()))))
+            }
             request => {
                 if envelope.is_last_hop {
                     self.peers.table(|table, _| table.note_request());
@@ -79,6 +101,14 @@ impl ServerPort {
                 }
             }
         })
+    }
+
+    /// Whether the caller is a server in gossip, and has a server's certificate if those are used.
+    fn is_server(&self, caller: &Caller) -> bool {
+        let is_it = |member: &Member| {
+            member.says.node_id == caller.remote.party.node_id && member.says.server().is_some()
+        };
+        caller.may_be_server && self.gossip.members().iter().any(is_it)
     }
 
     /// Checks that the caller may send raft and bootstrap messages. If TLS certificates are
@@ -135,7 +165,7 @@ async fn serve(
         .local()
         .ok_or_else(|| Refusal::new("this agent is no server"))?;
     let response = if is_last_hop {
-        Box::pin(local.answer(&request)).await
+        Box::pin(local.answer(&user, &request)).await
     } else {
         // A client may know a server that has a leader, so do not hold its read at one that is cut
         // off. The client keeps trying by itself.

@@ -32,9 +32,10 @@ pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<AgentConfig>
                 // Parse errors can be ignored: invalid watches are rejected when the configuration
                 // is loaded.
                 let block = Loose::new(block.clone()).ok();
+                let token = block.clone().and_then(|mut it| it.text("token").ok());
                 let read = block.map(|block| WatchDefinition::read_with_shell(block, &shell()));
                 if let Some(Ok(watch)) = read {
-                    running.spawn(follow(api.clone(), watch));
+                    running.spawn(follow(api.clone(), watch, token.unwrap_or_default()));
                 }
             }
             blocks = wanted;
@@ -47,14 +48,14 @@ pub(crate) async fn run(api: Api, mut settings: watch::Receiver<Arc<AgentConfig>
 
 /// Runs one watch until the future is dropped.
 #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
-async fn follow(api: Api, watch: WatchDefinition) {
+async fn follow(api: Api, watch: WatchDefinition, token: String) {
     let Ok(question) = watch.watched.question() else {
         return;
     };
     let kind = &watch.watched.kind;
     let (mut seen, mut failures) = (Seen::default(), 0);
     loop {
-        let (index, answer) = match api.ask(&question, seen.index()).await {
+        let (index, answer) = match api.ask_for(&token, &question, seen.index()).await {
             Ok(answered) => answered,
             Err(why) => {
                 failures += 1;

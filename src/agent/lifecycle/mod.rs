@@ -66,6 +66,35 @@ impl Agent {
         AgentNode::new(Arc::clone(&self.parts))
     }
 
+    /// Starts an agent with all settings, like the command does.
+    #[cfg(test)]
+    pub(crate) async fn with_flags(flags: &[&str]) -> Self {
+        let matches = crate::config::command().get_matches_from([&["agent"], flags].concat());
+        let loaded = crate::config::load_agent(&matches, |_| Ok(())).unwrap();
+        let started = start::start(Arc::new(Real), Io::real(), loaded.config).await;
+        // Nothing here serves reloads, so let them fail instead of wait.
+        Self {
+            reload_requests: None,
+            ..started.unwrap()
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) async fn wait_until_ready(&self) {
+        loop {
+            let changed = self.parts.why.next_change();
+            if self.parts.why.report().is_ready() {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn pool(&self) -> &crate::rpc::Pool {
+        self.parts.router.pool()
+    }
+
     /// Returns the address of the plain HTTP listener, or `None` if there is no such listener.
     pub const fn http_addr(&self) -> Option<SocketAddr> {
         self.http_addr

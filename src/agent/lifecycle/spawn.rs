@@ -17,7 +17,7 @@ use crate::agent::peers::Prober;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::route::session_timers;
 use crate::agent::running::register::AgentCatalogue;
-use crate::agent::running::{Parts, register, removal};
+use crate::agent::running::{Parts, acl_warnings, register, removal};
 use crate::agent::server::leader::Reconciler;
 use crate::agent::server::leader::health::Health;
 use crate::agent::server::{addresses, rejoin_age};
@@ -36,6 +36,7 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
             auto_reload::watch(Arc::clone(&parts.settings)),
         );
     }
+    tasks.spawn("acl-warnings", acl_warnings::run(Arc::clone(parts)));
     tasks.spawn("coordinate", coordinate::publish(Arc::clone(parts)));
     tasks.spawn("member-log", member_log::run(gossip.watch()));
     tasks.spawn(
@@ -64,7 +65,11 @@ fn services(parts: &Arc<Parts>, tasks: &Tasks) {
     let catalogue = AgentCatalogue::new(parts);
     let services = parts.services.clone();
     tasks.spawn("services", async move {
-        services.run(Arc::new(catalogue)).await;
+        services
+            .run_for(Arc::new(move |caller| {
+                Arc::new(catalogue.for_caller(caller))
+            }))
+            .await;
     });
 }
 
@@ -90,6 +95,7 @@ pub(super) fn server(
         raft_view: parts.raft_view.clone(),
         peers: Arc::clone(&parts.peers),
         tls: parts.tls.clone(),
+        acls: local.acls(),
     };
     let membership = Arc::clone(&parts.membership);
     tasks.spawn("reconcile", duties.run(move || membership.cluster()));
@@ -105,6 +111,7 @@ pub(super) fn server(
     tasks.spawn("bootstrap", Arc::clone(bootstrap).run());
     let port = Arc::new(ServerPort {
         raft: raft.clone(),
+        gossip: parts.gossip.clone(),
         router: Arc::clone(&parts.router),
         bootstrap: Arc::clone(bootstrap),
         generations,

@@ -21,9 +21,12 @@ use crate::agent::protocol::generations::Generations;
 use crate::agent::route::Router;
 use crate::agent::route::local::Local;
 use crate::agent::running::Parts;
+use crate::agent::running::access::Access;
+use crate::agent::running::acl_warnings::DeniedLookup;
 use crate::agent::running::register;
 use crate::agent::running::reload::Settings;
 use crate::agent::running::service_store::{self, DirKeeper};
+use crate::agent::running::tokens::Tokens;
 use crate::agent::server::bootstrap::{BootstrapDriver, Dependencies};
 use crate::agent::why::Why;
 use crate::api::Reader;
@@ -89,11 +92,12 @@ pub(crate) async fn start(
             gossip.clone(),
             Arc::clone(&base.host),
             tasks.stopping(),
-            config.session_ttl_min,
+            &config,
         )
     });
     let (pool, hold) = (base.pool.clone(), config.rpc_hold_timeout);
     let router = Router::new(gossip.clone(), pool, Arc::clone(&peers), local, hold);
+    let router = Arc::new(router.with_default_policy(config.acl.default_policy()));
     let server_parts = server.map(|server| {
         let deps = Dependencies {
             raft: server.raft.clone(),
@@ -110,12 +114,16 @@ pub(crate) async fn start(
     });
     let (bootstrap, listener) = server_parts.unzip();
     let services = services(&config, &base, &gossip).await;
+    let tokens = Tokens::load(&config.acl, base.dir.clone(), services.clone()).await;
+    let access = Access::new(&config, tokens, Arc::clone(&router), Arc::clone(&base.host));
     let parts = Arc::new(Parts {
+        access,
+        denied_lookup: DeniedLookup::default(),
         dir: base.dir.clone(),
         membership: base.membership,
         lookup: Lookup::new(io, gossip.local_addr().port()),
         gossip,
-        router: Arc::new(router),
+        router,
         raft,
         bootstrap,
         registered: services.listed(),
@@ -131,7 +139,7 @@ pub(crate) async fn start(
     });
     let reader = Reader::new(Arc::new(AgentNode::new(Arc::clone(&parts))));
     let http_addr = http::serve(api, &parts, reader.clone(), &tasks);
-    let dns_addr = dns::serve(dns, &parts, reader, &tasks);
+    let dns_addr = dns::serve(dns, &parts, &reader, &tasks);
     if let Some(listener) = listener {
         spawn::server(&parts, &tasks, listener, base.generations);
     }

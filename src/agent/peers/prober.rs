@@ -2,6 +2,7 @@
 //! them.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 use tracing::{info, warn};
 
 use super::{BATCHES_MAX, Batch, Peers};
+use crate::acl::Caller;
 use crate::agent::common::{chain, publish};
 use crate::agent::protocol::call::{self, CallError};
 use crate::bootstrap::Message;
@@ -20,6 +22,7 @@ use crate::peers::{Answer, Failure, Leader, Position, Probe, Question, Round, UN
 use crate::raft::{Raft, Status};
 use crate::rpc::{HelloError, Pool, RpcError};
 use crate::types::{ClusterId, RaftId};
+use crate::why::Said;
 
 /// Timeout for one probe. This is enough for a hundred round trips within a datacenter, and for a
 /// server whose disk is busy.
@@ -52,6 +55,16 @@ pub(crate) struct Prober {
 }
 
 impl Prober {
+    /// Asks a server for its reason on behalf of a caller. The table never sees the result, because
+    /// other callers may not.
+    pub(crate) async fn ask_for(
+        caller: &Caller,
+        pool: &Pool,
+        addr: SocketAddr,
+    ) -> Result<Said, CallError> {
+        call::why().send_for(caller, pool, addr, TIMEOUT).await
+    }
+
     pub(super) const fn new(peers: Arc<Peers>, pool: Pool, batches: mpsc::Receiver<Batch>) -> Self {
         Self {
             peers,

@@ -6,9 +6,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{
-    Envelope, Payload, RaftAnswer, RaftMessage, Request, Response, WireError, decode, encode,
+    Payload, RaftAnswer, RaftMessage, Request, Response, WireError, decode, encode_request,
 };
-use crate::api::{Reading, Select};
+use crate::acl::{Grant, Object};
+use crate::api::{Caller, Edit, Reading, Select};
 use crate::bootstrap;
 use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
@@ -48,10 +49,18 @@ impl<T> Call<T> {
         to: SocketAddr,
         timeout: Duration,
     ) -> Result<T, CallError> {
-        let payload = encode(&Envelope {
-            is_last_hop: true,
-            request: self.request,
-        })?;
+        self.send_for(&Caller::default(), pool, to, timeout).await
+    }
+
+    /// Like [`Self::send`], on behalf of a caller. The server must know callers.
+    pub(crate) async fn send_for(
+        self,
+        caller: &Caller,
+        pool: &Pool,
+        to: SocketAddr,
+        timeout: Duration,
+    ) -> Result<T, CallError> {
+        let payload = encode_request(true, caller, &self.request)?;
         let response = pool.call(to, payload, timeout).await;
         let response = decode(&response.map_err(CallError::Rpc)?)?;
         Ok((self.answer)(response)?)
@@ -139,6 +148,12 @@ calls! {
     }
     save_snapshot(consistency: Consistency) -> (SocketAddr, u64, SavedSnapshot) {
         Request::SaveSnapshot(consistency), Response::Snapshot(at, id, saved) => (at, id, saved)
+    }
+    resolve(accessor: Option<String>) -> Grant {
+        Request::Resolve(accessor), Response::Grant(grant) => *grant
+    }
+    edit_acl(edit: Edit) -> Option<Object> {
+        Request::Acl(edit), Response::Acl(object) => object.map(|it| *it)
     }
     snapshot_chunk(id: u64) -> bytes::Bytes {
         Request::SnapshotChunk(id), Response::SnapshotChunk(chunk) => chunk

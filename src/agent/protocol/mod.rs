@@ -16,7 +16,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::api::{Caller, Reading, Select, Selected};
+use crate::acl::{Grant, Object};
+use crate::api::{Caller, Edit, Reading, Select, Selected};
 use crate::bootstrap;
 use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
@@ -85,6 +86,10 @@ pub(crate) enum Request {
         /// How many bytes have been received.
         offset: usize,
     },
+    /// Asks for the rules of the caller's token, or of the token with this accessor.
+    Resolve(Option<String>),
+    /// Changes ACL objects. Handled only by the leader.
+    Acl(Edit),
 }
 
 /// A raft message, and the cluster that it belongs to.
@@ -127,6 +132,7 @@ impl Request {
         matches!(
             self,
             Self::Write(_)
+                | Self::Acl(_)
                 | Self::RemovePeer(_)
                 | Self::RemoveServer { .. }
                 | Self::TransferLeader(_)
@@ -206,6 +212,10 @@ pub(crate) enum Response {
     Selected(Reading<Payload>),
     /// The response to `Chunk`.
     Chunk(Bytes),
+    /// The response to `Resolve`.
+    Grant(Box<Grant>),
+    /// The response to `Acl`.
+    Acl(Option<Box<Object>>),
 }
 
 /// The result of a `Select`.
@@ -284,7 +294,7 @@ pub(crate) fn encode_request(
     caller: &Caller,
     request: &Request,
 ) -> Result<Bytes, WireError> {
-    if caller.is_anonymous() {
+    if !caller.is_sent() {
         return encode(&Envelope {
             is_last_hop,
             request,
@@ -325,7 +335,8 @@ mod tests {
         assert_eq!(decoded, caller);
         assert!(envelope.is_last_hop && matches!(envelope.request, Request::Leader));
         let first: Envelope = decode(&bytes).unwrap();
-        assert_eq!(format!("{:?}", first.request), "From(****)");
+        assert!(matches!(first.request, Request::From(_)));
+        assert!(!format!("{first:?}").contains("s3cret"));
     }
 
     #[test]

@@ -23,7 +23,7 @@ pub(crate) type Version = (u64, u64);
 const V0_1: Version = (0, 1);
 /// Adds services, checks, sessions, transactions, coordinates, events and backups.
 pub(crate) const V0_2: Version = (0, 2);
-/// Adds reads that the server filters, and the caller of a request.
+/// Adds reads that the server filters, and ACLs.
 pub(crate) const V0_3: Version = (0, 3);
 
 /// Prefix of the error message returned when a server is too old.
@@ -35,7 +35,8 @@ const fn command_since(command: &Command) -> Version {
         Command::Restore {
             step: RestoreStep::Append(_),
             ..
-        } => V0_3,
+        }
+        | Command::Acl(_) => V0_3,
         Command::KvSet { .. }
         | Command::KvDelete { .. }
         | Command::KvDeleteTree { .. }
@@ -76,6 +77,7 @@ const fn query_since(query: &Query) -> Version {
         | Query::Events
         | Query::ServiceNames
         | Query::Txn(_) => V0_2,
+        Query::Acl(_) => V0_3,
     }
 }
 

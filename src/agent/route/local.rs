@@ -7,15 +7,18 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use super::acl::{AclAdmin, Guard, Logins};
 use super::reads::{Reads, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
 use super::transfers::Transfers;
 use super::voters;
 use super::writes::Writes;
+use crate::acl::{Authorizer, Caller};
 use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Request, Response};
 use crate::api::{Workers, overloaded};
+use crate::config::AgentConfig;
 use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::http::{
@@ -23,7 +26,8 @@ use crate::http::{
     SavedSnapshot,
 };
 use crate::raft::{Freshness, Raft, ServerState, Status};
-use crate::state::{Answer, Applied, Command, Query, Removal, SessionsOf};
+use crate::state::acl::View;
+use crate::state::{Answer, Applied, Command, Query, Removal, RestoreStep, SessionsOf};
 use crate::types::{NodeName, RaftId, SessionId};
 
 /// The request handler for this server's own raft node.
@@ -41,6 +45,8 @@ pub(crate) struct Local {
     workers: Workers,
     reads: Arc<Reads>,
     writes: Arc<Writes>,
+    guard: Arc<Guard>,
+    acls: Arc<AclAdmin>,
     transfers: Transfers,
     session_ttl_min: Duration,
 }
@@ -53,12 +59,28 @@ impl Local {
         gossip: Gossip,
         host: Arc<dyn Host>,
         stopping: CancellationToken,
-        session_ttl_min: Duration,
+        config: &AgentConfig,
     ) -> Self {
         let workers = Workers::default();
+        let guard = Arc::new(Guard::new(config, raft.clone(), Arc::clone(&host)));
+        let reads = Reads::new(
+            raft.clone(),
+            workers.clone(),
+            Arc::clone(&guard),
+            stopping.clone(),
+        );
+        let writes = Arc::new(Writes::new(raft.clone(), gossip.clone(), workers.clone()));
         Self {
-            reads: Arc::new(Reads::new(raft.clone(), workers.clone(), stopping.clone())),
-            writes: Arc::new(Writes::new(raft.clone(), gossip.clone(), workers.clone())),
+            acls: Arc::new(AclAdmin {
+                guard: Arc::clone(&guard),
+                writes: Arc::clone(&writes),
+                raft: raft.clone(),
+                data_dir: config.data_dir.as_ref().map(|dir| dir.as_path().to_owned()),
+                logins: Logins::default(),
+            }),
+            reads: Arc::new(reads),
+            writes,
+            guard,
             transfers: Transfers::default(),
             workers,
             raft,
@@ -68,8 +90,17 @@ impl Local {
             report: Arc::default(),
             timers: Arc::default(),
             snapshots: Arc::default(),
-            session_ttl_min,
+            session_ttl_min: config.session_ttl_min,
         }
+    }
+
+    pub(crate) fn guard(&self) -> &Guard {
+        &self.guard
+    }
+
+    /// The leader's duties for ACLs.
+    pub(crate) fn acls(&self) -> Arc<AclAdmin> {
+        Arc::clone(&self.acls)
     }
 
     /// The threads for large work.
@@ -128,15 +159,30 @@ impl Local {
     }
 
     /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
-    pub(crate) async fn answer(&self, request: &Request) -> Response {
+    pub(crate) async fn answer(&self, caller: &Caller, request: &Request) -> Response {
+        let authorizer = match self.guard.admit(caller, request).await {
+            Ok(authorizer) => authorizer,
+            Err(response) => return *response,
+        };
         // Box the futures of the large match arms. Otherwise they would enlarge this function's
         // future, and every read would pay for allocating and moving it.
         match request {
-            Request::Write(command) => Box::pin(self.write(command.clone())).await,
-            Request::Select(select) => self.reads.select(select).await.unwrap_or_else(|it| *it),
-            Request::Read(read) => Box::pin(self.reads.read(read))
+            Request::Write(command) => Box::pin(self.write(command.clone(), &authorizer)).await,
+            Request::Select(select) => {
+                let selected = self.reads.select((caller, authorizer), select).await;
+                selected.unwrap_or_else(|it| *it)
+            }
+            Request::Read(read) => Box::pin(self.reads.read((caller, authorizer), read))
                 .await
                 .unwrap_or_else(|it| *it),
+            Request::Resolve(accessor) => {
+                let grant = self.guard.resolve(caller, accessor.as_deref());
+                grant.map_or_else(Response::Failed, |it| Response::Grant(Box::new(it)))
+            }
+            Request::Acl(edit) => {
+                let edited = Box::pin(self.acls.edit(caller, edit.clone())).await;
+                edited.map_or_else(|it| *it, |object| Response::Acl(object.map(Box::new)))
+            }
             Request::Chunk { id, offset } => match self.transfers.chunk(*id, *offset) {
                 Some(chunk) => Response::Chunk(chunk),
                 None if !self.is_leader() => Response::NotLeader,
@@ -198,7 +244,14 @@ impl Local {
         Response::Removal(said.filter(|_| !is_in))
     }
 
-    async fn write(&self, command: Command) -> Response {
+    async fn write(&self, command: Command, authorizer: &Authorizer) -> Response {
+        let is_restore = matches!(
+            command,
+            Command::Restore {
+                step: RestoreStep::Commit,
+                ..
+            }
+        );
         let begun = match &command {
             Command::BeginSession(session) => Some(session.clone()),
             _ => None,
@@ -209,7 +262,13 @@ impl Local {
         {
             return Response::Failed(NodeError::Failed(text));
         }
-        let response = self.writes.write(command).await;
+        let mut response = self.writes.write(command).await;
+        if let Response::Written(applied) = &mut response {
+            View::new(Some(authorizer)).filter_results(applied);
+        }
+        if is_restore {
+            self.acls.maintain(true).await;
+        }
         if let (Some(session), Response::Written(Applied::Done)) = (begun, &response) {
             self.timers.renew(&session);
         }

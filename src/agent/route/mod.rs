@@ -5,6 +5,7 @@
 //! write with an unknown outcome is never retried: if the first attempt succeeded, the retry could
 //! overwrite another client's later write.
 
+pub(crate) mod acl;
 pub(crate) mod local;
 mod reads;
 pub(crate) mod session_timers;
@@ -22,6 +23,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::acl::{DENIED, DefaultPolicy};
 use crate::agent::common::chain;
 use crate::agent::common::members::alive_servers;
 use crate::agent::peers::Peers;
@@ -61,6 +63,8 @@ pub(crate) struct Router {
     local: Option<Local>,
     hold: Duration,
     peers: Arc<Peers>,
+    /// Whether only a server that enforces ACLs may answer.
+    needs_acls: bool,
 }
 
 /// The result of one attempt.
@@ -95,7 +99,14 @@ impl Router {
             local,
             hold,
             peers,
+            needs_acls: false,
         }
+    }
+
+    /// Lets only servers that enforce ACLs answer, if this agent denies by default.
+    pub(crate) fn with_default_policy(self, policy: Option<DefaultPolicy>) -> Self {
+        let needs_acls = policy == Some(DefaultPolicy::Deny);
+        Self { needs_acls, ..self }
     }
 
     /// Routes a request and returns its typed result.
@@ -126,9 +137,11 @@ impl Router {
     /// then be relayed to the agent that sent the request.
     pub(crate) async fn forward(
         &self,
-        caller: Caller,
+        mut caller: Caller,
         mut request: Request,
     ) -> Result<Response, NodeError> {
+        let is_status = caller.is_server || matches!(request, Request::Leader | Request::Peers);
+        caller.needs_acls |= self.needs_acls && !is_status;
         let deadline = Instant::now() + self.hold + request.wait();
         let mut pause = PAUSE_MIN;
         loop {
@@ -189,7 +202,7 @@ impl Router {
         let Some(local) = &self.local else {
             return Box::pin(self.attempt_as_client(caller, request, deadline)).await;
         };
-        match local.answer(request).await {
+        match local.answer(caller, request).await {
             Response::NotLeader => {}
             response => return classify(response),
         }
@@ -238,7 +251,8 @@ impl Router {
             // A stale read succeeded, but another server may have newer data.
             Attempt::Answer(Response::Selected(reading)) => reading.known_leader,
             Attempt::Answer(_) | Attempt::Fatal(NodeError::Invalid(_)) => true,
-            Attempt::Retry(_) | Attempt::Fatal(_) => false,
+            Attempt::Fatal(error) => error.is_refusal(),
+            Attempt::Retry(_) => false,
         };
         if !is_good_server {
             self.peers.table(|table, _| table.demote(server.to));
@@ -302,10 +316,18 @@ impl Router {
         is_last_hop: bool,
         deadline: Instant,
     ) -> Attempt {
-        let is_select = matches!(request, Request::Select(_));
-        let is_too_old = (is_select || !caller.is_anonymous())
+        let is_new = matches!(
+            request,
+            Request::Select(_) | Request::Resolve(_) | Request::Acl(_)
+        );
+        let is_too_old = (is_new || caller.is_sent())
             && !upgrade::server_runs(upgrade::V0_3, to, &self.gossip.members());
-        if is_too_old && is_select {
+        if is_too_old && caller.needs_acls {
+            return Attempt::Fatal(NodeError::Failed(format!(
+                "{DENIED}: the server at {to} is too old to enforce ACLs; upgrade all servers before \
+                 setting acl.default_policy to deny"
+            )));
+        } else if is_too_old && is_new {
             return Attempt::Fatal(NodeError::Failed(upgrade::TOO_OLD.to_owned()));
         }
         let anonymous = Caller::default();
@@ -356,10 +378,12 @@ fn after_failure(request: &Request, to: SocketAddr, error: &RpcError) -> Attempt
         // Another attempt would get the same refusal.
         (Outcome::Answered, _) => Attempt::Fatal(text),
         (Outcome::NotSent, _) => Attempt::Retry(NodeError::NoLeader),
-        (Outcome::Unknown, Request::Write(_)) => Attempt::Fatal(NodeError::Failed(format!(
-            "the write may or may not have been done: {to} stopped responding during the request \
+        (Outcome::Unknown, Request::Write(_) | Request::Acl(_)) => {
+            Attempt::Fatal(NodeError::Failed(format!(
+                "the write may or may not have been done: {to} stopped responding during the request \
              ({error}); read the key before writing again"
-        ))),
+            )))
+        }
         (Outcome::Unknown, request) if request.is_change() => {
             Attempt::Fatal(NodeError::Failed(format!(
                 "the change may or may not have been made: {to} stopped responding during the \

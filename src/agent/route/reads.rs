@@ -1,7 +1,8 @@
 //! Answers reads from this server's own state.
 //!
 //! Equal reads share one computation. A blocking read returns when its result has changed, and
-//! leaves this server when the server has lost its quorum.
+//! leaves this server when the server has lost its quorum. Callers share a result only if ACLs let
+//! them see the same.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,6 +11,8 @@ use futures_util::future::select_all;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::acl::Guard;
+use crate::acl::{Authorizer, Caller};
 use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Response};
 use crate::api::{
@@ -20,6 +23,7 @@ use crate::host::lock;
 use crate::http::{Consistency, Found, NodeError, Read};
 use crate::raft::{Freshness, Raft, ReadError, ServerState};
 use crate::state::State;
+use crate::state::acl::Lookup;
 
 /// A read of up to this many rows runs on the caller's task.
 const INLINE_ROWS_MAX: usize = INLINE_BYTES_MAX / ROW_BYTES;
@@ -34,6 +38,12 @@ const LOOKUP_BYTES_MAX: usize = 8 << 20;
 /// The response that ends a request early.
 pub(super) type Rejection = Box<Response>;
 
+/// A caller, and the rights with which the guard admitted it.
+type Admitted<'a> = (&'a Caller, Arc<Authorizer>);
+
+/// An index, and the result unless the caller already has it.
+type Update = (u64, Option<Arc<Selected>>);
+
 /// The slots of recently looked-up services. The same services are asked for again and again, and
 /// rarely change.
 #[derive(Debug, Default)]
@@ -47,16 +57,23 @@ struct Lookups {
 pub(super) struct Reads {
     raft: Raft,
     workers: Workers,
+    guard: Arc<Guard>,
     stopping: CancellationToken,
     slots: Slots,
     lookups: Mutex<Lookups>,
 }
 
 impl Reads {
-    pub(super) fn new(raft: Raft, workers: Workers, stopping: CancellationToken) -> Self {
+    pub(super) fn new(
+        raft: Raft,
+        workers: Workers,
+        guard: Arc<Guard>,
+        stopping: CancellationToken,
+    ) -> Self {
         Self {
             raft,
             workers,
+            guard,
             stopping,
             slots: Slots::default(),
             lookups: Mutex::default(),
@@ -64,46 +81,82 @@ impl Reads {
     }
 
     /// Answers a read that the server filters.
-    pub(super) async fn select(&self, select: &Select) -> Result<Response, Rejection> {
-        self.admit(select.consistency).await?;
-        let (index, data) = if let Some(min) = select.min_index {
-            let changed = self.next(select, min);
-            Box::pin(self.block(select.consistency, changed)).await?
-        } else {
-            let (index, data) = self.current(&select.selection).await.map_err(failed)?;
-            (
-                index,
-                Some(data).filter(|_| select.known_index != Some(index)),
-            )
-        };
+    pub(super) async fn select(
+        &self,
+        admitted: Admitted<'_>,
+        select: &Select,
+    ) -> Result<Response, Rejection> {
+        let (index, data) = self.find(admitted, select).await?;
         let payload = data.map_or(Payload::Known, Payload::Local);
         Ok(Response::Selected(self.reading(index, payload)))
     }
 
     /// Answers a plain read. It wakes at every change of its index.
-    pub(super) async fn read(&self, read: &Read) -> Result<Response, Rejection> {
-        self.admit(read.consistency).await?;
-        if let Some(min) = read.min_index {
-            let (watch, deadline) = (self.raft.watch(&read.query), Instant::now() + read.wait);
-            let changed = async {
-                while self.raft.shared_state().index_of(&read.query) <= min
-                    && timeout_at(deadline, watch.changed()).await.is_ok()
-                {}
-                Ok(())
-            };
-            self.block(read.consistency, changed).await?;
+    pub(super) async fn read(
+        &self,
+        admitted: Admitted<'_>,
+        read: &Read,
+    ) -> Result<Response, Rejection> {
+        let (caller, mut select) = (
+            admitted.0,
+            Select {
+                selection: Selection::plain(read.query.clone()),
+                consistency: read.consistency,
+                min_index: read.min_index,
+                wait: read.wait,
+                known_index: None,
+            },
+        );
+        let mut found = self.find(admitted, &select).await?;
+        if found.1.is_none() {
+            select.min_index = None;
+            let authorizer = self.readmit(caller, &select.selection).map_err(failed)?;
+            found = self.find((caller, authorizer), &select).await?;
         }
-        let (state, query) = (self.raft.shared_state(), read.query.clone());
-        let bytes = ROW_BYTES * state.rows_read(&query, Workers::ROWS_MAX);
-        let found = self.workers.run(bytes, move || Ok(state.query(&query)));
-        let (index, answer) = found.await.map_err(failed)?;
-        let reading = self.reading(index, ());
+        let (reading, data) = (self.reading(found.0, ()), found.1);
+        let bytes = data.as_ref().map_or(0, |data| data.size());
+        let copy = move || data.and_then(|it| it.answer()).ok_or(NodeError::NoLeader);
         Ok(Response::Found(Found {
-            answer,
-            index,
+            answer: self.workers.run(bytes, copy).await.map_err(failed)?,
+            index: reading.index,
             known_leader: reading.known_leader,
             last_contact_ms: reading.last_contact_ms,
         }))
+    }
+
+    async fn find(&self, admitted: Admitted<'_>, select: &Select) -> Result<Update, Rejection> {
+        self.admit(select.consistency).await?;
+        if let Some(min) = select.min_index {
+            let changed = self.next(admitted, select, min);
+            return Box::pin(self.block(select.consistency, changed)).await;
+        }
+        let (selection, authorizer) = (&select.selection, admitted.1);
+        let (index, data) = self.current(selection, &authorizer).await.map_err(failed)?;
+        let index = index_for(selection, index, &authorizer);
+        Ok((
+            index,
+            Some(data).filter(|_| select.known_index != Some(index)),
+        ))
+    }
+
+    /// Checks a caller again after a wait.
+    fn readmit(
+        &self,
+        caller: &Caller,
+        selection: &Selection,
+    ) -> Result<Arc<Authorizer>, NodeError> {
+        let authorizer = self.guard.authorizer(caller)?;
+        let permitted = self.guard.permit_read(selection, &authorizer);
+        permitted.map_err(|denial| NodeError::Failed(denial.to_string()))?;
+        Ok(authorizer)
+    }
+
+    /// The slot of all callers that see the same of a selection.
+    fn slot(&self, selection: &Selection, authorizer: &Authorizer) -> Arc<Slot> {
+        let filtering = selection.filtering(authorizer);
+        let accessor = authorizer.accessor().filter(|_| selection.is_txn());
+        let rights = filtering.map(|it| (it.fingerprint(), accessor));
+        self.slots.get(&(selection, rights))
     }
 
     /// Checks that this server may answer with this consistency.
@@ -150,18 +203,26 @@ impl Reads {
     /// still the same after `select.wait`.
     async fn next(
         &self,
+        admitted: Admitted<'_>,
         select: &Select,
         min: u64,
-    ) -> Result<(u64, Option<Arc<Selected>>), NodeError> {
+    ) -> Result<Update, NodeError> {
         let (selection, deadline) = (&select.selection, Instant::now() + select.wait);
-        let slot = self.slots.get(selection);
-        let watches = selection
-            .dependencies()
-            .map(|query| self.raft.watch(&query));
-        let watches: Vec<_> = watches.collect();
+        let (caller, mut authorizer) = admitted;
+        let mut slot = self.slot(selection, &authorizer);
+        let rights = self.guard.config.enabled.then(|| Lookup::Rights.into());
+        let queries = selection.dependencies().chain(rights);
+        let watches: Vec<_> = queries.map(|query| self.raft.watch(&query)).collect();
         let (mut seen, mut is_over) = (None, false);
         loop {
-            let (index, data) = self.shared(&slot, selection).await?;
+            let (index, data) = self.shared(&slot, selection, &authorizer).await?;
+            // Check after computing, so that no result is newer than the rights that it is sent by.
+            let before = std::mem::replace(&mut authorizer, self.readmit(caller, selection)?);
+            if before.fingerprint() != authorizer.fingerprint() {
+                slot = self.slot(selection, &authorizer);
+                continue;
+            }
+            let index = index_for(selection, index, &authorizer);
             // An index covers more than a result shows. For example, a check's output moves the
             // index of its service, but not the list of the service's addresses.
             let is_same = seen.is_some_and(|seen| Arc::ptr_eq(&seen, &data));
@@ -178,16 +239,20 @@ impl Reads {
     }
 
     /// The current result.
-    async fn current(&self, selection: &Selection) -> Result<Versioned, NodeError> {
+    async fn current(
+        &self,
+        selection: &Selection,
+        authorizer: &Authorizer,
+    ) -> Result<Versioned, NodeError> {
         if selection.is_single() {
-            let state = self.raft.shared_state();
-            if selection.rows(&state, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
-                return Ok((selection.index(&state), selection.run(&state)?));
+            let (state, it) = (self.raft.shared_state(), selection.filtering(authorizer));
+            if selection.rows(&state, it, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
+                return Ok((selection.index(&state), selection.run(&state, it)?));
             }
         }
-        let slot = self.slots.get(selection);
+        let slot = self.slot(selection, authorizer);
         let is_first_lookup = selection.is_lookup() && slot.latest().is_none();
-        let (index, data) = self.shared(&slot, selection).await?;
+        let (index, data) = self.shared(&slot, selection, authorizer).await?;
         // Keep only services that exist. Otherwise, made-up names would displace them.
         if is_first_lookup && !data.is_empty() {
             let mut lookups = lock(&self.lookups);
@@ -205,6 +270,7 @@ impl Reads {
         &self,
         slot: &Arc<Slot>,
         selection: &Selection,
+        authorizer: &Authorizer,
     ) -> Result<Versioned, NodeError> {
         let state = self.raft.shared_state();
         if !selection.is_prefix()
@@ -215,18 +281,19 @@ impl Reads {
         {
             return Ok(latest);
         }
-        if selection.rows(&state, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
-            return refresh(slot, selection, &state);
+        let it = selection.filtering(authorizer);
+        if selection.rows(&state, it, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
+            return refresh(slot, selection, &state, it);
         }
         drop(state);
         let compute = || {
             let (raft, workers) = (self.raft.clone(), self.workers.clone());
-            let (slot, selection) = (Arc::clone(slot), selection.clone());
+            let (slot, selection, it) = (Arc::clone(slot), selection.clone(), it.cloned());
             let reading = self.reading(0, ());
             async move {
-                let bytes = selection.rows(&raft.shared_state(), Workers::ROWS_MAX);
+                let bytes = selection.rows(&raft.shared_state(), it.as_ref(), Workers::ROWS_MAX);
                 let bytes = bytes.saturating_mul(ROW_BYTES);
-                let work = move || refresh(&slot, &selection, &raft.shared_state());
+                let work = move || refresh(&slot, &selection, &raft.shared_state(), it.as_ref());
                 let (index, data) = workers.run(bytes, work).await?;
                 Ok(Reading {
                     index,
@@ -250,14 +317,29 @@ impl Reads {
     }
 }
 
+/// The index of a list also covers the caller's rights, because they decide what it shows. A key
+/// keeps its own index, which clients use for compare-and-set.
+fn index_for(selection: &Selection, index: u64, authorizer: &Authorizer) -> u64 {
+    if selection.is_key() {
+        index
+    } else {
+        index.max(authorizer.index())
+    }
+}
+
 /// Brings the slot up to date. A result that shows the same as before stays the same object, so that
 /// waiting reads compare only pointers, and its encodings remain.
-fn refresh(slot: &Slot, selection: &Selection, state: &State) -> Result<Versioned, NodeError> {
+fn refresh(
+    slot: &Slot,
+    selection: &Selection,
+    state: &State,
+    it: Option<&Authorizer>,
+) -> Result<Versioned, NodeError> {
     let (index, is_versioned) = (selection.index(state), selection.is_versioned());
     let data = match slot.latest() {
         Some((at, old)) if at == index && is_versioned => old,
         latest => {
-            let new = selection.run(state)?;
+            let new = selection.run(state, it)?;
             latest
                 .map(|(_, old)| old)
                 .filter(|old| old.equals(&new))

@@ -14,6 +14,7 @@ use super::{Parts, handed_over};
 use crate::agent::common::{End, chain};
 use crate::agent::protocol::call;
 use crate::agent::server::leader::{peers, servers};
+use crate::api::Caller;
 use crate::autopilot::{Peer, Server, breaks_quorum};
 use crate::datadir::DataDir;
 use crate::http::NodeError;
@@ -189,7 +190,14 @@ impl Parts {
     }
 
     async fn is_in_configuration(&self, own: RaftId) -> bool {
-        let now = self.router.ask(call::raft_configuration(false)).await;
+        let server = Caller {
+            is_server: true,
+            ..Caller::default()
+        };
+        let now = self
+            .router
+            .ask_for(server, call::raft_configuration(false))
+            .await;
         now.map_or(true, |now| now.peers.iter().any(|peer| peer.raft_id == own))
     }
 }

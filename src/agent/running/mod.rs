@@ -1,11 +1,14 @@
 //! The components of a running agent, and operations that span several of them, such as a manual
 //! join or shutdown.
 
+pub(crate) mod access;
+pub(crate) mod acl_warnings;
 pub(crate) mod leave;
 pub(crate) mod register;
 pub(crate) mod reload;
 pub(crate) mod removal;
 pub(crate) mod service_store;
+pub(crate) mod tokens;
 
 use std::sync::Arc;
 
@@ -42,6 +45,8 @@ pub(crate) struct Parts {
     pub(crate) membership: Arc<Membership>,
     pub(crate) gossip: Gossip,
     pub(crate) router: Arc<Router>,
+    pub(crate) access: access::Access,
+    pub(crate) denied_lookup: acl_warnings::DeniedLookup,
     pub(crate) raft: Option<Raft>,
     pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) bootstrap: Option<Arc<BootstrapDriver>>,

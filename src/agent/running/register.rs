@@ -18,6 +18,7 @@ use tokio::time::sleep;
 use super::Parts;
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::route::Router;
+use crate::api::Caller;
 use crate::config::{AgentConfig, Config};
 use crate::gossip::Gossip;
 use crate::http::{Consistency, Found, NodeError, Read};
@@ -36,14 +37,15 @@ const BLOCKING_WAIT: Duration = Duration::from_mins(5);
 const SYNC_JITTER: Duration = Duration::from_secs(3);
 
 /// Reads and writes the service catalogue by sending requests to the servers.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct AgentCatalogue {
+    caller: Caller,
     router: Arc<Router>,
     gossip: Gossip,
     settings: watch::Receiver<Arc<AgentConfig>>,
     raft_view: watch::Receiver<RaftView>,
     /// Whether the leader refused to write services because an older server could not read them.
-    was_refused: AtomicBool,
+    was_refused: Arc<AtomicBool>,
 }
 
 impl AgentCatalogue {
@@ -53,7 +55,15 @@ impl AgentCatalogue {
             gossip: parts.gossip.clone(),
             settings: parts.settings.watch(),
             raft_view: parts.raft_view.clone(),
-            was_refused: AtomicBool::new(false),
+            was_refused: Arc::default(),
+            caller: Caller::default(),
+        }
+    }
+
+    pub(crate) fn for_caller(&self, caller: Caller) -> Self {
+        Self {
+            caller,
+            ..self.clone()
         }
     }
 
@@ -76,11 +86,15 @@ impl AgentCatalogue {
             min_index: newer_than,
             wait: BLOCKING_WAIT,
         };
-        self.router.ask(call::read(read)).await
+        self.router
+            .ask_for(self.caller.clone(), call::read(read))
+            .await
     }
 
     async fn write(&self, command: Command) -> Result<Applied, NodeError> {
-        self.router.ask(call::write(command)).await
+        self.router
+            .ask_for(self.caller.clone(), call::write(command))
+            .await
     }
 
     /// Registers this agent's node without its services and checks, in the format of version 0.1.
@@ -193,6 +207,7 @@ pub(crate) async fn sync_on_changes(
         tokio::select! {
             Ok(()) = settings.changed() => {
                 let now = Arc::clone(&settings.borrow_and_update());
+                parts.access.tokens.reload(&now.acl.tokens);
                 services.configure(super::service_store::rules(&now), now.tls_of_checks());
                 let definitions = &now.definitions;
                 services.take_files(&definitions.services, &definitions.checks).await;

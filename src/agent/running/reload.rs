@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{error, info, warn};
 
 use crate::agent::membership::gossip_keys;
-use crate::config::{AgentConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
+use crate::config::{AclConfig, AgentConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
 use crate::gossip::{Gossip, Keys};
 use crate::tls::Tls;
 
@@ -151,7 +151,12 @@ impl Settings {
         let AgentConfig {
             base: next,
             dns_cache,
+            acl,
         } = next;
+        let acl = AclConfig {
+            tokens: acl.tokens,
+            ..before.acl.clone()
+        };
         let mut base = Config {
             log_level: next.log_level,
             node_meta: next.node_meta,
@@ -176,8 +181,11 @@ impl Settings {
         if has_new_keys {
             (base.encrypt, base.encrypt_accept) = (next.encrypt, next.encrypt_accept);
         }
-        self.now
-            .send_replace(Arc::new(AgentConfig { base, dns_cache }));
+        self.now.send_replace(Arc::new(AgentConfig {
+            base,
+            dns_cache,
+            acl,
+        }));
         info!(target: "agent", settings = names(&applied), "settings reloaded");
         Ok(())
     }

@@ -48,7 +48,7 @@ fn one_key(args: &[String]) -> Result<&str, Failure> {
 
 /// Returns the bytes that a DATA argument stands for. `@FILE` reads a file and `-` reads standard
 /// input, each up to `limit` bytes. Any other argument is the data itself.
-fn read_data(data: &str, limit: u64, world: &mut World) -> Result<Vec<u8>, Failure> {
+pub(super) fn read_data(data: &str, limit: u64, world: &mut World) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     let mut read = |from: &mut dyn Read| from.take(limit).read_to_end(&mut bytes);
     if let Some(path) = data.strip_prefix('@') {

@@ -40,6 +40,7 @@ const TESTS: &[(&str, &[&str])] = &[
         "tests/formation/commands.rs",
         &["services", "lock", "maint", "debug"],
     ),
+    ("tests/formation/acl/commands.rs", &["acl"]),
     ("tests/formation/config_files.rs", &["agent"]),
     ("tests/formation/tls/files.rs", &["tls"]),
     ("tests/formation/snapshots.rs", &["snapshot"]),

@@ -37,7 +37,7 @@ async fn help_is_no_mistake_and_an_unknown_command_is() {
             &["exec", "uptime"],
             127,
             false,
-            "no command `exec`: without ACLs",
+            "no command `exec`: it would let",
         ),
         (
             &["config", "write", "a.hcl"],

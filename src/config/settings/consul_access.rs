@@ -1,11 +1,11 @@
 //! Consul settings for ACLs and for server-issued certificates.
 
-use super::setting::Kind::{Duration, Integer, List, Switch, Text};
+use super::setting::Kind::{Integer, List, Switch, Text};
 use super::setting::Verdict::{Idle, Missing, Refused};
 use super::setting::{Setting, any, row};
 
-const NO_ACLS: &str =
-    "there are no ACLs yet: every request has all permissions, and tokens are ignored";
+const ONE_DATACENTER: &str = "there is one datacenter, so no ACLs are replicated";
+const NO_MSP: &str = "there is no managed service";
 const STRONG_CIPHERS: &str = "all supported cipher suites are strong";
 const NO_CALLS: &str = "agents don't connect to each other over HTTPS";
 const NO_GRPC: &str = "there is no gRPC, so no Envoy proxy can be attached";
@@ -16,52 +16,18 @@ const NO_AUTO_ENCRYPT: &str = "servers issue no certificates: if they verify cli
 /// Consul's settings for ACLs and server-issued certificates. They are recognized in files and
 /// flags, but not stored in the configuration.
 pub(super) const ROWS: &[Setting] = &[
-    row("acl.enabled", Switch, Missing(NO_ACLS)).harmless(&["false"]),
-    row(
-        "acl.default_policy",
-        Text,
-        Refused(
-            "is not supported: there are no ACLs yet, so every client of the API would have all \
-             permissions; use \"allow\", and restrict access to the API by other means",
-        ),
-    )
-    .harmless(&["allow"])
-    .under("acl.enabled")
-    .was(&["acl_default_policy"]),
-    row("acl.down_policy", Text, Idle(NO_ACLS)).was(&["acl_down_policy"]),
-    row("acl.policy_ttl", Duration, Idle(NO_ACLS)),
-    row("acl.role_ttl", Duration, Idle(NO_ACLS)),
-    row("acl.token_ttl", Duration, Idle(NO_ACLS)).was(&["acl_ttl"]),
-    row("acl.enable_key_list_policy", Switch, Idle(NO_ACLS)).was(&["acl_enable_key_list_policy"]),
-    row("acl.enable_token_persistence", Switch, Idle(NO_ACLS)),
-    row("acl.enable_token_replication", Switch, Idle(NO_ACLS)).was(&["enable_acl_replication"]),
-    row("acl.msp_disable_bootstrap", Switch, Idle(NO_ACLS)),
-    row("acl.tokens.agent", Text, Idle(NO_ACLS))
-        .secret()
-        .was(&["acl_agent_token"]),
-    row("acl.tokens.agent_recovery", Text, Idle(NO_ACLS))
-        .secret()
-        .was(&["acl_agent_master_token"]),
-    row("acl.tokens.agent_master", Text, Idle(NO_ACLS)).secret(),
-    row(
-        "acl.tokens.config_file_service_registration",
-        Text,
-        Idle(NO_ACLS),
-    )
-    .secret(),
-    row("acl.tokens.default", Text, Idle(NO_ACLS))
-        .secret()
-        .was(&["acl_token"]),
-    row("acl.tokens.dns", Text, Idle(NO_ACLS)).secret(),
-    row("acl.tokens.initial_management", Text, Idle(NO_ACLS))
-        .secret()
-        .was(&["acl_master_token"]),
-    any("acl.tokens.managed_service_provider", Idle(NO_ACLS)).secret(),
-    row("acl.tokens.master", Text, Idle(NO_ACLS)).secret(),
-    row("acl.tokens.replication", Text, Idle(NO_ACLS))
+    row("acl.enable_token_replication", Switch, Idle(ONE_DATACENTER))
+        .was(&["enable_acl_replication"]),
+    row("acl.tokens.replication", Text, Idle(ONE_DATACENTER))
         .secret()
         .was(&["acl_replication_token"]),
-    row("acl_enforce_version_8", Switch, Idle(NO_ACLS)),
+    row("acl.msp_disable_bootstrap", Switch, Idle(NO_MSP)),
+    any("acl.tokens.managed_service_provider", Idle(NO_MSP)).secret(),
+    row(
+        "acl_enforce_version_8",
+        Switch,
+        Idle("Consul ignores it too"),
+    ),
     row("auto_encrypt.allow_tls", Switch, Missing(NO_AUTO_ENCRYPT)).harmless(&["false"]),
     row("auto_encrypt.tls", Switch, Missing(NO_AUTO_ENCRYPT)).harmless(&["false"]),
     row("auto_encrypt.dns_san", List, Idle(NO_AUTO_ENCRYPT)),

@@ -11,9 +11,10 @@ use serde_json::{Value, json};
 
 use super::Kind;
 use super::reader::{COUNT_MAX, Reader, duration};
+use crate::acl::{DefaultPolicy, Secret};
 use crate::config::{
-    ApiAddress, BootstrapSafety, GossipKey, LogLevel, Mode, RecursorStrategy, ScriptChecks, Texts,
-    mask,
+    ApiAddress, BootstrapSafety, DownPolicy, GossipKey, LogLevel, Mode, RecursorStrategy,
+    ScriptChecks, Texts, mask,
 };
 use crate::telemetry::Facility;
 use crate::tls::MinVersion;
@@ -52,7 +53,8 @@ fields! {
     String, PathBuf, IpAddr, SocketAddr, NodeName, Datacenter => Text, |it| it;
     NodeId, IpNet, ApiAddress => Text, |it| it.to_string();
     BootstrapSafety, LogLevel, RecursorStrategy, Facility, MinVersion => Text, |it| it.as_str();
-    GossipKey => Text, |_| mask::HIDDEN;
+    DefaultPolicy, DownPolicy => Text, |it| it.as_str();
+    GossipKey, Secret => Text, |_| mask::HIDDEN;
     Texts => List, |it| it.iter().map(mask::query).collect::<Vec<_>>();
     // A `Value` holds the definition of a service, check or watch. Show only its name, id or type,
     // because the other fields may contain tokens and passwords.
@@ -106,7 +108,7 @@ plain! {
     u16 => |it| it.number(0..=i64::from(Self::MAX));
     u32, u64, usize => |it| it.number(0..=COUNT_MAX);
     Duration => |it| it.parse_required(duration);
-    String, PathBuf => |it| it.text().map(Self::from);
+    String, PathBuf, Secret => |it| it.text().map(Self::from);
     Vec<String> => |it| it.list(|text| Ok(text.to_owned()));
-    Option<bool>, Option<String>, Option<PathBuf> => |it| Plain::read(it).map(Some);
+    Option<bool>, Option<String>, Option<PathBuf>, Option<Secret> => |it| Plain::read(it).map(Some);
 }

@@ -46,6 +46,7 @@ macro_rules! settings {
     };
 }
 
+mod acl;
 mod addresses;
 mod bootstrap;
 mod consensus;
@@ -86,6 +87,7 @@ const PARTS: &[Part] = &[
     (bootstrap::ROWS, Group::Founding, None),
     (joining::ROWS, Group::Joining, None),
     (tls::ROWS, Group::Trust, None),
+    (acl::ROWS, Group::Trust, Some("Access control")),
     (addresses::ROWS, Group::Addresses, None),
     (http::ROWS, Group::Addresses, Some("HTTP API and web page")),
     (dns::ROWS, Group::Addresses, Some("DNS")),
@@ -171,6 +173,7 @@ pub(super) fn read(
         (setting.store)(&mut reader);
     }
     tls::check(&mut reader);
+    acl::check(&mut reader);
     addresses::check(&mut reader);
     Some(reader.config)
 }

@@ -24,15 +24,22 @@ fn a_policy_that_denies_never_ends_in_an_open_api() {
         ("acl { enabled = true default_policy = \"allow\" }", false),
         ("acl { enabled = true }", false),
     ];
-    for (text, is_refused) in rows {
-        let loaded = load(&[DATA, &format!("--hcl={text}")]);
-        assert_eq!(loaded.is_err(), is_refused, "{text}");
-        if let Err(errors) = loaded {
-            assert!(
-                errors.to_string().contains("there are no ACLs yet"),
-                "{errors}"
-            );
-        }
+    for (text, denies) in rows {
+        let flags = [DATA, &format!("--hcl={text}")];
+        let policy = config(&flags).acl.default_policy();
+        assert_eq!(
+            policy == Some(crate::acl::DefaultPolicy::Deny),
+            denies,
+            "{text}"
+        );
+        // The public `Config` has no room for ACLs.
+        let matches =
+            command().get_matches_from([&["agent", "--bind=127.0.0.1"], &flags[..]].concat());
+        assert_eq!(
+            crate::config::load(&matches, |_| Ok(())).is_err(),
+            denies,
+            "{text}"
+        );
     }
 }
 

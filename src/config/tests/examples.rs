@@ -147,13 +147,12 @@ fn files_that_people_have_for_consul_mean_the_same_here() {
 }
 
 #[test]
-fn a_file_that_denies_by_default_is_refused_with_the_reason() {
-    let why = example("policies.hcl").unwrap_err();
+fn server_with_acls_but_without_mutual_tls_gets_a_warning() {
+    let warnings = example("policies.hcl").unwrap().warnings;
     assert!(
-        why.contains("acl.default_policy = \"deny\" is not supported"),
-        "{why}"
+        warnings.iter().any(|it| it.contains("bypass ACLs")),
+        "{warnings:?}"
     );
-    assert!(why.contains("there are no ACLs yet"), "{why}");
 }
 
 #[test]

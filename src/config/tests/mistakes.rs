@@ -123,6 +123,7 @@ fn a_value_that_means_nothing_is_refused_by_every_setting_that_means_something()
                 | "telemetry.prefix_filter"
                 | "telemetry.dogstatsd_tags"
         ) || matches!(key, "unix_sockets.user" | "unix_sockets.group")
+            || key.starts_with("acl.tokens.")
             || (key.starts_with("tls.") && key.ends_with("_file"))
             || (key.starts_with("tls.") && key.ends_with("_path"))
     };

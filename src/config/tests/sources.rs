@@ -33,6 +33,15 @@ fn without_a_word_the_defaults_hold() {
                 "tls_min_version": null, "verify_incoming": null
             }
         },
+        "acl": {
+            "enabled": false, "default_policy": "allow", "down_policy": "extend-cache",
+            "token_ttl": "30s", "policy_ttl": "30s", "role_ttl": "0s",
+            "enable_key_list_policy": false, "enable_token_persistence": false,
+            "tokens": {
+                "master": null, "initial_management": null, "default": null, "agent": null, "dns": null,
+                "agent_master": null, "agent_recovery": null, "config_file_service_registration": null
+            }
+        },
         "bind_addr": "0.0.0.0", "advertise_addr": "10.0.0.7",
         "advertise_addr_ipv4": null, "advertise_addr_ipv6": null, "advertise_addr_wan": null,
         "advertise_addr_wan_ipv4": null, "advertise_addr_wan_ipv6": null, "tagged_addresses": {},

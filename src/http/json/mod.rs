@@ -1,5 +1,6 @@
 //! The JSON of request and response bodies, by subject.
 
+pub(super) mod acl;
 pub(super) mod agent;
 pub(super) mod autopilot;
 pub(super) mod catalog;

@@ -233,6 +233,19 @@ impl DetailedWhyJson {
         }
     }
 
+    /// Removes whatever names a machine, for a caller that may not read this agent.
+    pub(in crate::http) fn redact(&mut self) {
+        self.line.clear();
+        self.missing.clear();
+        self.sources.clear();
+        self.founding = None;
+        for warning in &mut self.warnings {
+            warning.line = "details need a token with agent:read".to_owned();
+            warning.advice =
+                "Use -token-file with agent-recovery-token of the data directory.".to_owned();
+        }
+    }
+
     /// Hashes this readiness report. A client passes the hash back as `?hash` to wait for the
     /// report to change. Elapsed times and countdowns are not hashed, because they change
     /// constantly.

@@ -18,8 +18,9 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
+use crate::acl::DefaultPolicy;
 use crate::api::node::Node;
-use crate::api::{Caller, Reader};
+use crate::api::{AccessControl, Caller, Reader};
 use crate::http::server::compression;
 use crate::http::server::csrf::reject_cross_origin;
 use crate::http::server::endpoints::Endpoint;
@@ -141,7 +142,8 @@ impl Context {
         async move {
             let mut answer = answering.await;
             self.rules.add_headers(&mut answer);
-            let answer = with_common_headers(answer);
+            let policy = self.reader.access().and_then(AccessControl::default_policy);
+            let answer = with_common_headers(answer, policy.unwrap_or_default());
             if accepts_gzip {
                 Box::pin(compression::compress(answer)).await
             } else {
@@ -159,10 +161,12 @@ impl Context {
         ended.ok_or_else(Refusal::stopping)
     }
 
-    /// The services and checks of the agent.
-    pub(in crate::http) fn services(&self) -> Result<&Services, Refusal> {
+    /// The services and checks of the agent. What the caller registers keeps its own token, but not
+    /// the agent's default token, which may change.
+    pub(in crate::http) fn services(&self) -> Result<Services, Refusal> {
         let missing = || Refusal::failed("this agent does not support services");
-        self.node.services().ok_or_else(missing)
+        let services = self.node.services().ok_or_else(missing)?;
+        Ok(services.for_caller(self.reader.sender().clone()))
     }
 }
 
@@ -180,7 +184,7 @@ fn unknown(path: &str) -> Response<Body> {
 
 /// Serves a request. `rest` is the undecoded path after that of the endpoint.
 fn serve(
-    endpoint: &Endpoint,
+    endpoint: &'static Endpoint,
     rest: &str,
     context: &Context,
     request: Request,
@@ -210,7 +214,7 @@ fn serve(
             let mut request = ApiRequest::new(request, rest.to_owned(), params, rand::random());
             let is_allowed = |rest: &String| context.rules.check_path(&whole(rest)).is_ok();
             request.cleaned_rest = cleaned.filter(is_allowed).map(Box::from);
-            endpoint.handler.call(context, request)
+            endpoint.call(context, request)
         }
         Err(refusal) => ready(Err(refusal)).boxed(),
     };
@@ -300,12 +304,11 @@ fn with_allow(endpoint: &Endpoint, mut response: Response<Body>) -> Response<Bod
     response
 }
 
-/// Adds the headers that every response carries. The ACL policy is always `allow`, because ACLs are
-/// not supported.
-fn with_common_headers(mut response: Response<Body>) -> Response<Body> {
+/// Adds the headers that every response carries.
+fn with_common_headers(mut response: Response<Body>, policy: DefaultPolicy) -> Response<Body> {
     const POLICY: HeaderName = HeaderName::from_static("x-consul-default-acl-policy");
     let headers = response.headers_mut();
-    headers.insert(POLICY, HeaderValue::from_static("allow"));
+    headers.insert(POLICY, HeaderValue::from_static(policy.as_str()));
     // The configured `response_headers` may already include `Vary: Origin`, so append to that
     // header instead of replacing it.
     headers.append(VARY, HeaderValue::from_static("Accept-Encoding"));

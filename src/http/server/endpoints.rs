@@ -1,26 +1,31 @@
-//! The table of endpoints: path, methods, unsupported parameters, and handler.
+//! The table of endpoints: path, methods, permission, unsupported parameters, and handler.
 
 use axum::http::Method;
 use futures_util::future::BoxFuture;
 
+use crate::acl::Kind::{AuthMethod, BindingRule, Policy, Role, Token};
+use crate::acl::Level::{Read, Write};
+use crate::acl::Resource;
 use crate::http::server::endpoint::Context;
+use crate::http::server::permission::Permission;
+use crate::http::server::permission::Permission::{Acls, Local, Open, Servers};
 use crate::http::server::reply::HandlerResult;
 use crate::http::server::request::ApiRequest;
 use crate::http::v1::{
-    agent, autopilot, catalog, coordinate, event, health, host, internal, keyring, kv, mesh,
+    acl, agent, autopilot, catalog, coordinate, event, health, host, internal, keyring, kv, mesh,
     operator, profile, session, snapshot, status, telemetry, txn, usage, why,
 };
 use crate::http::v1::{agent_checks, agent_services};
 
 /// An endpoint's handler. Before it runs, the HTTP method, access rules and parameters are
 /// checked.
-pub(in crate::http) trait Handler {
+pub(in crate::http) trait Handler: Sync {
     fn call(&self, context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult>;
 }
 
 impl<F, Fut> Handler for F
 where
-    F: Fn(Context, ApiRequest) -> Fut,
+    F: Fn(Context, ApiRequest) -> Fut + Sync,
     Fut: Future<Output = HandlerResult> + Send + 'static,
 {
     fn call(&self, context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult> {
@@ -36,6 +41,7 @@ pub(in crate::http) struct Endpoint {
     pub(in crate::http) methods: &'static [Method],
     /// Whether `?dc` is checked against this agent's datacenter. Agent-local endpoints ignore it.
     pub(in crate::http) checks_datacenter: bool,
+    pub(in crate::http) permission: Permission,
     /// The parameters that are refused.
     pub(in crate::http) refuses: &'static [Unsupported],
     pub(in crate::http) handler: &'static dyn Handler,
@@ -53,6 +59,13 @@ pub(in crate::http) struct Unsupported {
 
 const GET: &[Method] = &[Method::GET];
 const PUT: &[Method] = &[Method::PUT];
+const POST: &[Method] = &[Method::POST];
+const OBJECT: &[Method] = &[Method::GET, Method::PUT, Method::DELETE];
+
+const HANDLER: Permission = Permission::Handler;
+const AGENT_READ: Permission = Local(Resource::Agent, Read);
+const AGENT_WRITE: Permission = Local(Resource::Agent, Write);
+const OPERATOR_READ: Permission = Local(Resource::Operator, Read);
 
 const NO_WAN: &str = "there is no WAN pool";
 
@@ -72,149 +85,268 @@ const WAN: Unsupported = unsupported("wan", &[""], NO_WAN);
 
 /// Every endpoint.
 pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
-    cluster("/v1/status/leader", GET, &status::leader),
-    cluster("/v1/status/peers", GET, &status::peers),
-    local("/v1/status/live", GET, &status::live),
-    local("/v1/status/ready", GET, &status::ready),
-    local("/v1/status/formed", GET, &status::formed),
-    local("/v1/agent/self", GET, &agent::own),
-    local("/v1/agent/host", GET, &host::host),
-    local("/v1/agent/version", GET, &agent::version),
-    local("/v1/agent/why", GET, &why::own),
-    local("/v1/agent/reload", PUT, &agent::reload),
-    local("/v1/agent/metrics", GET, &telemetry::metrics),
-    local("/v1/agent/metrics/stream", GET, &telemetry::metrics_stream),
-    local("/v1/agent/monitor", GET, &telemetry::monitor),
-    local("/debug/pprof/", GET, &profile::serve),
+    cluster("/v1/status/leader", GET, Open, &status::leader),
+    cluster("/v1/status/peers", GET, Open, &status::peers),
+    local("/v1/status/live", GET, HANDLER, &status::live),
+    local("/v1/status/ready", GET, HANDLER, &status::ready),
+    local("/v1/status/formed", GET, HANDLER, &status::formed),
+    local("/v1/agent/self", GET, AGENT_READ, &agent::own),
+    local("/v1/agent/host", GET, OPERATOR_READ, &host::host),
+    local("/v1/agent/version", GET, Open, &agent::version),
+    local("/v1/agent/why", GET, HANDLER, &why::own),
+    local("/v1/agent/reload", PUT, AGENT_WRITE, &agent::reload),
+    local("/v1/agent/metrics", GET, AGENT_READ, &telemetry::metrics),
+    local(
+        "/v1/agent/metrics/stream",
+        GET,
+        AGENT_READ,
+        &telemetry::metrics_stream,
+    ),
+    local("/v1/agent/monitor", GET, AGENT_READ, &telemetry::monitor),
+    local("/debug/pprof/", GET, OPERATOR_READ, &profile::serve),
     cluster(
         "/v1/snapshot",
         &[Method::GET, Method::PUT],
+        Servers,
         &snapshot::serve,
     ),
-    local("/v1/agent/members", GET, &agent::members).refusing(&[
+    local("/v1/agent/members", GET, HANDLER, &agent::members).refusing(&[
         // Consul's command `members` sends `_all`.
         unsupported("segment", &["", "_all"], "there are no network segments"),
     ]),
-    local("/v1/agent/join/", PUT, &agent::join).refusing(&[WAN]),
-    local("/v1/agent/leave", PUT, &agent::leave),
-    local("/v1/agent/force-leave/", PUT, &agent::force_leave).refusing(&[unsupported(
-        "wan",
-        &[],
-        NO_WAN,
-    )]),
-    cluster("/v1/catalog/datacenters", GET, &catalog::datacenters),
-    cluster("/v1/catalog/register", PUT, &catalog::register),
-    cluster("/v1/catalog/deregister", PUT, &catalog::deregister),
-    cluster("/v1/catalog/nodes", GET, &catalog::nodes),
-    cluster("/v1/catalog/services", GET, &catalog::services),
-    cluster("/v1/catalog/service/", GET, &catalog::service),
-    cluster("/v1/catalog/node/", GET, &catalog::node),
-    cluster("/v1/catalog/node-services/", GET, &catalog::node_services),
-    cluster("/v1/health/node/", GET, &health::node),
-    cluster("/v1/health/checks/", GET, &health::service_checks),
-    cluster("/v1/health/service/", GET, &health::service),
-    cluster("/v1/health/state/", GET, &health::state),
-    cluster("/v1/internal/ui/services", GET, &internal::services),
-    cluster("/v1/internal/ui/node/", GET, &internal::node),
-    cluster("/v1/session/create", PUT, &session::create),
-    cluster("/v1/session/destroy/", PUT, &session::destroy),
-    cluster("/v1/session/renew/", PUT, &session::renew),
-    cluster("/v1/session/info/", GET, &session::info),
-    cluster("/v1/session/node/", GET, &session::of_node),
-    cluster("/v1/session/list", GET, &session::list),
-    cluster("/v1/txn", PUT, &txn::serve),
-    cluster("/v1/event/fire/", PUT, &event::fire),
-    cluster("/v1/event/list", GET, &event::list),
-    cluster("/v1/coordinate/datacenters", GET, &coordinate::datacenters),
-    cluster("/v1/coordinate/nodes", GET, &coordinate::nodes),
-    cluster("/v1/coordinate/node/", GET, &coordinate::node),
-    cluster("/v1/coordinate/update", PUT, &coordinate::update),
-    cluster("/v1/operator/usage", GET, &usage::usage),
-    local("/v1/agent/connect/ca/roots", GET, &mesh::roots),
-    cluster("/v1/connect/ca/roots", GET, &mesh::roots),
-    cluster("/v1/config/", GET, &mesh::empty_list),
-    cluster("/v1/peerings", GET, &mesh::empty_list),
-    cluster("/v1/query", GET, &mesh::empty_list),
+    local("/v1/agent/join/", PUT, AGENT_WRITE, &agent::join).refusing(&[WAN]),
+    local("/v1/agent/leave", PUT, AGENT_WRITE, &agent::leave),
+    local(
+        "/v1/agent/force-leave/",
+        PUT,
+        Local(Resource::Operator, Write),
+        &agent::force_leave,
+    )
+    .refusing(&[unsupported("wan", &[], NO_WAN)]),
+    cluster("/v1/catalog/datacenters", GET, Open, &catalog::datacenters),
+    cluster("/v1/catalog/register", PUT, Servers, &catalog::register),
+    cluster("/v1/catalog/deregister", PUT, Servers, &catalog::deregister),
+    cluster("/v1/catalog/nodes", GET, Servers, &catalog::nodes),
+    cluster("/v1/catalog/services", GET, Servers, &catalog::services),
+    cluster("/v1/catalog/service/", GET, Servers, &catalog::service),
+    cluster("/v1/catalog/node/", GET, Servers, &catalog::node),
+    cluster(
+        "/v1/catalog/node-services/",
+        GET,
+        Servers,
+        &catalog::node_services,
+    ),
+    cluster("/v1/health/node/", GET, Servers, &health::node),
+    cluster("/v1/health/checks/", GET, Servers, &health::service_checks),
+    cluster("/v1/health/service/", GET, Servers, &health::service),
+    cluster("/v1/health/state/", GET, Servers, &health::state),
+    cluster(
+        "/v1/internal/ui/services",
+        GET,
+        Servers,
+        &internal::services,
+    ),
+    cluster("/v1/internal/ui/node/", GET, Servers, &internal::node),
+    cluster("/v1/session/create", PUT, Servers, &session::create),
+    cluster("/v1/session/destroy/", PUT, Servers, &session::destroy),
+    cluster("/v1/session/renew/", PUT, Servers, &session::renew),
+    cluster("/v1/session/info/", GET, Servers, &session::info),
+    cluster("/v1/session/node/", GET, Servers, &session::of_node),
+    cluster("/v1/session/list", GET, Servers, &session::list),
+    cluster("/v1/txn", PUT, Servers, &txn::serve),
+    cluster("/v1/event/fire/", PUT, Servers, &event::fire),
+    cluster("/v1/event/list", GET, Servers, &event::list),
+    cluster(
+        "/v1/coordinate/datacenters",
+        GET,
+        Servers,
+        &coordinate::datacenters,
+    ),
+    cluster("/v1/coordinate/nodes", GET, Servers, &coordinate::nodes),
+    cluster("/v1/coordinate/node/", GET, Servers, &coordinate::node),
+    cluster("/v1/coordinate/update", PUT, Servers, &coordinate::update),
+    cluster("/v1/operator/usage", GET, Servers, &usage::usage),
+    local("/v1/agent/connect/ca/roots", GET, Open, &mesh::roots),
+    cluster("/v1/connect/ca/roots", GET, Open, &mesh::roots),
+    cluster("/v1/config/", GET, Open, &mesh::empty_list),
+    cluster(
+        "/v1/peerings",
+        GET,
+        Local(Resource::Peering, Read),
+        &mesh::empty_list,
+    ),
+    cluster("/v1/query", GET, Open, &mesh::empty_list),
     cluster(
         "/v1/acl/",
         &[Method::GET, Method::PUT, Method::POST, Method::DELETE],
-        &mesh::no_acls,
+        Acls,
+        &acl::unknown,
     ),
+    cluster("/v1/acl/bootstrap", PUT, Acls, &acl::bootstrap),
+    cluster("/v1/acl/login", POST, Acls, &acl::login),
+    cluster("/v1/acl/logout", POST, Acls, &acl::logout),
+    cluster("/v1/acl/replication", GET, Acls, &acl::replication),
+    cluster("/v1/acl/explain", GET, Acls, &acl::explain::explain),
+    cluster("/v1/acl/tokens", GET, Acls, &acl::List(Token)),
+    cluster("/v1/acl/token", PUT, Acls, &acl::One(Token)),
+    cluster("/v1/acl/token/", OBJECT, Acls, &acl::One(Token)),
+    cluster("/v1/acl/token/self", GET, Acls, &acl::own_token),
+    cluster("/v1/acl/policies", GET, Acls, &acl::List(Policy)),
+    cluster("/v1/acl/policy", PUT, Acls, &acl::One(Policy)),
+    cluster("/v1/acl/policy/", OBJECT, Acls, &acl::One(Policy)),
+    cluster("/v1/acl/policy/name/", GET, Acls, &acl::Named(Policy)),
+    cluster("/v1/acl/roles", GET, Acls, &acl::List(Role)),
+    cluster("/v1/acl/role", PUT, Acls, &acl::One(Role)),
+    cluster("/v1/acl/role/", OBJECT, Acls, &acl::One(Role)),
+    cluster("/v1/acl/role/name/", GET, Acls, &acl::Named(Role)),
+    cluster("/v1/acl/auth-methods", GET, Acls, &acl::List(AuthMethod)),
+    cluster("/v1/acl/auth-method", PUT, Acls, &acl::One(AuthMethod)),
+    cluster("/v1/acl/auth-method/", OBJECT, Acls, &acl::One(AuthMethod)),
+    cluster("/v1/acl/binding-rules", GET, Acls, &acl::List(BindingRule)),
+    cluster("/v1/acl/binding-rule", PUT, Acls, &acl::One(BindingRule)),
+    cluster(
+        "/v1/acl/binding-rule/",
+        OBJECT,
+        Acls,
+        &acl::One(BindingRule),
+    ),
+    cluster(
+        "/v1/acl/templated-policies",
+        GET,
+        HANDLER,
+        &acl::templates::list,
+    ),
+    cluster(
+        "/v1/acl/templated-policy/name/",
+        GET,
+        HANDLER,
+        &acl::templates::read,
+    ),
+    cluster(
+        "/v1/acl/templated-policy/preview/",
+        POST,
+        HANDLER,
+        &acl::templates::preview,
+    ),
+    local("/v1/agent/token/", PUT, AGENT_WRITE, &acl::set_agent_token),
     cluster(
         "/v1/kv/",
         &[Method::GET, Method::PUT, Method::DELETE],
+        Servers,
         &kv::serve,
     ),
     local(
         "/v1/operator/keyring",
         &[Method::GET, Method::POST, Method::PUT, Method::DELETE],
+        HANDLER,
         &keyring::serve,
     ),
     cluster(
         "/v1/operator/raft/configuration",
         GET,
+        Servers,
         &operator::raft_configuration,
     ),
     cluster(
         "/v1/operator/raft/peer",
         &[Method::DELETE],
+        Servers,
         &operator::remove_peer,
     ),
     cluster(
         "/v1/operator/raft/transfer-leader",
         &[Method::POST],
+        Servers,
         &operator::transfer_leader,
     ),
     cluster(
         "/v1/operator/autopilot/configuration",
         &[Method::GET, Method::PUT],
+        Servers,
         &autopilot::configuration,
     ),
-    cluster("/v1/operator/autopilot/health", GET, &autopilot::health),
-    cluster("/v1/operator/autopilot/state", GET, &autopilot::state),
-    local("/v1/operator/why", GET, &why::servers),
+    cluster(
+        "/v1/operator/autopilot/health",
+        GET,
+        Servers,
+        &autopilot::health,
+    ),
+    cluster(
+        "/v1/operator/autopilot/state",
+        GET,
+        Servers,
+        &autopilot::state,
+    ),
+    local("/v1/operator/why", GET, HANDLER, &why::servers),
     local(
         "/v1/operator/bootstrap/abandon",
         PUT,
+        AGENT_WRITE,
         &operator::abandon_founding,
     ),
-    local("/v1/agent/services", GET, &agent_services::services),
-    local("/v1/agent/service/", GET, &agent_services::service),
-    local("/v1/agent/service/register", PUT, &agent_services::register),
+    local(
+        "/v1/agent/services",
+        GET,
+        HANDLER,
+        &agent_services::services,
+    ),
+    local("/v1/agent/service/", GET, HANDLER, &agent_services::service),
+    local(
+        "/v1/agent/service/register",
+        PUT,
+        HANDLER,
+        &agent_services::register,
+    ),
     local(
         "/v1/agent/service/deregister/",
         PUT,
+        HANDLER,
         &agent_services::deregister,
     ),
     local(
         "/v1/agent/service/maintenance/",
         PUT,
+        HANDLER,
         &agent_services::maintenance,
     ),
     local(
         "/v1/agent/maintenance",
         PUT,
+        Local(Resource::Node, Write),
         &agent_services::node_maintenance,
     ),
-    local("/v1/agent/checks", GET, &agent_checks::checks),
-    local("/v1/agent/check/register", PUT, &agent_checks::register),
+    local("/v1/agent/checks", GET, HANDLER, &agent_checks::checks),
+    local(
+        "/v1/agent/check/register",
+        PUT,
+        HANDLER,
+        &agent_checks::register,
+    ),
     local(
         "/v1/agent/check/deregister/",
         PUT,
+        HANDLER,
         &agent_checks::deregister,
     ),
-    local("/v1/agent/check/pass/", PUT, &agent_checks::pass),
-    local("/v1/agent/check/warn/", PUT, &agent_checks::warn),
-    local("/v1/agent/check/fail/", PUT, &agent_checks::fail),
-    local("/v1/agent/check/update/", PUT, &agent_checks::update),
+    local("/v1/agent/check/pass/", PUT, HANDLER, &agent_checks::pass),
+    local("/v1/agent/check/warn/", PUT, HANDLER, &agent_checks::warn),
+    local("/v1/agent/check/fail/", PUT, HANDLER, &agent_checks::fail),
+    local(
+        "/v1/agent/check/update/",
+        PUT,
+        HANDLER,
+        &agent_checks::update,
+    ),
     local(
         "/v1/agent/health/service/id/",
         GET,
+        HANDLER,
         &agent_checks::health_by_id,
     ),
     local(
         "/v1/agent/health/service/name/",
         GET,
+        HANDLER,
         &agent_checks::health_by_name,
     ),
 ];
@@ -224,12 +356,14 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
 const fn cluster(
     path: &'static str,
     methods: &'static [Method],
+    permission: Permission,
     handler: &'static dyn Handler,
 ) -> Endpoint {
     Endpoint {
         path,
         methods,
         checks_datacenter: true,
+        permission,
         refuses: &[],
         handler,
     }
@@ -239,11 +373,12 @@ const fn cluster(
 const fn local(
     path: &'static str,
     methods: &'static [Method],
+    permission: Permission,
     handler: &'static dyn Handler,
 ) -> Endpoint {
     Endpoint {
         checks_datacenter: false,
-        ..cluster(path, methods, handler)
+        ..cluster(path, methods, permission, handler)
     }
 }
 

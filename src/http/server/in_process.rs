@@ -15,6 +15,16 @@ impl Api {
     /// # Errors
     /// Returns the body of the error response.
     pub async fn ask(&self, question: &Question, index: u64) -> Result<(u64, Value), String> {
+        self.ask_for("", question, index).await
+    }
+
+    /// Like [`Self::ask`], with a token unless it is empty.
+    pub(crate) async fn ask_for(
+        &self,
+        token: &str,
+        question: &Question,
+        index: u64,
+    ) -> Result<(u64, Value), String> {
         let params = question.params.iter();
         let mut params: Vec<String> = params
             .map(|(name, value)| format!("{name}={}", encode_path(value)))
@@ -22,7 +32,9 @@ impl Api {
         params.extend((index > 0).then(|| format!("index={index}")));
         let (path, rest) = (question.path, encode_path(&question.rest));
         let uri = format!("{path}{rest}?{}", params.join("&"));
-        let request = Request::get(uri).body(Body::empty());
+        let request = Request::get(uri)
+            .header("x-consul-token", token)
+            .body(Body::empty());
         let request = request.map_err(|error| error.to_string())?;
         let (parts, body) = self.answer(request).await.into_parts();
         let body = to_bytes(body, usize::MAX).await;

@@ -22,6 +22,22 @@ pub(super) fn route<'a>(method: &Method, path: &'a str) -> Option<(&'static Endp
     Some((endpoint, rest))
 }
 
+/// Every method and path of the API.
+#[cfg(test)]
+pub(crate) fn routes() -> impl Iterator<Item = (String, &'static str)> {
+    ENDPOINTS.iter().flat_map(|it| {
+        it.methods
+            .iter()
+            .map(|method| (method.to_string(), it.path))
+    })
+}
+
+/// The path of the endpoint that serves a request.
+#[cfg(test)]
+pub(crate) fn route_of(path: &str) -> &'static str {
+    route(&Method::GET, path).map_or("", |(endpoint, _)| endpoint.path)
+}
+
 /// Finds the longest endpoint for whose path `rest_of` returns a fitting rest.
 fn longest<'a>(rest_of: impl Fn(&str) -> Option<&'a str>) -> Option<(&'static Endpoint, &'a str)> {
     let matching = ENDPOINTS.iter().filter_map(|endpoint| {

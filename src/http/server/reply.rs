@@ -10,8 +10,10 @@ use axum::http::header::{AGE, CONTENT_ENCODING, CONTENT_TYPE, HeaderName};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
+use futures_util::StreamExt as _;
 use serde::Serialize;
 
+use crate::acl::DISABLED;
 use crate::api::node::{Consistency, NodeError};
 use crate::api::{OVERLOADED, Reading};
 use crate::definition::DefinitionError;
@@ -65,9 +67,14 @@ impl Refusal {
         }
     }
 
-    /// 401: ACLs are not supported.
+    /// 401: ACLs are switched off.
     pub(in crate::http) fn no_acls() -> Self {
-        Self::new(StatusCode::UNAUTHORIZED, "ACL support disabled")
+        Self::unauthorized(DISABLED)
+    }
+
+    /// 401 with a message.
+    pub(in crate::http) fn unauthorized(text: impl Into<String>) -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, text)
     }
 
     /// 401: `disable_coordinates` is set.
@@ -176,6 +183,10 @@ impl From<NodeError> for Refusal {
                     ..Self::new(StatusCode::TOO_MANY_REQUESTS, text)
                 };
             }
+            NodeError::Failed(text) if error.is_refusal() => return Self::forbidden(text),
+            NodeError::Failed(text) if text.starts_with(DISABLED) => {
+                return Self::unauthorized(text);
+            }
             NodeError::NotFound(_) | NodeError::Failed(_) => None,
         };
         Self {
@@ -267,6 +278,24 @@ impl Reply {
             headers: vec![(CONTENT_TYPE, HeaderValue::from_static(content_type))],
             ..Self::empty()
         }
+    }
+
+    /// Ends a streamed body before the first chunk at which `may_go_on` is false.
+    pub(in crate::http) fn stream_while<F: Future<Output = bool> + Send + 'static>(
+        mut self,
+        may_go_on: impl Fn() -> F + Send + 'static,
+    ) -> Self {
+        let chunks = self.stream.map(Body::into_data_stream);
+        self.stream = chunks.map(|it| Body::from_stream(it.take_while(move |_| may_go_on())));
+        self
+    }
+
+    /// Tells the client that ACLs hid something, if they did.
+    pub(in crate::http) fn with_filtered(mut self, is_filtered: bool) -> Self {
+        let name = HeaderName::from_static("x-consul-results-filtered-by-acls");
+        self.headers
+            .extend(is_filtered.then(|| (name, HeaderValue::from_static("true"))));
+        self
     }
 
     /// Adds the `X-Consul-Reason` header, which explains the status.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::acl::Resource;
 use crate::api::filter::fields::fields;
 use crate::api::filter::matching::{number, text, text_map};
 use crate::api::node::{NodeError, OWN_ADDRESS};
@@ -42,7 +43,11 @@ pub(in crate::http) async fn version(context: Context, request: ApiRequest) -> H
 /// All members that gossip knows. With `?wan`, the servers, named as in a WAN pool of one
 /// datacenter.
 pub(in crate::http) async fn members(context: Context, request: ApiRequest) -> HandlerResult {
-    let members = context.node.members();
+    let mut members = context.node.members();
+    let is_filtered = listing::hide(&context, &mut members, |it| {
+        (Resource::Node, it.says.name.as_str())
+    })
+    .await?;
     let is_wan = request.params.non_empty("wan").is_some();
     let members = members
         .iter()
@@ -52,7 +57,7 @@ pub(in crate::http) async fn members(context: Context, request: ApiRequest) -> H
         member.name = format!("{}.{}", member.name, context.own.datacenter);
     }
     let members = listing::apply_filter(&context, &request, members, member_fields).await?;
-    Reply::json(&request.params, &members)
+    Ok(Reply::json(&request.params, &members)?.with_filtered(is_filtered))
 }
 
 fields! {

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 
-use super::agent_services::reply_after_sync;
+use super::agent_services::{reply_after_sync, require};
+use crate::acl::{Authorizer, Level, Resource};
 use crate::api::filter::fields;
 use crate::definition::CheckDefinition;
 use crate::http::json::catalog::CheckJson;
@@ -19,25 +20,53 @@ use crate::types::{Health, Service};
 
 /// Lists this agent's checks, keyed by id.
 pub(in crate::http) async fn checks(context: Context, request: ApiRequest) -> HandlerResult {
-    let checks = context.services()?.checks();
+    let mut checks = context.services()?.checks();
+    let is_filtered = listing::hide(&context, &mut checks, |it| match &it.service {
+        Some(service) => (Resource::Service, &service.name),
+        None => (Resource::Node, &it.node),
+    });
+    let is_filtered = is_filtered.await?;
     let kept = listing::apply_filter(&context, &request, checks, fields::check).await?;
     let by_id = kept.iter().map(|it| (&it.check.id, CheckJson::from(it)));
-    Reply::json(&request.params, &by_id.collect::<BTreeMap<_, _>>())
+    Ok(
+        Reply::json(&request.params, &by_id.collect::<BTreeMap<_, _>>())?
+            .with_filtered(is_filtered),
+    )
 }
 
 /// Registers the check in the body.
 pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
     let check = CheckDefinition::read(request.into_object().await?)?;
     let services = context.services()?;
+    let service = services.service(&check.service_id);
+    if service.is_some() || check.service_id.is_empty() {
+        let node = context.own.name.as_str();
+        context
+            .enforce(|it| it.require_check(node, service.as_deref()))
+            .await?;
+    }
+    require_write(&context, &check.id).await?;
     services.register_check(check).await?;
-    Ok(reply_after_sync(services).await)
+    Ok(reply_after_sync(&services).await)
 }
 
 /// Removes the check in the path.
 pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
     let services = context.services()?;
+    require_write(&context, &request.rest).await?;
     services.deregister_check(&request.rest).await?;
-    Ok(reply_after_sync(services).await)
+    Ok(reply_after_sync(&services).await)
+}
+
+/// Requires write access to the check that has this id. An absent one needs only a valid token.
+async fn require_write(context: &Context, id: &str) -> Result<(), Refusal> {
+    let check = context.services()?.check(id);
+    let permit = |it: &Authorizer| {
+        check
+            .iter()
+            .try_for_each(|old| it.require_check(&old.node, old.service.as_deref()))
+    };
+    context.enforce(permit).await
 }
 
 /// Sets a check's status to `passing`. The URL path names the check.
@@ -76,8 +105,9 @@ pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> Ha
 /// cluster's catalogue immediately. For those, the reply waits for the catalogue write.
 async fn update_ttl(context: &Context, id: &str, status: Health, text: &str) -> HandlerResult {
     let services = context.services()?;
+    require_write(context, id).await?;
     if services.update_ttl(id, status, text).await? {
-        return Ok(reply_after_sync(services).await);
+        return Ok(reply_after_sync(&services).await);
     }
     Ok(Reply::empty())
 }
@@ -85,7 +115,9 @@ async fn update_ttl(context: &Context, id: &str, status: Health, text: &str) -> 
 /// Returns the health of the local service whose id is given in the URL path.
 pub(in crate::http) async fn health_by_id(context: Context, request: ApiRequest) -> HandlerResult {
     request.require_rest("serviceID")?;
-    let Some(service) = context.services()?.service(&request.rest) else {
+    let service = context.services()?.service(&request.rest);
+    require(&context, service.as_deref(), Level::Read).await?;
+    let Some(service) = service else {
         let text = format!("ServiceId {} not found", request.rest);
         let nothing = ServiceHealthJson::<CheckJson>::nothing();
         return answer(&request, &text, StatusCode::NOT_FOUND, &nothing);
@@ -101,7 +133,10 @@ pub(in crate::http) async fn health_by_name(
     context: Context,
     request: ApiRequest,
 ) -> HandlerResult {
-    request.require_rest("service Name")?;
+    let name = request.require_rest("service Name")?;
+    context
+        .enforce(|it| it.require(Resource::Service, Level::Read, name))
+        .await?;
     let services = context.services()?.services();
     let named = services.values().filter(|it| it.name == request.rest);
     let checks = context.services()?.checks();

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use tracing::error;
 
+use crate::acl::{Authorizer, Level, Resource};
 use crate::api::filter::fields::{fields, service as service_fields};
 use crate::api::filter::matching::text;
 use crate::config::parse_switch;
@@ -16,13 +17,15 @@ use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::{ApiRequest, Params};
 use crate::services::Services;
 use crate::state::ServiceEntry;
-use crate::types::Datacenter;
+use crate::types::{Datacenter, Service};
 
 /// All services by id.
 pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
     let datacenter = context.own.datacenter.clone();
-    let services = context.services()?.services();
-    let entries = services.into_values().map(|service| {
+    let mut services: Vec<_> = context.services()?.services().into_values().collect();
+    let is_filtered =
+        listing::hide(&context, &mut services, |it| (Resource::Service, &it.name)).await?;
+    let entries = services.into_iter().map(|service| {
         let entry = ServiceEntry {
             service,
             create_index: 0,
@@ -35,7 +38,10 @@ pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> 
         let shown = AgentServiceJson::new(&entry.service, datacenter.as_str());
         (&entry.service.id, shown)
     });
-    Reply::json(&request.params, &by_id.collect::<BTreeMap<_, _>>())
+    Ok(
+        Reply::json(&request.params, &by_id.collect::<BTreeMap<_, _>>())?
+            .with_filtered(is_filtered),
+    )
 }
 
 fields! {
@@ -56,6 +62,12 @@ pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> H
         Some(AgentServiceJson::new(&service, datacenter.as_str()).hashed(&service))
     };
     if let Some(known) = known {
+        require(
+            &context,
+            services.service(&request.rest).as_deref(),
+            Level::Read,
+        )
+        .await?;
         let wait = request.params.wait(request.random)?;
         let mut changes = services.changes();
         let other = async {
@@ -66,12 +78,15 @@ pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> H
         let waiting = tokio::time::timeout(wait, other);
         drop(context.unless_stopping(waiting).await?);
     }
-    let Some((service, hash)) = look() else {
+    let found = services.service(&request.rest);
+    require(&context, found.as_deref(), Level::Read).await?;
+    let Some(found) = found else {
         return Err(Refusal::not_found(format!(
             "unknown service ID: {}",
             request.rest
         )));
     };
+    let (service, hash) = AgentServiceJson::new(&found, datacenter.as_str()).hashed(&found);
     Ok(Reply::json(&request.params, &service)?.with_content_hash(&hash))
 }
 
@@ -87,20 +102,45 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
         return Err(Refusal::bad(text));
     }
     let services = context.services()?;
+    let (node, replaced) = (
+        context.own.name.as_str(),
+        services.service(&definition.service.id),
+    );
+    let checks = definition.checks.iter();
+    let checks: Vec<_> = checks
+        .filter_map(|check| services.check(&check.id))
+        .collect();
+    let permit = |it: &Authorizer| {
+        it.require_service(&definition.service)?;
+        let mut replaced = replaced.iter();
+        replaced.try_for_each(|old| it.require(Resource::Service, Level::Write, &old.name))?;
+        checks
+            .iter()
+            .try_for_each(|old| it.require_check(node, old.service.as_deref()))
+    };
+    context.enforce(permit).await?;
     services.register(definition, replaces).await?;
-    Ok(reply_after_sync(services).await)
+    Ok(reply_after_sync(&services).await)
 }
 
 /// Removes the service in the path.
 pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -> HandlerResult {
     let services = context.services()?;
+    require(
+        &context,
+        services.service(&request.rest).as_deref(),
+        Level::Write,
+    )
+    .await?;
     services.deregister(&request.rest).await?;
-    Ok(reply_after_sync(services).await)
+    Ok(reply_after_sync(&services).await)
 }
 
 /// Starts or ends the maintenance mode of the service named in the URL path.
 pub(in crate::http) async fn maintenance(context: Context, request: ApiRequest) -> HandlerResult {
     request.require_rest("service ID")?;
+    let service = context.services()?.service(&request.rest);
+    require(&context, service.as_deref(), Level::Write).await?;
     maintain(&context, Some(&request.rest), &request.params).await
 }
 
@@ -120,7 +160,21 @@ async fn maintain(context: &Context, service: Option<&str>, params: &Params) -> 
     let reason = params.value("reason").unwrap_or_default();
     let services = context.services()?;
     services.maintain(service, is_on, reason).await?;
-    Ok(reply_after_sync(services).await)
+    Ok(reply_after_sync(&services).await)
+}
+
+/// Requires access to a service. An absent one needs only a valid token.
+pub(super) async fn require(
+    context: &Context,
+    service: Option<&Service>,
+    level: Level,
+) -> Result<(), Refusal> {
+    let permit = |it: &Authorizer| {
+        service.map_or(Ok(()), |service| {
+            it.require(Resource::Service, level, &service.name)
+        })
+    };
+    context.enforce(permit).await
 }
 
 /// Replies once this agent's services and checks have been written to the catalogue. If the write

@@ -40,7 +40,7 @@ const VERSION_7: u128 = 0x7 << 76;
 #[derive(Debug)]
 pub(in crate::http) struct EventHorizon {
     started_ms: u64,
-    /// The raft index of the last event at the first look, and the time of that look.
+    /// The raft index of the list at the first look, and the time of that look.
     first_look: OnceLock<(u64, u64)>,
 }
 
@@ -52,8 +52,8 @@ impl EventHorizon {
         }
     }
 
-    fn retain_new(&self, events: &mut Vec<(u64, UserEvent)>, now_ms: u64) {
-        let last = events.last().map_or(0, |(index, _)| *index);
+    /// `last` is the index of the list, because ACLs may hide its last event.
+    fn retain_new(&self, events: &mut Vec<(u64, UserEvent)>, last: u64, now_ms: u64) {
         let &(last, looked_ms) = self.first_look.get_or_init(|| (last, now_ms));
         let running = u128::from(self.started_ms)..=u128::from(looked_ms);
         events.retain(|(index, event)| {
@@ -153,9 +153,10 @@ pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> Hand
     loop {
         let waited_at = read.min_index;
         let found = listing::read_with(&context, query::events(), read).await?;
-        let (mut events, found) = (found.value()?.clone(), found.reading);
+        let (mut events, is_filtered) = (found.value()?.clone(), found.is_filtered);
+        let found = found.reading;
         let now_ms = context.node.now_ms();
-        context.events.retain_new(&mut events, now_ms);
+        context.events.retain_new(&mut events, found.index, now_ms);
         events.retain(|(_, event)| name.is_none_or(|name| event.name == name));
         let services = context.services()?.services();
         events.retain(|(_, event)| is_for(event, node.as_str(), &services));
@@ -165,7 +166,9 @@ pub(in crate::http) async fn list(context: Context, request: ApiRequest) -> Hand
             let events = events.iter();
             let events = events.map(|(index, event)| EventJson::new(*index, event));
             let events: Vec<EventJson> = events.collect();
-            return Ok(Reply::json(&request.params, &events)?.with_index(index));
+            return Ok(Reply::json(&request.params, &events)?
+                .with_index(index)
+                .with_filtered(is_filtered));
         }
         read = Options {
             min_index: Some(found.index),

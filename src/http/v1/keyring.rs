@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
+use crate::acl::{Level, Resource};
 use crate::config::{GossipKey, parse_switch};
 use crate::gossip::{Key, KeyChange, MemberKeys};
 use crate::http::server::endpoint::Context;
@@ -29,6 +30,12 @@ pub(crate) struct KeyringJson {
 
 pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
     let is_local = check_params(&request)?;
+    let level = if request.method == Method::GET {
+        Level::Read
+    } else {
+        Level::Write
+    };
+    context.confirm(Resource::Keyring, level).await?;
     let change = match request.method {
         Method::POST => KeyChange::Install,
         Method::PUT => KeyChange::Use,

@@ -64,7 +64,7 @@ async fn get(context: &Context, request: &ApiRequest) -> HandlerResult {
         }
     };
     let reply = match found.value()?.first() {
-        None => Reply::nothing(),
+        None => Reply::nothing().with_filtered(found.is_filtered),
         Some(one) if request.params.has("raw") && !is_tree => Reply::raw(one.entry.value.clone()),
         Some(_) => {
             let reply = listing::reply(context, request, &found, |entries, json| {
@@ -99,7 +99,9 @@ async fn keys(context: Context, request: ApiRequest) -> HandlerResult {
     };
     let prefix = request.cleaned_rest.as_deref().unwrap_or(&request.rest);
     if found.value()?.is_empty() && !prefix.is_empty() {
-        return Ok(Reply::nothing().with_freshness(&found.reading, options.consistency));
+        return Ok(Reply::nothing()
+            .with_filtered(found.is_filtered)
+            .with_freshness(&found.reading, options.consistency));
     }
     listing::reply(&context, &request, &found, |keys, json| json.value(keys)).await
 }

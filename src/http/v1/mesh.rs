@@ -69,11 +69,6 @@ fn root() -> Result<Value, rcgen::Error> {
     }))
 }
 
-/// The response of all ACL endpoints.
-pub(in crate::http) async fn no_acls(_context: Context, _request: ApiRequest) -> HandlerResult {
-    Err(Refusal::no_acls())
-}
-
 /// Lists things that cannot be created here, such as prepared queries, for tools that enumerate
 /// them. The list never changes, so a blocking query waits until it times out.
 pub(in crate::http) async fn empty_list(context: Context, request: ApiRequest) -> HandlerResult {

@@ -1,6 +1,7 @@
 //! The handlers of the `/v1/` endpoints, grouped by topic. A handler only converts the request into
 //! a call on the agent, and converts the result into Consul's JSON.
 
+pub(super) mod acl;
 pub(super) mod agent;
 pub(super) mod agent_checks;
 pub(super) mod agent_services;

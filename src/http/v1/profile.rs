@@ -22,7 +22,8 @@ type Sample = (String, u64);
 
 /// Serves the profile that the path names.
 pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
-    if !context.node.http().enable_debug {
+    // Under ACLs, the permission `operator:read` takes the place of the setting.
+    if !context.node.http().enable_debug && !context.authorizer().await?.is_enforced() {
         return Err(Refusal::not_found("Profiling requires enable_debug = true"));
     }
     let unreadable = |error| Refusal::failed(format!("cannot read /proc/self: {error}"));

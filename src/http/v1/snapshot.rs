@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use tracing::info;
 
 use super::catalog::write;
+use crate::acl::{Level, Resource};
 use crate::host::chunked;
 use crate::http::archive::Archive;
 use crate::http::server::endpoint::Context;
@@ -57,6 +58,8 @@ async fn save(context: Context, request: ApiRequest) -> HandlerResult {
 }
 
 async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
+    // The leader checks each step, but the upload must not fill the disk before that.
+    context.confirm(Resource::Acl, Level::Write).await?;
     // Run one restore at a time, because each needs disk space and decodes a whole state.
     let guard = Arc::clone(&context.restoring).lock_owned().await;
     let file = receive(&context, request.into_body()).await?;

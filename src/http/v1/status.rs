@@ -25,21 +25,28 @@ pub(in crate::http) async fn peers(context: Context, request: ApiRequest) -> Han
 /// Liveness probe: whether the agent's main loop is running. It ignores the state of the cluster,
 /// so that a service manager doesn't restart an agent that is merely waiting for its peers.
 pub(in crate::http) async fn live(context: Context, _request: ApiRequest) -> HandlerResult {
-    Ok(probe(&context, |report| report.is_live))
+    Ok(probe(&context, |report| report.is_live).await)
 }
 
 /// Whether the agent serves requests.
 pub(in crate::http) async fn ready(context: Context, _request: ApiRequest) -> HandlerResult {
-    Ok(probe(&context, Report::is_ready))
+    Ok(probe(&context, Report::is_ready).await)
 }
 
 /// Responds with 200 if the agent belongs to a cluster, and with 503 otherwise. The cluster does
 /// not need to have a leader.
 pub(in crate::http) async fn formed(context: Context, _request: ApiRequest) -> HandlerResult {
-    Ok(probe(&context, |report| report.is_formed))
+    Ok(probe(&context, |report| report.is_formed).await)
 }
 
-fn probe(context: &Context, passes: fn(&Report) -> bool) -> Reply {
+/// Probes send no token. So they always get the status and the code, but the line only if allowed.
+async fn probe(context: &Context, passes: fn(&Report) -> bool) -> Reply {
+    let shows_details = context.shows_details().await;
     let report = context.node.why();
-    Reply::probe(passes(&report), format!("{}\n", report.line()))
+    let text = if shows_details {
+        report.line()
+    } else {
+        report.said.reason.code().to_owned()
+    };
+    Reply::probe(passes(&report), format!("{text}\n"))
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
+use crate::acl::{Level, Resource};
 use crate::http::json::why::{DetailedWhyJson, ServerWhyJson};
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Reply};
@@ -22,8 +23,12 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 pub(in crate::http) async fn own(context: Context, request: ApiRequest) -> HandlerResult {
     let until = Instant::now() + request.params.wait(request.random)?;
     loop {
+        let shows_details = context.shows_details().await;
         let changed = context.node.why_changed();
-        let shape = DetailedWhyJson::new(context.node.why(), context.node.why_details());
+        let mut shape = DetailedWhyJson::new(context.node.why(), context.node.why_details());
+        if !shows_details {
+            shape.redact();
+        }
         let hash = shape.content_hash();
         let left = until.saturating_duration_since(Instant::now());
         if request.params.non_empty("hash") != Some(&hash) || left.is_zero() {
@@ -37,6 +42,7 @@ pub(in crate::http) async fn own(context: Context, request: ApiRequest) -> Handl
 
 /// What each server reports about itself.
 pub(in crate::http) async fn servers(context: Context, request: ApiRequest) -> HandlerResult {
+    context.confirm(Resource::Operator, Level::Read).await?;
     let reports = context.node.servers_why().await.into_iter();
     let reports: Vec<ServerWhyJson> = reports.map(ServerWhyJson::from).collect();
     Reply::json(&request.params, &reports)

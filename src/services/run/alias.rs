@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{Catalogue, Outcome, Services};
+use super::{CatalogueFor, Outcome, Services};
 use crate::services::alias::state_of;
 use crate::state::NodeItems;
 
@@ -20,11 +20,18 @@ pub(super) async fn follow(
     run: u64,
     id: &str,
     (node, service): (&str, &str),
-    catalogue: &dyn Catalogue,
+    catalogue: &CatalogueFor,
 ) {
     let mut seen = None;
     loop {
-        match catalogue.look(node.to_owned(), seen).await {
+        let caller = services.read(|table| {
+            let row = table.checks.get(id);
+            row.map(|row| table.tokens.identify(&row.caller))
+        });
+        match catalogue(caller.unwrap_or_default())
+            .look(node.to_owned(), seen)
+            .await
+        {
             Ok((index, found)) => {
                 seen = Some(index);
                 services.report(run, id, &evaluate(found.as_ref(), node, service));

@@ -67,6 +67,7 @@ sections! {
     Coordinates = "coordinates" => tables.coordinates,
     Events = "events" => tables.events,
     Restores = "restores" => tables.restores,
+    Acls = "acls" => acls,
 }
 
 /// Why a stored state cannot be read.

@@ -184,7 +184,7 @@ impl Kv {
 
 /// Truncates `key` just after the first separator, starting the search at byte `from`. For example,
 /// `folder("a/b/c", 2, Some("/"))` returns `a/b/`.
-fn folder<'a>(key: &'a str, from: usize, separator: Option<&str>) -> Option<&'a str> {
+pub(super) fn folder<'a>(key: &'a str, from: usize, separator: Option<&str>) -> Option<&'a str> {
     let separator = separator?;
     let at = key.get(from..)?.find(separator)?;
     key.get(..from + at + separator.len())

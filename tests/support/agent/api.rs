@@ -6,6 +6,11 @@ use super::Agent;
 use crate::support::eventually;
 
 impl Agent {
+    /// The HTTP client, for requests that the methods below cannot make.
+    pub(crate) const fn http(&self) -> &reqwest::Client {
+        &self.client
+    }
+
     pub(crate) fn url(&self, path: &str) -> String {
         format!("http://{}:8500{path}", self.addr)
     }

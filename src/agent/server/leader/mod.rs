@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::agent::peers::Peers;
+use crate::agent::route::acl::AclAdmin;
 use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View};
 use crate::gossip::Gossip;
 use crate::peers::{Probe, Question};
@@ -50,6 +51,7 @@ pub(crate) struct Reconciler {
     pub(crate) health: Health,
     pub(crate) peers: Arc<Peers>,
     pub(crate) tls: Tls,
+    pub(crate) acls: Arc<AclAdmin>,
     /// The autopilot settings to use until a leader has stored settings in the replicated state.
     pub(crate) initial: AutopilotConfig,
 }
@@ -72,9 +74,16 @@ impl Reconciler {
         let mut member_nodes = MemberNodes::default();
         let mut members = self.gossip.watch();
         let mut view = self.raft_view.clone();
+        let mut is_start = true;
         loop {
             members.borrow_and_update();
-            if let Some(cluster) = cluster().filter(|_| self.raft.status().is_leader()) {
+            let cluster = cluster().filter(|_| self.raft.status().is_leader());
+            if cluster.is_some() && self.acls.maintain(is_start).await {
+                is_start = false;
+            }
+            // A new cluster records its ACL policy before autopilot's settings: see `Guard`.
+            let may_go_on = !is_start || self.raft.state().autopilot().entry().is_some();
+            if let Some(cluster) = cluster.filter(|_| may_go_on) {
                 self.reconcile(cluster, &mut stability).await;
                 let members = self.gossip.members();
                 stale_nodes.sweep(&self.raft, &members).await;
@@ -165,12 +174,16 @@ impl Reconciler {
     }
 
     /// The servers that autopilot may consider, taken from the member list. A server that fails the
-    /// TLS handshake is excluded, unless it is already a raft peer.
+    /// TLS handshake, or is too old for the cluster's ACLs, is excluded unless it is already a raft peer.
     fn eligible_servers(&self, members: &[Member], status: &Status) -> Vec<Server> {
         let mut servers = servers(members);
         servers.retain(|server| {
             let is_peer = status.peer(server.raft_id).is_some();
-            is_peer || !(self.tls.dials_tls() && self.fails_tls(server.raft_id))
+            let is_too_old = || {
+                self.acls.excludes_older_servers()
+                    && !upgrade::server_runs(upgrade::V0_3, server.addr, members)
+            };
+            is_peer || !(is_too_old() || (self.tls.dials_tls() && self.fails_tls(server.raft_id)))
         });
         servers
     }

@@ -109,3 +109,7 @@ telemetry {
   statsd_address = "127.0.0.1:8125" dogstatsd_addr = "127.0.0.1:8126" dogstatsd_tags = ["env:prod"]
   metrics_prefix = "infra" disable_hostname = true filter_default = false prefix_filter = ["+infra.raft"]
 }
+acl {
+  enabled = true default_policy = "deny" down_policy = "async-cache" token_ttl = "11s" policy_ttl = "12s" role_ttl = "13s"
+  enable_key_list_policy = true enable_token_persistence = true
+}

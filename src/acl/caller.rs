@@ -1,0 +1,170 @@
+//! The sender of a request, and the tokens that an agent uses for requests without one.
+
+use std::fmt;
+use std::sync::Arc;
+
+use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
+
+/// Text that never appears in `Debug` output, such as a token's secret.
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Secret(Arc<str>);
+
+impl Secret {
+    pub(crate) fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl PartialEq<str> for Secret {
+    /// Compares hashes, so that the time tells nothing about a common prefix.
+    fn eq(&self, other: &str) -> bool {
+        let hash = |text: &str| digest(&SHA256, text.as_bytes());
+        hash(&self.0).as_ref() == hash(other).as_ref()
+    }
+}
+
+impl From<&str> for Secret {
+    fn from(text: &str) -> Self {
+        Self(text.into())
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("****")
+    }
+}
+
+/// The sender of a request. The default has no token.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Caller {
+    pub(crate) token: Option<Secret>,
+    /// Set by an agent that denies by default. A server that enforces no ACLs refuses such a
+    /// request, so that the agent's API is never open by mistake.
+    pub(crate) needs_acls: bool,
+    /// Which of the agent's tokens applies if the caller has none.
+    #[serde(skip)]
+    pub(crate) setting: TokenSetting,
+    /// Whether a server asks on its own behalf. It may read the status of the other servers. The
+    /// receiver believes this only of a peer that may also send raft messages.
+    pub(crate) is_server: bool,
+}
+
+impl Caller {
+    /// The caller with this token; without one if it is empty.
+    pub(crate) fn with_token(token: &str) -> Self {
+        Self {
+            token: (!token.is_empty()).then(|| token.into()),
+            ..Self::default()
+        }
+    }
+
+    /// The agent itself, with the token of this setting.
+    pub(crate) fn of(setting: TokenSetting) -> Self {
+        Self {
+            setting,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) const fn is_anonymous(&self) -> bool {
+        self.token.is_none()
+    }
+
+    /// Whether a server must be told more than that the caller is anonymous.
+    pub(crate) const fn is_sent(&self) -> bool {
+        self.token.is_some() || self.needs_acls || self.is_server
+    }
+
+    /// The token; empty if there is none.
+    pub(crate) fn secret(&self) -> &str {
+        self.token.as_ref().map_or("", Secret::expose)
+    }
+}
+
+/// A setting in `acl.tokens`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum TokenSetting {
+    #[default]
+    Default,
+    Agent,
+    AgentRecovery,
+    ConfigFile,
+    Dns,
+    Replication,
+}
+
+impl TokenSetting {
+    /// Parses the name in `PUT /v1/agent/token/NAME`, or one of its former spellings.
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        Some(match name {
+            "default" | "acl_token" => Self::Default,
+            "agent" | "acl_agent_token" => Self::Agent,
+            "agent_recovery" | "agent_master" | "acl_agent_master_token" => Self::AgentRecovery,
+            "config_file_service_registration" => Self::ConfigFile,
+            "dns" => Self::Dns,
+            "replication" | "acl_replication_token" => Self::Replication,
+            _ => return None,
+        })
+    }
+
+    /// The name after `acl.tokens.`.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Default => "default",
+            Self::Agent => "agent",
+            Self::AgentRecovery => "agent_recovery",
+            Self::ConfigFile => "config_file_service_registration",
+            Self::Dns => "dns",
+            Self::Replication => "replication",
+        }
+    }
+}
+
+/// The tokens of an agent.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct AgentTokens {
+    pub(crate) default: Option<Secret>,
+    pub(crate) agent: Option<Secret>,
+    pub(crate) agent_recovery: Option<Secret>,
+    pub(crate) config_file: Option<Secret>,
+    pub(crate) dns: Option<Secret>,
+    pub(crate) replication: Option<Secret>,
+}
+
+impl AgentTokens {
+    /// Sets a token; an empty one removes it.
+    pub(crate) fn set(&mut self, setting: TokenSetting, token: &str) {
+        *match setting {
+            TokenSetting::Default => &mut self.default,
+            TokenSetting::Agent => &mut self.agent,
+            TokenSetting::AgentRecovery => &mut self.agent_recovery,
+            TokenSetting::ConfigFile => &mut self.config_file,
+            TokenSetting::Dns => &mut self.dns,
+            TokenSetting::Replication => &mut self.replication,
+        } = Caller::with_token(token).token;
+    }
+
+    /// The caller's own token, or else that of its setting, or else the default token.
+    pub(crate) fn token_of<'a>(&'a self, caller: &'a Caller) -> Option<&'a Secret> {
+        let configured = match caller.setting {
+            TokenSetting::Agent => &self.agent,
+            TokenSetting::ConfigFile => &self.config_file,
+            TokenSetting::Dns => &self.dns,
+            TokenSetting::Default | TokenSetting::AgentRecovery | TokenSetting::Replication => {
+                &None
+            }
+        };
+        let candidates = [&caller.token, configured, &self.default];
+        candidates.into_iter().flatten().next()
+    }
+
+    /// The caller with the token of [`Self::token_of`].
+    pub(crate) fn identify(&self, caller: &Caller) -> Caller {
+        Caller {
+            token: self.token_of(caller).cloned(),
+            ..*caller
+        }
+    }
+}

@@ -1,0 +1,275 @@
+//! The objects that operators manage: policies, tokens, roles, auth methods and binding rules.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Level, Resource, Rule, Secret, template};
+
+/// The id of the policy `global-management`.
+pub(crate) const MANAGEMENT_ID: &str = "00000000-0000-0000-0000-000000000001";
+/// The accessor of the token for requests without one.
+pub(crate) const ANONYMOUS_ID: &str = "00000000-0000-0000-0000-000000000002";
+
+pub(super) fn builtin_id(number: u8) -> String {
+    format!("00000000-0000-0000-0000-{number:012}")
+}
+
+/// The type of an object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Kind {
+    Policy,
+    Token,
+    Role,
+    AuthMethod,
+    BindingRule,
+}
+
+impl Kind {
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Policy => "policy",
+            Self::Token => "token",
+            Self::Role => "role",
+            Self::AuthMethod => "auth method",
+            Self::BindingRule => "binding rule",
+        }
+    }
+}
+
+/// An object of any kind.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Object {
+    /// A UUID: for a token, its accessor. An auth method has its name instead. Case is ignored.
+    pub(crate) id: String,
+    pub(crate) description: String,
+    pub(crate) body: Body,
+    pub(crate) create_index: u64,
+    pub(crate) modify_index: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Body {
+    Policy(Policy),
+    Token(Token),
+    Role(Role),
+    AuthMethod(AuthMethod),
+    BindingRule(BindingRule),
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Policy {
+    pub(crate) name: String,
+    /// The rules as the operator wrote them.
+    pub(crate) text: String,
+    /// The parsed rules. They are stored so that all servers agree, whatever their parser does.
+    pub(crate) rules: Arc<[Rule]>,
+    /// Where the policy applies; empty means everywhere.
+    pub(crate) datacenters: Vec<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Token {
+    pub(crate) secret: Secret,
+    pub(crate) links: Links,
+    pub(crate) is_local: bool,
+    /// The method of the login that created it; empty for other tokens.
+    pub(crate) auth_method: String,
+    /// Nanoseconds since 1970.
+    pub(crate) created: u64,
+    /// Nanoseconds since 1970.
+    pub(crate) expires: Option<u64>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Role {
+    pub(crate) name: String,
+    /// Never has roles.
+    pub(crate) links: Links,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AuthMethod {
+    /// `jwt`, `kubernetes` or `aws-iam`.
+    pub(crate) kind: String,
+    pub(crate) display_name: String,
+    /// The lifetime of its tokens; zero means no limit.
+    pub(crate) max_ttl: Duration,
+    /// `local`, `global`, or empty for the former.
+    pub(crate) locality: String,
+    /// A JSON object, which may hold credentials.
+    pub(crate) config: Secret,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BindingRule {
+    pub(crate) auth_method: String,
+    pub(crate) selector: String,
+    /// `service`, `node`, `role`, `policy` or `templated-policy`.
+    pub(crate) bind_type: String,
+    pub(crate) bind_name: String,
+    /// The variable `Name` of a templated policy.
+    pub(crate) bind_var: String,
+}
+
+/// Where a token or role gets its rules from.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Links {
+    pub(crate) policies: Vec<Link>,
+    pub(crate) roles: Vec<Link>,
+    pub(crate) services: Vec<Identity>,
+    pub(crate) nodes: Vec<Identity>,
+    pub(crate) templates: Vec<Identity>,
+}
+
+/// Names a policy or role. Once stored, only the id counts, so renaming keeps the link.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Link {
+    pub(crate) id: String,
+    pub(crate) name: String,
+}
+
+/// The use of a template.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Identity {
+    pub(crate) template: String,
+    /// The variable `Name`; empty if the template has none.
+    pub(crate) name: String,
+    /// Where it applies; empty means everywhere.
+    pub(crate) datacenters: Vec<String>,
+}
+
+impl Links {
+    pub(crate) fn identities(&self) -> impl Iterator<Item = &Identity> {
+        let services = self.services.iter();
+        services.chain(&self.nodes).chain(&self.templates)
+    }
+}
+
+impl Identity {
+    /// The policy that it stands for; `None` if the template is unknown.
+    pub(crate) fn policy(&self) -> Option<Object> {
+        let rules = template::find(&self.template)?.rules(&self.name);
+        let id = format!("{} {}", self.template, self.name);
+        let id = id.trim_end();
+        let policy = Policy {
+            datacenters: self.datacenters.clone(),
+            ..Policy::of(&format!("synthetic-policy-{id}"), rules)
+        };
+        let description = format!(
+            "synthetic policy generated from templated policy: {}",
+            self.template
+        );
+        Some(Object::new(id, &description, Body::Policy(policy)))
+    }
+}
+
+impl Policy {
+    fn of(name: &str, rules: Vec<Rule>) -> Self {
+        let lines: Vec<String> = rules.iter().map(ToString::to_string).collect();
+        Self {
+            name: name.to_owned(),
+            text: lines.join("\n"),
+            rules: rules.into(),
+            datacenters: Vec::new(),
+        }
+    }
+}
+
+impl Object {
+    /// An object that is not stored yet.
+    pub(crate) fn new(id: &str, description: &str, body: Body) -> Self {
+        Self {
+            id: id.to_owned(),
+            description: description.to_owned(),
+            body,
+            create_index: 0,
+            modify_index: 0,
+        }
+    }
+
+    /// The objects that every cluster has without storing them.
+    pub(crate) fn builtins() -> [Self; 3] {
+        let policy = |number, name, description, level| {
+            let rules = Resource::ALL.map(|resource| Rule::new(resource, "", level));
+            let body = Body::Policy(Policy::of(name, rules.into()));
+            Self::new(&builtin_id(number), description, body)
+        };
+        let anonymous = Token {
+            secret: "anonymous".into(),
+            ..Token::default()
+        };
+        let all = [
+            policy(
+                1,
+                "global-management",
+                "Read and write everything",
+                Level::Write,
+            ),
+            policy(
+                2,
+                "builtin/global-read-only",
+                "Read everything",
+                Level::Read,
+            ),
+            Self::new(ANONYMOUS_ID, "Anonymous Token", Body::Token(anonymous)),
+        ];
+        all.map(|object| Self {
+            create_index: 1,
+            modify_index: 1,
+            ..object
+        })
+    }
+
+    pub(crate) const fn kind(&self) -> Kind {
+        match self.body {
+            Body::Policy(_) => Kind::Policy,
+            Body::Token(_) => Kind::Token,
+            Body::Role(_) => Kind::Role,
+            Body::AuthMethod(_) => Kind::AuthMethod,
+            Body::BindingRule(_) => Kind::BindingRule,
+        }
+    }
+
+    /// The name of a policy or role.
+    pub(crate) fn name(&self) -> Option<&str> {
+        match &self.body {
+            Body::Policy(Policy { name, .. }) | Body::Role(Role { name, .. }) => Some(name),
+            Body::Token(_) | Body::AuthMethod(_) | Body::BindingRule(_) => None,
+        }
+    }
+
+    pub(crate) const fn token(&self) -> Option<&Token> {
+        match &self.body {
+            Body::Token(token) => Some(token),
+            _ => None,
+        }
+    }
+
+    /// The links of a token or role.
+    pub(crate) const fn links(&self) -> Option<&Links> {
+        match &self.body {
+            Body::Token(Token { links, .. }) | Body::Role(Role { links, .. }) => Some(links),
+            Body::Policy(_) | Body::AuthMethod(_) | Body::BindingRule(_) => None,
+        }
+    }
+
+    pub(crate) const fn links_mut(&mut self) -> Option<&mut Links> {
+        match &mut self.body {
+            Body::Token(Token { links, .. }) | Body::Role(Role { links, .. }) => Some(links),
+            Body::Policy(_) | Body::AuthMethod(_) | Body::BindingRule(_) => None,
+        }
+    }
+
+    /// The auth method that a token or binding rule belongs to, and is deleted with.
+    pub(crate) fn auth_method(&self) -> Option<&str> {
+        match &self.body {
+            Body::Token(Token { auth_method, .. })
+            | Body::BindingRule(BindingRule { auth_method, .. }) => {
+                Some(auth_method.as_str()).filter(|name| !name.is_empty())
+            }
+            Body::Policy(_) | Body::Role(_) | Body::AuthMethod(_) => None,
+        }
+    }
+}

@@ -1,0 +1,342 @@
+//! Changes ACL objects at the leader: operators' edits, logins, and the leader's own duties.
+//!
+//! Ids, secrets and times are made here, so that all servers apply the same log entry.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::{info, warn};
+
+use super::guard::{Guard, management_token};
+use super::logins::{Logins, check_binding, uuid, verifier_of};
+use crate::acl::{Body, Caller, DENIED, DefaultPolicy, Kind, NOT_FOUND, Object, Secret};
+use crate::agent::protocol::{Response, upgrade};
+use crate::agent::route::reads::{Rejection, barrier, failed};
+use crate::agent::route::writes::Writes;
+use crate::api::{Edit, NodeError};
+use crate::config::AclRules;
+use crate::raft::{Freshness, Raft};
+use crate::state::Applied;
+use crate::state::acl::{Acls, Change};
+
+/// The file in the leader's data directory that allows another bootstrap.
+const RESET_FILE: &str = "acl-bootstrap-reset";
+
+/// How many expired tokens one log entry deletes.
+const EXPIRED_MAX: usize = 4_096;
+
+/// Writes ACL objects.
+#[derive(Debug)]
+pub(crate) struct AclAdmin {
+    pub(in crate::agent::route) guard: Arc<Guard>,
+    pub(in crate::agent::route) writes: Arc<Writes>,
+    pub(in crate::agent::route) raft: Raft,
+    pub(in crate::agent::route) data_dir: Option<PathBuf>,
+    pub(in crate::agent::route) logins: Logins,
+}
+
+fn invalid(text: impl Into<String>) -> Rejection {
+    failed(NodeError::Failed(text.into()))
+}
+
+impl AclAdmin {
+    /// Nanoseconds since 1970.
+    fn now(&self) -> u64 {
+        self.guard.now_ms().saturating_mul(1_000_000)
+    }
+
+    /// Performs an edit that the guard has admitted.
+    pub(in crate::agent::route) async fn edit(
+        &self,
+        caller: &Caller,
+        edit: Edit,
+    ) -> Result<Option<Object>, Rejection> {
+        if !self.guard.config.enabled {
+            return Err(failed(self.guard.disabled()));
+        }
+        barrier(&self.raft, Freshness::Lease).await?;
+        if self.guard.is_initial_management(caller)
+            && !matches!(edit, Edit::Login { .. } | Edit::Bootstrap(_))
+        {
+            // In a cluster that has ignored tokens so far, this counts as the bootstrap.
+            self.create_initial_management(true).await?;
+        }
+        let state = self.raft.shared_state();
+        let (acls, now) = (state.acls(), self.now());
+        let change = match edit {
+            Edit::Put {
+                object,
+                is_new,
+                ttl,
+            } => put(acls, *object, is_new, ttl, now),
+            Edit::Clone { id, description } => clone(acls, &id, description, now),
+            Edit::Bootstrap(secret) => return self.bootstrap(acls, secret).await.map(Some),
+            Edit::Delete(kind, id) => return self.delete(caller, acls.get(kind, &id)).await,
+            Edit::Logout => return self.log_out(acls.by_secret(caller.secret())).await,
+            Edit::Login {
+                method,
+                bearer,
+                meta,
+            } => {
+                let place = (self.guard.datacenter.as_str(), now);
+                let token = self
+                    .logins
+                    .log_in(acls, (&method, &bearer), &meta, place)
+                    .await;
+                Ok(Change::Create(token.map_err(failed)?))
+            }
+        };
+        self.write(change.map_err(invalid)?).await
+    }
+
+    /// Writes a change, and returns the object as it is stored now.
+    async fn write(&self, change: Change) -> Result<Option<Object>, Rejection> {
+        let written = match &change {
+            Change::Create(it) | Change::Update(it) | Change::Bootstrap(it, _) => Some(it.clone()),
+            Change::Delete(..) | Change::SetDefault(_) => None,
+        };
+        match self.writes.write(change.into()).await {
+            Response::Written(Applied::Done) => {}
+            Response::Written(Applied::Refused(text)) => return Err(invalid(text)),
+            other => return Err(other.into()),
+        }
+        let state = self.raft.shared_state();
+        let acls = state.acls();
+        Ok(written.map(|it| acls.resolved(acls.get(it.kind(), &it.id).unwrap_or(&it))))
+    }
+
+    async fn delete(
+        &self,
+        caller: &Caller,
+        object: Option<&Object>,
+    ) -> Result<Option<Object>, Rejection> {
+        let Some(object) = object else {
+            return Ok(None);
+        };
+        let change = Acls::check_delete(object).map_err(invalid)?;
+        if object
+            .token()
+            .is_some_and(|it| it.secret == *caller.secret())
+        {
+            return Err(invalid(
+                "Deletion of the request's authorization token is not permitted",
+            ));
+        }
+        self.write(change).await?;
+        Ok(Some(object.clone()))
+    }
+
+    async fn log_out(&self, token: Option<&Object>) -> Result<Option<Object>, Rejection> {
+        match token {
+            Some(token) if token.auth_method().is_some() => {
+                self.delete(&Caller::default(), Some(token)).await
+            }
+            Some(_) => Err(invalid(format!("{DENIED}: token wasn't created via login"))),
+            None => Err(invalid(NOT_FOUND)),
+        }
+    }
+
+    async fn bootstrap(&self, acls: &Acls, secret: Secret) -> Result<Object, Rejection> {
+        let last = acls.bootstrap_index();
+        let is_enforced = self.guard.enforced(&self.raft.shared_state()).is_some();
+        if last == 0 && is_enforced && self.guard.config.initial_management.is_some() {
+            // The leader has only just been elected. Nobody may get ahead of the configured token.
+            self.create_initial_management(true).await?;
+            return Err(invalid(self.raft.shared_state().acls().bootstrap_closed()));
+        }
+        let reset_file = self.data_dir.as_ref().map(|dir| dir.join(RESET_FILE));
+        if last != 0 {
+            let text = match &reset_file {
+                Some(path) => tokio::fs::read_to_string(path).await.unwrap_or_default(),
+                None => String::new(),
+            };
+            match text.trim_start_matches('\u{feff}').trim().parse::<u64>() {
+                Ok(index) if index == last => {}
+                Ok(index) => {
+                    return Err(invalid(format!(
+                        "Invalid bootstrap reset index (specified {index}, reset index: {last})"
+                    )));
+                }
+                Err(_no_index) => return Err(invalid(acls.bootstrap_closed())),
+            }
+        }
+        let description = "Bootstrap Token (Global Management)";
+        let token = management_token("", description, secret, 0);
+        let Change::Create(token) = put(acls, token, true, None, self.now()).map_err(invalid)?
+        else {
+            return Err(invalid("the bootstrap token is not new"));
+        };
+        let token = self.write(Change::Bootstrap(token, last)).await?;
+        info!(target: "agent.acl", "ACL bootstrap completed");
+        if let Some(path) = reset_file {
+            // A leftover is harmless, because its index has passed.
+            drop(tokio::fs::remove_file(path).await);
+        }
+        self.create_initial_management(false).await?;
+        token.ok_or_else(|| invalid(NOT_FOUND))
+    }
+
+    /// Stores `acl.tokens.initial_management` unless it exists. With `only_first`, does so only
+    /// before the bootstrap.
+    async fn create_initial_management(&self, only_first: bool) -> Result<(), Rejection> {
+        let Some(secret) = &self.guard.config.initial_management else {
+            return Ok(());
+        };
+        let exists = || {
+            self.raft
+                .shared_state()
+                .acls()
+                .by_secret(secret.expose())
+                .is_some()
+        };
+        let is_first = self.raft.shared_state().acls().bootstrap_index() == 0;
+        if exists() || (only_first && !is_first) {
+            return Ok(());
+        }
+        let token = management_token(
+            &uuid(),
+            "Initial Management Token",
+            secret.clone(),
+            self.now(),
+        );
+        let change = if is_first {
+            Change::Bootstrap(token, 0)
+        } else {
+            Change::Create(token)
+        };
+        match self.write(change).await {
+            // Another task may have been faster.
+            Err(error) if !exists() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// The leader's regular duties. Also creates the initial management token if `is_start`: at the
+    /// start of a term, and after a restore. Returns whether it has done all that it can.
+    pub(crate) async fn maintain(&self, is_start: bool) -> bool {
+        if !self.guard.config.enabled {
+            return true;
+        }
+        match self
+            .try_maintain(is_start)
+            .await
+            .map_err(|response| *response)
+        {
+            Ok(()) => true,
+            Err(Response::Failed(error)) => error.to_string().starts_with(upgrade::TOO_OLD),
+            Err(_not_leader) => false,
+        }
+    }
+
+    async fn try_maintain(&self, is_start: bool) -> Result<(), Rejection> {
+        barrier(&self.raft, Freshness::Lease).await?;
+        let state = self.raft.shared_state();
+        let Some(policy) = self.guard.enforced(&state) else {
+            return Ok(());
+        };
+        if state.acls().default_policy() != Some(policy) {
+            self.write(Change::SetDefault(policy)).await?;
+        }
+        self.create_initial_management(!is_start).await?;
+        let expired = state.acls().expired(self.guard.now_ms());
+        let expired: Vec<String> = expired.take(EXPIRED_MAX).collect();
+        if !expired.is_empty() {
+            self.write(Change::Delete(Kind::Token, expired)).await?;
+        }
+        Ok(())
+    }
+
+    fn denies(&self) -> bool {
+        self.guard.config.default_policy() == Some(DefaultPolicy::Deny)
+    }
+
+    /// Whether a server that knows no ACLs must stay out of the cluster. It could not read the log,
+    /// and would serve the state to anyone.
+    pub(crate) fn excludes_older_servers(&self) -> bool {
+        self.denies() || self.raft.shared_state().acls().index() > 0
+    }
+}
+
+/// Completes and checks an object.
+fn put(
+    acls: &Acls,
+    mut object: Object,
+    mut is_new: bool,
+    ttl: Option<Duration>,
+    now: u64,
+) -> Result<Change, String> {
+    match &mut object.body {
+        Body::Policy(policy) => {
+            let parsed = AclRules::parse(&policy.text)?;
+            parsed.repetition.map_or(Ok(()), Err)?;
+            if let Some(warning) = parsed.warnings.first() {
+                warn!(target: "agent.acl", policy = policy.name, warning, "policy has unknown rules");
+            }
+            policy.rules = parsed.rules.into();
+        }
+        Body::Token(token) => {
+            if is_new && token.secret.expose().is_empty() {
+                token.secret = uuid().as_str().into();
+            }
+            if let Some(ttl) = ttl {
+                let ttl = u64::try_from(ttl.as_nanos()).unwrap_or(u64::MAX);
+                token.expires = Some(now.saturating_add(ttl));
+            }
+        }
+        Body::AuthMethod(method) => {
+            let old = acls.get(Kind::AuthMethod, &object.id);
+            is_new = old.is_none();
+            if let Some(Body::AuthMethod(old)) = old.map(|old| &old.body) {
+                keep(
+                    &mut method.kind,
+                    &old.kind,
+                    "the Type field of an Auth Method",
+                )?;
+            }
+            verifier_of(method).map_err(|why| format!("Invalid Auth Method: {why}"))?;
+        }
+        Body::BindingRule(rule) => {
+            let old = acls.get(Kind::BindingRule, &object.id);
+            if let Some(old) = old.and_then(Object::auth_method) {
+                keep(
+                    &mut rule.auth_method,
+                    old,
+                    "the AuthMethod field of a Binding Rule",
+                )?;
+            }
+            check_binding(acls, rule)?;
+        }
+        Body::Role(_) => {}
+    }
+    if object.id.is_empty() && is_new && object.kind() != Kind::AuthMethod {
+        object.id = uuid();
+    }
+    acls.check_put(object, is_new, now)
+}
+
+/// An update may leave an immutable field out, or repeat it.
+fn keep(field: &mut String, old: &str, what: &str) -> Result<(), String> {
+    if !field.is_empty() && field != old {
+        return Err(format!("{what} is immutable"));
+    }
+    old.clone_into(field);
+    Ok(())
+}
+
+fn clone(acls: &Acls, id: &str, description: String, now: u64) -> Result<Change, String> {
+    let original = acls.get(Kind::Token, id);
+    let original = original.ok_or_else(|| format!("{NOT_FOUND}: token does not exist"))?;
+    if original.auth_method().is_some() {
+        return Err("Cannot clone a token created from an auth method".to_owned());
+    }
+    let mut copy = acls.resolved(original);
+    copy.id.clear();
+    if !description.is_empty() {
+        copy.description = description;
+    }
+    if let Body::Token(token) = &mut copy.body {
+        token.secret = Secret::default();
+    }
+    put(acls, copy, true, None, now)
+}

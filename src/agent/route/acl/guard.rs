@@ -1,0 +1,357 @@
+//! The one place where a server decides whether a caller may send a request.
+//!
+//! A server decides from its own state, so a change of ACLs counts at once. It trusts no other agent
+//! to have checked anything.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+
+use crate::acl::Level::{Read, Write};
+use crate::acl::Resource::{Acl, Agent, Operator};
+use crate::acl::{
+    Authorizer, Body, Caller, DENIED, DISABLED, DefaultPolicy, Denial, Grant, Holder, Kind, Link,
+    MANAGEMENT_ID, NOT_FOUND, Object, Secret, Token,
+};
+use crate::agent::protocol::{Request, Response};
+use crate::agent::route::reads::{Rejection, barrier, failed};
+use crate::api::{Consistency, Edit, NodeError, Selection, enforce, rehearse};
+use crate::config::{AclConfig, AgentConfig};
+use crate::host::{Host, lock};
+use crate::raft::{Freshness, Raft, ServerState};
+use crate::state::{Command, State};
+
+/// How many rules the cached authorizers may hold together, at about 100 bytes each. A token counts
+/// as ten rules more.
+const CACHED_RULES_MAX: usize = 500_000;
+
+/// Authorizers by secret, all of one version of the rights.
+#[derive(Debug, Default)]
+struct Cache {
+    rights_index: u64,
+    rules: usize,
+    by_secret: HashMap<Option<Secret>, Arc<Authorizer>>,
+}
+
+/// Enforces ACLs at one server.
+#[derive(Debug)]
+pub(crate) struct Guard {
+    pub(in crate::agent::route) config: AclConfig,
+    pub(in crate::agent::route) datacenter: String,
+    node: String,
+    raft: Raft,
+    host: Arc<dyn Host>,
+    cache: Mutex<Cache>,
+}
+
+impl Guard {
+    pub(in crate::agent::route) fn new(
+        config: &AgentConfig,
+        raft: Raft,
+        host: Arc<dyn Host>,
+    ) -> Self {
+        Self {
+            config: config.acl.clone(),
+            datacenter: config.datacenter.to_string(),
+            node: config.node_name.to_string(),
+            raft,
+            host,
+            cache: Mutex::default(),
+        }
+    }
+
+    pub(in crate::agent::route) fn now_ms(&self) -> u64 {
+        self.host.now_ms()
+    }
+
+    /// The default policy, if ACLs are enforced.
+    ///
+    /// Earlier versions accepted `allow` and ignored all tokens, so their applications may send
+    /// tokens that do not exist. Such a cluster enforces nothing until ACLs are bootstrapped. It is
+    /// recognized by having autopilot's settings but no default policy: a new one records that first.
+    pub(in crate::agent::route) fn enforced(&self, state: &State) -> Option<DefaultPolicy> {
+        let is_new = state.autopilot().entry().is_none();
+        let is_active = is_new || state.acls().default_policy().is_some();
+        let policy = self.config.default_policy();
+        policy.filter(|policy| is_active || *policy == DefaultPolicy::Deny)
+    }
+
+    /// Whether ACLs are switched on, but wait for their bootstrap.
+    pub(crate) fn awaits_bootstrap(&self) -> bool {
+        self.config.enabled && self.enforced(&self.raft.shared_state()).is_none()
+    }
+
+    pub(in crate::agent::route) fn is_initial_management(&self, caller: &Caller) -> bool {
+        let initial = self.config.initial_management.as_ref();
+        initial.is_some_and(|secret| *secret == *caller.secret())
+    }
+
+    /// The rules of the caller's token.
+    fn grant(&self, caller: &Caller, state: &State) -> Result<Grant, NodeError> {
+        let Some(default) = self.enforced(state) else {
+            if !caller.needs_acls {
+                return Ok(Grant::new(Holder::Unresolved, None));
+            }
+            return Err(NodeError::Failed(format!(
+                "{DENIED}: this agent denies by default, but the server {} enforces no ACLs; set \
+                 acl.enabled and acl.default_policy on the servers first",
+                self.node
+            )));
+        };
+        let acls = state.acls();
+        let stored = match &caller.token {
+            Some(secret) => acls.by_secret(secret.expose()),
+            None => acls.anonymous(),
+        };
+        match stored {
+            Some(token) => Ok(acls.grant(token, &self.datacenter, default)),
+            // The leader is about to create it.
+            None if acls.bootstrap_index() == 0 && self.is_initial_management(caller) => {
+                let token = management_token("initial_management", "", Secret::default(), 0);
+                Ok(acls.grant(&token, &self.datacenter, default))
+            }
+            None => Err(not_found()),
+        }
+    }
+
+    /// The response to `Request::Resolve`.
+    pub(in crate::agent::route) fn resolve(
+        &self,
+        caller: &Caller,
+        accessor: Option<&str>,
+    ) -> Result<Grant, NodeError> {
+        let state = self.raft.shared_state();
+        let (Some(accessor), Some(default)) = (accessor, self.enforced(&state)) else {
+            return self.grant(caller, &state);
+        };
+        let token = state.acls().get(Kind::Token, accessor);
+        let token = token.ok_or_else(not_found)?;
+        Ok(state.acls().grant(token, &self.datacenter, default))
+    }
+
+    /// The caller's rights according to this server's state, however old that is.
+    pub(crate) fn authorizer(&self, caller: &Caller) -> Result<Arc<Authorizer>, NodeError> {
+        if !self.config.enabled && !caller.needs_acls {
+            return Ok(Authorizer::unrestricted());
+        }
+        let state = self.raft.shared_state();
+        let rights_index = state.acls().rights_index();
+        let cached = {
+            let cache = lock(&self.cache);
+            let cached = cache.by_secret.get(&caller.token).cloned();
+            cached.filter(|_| cache.rights_index == rights_index)
+        };
+        let authorizer = match cached {
+            Some(cached) => cached,
+            None => self.remember(caller, &self.grant(caller, &state)?, rights_index),
+        };
+        if authorizer.is_expired(self.now_ms()) {
+            return Err(not_found());
+        }
+        Ok(authorizer)
+    }
+
+    fn remember(&self, caller: &Caller, grant: &Grant, rights_index: u64) -> Arc<Authorizer> {
+        if grant.default.is_none() {
+            return Authorizer::unrestricted();
+        }
+        let authorizer = Arc::new(Authorizer::new(grant));
+        // At index 0 it is still open whether ACLs will be enforced.
+        if rights_index > 0 {
+            let mut cache = lock(&self.cache);
+            if cache.rights_index != rights_index || cache.rules > CACHED_RULES_MAX {
+                *cache = Cache {
+                    rights_index,
+                    ..Cache::default()
+                };
+            }
+            cache.rules += 10 + grant.sources.iter().map(|it| it.rules.len()).sum::<usize>();
+            let (secret, cached) = (caller.token.clone(), Arc::clone(&authorizer));
+            cache.by_secret.insert(secret, cached);
+        }
+        authorizer
+    }
+
+    /// Checks a request, and returns the rights by which its result is filtered.
+    pub(in crate::agent::route) async fn admit(
+        &self,
+        caller: &Caller,
+        request: &Request,
+    ) -> Result<Arc<Authorizer>, Rejection> {
+        if is_open(caller, request) {
+            return Ok(Authorizer::unrestricted());
+        }
+        if self.config.enabled {
+            self.catch_up(request).await?;
+        }
+        let authorizer = self.authorizer(caller).map_err(|error| {
+            // The leader may know a token that has not reached this server yet.
+            if self.follows() {
+                Response::NotLeader.into()
+            } else {
+                failed(error)
+            }
+        })?;
+        self.check(caller, request, &authorizer)?;
+        Ok(authorizer)
+    }
+
+    /// Whether another server is known to lead.
+    pub(crate) fn follows(&self) -> bool {
+        let contact = self.raft.contact();
+        contact.state != ServerState::Leader && contact.leader.is_some()
+    }
+
+    /// Makes sure that the ACLs are as fresh as the data that the request asks for.
+    async fn catch_up(&self, request: &Request) -> Result<(), Rejection> {
+        let is_stale = match request {
+            Request::RaftConfiguration { stale: true } => return Ok(()),
+            Request::Select(select) => select.consistency == Consistency::Stale,
+            Request::Read(read) => read.consistency == Consistency::Stale,
+            Request::SaveSnapshot(consistency) => *consistency == Consistency::Stale,
+            // Clients cache the result, so prefer the leader's. Without one, the last state serves.
+            Request::Resolve(_) => !self.follows(),
+            _ => false,
+        };
+        if !is_stale {
+            return barrier(&self.raft, Freshness::Lease).await;
+        }
+        let has_state = self.raft.state_age().map(drop);
+        has_state.ok_or_else(|| Response::NotLeader.into())
+    }
+
+    fn check(&self, caller: &Caller, request: &Request, it: &Authorizer) -> Result<(), Rejection> {
+        let plain;
+        let selection = match request {
+            Request::Select(select) => Some(&select.selection),
+            Request::Read(read) => {
+                plain = Selection::plain(read.query.clone());
+                Some(&plain)
+            }
+            _ => None,
+        };
+        let is_acl = matches!(request, Request::Acl(_)) || selection.is_some_and(Selection::is_acl);
+        if is_acl
+            && !it.is_enforced()
+            && !(self.config.enabled && self.is_initial_management(caller))
+        {
+            return Err(failed(self.disabled()));
+        }
+        if matches!(request, Request::Write(Command::Acl(_)))
+            || (it.is_enforced() && matches!(request, Request::Write(Command::RemoveServer(_))))
+        {
+            let text = format!("{DENIED}: only the leader creates this command");
+            return Err(failed(NodeError::Failed(text)));
+        }
+        if !it.is_enforced() {
+            return Ok(());
+        }
+        let state = self.raft.shared_state();
+        if let Request::Write(Command::Txn(ops)) = request
+            && let Some(refused) = state.refuse_txn(ops, it)
+        {
+            return Err(Response::Written(refused).into());
+        }
+        enforce(it, |it| self.permit(request, &state, it)).map_err(failed)?;
+        if let Some(selection) = selection {
+            rehearse(it, |it| selection.check_visible(it));
+        }
+        Ok(())
+    }
+
+    /// The permission that each request needs.
+    fn permit(&self, request: &Request, state: &State, it: &Authorizer) -> Result<(), Denial> {
+        match request {
+            Request::Write(command) => state.permit(command, it),
+            Request::Select(select) => self.permit_read(&select.selection, it),
+            Request::Read(read) => read.query.permit(it, self.config.guards_key_lists),
+            Request::RenewSession(id) => state.permit_session(*id, it),
+            Request::RaftConfiguration { .. } | Request::Autopilot => {
+                it.require(Operator, Read, "")
+            }
+            Request::RemovePeer(_) | Request::RemoveServer { .. } | Request::TransferLeader(_) => {
+                it.require(Operator, Write, "")
+            }
+            Request::Why => it
+                .require(Agent, Read, &self.node)
+                .or_else(|_| it.require(Operator, Read, "")),
+            Request::Resolve(Some(_)) => it.require(Acl, Read, ""),
+            // A token may see its own rules, and delete itself.
+            Request::Resolve(None) | Request::Acl(Edit::Logout) => Ok(()),
+            // A snapshot holds all secrets.
+            Request::SaveSnapshot(_) | Request::Acl(_) => it.require(Acl, Write, ""),
+            // These never get here. See `is_open`, and the server port for raft and bootstrap.
+            Request::Leader
+            | Request::Peers
+            | Request::Removal(_)
+            | Request::Chunk { .. }
+            | Request::SnapshotChunk(_)
+            | Request::Raft(_)
+            | Request::Founding(_)
+            | Request::From(_) => it.require(Acl, Write, ""),
+        }
+    }
+
+    pub(in crate::agent::route) fn permit_read(
+        &self,
+        selection: &Selection,
+        it: &Authorizer,
+    ) -> Result<(), Denial> {
+        selection.permit(it, self.config.guards_key_lists)
+    }
+
+    /// Whether the caller may know more about this server's readiness than its reason code.
+    pub(crate) fn shows_details(&self, caller: &Caller) -> bool {
+        let state = self.raft.shared_state();
+        let permits = |it: Arc<Authorizer>| self.permit(&Request::Why, &state, &it).is_ok();
+        caller.is_server || self.authorizer(caller).is_ok_and(permits)
+    }
+
+    /// The error for an ACL request while ACLs are not enforced.
+    pub(in crate::agent::route) fn disabled(&self) -> NodeError {
+        NodeError::Failed(if self.config.enabled {
+            format!(
+                "{DISABLED} until `quorate acl bootstrap`: this cluster has ignored tokens so far"
+            )
+        } else {
+            DISABLED.to_owned()
+        })
+    }
+}
+
+/// Whether a request needs no token.
+const fn is_open(caller: &Caller, request: &Request) -> bool {
+    match request {
+        Request::Leader
+        | Request::Peers
+        | Request::Removal(_)
+        | Request::Acl(Edit::Bootstrap(_) | Edit::Login { .. })
+        // Only the caller that was admitted knows the random id.
+        | Request::Chunk { .. }
+        | Request::SnapshotChunk(_) => true,
+        Request::RaftConfiguration { .. } => caller.is_server,
+        _ => false,
+    }
+}
+
+fn not_found() -> NodeError {
+    NodeError::Failed(NOT_FOUND.to_owned())
+}
+
+/// A token with the policy `global-management`.
+pub(super) fn management_token(
+    id: &str,
+    description: &str,
+    secret: Secret,
+    created: u64,
+) -> Object {
+    let mut token = Token {
+        secret,
+        created,
+        ..Token::default()
+    };
+    token.links.policies.push(Link {
+        id: MANAGEMENT_ID.to_owned(),
+        name: String::new(),
+    });
+    Object::new(id, description, Body::Token(token))
+}

@@ -1,0 +1,276 @@
+//! Finds the rights of a token for the endpoints that no server sees, such as `/v1/agent/self`.
+//!
+//! A server looks at its own state. A client asks a server, and caches the result. If no server
+//! answers, `acl.down_policy` decides.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use tokio::time::{Instant, timeout};
+
+use super::tokens::Tokens;
+use crate::acl::{
+    Authorizer, Caller, DefaultPolicy, Grant, Holder, Level, NOT_FOUND, Object, Resource, Rule,
+    Secret, Source, TokenSetting,
+};
+use crate::agent::protocol::{call, upgrade};
+use crate::agent::route::Router;
+use crate::agent::route::local::Local;
+use crate::api::{AccessControl, Edit, NodeError, Resolution};
+use crate::config::{AclConfig, AgentConfig, DownPolicy};
+use crate::host::{Host, lock};
+
+/// Maximum number of cached tokens. A new one evicts the oldest.
+const CACHED_MAX: usize = 4_096;
+
+/// How long to wait for a server if there is a good answer without one.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long diagnosis waits for a server. Probes commonly time out after a second.
+const QUICK_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// How long a cached token is used without another attempt after the servers did not answer.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone)]
+struct Cached {
+    authorizer: Arc<Authorizer>,
+    fresh_until: Instant,
+}
+
+/// Asks servers about tokens, and caches their answers.
+#[derive(Debug)]
+struct Resolver {
+    config: AclConfig,
+    router: Arc<Router>,
+    cache: Mutex<HashMap<Option<Secret>, Cached>>,
+}
+
+/// The ACLs of one agent.
+#[derive(Debug)]
+pub(crate) struct Access {
+    pub(crate) tokens: Tokens,
+    resolver: Arc<Resolver>,
+    recovery: Arc<Authorizer>,
+    host: Arc<dyn Host>,
+}
+
+impl Access {
+    pub(crate) fn new(
+        config: &AgentConfig,
+        tokens: Tokens,
+        router: Arc<Router>,
+        host: Arc<dyn Host>,
+    ) -> Self {
+        let rules = [
+            Rule::new(Resource::Agent, config.node_name.as_str(), Level::Write),
+            Rule::new(Resource::Node, "", Level::Read),
+        ];
+        let mut recovery = Grant::new(Holder::Recovery, Some(DefaultPolicy::Deny));
+        let (origin, rules) = (String::new(), rules.into());
+        recovery.sources.push(Source { origin, rules });
+        let (config, cache) = (config.acl.clone(), Mutex::default());
+        Self {
+            tokens,
+            resolver: Arc::new(Resolver {
+                config,
+                router,
+                cache,
+            }),
+            recovery: Arc::new(Authorizer::new(&recovery)),
+            host,
+        }
+    }
+
+    async fn resolve(&self, caller: Caller, how: Resolution) -> Result<Arc<Authorizer>, NodeError> {
+        let is_enabled = self.resolver.config.enabled;
+        if !is_enabled && how != Resolution::Confirmed {
+            return Ok(Authorizer::unrestricted());
+        }
+        let recovery = self.tokens.now().agent_recovery.clone();
+        if is_enabled && recovery.is_some_and(|token| token == *caller.secret()) {
+            return Ok(Arc::clone(&self.recovery));
+        }
+        let authorizer = match self.resolver.router.local() {
+            Some(local) => self.resolver.at_server(local, &caller, how).await?,
+            None => self.resolver.at_client(caller, how).await?,
+        };
+        if authorizer.is_expired(self.host.now_ms()) {
+            return Err(NodeError::Failed(NOT_FOUND.to_owned()));
+        }
+        Ok(authorizer)
+    }
+}
+
+type Resolved = Result<Arc<Authorizer>, NodeError>;
+
+impl Resolver {
+    async fn at_server(&self, local: &Local, caller: &Caller, how: Resolution) -> Resolved {
+        let own = local.guard().authorizer(caller);
+        // The leader may know a token that has not reached this server yet.
+        if (own.is_ok() && how != Resolution::Confirmed) || !local.guard().follows() {
+            return own;
+        }
+        self.fetch(caller, patience(how, true)).await.unwrap_or(own)
+    }
+
+    async fn at_client(self: &Arc<Self>, caller: Caller, how: Resolution) -> Resolved {
+        let cached = lock(&self.cache).get(&caller.token).cloned();
+        let down_policy = self.config.down_policy;
+        let is_extended = matches!(
+            down_policy,
+            DownPolicy::ExtendCache | DownPolicy::AsyncCache
+        );
+        if let Some(cached) = cached.as_ref().filter(|_| how != Resolution::Confirmed) {
+            if Instant::now() < cached.fresh_until {
+                return Ok(Arc::clone(&cached.authorizer));
+            } else if down_policy == DownPolicy::AsyncCache {
+                self.extend(&caller);
+                let resolver = Arc::clone(self);
+                tokio::spawn(async move { resolver.fetch(&caller, RETRY_DELAY).await });
+                return Ok(Arc::clone(&cached.authorizer));
+            }
+        }
+        let fallback = cached.filter(|_| is_extended).map(|it| it.authorizer);
+        let has_fallback = fallback.is_some() || !self.config.enabled;
+        if let Some(resolved) = self.fetch(&caller, patience(how, has_fallback)).await {
+            return resolved;
+        }
+        if let Some(authorizer) = fallback {
+            self.extend(&caller);
+            return Ok(authorizer);
+        }
+        let default = self
+            .config
+            .default_policy()
+            .map(|default| match down_policy {
+                DownPolicy::Allow => DefaultPolicy::Allow,
+                DownPolicy::Deny => DefaultPolicy::Deny,
+                DownPolicy::ExtendCache | DownPolicy::AsyncCache => default,
+            });
+        Ok(Arc::new(Authorizer::new(&Grant::new(
+            Holder::Unresolved,
+            default,
+        ))))
+    }
+
+    fn extend(&self, caller: &Caller) {
+        if let Some(cached) = lock(&self.cache).get_mut(&caller.token) {
+            cached.fresh_until = Instant::now() + RETRY_DELAY;
+        }
+    }
+
+    /// Asks a server, and updates the cache. Returns `None` if no server answers in time.
+    async fn fetch(&self, caller: &Caller, patience: Duration) -> Option<Resolved> {
+        let asking = self.router.ask_for(caller.clone(), call::resolve(None));
+        let mut grant = match timeout(patience, Box::pin(asking)).await.ok()? {
+            Ok(grant) => grant,
+            Err(error) if error.is_refusal() => {
+                lock(&self.cache).remove(&caller.token);
+                return Some(Err(error));
+            }
+            // An agent that denies by default gets a refusal instead.
+            Err(error) if error.to_string().starts_with(upgrade::TOO_OLD) => {
+                Grant::new(Holder::Unresolved, None)
+            }
+            Err(_no_server) => return None,
+        };
+        if self.config.default_policy() == Some(DefaultPolicy::Deny) {
+            grant.default = Some(DefaultPolicy::Deny);
+        }
+        let mut ttl = self.config.token_ttl.min(self.config.policy_ttl);
+        if grant.has_roles {
+            ttl = ttl.min(self.config.role_ttl);
+        }
+        let authorizer = Arc::new(Authorizer::new(&grant));
+        if self.config.enabled && self.router.local().is_none() {
+            self.remember(caller, Arc::clone(&authorizer), ttl);
+        }
+        Some(Ok(authorizer))
+    }
+
+    fn remember(&self, caller: &Caller, authorizer: Arc<Authorizer>, ttl: Duration) {
+        let fresh_until = Instant::now() + ttl;
+        let mut cache = lock(&self.cache);
+        cache.insert(
+            caller.token.clone(),
+            Cached {
+                authorizer,
+                fresh_until,
+            },
+        );
+        if cache.len() > CACHED_MAX
+            && let Some((oldest, _)) = cache.iter().min_by_key(|(_, it)| it.fresh_until)
+        {
+            let oldest = oldest.clone();
+            cache.remove(&oldest);
+        }
+    }
+}
+
+/// How long to wait for a server. The router gives up by itself after `rpc_hold_timeout`.
+const fn patience(how: Resolution, has_fallback: bool) -> Duration {
+    match how {
+        Resolution::Quick => QUICK_TIMEOUT,
+        _ if has_fallback => SHORT_TIMEOUT,
+        _ => Duration::from_mins(1),
+    }
+}
+
+impl AccessControl for Access {
+    fn default_policy(&self) -> Option<DefaultPolicy> {
+        self.resolver.config.default_policy()
+    }
+
+    fn identify(&self, caller: &Caller) -> Caller {
+        self.tokens.now().identify(caller)
+    }
+
+    fn is_revoked(&self, caller: &Caller) -> bool {
+        if let Some(local) = self.resolver.router.local() {
+            return local.guard().authorizer(caller).is_err();
+        }
+        let cache = lock(&self.resolver.cache);
+        let cached = cache.get(&caller.token);
+        cached.is_some_and(|it| it.authorizer.is_expired(self.host.now_ms()))
+    }
+
+    fn authorizer(&self, caller: Caller, how: Resolution) -> BoxFuture<'_, Resolved> {
+        self.resolve(caller, how).boxed()
+    }
+
+    fn grant(
+        &self,
+        caller: Caller,
+        accessor: Option<String>,
+    ) -> BoxFuture<'_, Result<Grant, NodeError>> {
+        self.resolver
+            .router
+            .ask_for(caller, call::resolve(accessor))
+            .boxed()
+    }
+
+    fn edit(&self, caller: Caller, edit: Edit) -> BoxFuture<'_, Result<Option<Object>, NodeError>> {
+        self.resolver
+            .router
+            .ask_for(caller, call::edit_acl(edit))
+            .boxed()
+    }
+
+    fn set_token(
+        &self,
+        setting: TokenSetting,
+        token: String,
+    ) -> BoxFuture<'_, Result<(), NodeError>> {
+        async move {
+            self.tokens
+                .set(setting, &token)
+                .await
+                .map_err(NodeError::Failed)
+        }
+        .boxed()
+    }
+}

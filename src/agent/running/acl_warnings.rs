@@ -1,0 +1,92 @@
+//! Warns when ACLs keep the agent's own work from succeeding, or are not enforced yet.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::Parts;
+use crate::acl::{Caller, Level, Resource, Rule, TokenSetting};
+use crate::api::{AccessControl as _, Outcome, Resolution, Selection};
+use crate::host::lock;
+use crate::why::{Warning, WarningCode};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a DNS lookup that ACLs have emptied is reported.
+const DNS_TTL: Duration = Duration::from_mins(1);
+
+/// The last DNS lookup that found nothing because of ACLs.
+#[derive(Debug, Default)]
+pub(crate) struct DeniedLookup(Mutex<Option<(Instant, Selection)>>);
+
+impl DeniedLookup {
+    /// Remembers a read, if it was such a lookup.
+    pub(crate) fn note(&self, caller: &Caller, selection: Selection, outcome: &Outcome) {
+        let is_denied = match outcome {
+            Ok(reading) => reading
+                .data
+                .as_ref()
+                .is_some_and(|it| it.is_filtered() && it.is_empty()),
+            Err(error) => error.is_refusal(),
+        };
+        if is_denied && caller.setting == TokenSetting::Dns {
+            *lock(&self.0) = Some((Instant::now(), selection));
+        }
+    }
+}
+
+/// Runs until the agent stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(crate) async fn run(parts: Arc<Parts>) {
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let (warnings, name) = (&parts.why.warnings, &parts.config.node_name);
+        let sync = parts.services.denied().map(|line| {
+            let advice = format!(
+                "Add the rule, or give {name} another token with `quorate acl set-agent-token`."
+            );
+            Warning::new(line, advice)
+        });
+        warnings.set(WarningCode::AclSyncDenied, sync);
+        warnings.set(WarningCode::AclDnsDenied, dns(&parts).await);
+        let is_waiting = parts
+            .router
+            .local()
+            .is_some_and(|it| it.guard().awaits_bootstrap());
+        let waiting = is_waiting.then(|| {
+            Warning::new(
+                "acl.enabled is set, but tokens are ignored, as they were in this cluster before",
+                "Run `quorate acl bootstrap`, or set `acl.default_policy` to deny.",
+            )
+        });
+        warnings.set(WarningCode::AclNotEnforced, waiting);
+    }
+}
+
+async fn dns(parts: &Parts) -> Option<Warning> {
+    let (at, selection) = lock(&parts.denied_lookup.0).clone()?;
+    if at.elapsed() > DNS_TTL {
+        return None;
+    }
+    let caller = parts.access.identify(&Caller::of(TokenSetting::Dns));
+    let why = match parts.access.authorizer(caller, Resolution::Confirmed).await {
+        Err(error) => format!("acl.tokens.dns is refused: {error}"),
+        Ok(it) => {
+            // With access to the service, what is missing is access to its nodes.
+            let nodes = || {
+                (!it.reads_all(Resource::Node)).then(|| Rule::new(Resource::Node, "", Level::Read))
+            };
+            let missing = selection
+                .check_visible(&it)
+                .err()
+                .map(|denial| denial.missing);
+            format!("acl.tokens.dns needs the rule {}", missing.or_else(nodes)?)
+        }
+    };
+    Some(Warning::new(
+        format!("a DNS lookup found nothing because of ACLs: {why}"),
+        "Create a token with `quorate acl token create -templated-policy=builtin/dns`, and set it \
+         with `quorate acl set-agent-token dns`.",
+    ))
+}

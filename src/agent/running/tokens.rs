@@ -1,0 +1,153 @@
+//! The agent's own tokens: from its settings, from `PUT /v1/agent/token/...`, and from its data
+//! directory.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use arc_swap::{ArcSwap, Guard};
+use tracing::{info, warn};
+
+use crate::acl::{AgentTokens, Secret, TokenSetting};
+use crate::agent::common::chain;
+use crate::config::AclConfig;
+use crate::datadir::{DataDir, DataDirError};
+use crate::host::lock;
+use crate::services::Services;
+use crate::types::NodeId;
+
+/// Holds the tokens that were set through the API. Consul uses the same name and format.
+const PERSISTED_FILE: &str = "acl-tokens.json";
+
+/// Holds the recovery token of an agent that has none in its settings.
+pub(crate) const RECOVERY_FILE: &str = "agent-recovery-token";
+
+/// Tokens by the name of their setting.
+type Overrides = BTreeMap<String, Secret>;
+
+#[derive(Debug)]
+struct Layers {
+    configured: AgentTokens,
+    /// Set through the API. They win over the settings.
+    overrides: Overrides,
+}
+
+/// The tokens of one agent.
+#[derive(Debug)]
+pub(crate) struct Tokens {
+    now: ArcSwap<AgentTokens>,
+    layers: Mutex<Layers>,
+    /// Held while a token is set, so that disk and memory get changes in the same order.
+    setting: tokio::sync::Mutex<()>,
+    generated_recovery: Option<Secret>,
+    is_persistent: bool,
+    dir: DataDir,
+    services: Services,
+}
+
+impl Tokens {
+    /// Reads the stored tokens. A file that cannot be used is logged, and the agent starts without.
+    pub(crate) async fn load(config: &AclConfig, dir: DataDir, services: Services) -> Self {
+        let is_persistent = config.enabled && config.persists_tokens;
+        let needs_recovery = config.enabled && config.tokens.agent_recovery.is_none();
+        let (mut overrides, mut generated_recovery) = (Overrides::new(), None);
+        if is_persistent {
+            overrides = or_warn(dir.work(read_overrides).await);
+        }
+        if needs_recovery && dir.path().is_some() {
+            let token = dir.work(recovery_token).await;
+            generated_recovery = or_warn(token.map(Some).map_err(|error| chain(&error)));
+        }
+        let configured = config.tokens.clone();
+        let tokens = Self {
+            now: ArcSwap::default(),
+            layers: Mutex::new(Layers {
+                configured,
+                overrides,
+            }),
+            setting: tokio::sync::Mutex::default(),
+            generated_recovery,
+            is_persistent,
+            dir,
+            services,
+        };
+        tokens.change(|_| {});
+        tokens
+    }
+
+    pub(crate) fn now(&self) -> Guard<Arc<AgentTokens>> {
+        self.now.load()
+    }
+
+    /// Takes the tokens of reloaded settings. If they have changed, they replace those that were set
+    /// through the API, unless those are persistent.
+    pub(crate) fn reload(&self, configured: &AgentTokens) {
+        self.change(|layers| {
+            if layers.configured != *configured && !self.is_persistent {
+                layers.overrides.clear();
+            }
+            layers.configured.clone_from(configured);
+        });
+    }
+
+    /// Sets a token. If it cannot be stored, nothing changes.
+    pub(crate) async fn set(&self, setting: TokenSetting, token: &str) -> Result<(), String> {
+        let _in_order = self.setting.lock().await;
+        let mut overrides = lock(&self.layers).overrides.clone();
+        overrides.insert(setting.name().to_owned(), token.into());
+        if self.is_persistent {
+            let json = serde_json::json!(overrides).to_string();
+            let write =
+                move |dir: &DataDir| dir.put_file("", PERSISTED_FILE, json.as_bytes(), true);
+            self.dir.work(write).await.map_err(|error| chain(&error))?;
+        }
+        self.change(|layers| layers.overrides = overrides);
+        info!(target: "agent", token = setting.name(), "updated agent's ACL token");
+        Ok(())
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Layers)) {
+        let mut layers = lock(&self.layers);
+        change(&mut layers);
+        let mut tokens = layers.configured.clone();
+        for (name, token) in &layers.overrides {
+            if let Some(setting) = TokenSetting::parse(name) {
+                tokens.set(setting, token.expose());
+            }
+        }
+        if tokens.agent_recovery.is_none() {
+            tokens.agent_recovery.clone_from(&self.generated_recovery);
+        }
+        self.now.store(Arc::new(tokens.clone()));
+        self.services.set_tokens(tokens);
+    }
+}
+
+fn or_warn<T: Default>(read: Result<T, String>) -> T {
+    read.inspect_err(|error| warn!(target: "agent", error, "cannot use the stored ACL tokens"))
+        .unwrap_or_default()
+}
+
+fn read_overrides(dir: &DataDir) -> Result<Overrides, String> {
+    let Some(bytes) = dir.file(PERSISTED_FILE).map_err(|error| chain(&error))? else {
+        return Ok(Overrides::new());
+    };
+    let stored: Overrides = serde_json::from_slice(&bytes).map_err(|_may_quote_a_token| {
+        format!("{PERSISTED_FILE} is not a JSON object of strings")
+    })?;
+    let known = stored.into_iter().filter_map(|(name, token)| {
+        let setting = TokenSetting::parse(&name).filter(|_| !token.expose().is_empty())?;
+        Some((setting.name().to_owned(), token))
+    });
+    Ok(known.collect())
+}
+
+fn recovery_token(dir: &DataDir) -> Result<Secret, DataDirError> {
+    let stored =
+        String::from_utf8(dir.file(RECOVERY_FILE)?.unwrap_or_default()).unwrap_or_default();
+    if !stored.trim().is_empty() {
+        return Ok(stored.trim().into());
+    }
+    let token = NodeId::random(rand::random()).to_string();
+    dir.put_file("", RECOVERY_FILE, token.as_bytes(), true)?;
+    Ok(token.as_str().into())
+}

@@ -1,0 +1,119 @@
+//! What handlers need from the agent for ACLs, and the one function that turns a denial into an
+//! error.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock, Mutex};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::NodeError;
+use crate::acl::{
+    self, Authorizer, Caller, DefaultPolicy, Denial, Grant, Kind, Object, Secret, TokenSetting,
+};
+use crate::host::{LogLimiter, lock};
+use crate::telemetry::series;
+
+/// How an agent finds the rights of a token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Resolution {
+    /// From a server's state, or from a client's cache.
+    Cached,
+    /// Like `Cached`, but hardly waits for a server, because diagnosis must work without one.
+    Quick,
+    /// From the leader if there is one, even if this agent has ACLs switched off.
+    Confirmed,
+}
+
+/// A change of ACL objects, as the leader gets it. It is sent between agents.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Edit {
+    /// Creates or updates an object. The leader fills in missing ids and secrets, and parses rules.
+    Put {
+        object: Box<Object>,
+        is_new: bool,
+        /// The lifetime of a token, counted by the leader's clock.
+        ttl: Option<Duration>,
+    },
+    /// Copies a token, with a new description unless that is empty.
+    Clone {
+        id: String,
+        description: String,
+    },
+    Delete(Kind, String),
+    /// Creates the first management token, with this secret unless it is empty.
+    Bootstrap(Secret),
+    Login {
+        method: String,
+        bearer: Secret,
+        meta: BTreeMap<String, String>,
+    },
+    /// Deletes the caller's token, if a login created it.
+    Logout,
+}
+
+type Pending<'a, T> = BoxFuture<'a, Result<T, NodeError>>;
+
+/// The ACLs of an agent. Except in `identify`, a caller has been through `identify`.
+pub(crate) trait AccessControl: Send + Sync {
+    /// `None` if ACLs are switched off at this agent.
+    fn default_policy(&self) -> Option<DefaultPolicy>;
+
+    /// Gives a caller without a token the agent's token for it.
+    fn identify(&self, caller: &Caller) -> Caller;
+
+    /// Whether this agent can tell, without asking another, that the token is not valid.
+    fn is_revoked(&self, caller: &Caller) -> bool;
+
+    fn authorizer(&self, caller: Caller, how: Resolution) -> Pending<'_, Arc<Authorizer>>;
+
+    /// The rules of the caller, or of the token with this accessor.
+    fn grant(&self, caller: Caller, accessor: Option<String>) -> Pending<'_, Grant>;
+
+    /// Returns the object that was written or deleted; `None` if there was none to delete.
+    fn edit(&self, caller: Caller, edit: Edit) -> Pending<'_, Option<Object>>;
+
+    fn set_token(&self, setting: TokenSetting, token: String) -> Pending<'_, ()>;
+}
+
+impl NodeError {
+    /// Whether the caller's token is unknown or lacks a permission.
+    pub(crate) fn is_refusal(&self) -> bool {
+        matches!(self, Self::Failed(text) if acl::is_refusal(text))
+    }
+}
+
+/// Runs a permission check.
+pub(crate) fn enforce(
+    authorizer: &Authorizer,
+    check: impl Fn(&Authorizer) -> Result<(), Denial>,
+) -> Result<(), NodeError> {
+    if !authorizer.is_enforced() {
+        return Ok(());
+    }
+    check(authorizer).map_err(|denial| {
+        series::ACL_DENIED.count();
+        NodeError::Failed(denial.to_string())
+    })?;
+    rehearse(authorizer, check);
+    Ok(())
+}
+
+/// Under the default policy `allow`, counts and logs what `deny` would refuse.
+pub(crate) fn rehearse(authorizer: &Authorizer, check: impl Fn(&Authorizer) -> Result<(), Denial>) {
+    static LOGGED: LazyLock<Mutex<LogLimiter<Denial>>> = LazyLock::new(Mutex::default);
+    let Some(Err(denial)) = authorizer.under_deny().map(|strict| check(&strict)) else {
+        return;
+    };
+    series::ACL_WOULD_DENY.count();
+    // One line for each token and kind of access, so that many keys hide no other token.
+    let mut kind = denial.clone();
+    kind.missing = acl::Rule::new(kind.missing.resource, "", kind.missing.level);
+    if let Some(count) = lock(&LOGGED).allow(kind, Instant::now()) {
+        warn!(target: "agent.acl", accessor = authorizer.accessor(), missing_rule = %denial.missing,
+            count, "allowed only by the default policy");
+    }
+}

@@ -1,0 +1,374 @@
+//! The flags with which each kind of ACL object is created and updated.
+
+use serde_json::{Map, Value, json};
+
+use crate::acl::{Kind, Secret};
+use crate::cli::kv::read_data;
+use crate::cli::{Failure, World};
+use crate::config::AclRules;
+
+/// How much of a file is read. The agent refuses a body long before that.
+const TEXT_BYTES_MAX: u64 = 8 << 20;
+
+type Object = Map<String, Value>;
+
+/// What happens to the stored object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::cli) enum Mode {
+    Create,
+    Merge,
+    Replace,
+}
+
+/// The flags of one kind of object.
+pub(in crate::cli) trait Fields: clap::Args {
+    const KIND: Kind;
+
+    /// Writes what was given into the object's JSON.
+    fn apply(self, object: &mut Object, mode: Mode, world: &mut World) -> Result<(), Failure>;
+}
+
+/// Reads an argument that is text, `@FILE`, or `-` for standard input.
+pub(super) fn read_text(argument: &str, world: &mut World) -> Result<String, Failure> {
+    let text = String::from_utf8(read_data(argument, TEXT_BYTES_MAX, world)?);
+    let text = text.map_err(|_not_utf8| Failure::new("Error! The input is not UTF-8 text"))?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+fn set(object: &mut Object, name: &str, value: Option<impl Into<Value>>) {
+    object.extend(value.map(|value| (name.to_owned(), value.into())));
+}
+
+/// Parses the variables of a template, each written as `name:VALUE` or `name=VALUE`.
+pub(super) fn variables(given: &[String]) -> Result<Value, Failure> {
+    let pairs = given.iter().map(|pair| {
+        let wrong = || Failure::new(format!("Malformed variable {pair:?}: write name:VALUE"));
+        let (name, value) = pair.split_once([':', '=']).ok_or_else(wrong)?;
+        Ok((name.to_owned(), value.to_owned()))
+    });
+    pairs.collect()
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct PolicyFields {
+    /// The rules in HCL or JSON, @FILE, or - for standard input
+    #[arg(long)]
+    rules: Option<String>,
+
+    /// A datacenter in which the policy applies; may be repeated [default: all]
+    #[arg(long, value_name = "NAME")]
+    valid_datacenter: Vec<String>,
+}
+
+impl Fields for PolicyFields {
+    const KIND: Kind = Kind::Policy;
+
+    fn apply(self, object: &mut Object, _: Mode, world: &mut World) -> Result<(), Failure> {
+        let rules = self.rules.map(|it| read_text(&it, world)).transpose()?;
+        let parsed = rules.as_deref().and_then(|text| AclRules::parse(text).ok());
+        for warning in parsed.into_iter().flat_map(|parsed| parsed.warnings) {
+            world.out.problem(format_args!("Warning: {warning}"));
+        }
+        set(object, "Rules", rules);
+        set(
+            object,
+            "Datacenters",
+            Some(self.valid_datacenter).filter(|it| !it.is_empty()),
+        );
+        Ok(())
+    }
+}
+
+/// Sets a list of links: `given` replaces the stored ones unless it is empty, and `added` extends them.
+fn link(object: &mut Object, field: &str, given: Vec<Value>, added: Vec<Value>) {
+    let stored = object.get(field).and_then(Value::as_array);
+    let kept = stored
+        .filter(|_| given.is_empty())
+        .cloned()
+        .unwrap_or(given);
+    object.insert(field.to_owned(), [kept, added].concat().into());
+}
+
+fn by_id_and_name(ids: &[String], names: &[String]) -> Vec<Value> {
+    let ids = ids.iter().map(|id| json!({ "ID": id }));
+    ids.chain(names.iter().map(|name| json!({ "Name": name })))
+        .collect()
+}
+
+fn services(given: &[String]) -> Vec<Value> {
+    let one = |text: &String| {
+        let (name, datacenters) = text.split_once(':').unwrap_or((text, ""));
+        let datacenters: Vec<&str> = datacenters.split(',').filter(|it| !it.is_empty()).collect();
+        json!({ "ServiceName": name, "Datacenters": datacenters })
+    };
+    given.iter().map(one).collect()
+}
+
+fn nodes(given: &[String]) -> Vec<Value> {
+    let one = |text: &String| {
+        let (name, datacenter) = text.rsplit_once(':').unwrap_or((text, ""));
+        json!({ "NodeName": name, "Datacenter": datacenter })
+    };
+    given.iter().map(one).collect()
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct RoleFields {
+    /// Link the policy with this id; may be repeated
+    #[arg(long, value_name = "ID")]
+    policy_id: Vec<String>,
+
+    /// Link the policy with this name; may be repeated
+    #[arg(long, value_name = "NAME")]
+    policy_name: Vec<String>,
+
+    /// Grant what this service needs; may be repeated
+    #[arg(long, value_name = "NAME[:DATACENTER,...]")]
+    service_identity: Vec<String>,
+
+    /// Grant what the agent of this node needs; may be repeated
+    #[arg(long, value_name = "NAME:DATACENTER")]
+    node_identity: Vec<String>,
+
+    /// Use this template instead of the stored ones
+    #[arg(long, value_name = "NAME", visible_alias = "replace-templated-policy")]
+    templated_policy: Option<String>,
+
+    /// Use this template beside the stored ones
+    #[arg(long, value_name = "NAME")]
+    append_templated_policy: Option<String>,
+
+    /// A variable of the template
+    #[arg(long, value_name = "name:VALUE")]
+    var: Vec<String>,
+}
+
+impl RoleFields {
+    /// The given links replace the stored ones of their kind, unless `adds` is set.
+    fn link_all(self, object: &mut Object, adds: bool) -> Result<(), Failure> {
+        let lists = [
+            (
+                "Policies",
+                by_id_and_name(&self.policy_id, &self.policy_name),
+            ),
+            ("ServiceIdentities", services(&self.service_identity)),
+            ("NodeIdentities", nodes(&self.node_identity)),
+        ];
+        for (field, given) in lists {
+            let (given, added) = if adds {
+                (Vec::new(), given)
+            } else {
+                (given, Vec::new())
+            };
+            link(object, field, given, added);
+        }
+        let variables = variables(&self.var)?;
+        let [given, added] = [self.templated_policy, self.append_templated_policy].map(|name| {
+            Vec::from_iter(
+                name.map(|name| json!({ "TemplateName": name, "TemplateVariables": variables })),
+            )
+        });
+        link(object, "TemplatedPolicies", given, added);
+        Ok(())
+    }
+}
+
+impl Fields for RoleFields {
+    const KIND: Kind = Kind::Role;
+
+    /// As in Consul, updating a role adds to its links, whereas updating a token replaces them.
+    fn apply(self, object: &mut Object, mode: Mode, _: &mut World) -> Result<(), Failure> {
+        self.link_all(object, mode == Mode::Merge)
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct TokenFields {
+    /// The secret of a new token, a UUID [default: a random one]
+    #[arg(long, value_name = "UUID")]
+    secret: Option<Secret>,
+
+    /// Mark a new token as local to this datacenter
+    #[arg(long)]
+    local: bool,
+
+    /// The lifetime of a new token, at least 1m [default: no limit]
+    #[arg(long, value_name = "DURATION")]
+    expires_ttl: Option<String>,
+
+    #[command(flatten)]
+    links: RoleFields,
+
+    /// Link the role with this id; may be repeated
+    #[arg(long, value_name = "ID")]
+    role_id: Vec<String>,
+
+    /// Link the role with this name; may be repeated
+    #[arg(long, value_name = "NAME")]
+    role_name: Vec<String>,
+
+    /// Like -policy-id, but keeps the stored policies
+    #[arg(long, value_name = "ID")]
+    append_policy_id: Vec<String>,
+
+    /// Like -policy-name, but keeps the stored policies
+    #[arg(long, value_name = "NAME")]
+    append_policy_name: Vec<String>,
+
+    /// Like -role-id, but keeps the stored roles
+    #[arg(long, value_name = "ID")]
+    append_role_id: Vec<String>,
+
+    /// Like -role-name, but keeps the stored roles
+    #[arg(long, value_name = "NAME")]
+    append_role_name: Vec<String>,
+
+    /// Like -service-identity, but keeps the stored ones
+    #[arg(long, value_name = "NAME[:DATACENTER,...]")]
+    append_service_identity: Vec<String>,
+
+    /// Like -node-identity, but keeps the stored ones
+    #[arg(long, value_name = "NAME:DATACENTER")]
+    append_node_identity: Vec<String>,
+}
+
+impl Fields for TokenFields {
+    const KIND: Kind = Kind::Token;
+
+    fn apply(self, object: &mut Object, _: Mode, _: &mut World) -> Result<(), Failure> {
+        set(object, "SecretID", self.secret.as_ref().map(Secret::expose));
+        set(object, "Local", self.local.then_some(true));
+        set(object, "ExpirationTTL", self.expires_ttl);
+        self.links.link_all(object, false)?;
+        let roles = by_id_and_name(&self.role_id, &self.role_name);
+        link(
+            object,
+            "Roles",
+            roles,
+            by_id_and_name(&self.append_role_id, &self.append_role_name),
+        );
+        let added = [
+            (
+                "Policies",
+                by_id_and_name(&self.append_policy_id, &self.append_policy_name),
+            ),
+            ("ServiceIdentities", services(&self.append_service_identity)),
+            ("NodeIdentities", nodes(&self.append_node_identity)),
+        ];
+        for (field, added) in added {
+            link(object, field, Vec::new(), added);
+        }
+        Ok(())
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct AuthMethodFields {
+    /// jwt, kubernetes or aws-iam
+    #[arg(long = "type", value_name = "TYPE")]
+    kind: Option<String>,
+
+    /// A name for user interfaces
+    #[arg(long, value_name = "TEXT")]
+    display_name: Option<String>,
+
+    /// The lifetime of its tokens, at least 1m [default: no limit]
+    #[arg(long, value_name = "DURATION")]
+    max_token_ttl: Option<String>,
+
+    /// local or global [default: local]
+    #[arg(long, value_name = "LOCALITY")]
+    token_locality: Option<String>,
+
+    /// The settings of the method as JSON, @FILE, or - for standard input
+    #[arg(long, value_name = "JSON")]
+    config: Option<Secret>,
+
+    /// The URL of the Kubernetes API server
+    #[arg(long, value_name = "URL")]
+    kubernetes_host: Option<Secret>,
+
+    /// The CA certificate of that server in PEM, or @FILE
+    #[arg(long, value_name = "PEM")]
+    kubernetes_ca_cert: Option<Secret>,
+
+    /// A service account token that may review tokens, or @FILE
+    #[arg(long, value_name = "JWT")]
+    kubernetes_service_account_jwt: Option<Secret>,
+}
+
+impl Fields for AuthMethodFields {
+    const KIND: Kind = Kind::AuthMethod;
+
+    fn apply(self, object: &mut Object, _: Mode, world: &mut World) -> Result<(), Failure> {
+        set(object, "Type", self.kind);
+        set(object, "DisplayName", self.display_name);
+        set(object, "MaxTokenTTL", self.max_token_ttl);
+        set(object, "TokenLocality", self.token_locality);
+        let mut read = |it: Option<Secret>| it.map(|it| read_text(it.expose(), world)).transpose();
+        let mut config = match read(self.config)? {
+            Some(text) => serde_json::from_str(&text).map_err(|error| {
+                Failure::new(format!(
+                    "-config is not a JSON object: see line {}",
+                    error.line()
+                ))
+            })?,
+            None => object
+                .get("Config")
+                .and_then(Value::as_object)
+                .cloned()
+                .unwrap_or_default(),
+        };
+        set(&mut config, "Host", read(self.kubernetes_host)?);
+        set(&mut config, "CACert", read(self.kubernetes_ca_cert)?);
+        set(
+            &mut config,
+            "ServiceAccountJWT",
+            read(self.kubernetes_service_account_jwt)?,
+        );
+        set(object, "Config", Some(config));
+        Ok(())
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct BindingRuleFields {
+    /// The auth method that the rule belongs to
+    #[arg(long, value_name = "NAME")]
+    method: Option<String>,
+
+    /// Which identities it applies to, as a filter expression [default: all]
+    #[arg(long, value_name = "EXPRESSION")]
+    selector: Option<String>,
+
+    /// service, node, role, policy or templated-policy [default: service]
+    #[arg(long, value_name = "TYPE")]
+    bind_type: Option<String>,
+
+    /// What to bind; may hold claims such as ${serviceaccount.name}
+    #[arg(long, value_name = "NAME")]
+    bind_name: Option<String>,
+
+    /// A variable of the templated policy; may hold claims
+    #[arg(long, value_name = "name=VALUE")]
+    bind_vars: Vec<String>,
+}
+
+impl Fields for BindingRuleFields {
+    const KIND: Kind = Kind::BindingRule;
+
+    fn apply(self, object: &mut Object, _: Mode, _: &mut World) -> Result<(), Failure> {
+        set(object, "AuthMethod", self.method);
+        set(object, "Selector", self.selector);
+        set(object, "BindType", self.bind_type);
+        object.entry("BindType").or_insert_with(|| "service".into());
+        set(object, "BindName", self.bind_name);
+        let variables = variables(&self.bind_vars)?;
+        set(
+            object,
+            "BindVars",
+            Some(variables).filter(|_| !self.bind_vars.is_empty()),
+        );
+        Ok(())
+    }
+}

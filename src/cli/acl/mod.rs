@@ -1,0 +1,260 @@
+//! `acl`: manages tokens, policies, roles and auth methods, and explains their decisions.
+
+mod fields;
+mod objects;
+mod print;
+
+use serde_json::{Value, json};
+
+use super::connect::{AgentOptions, ServerOptions};
+use super::format::{Format, print_json};
+use super::out::sanitize_line;
+use super::{DONE, Failure, NOTHING, World};
+use crate::acl::{Kind, Secret};
+use fields::{
+    AuthMethodFields, BindingRuleFields, PolicyFields, RoleFields, TokenFields, read_text,
+};
+use objects::{Api, CloneToken, Objects};
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Acl {
+    Bootstrap(Bootstrap),
+    Explain(Explain),
+    SetAgentToken(SetAgentToken),
+    /// Manage tokens
+    #[command(subcommand, arg_required_else_help = true)]
+    Token(Tokens),
+    /// Manage policies, which hold the rules
+    #[command(subcommand, arg_required_else_help = true)]
+    Policy(Objects<PolicyFields>),
+    /// Manage roles, which bundle policies and identities
+    #[command(subcommand, arg_required_else_help = true)]
+    Role(Objects<RoleFields>),
+    /// Manage the methods by which `login` verifies an identity
+    #[command(subcommand, arg_required_else_help = true)]
+    AuthMethod(Objects<AuthMethodFields>),
+    /// Manage the rules that say what a login gets
+    #[command(subcommand, arg_required_else_help = true)]
+    BindingRule(Objects<BindingRuleFields>),
+    /// Show the built-in policy templates
+    #[command(subcommand, arg_required_else_help = true)]
+    TemplatedPolicy(Templates),
+}
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Tokens {
+    #[command(flatten)]
+    Common(Box<Objects<TokenFields>>),
+    Clone(Box<CloneToken>),
+}
+
+impl Acl {
+    pub(super) async fn run(self, world: &mut World) -> Result<u8, Failure> {
+        let done = match self {
+            Self::Explain(it) => return it.run(world).await,
+            Self::Bootstrap(it) => it.run(world).await,
+            Self::SetAgentToken(it) => it.run(world).await,
+            Self::Token(Tokens::Common(it)) => it.run(world).await,
+            Self::Token(Tokens::Clone(it)) => it.run(world).await,
+            Self::Policy(it) => it.run(world).await,
+            Self::Role(it) => it.run(world).await,
+            Self::AuthMethod(it) => it.run(world).await,
+            Self::BindingRule(it) => it.run(world).await,
+            Self::TemplatedPolicy(it) => it.run(world).await,
+        };
+        done.map(|()| DONE)
+    }
+}
+
+// The options that all subcommands have.
+#[derive(Debug, clap::Args)]
+pub(super) struct Common {
+    /// Also show the hash and the raft indexes
+    #[arg(long)]
+    meta: bool,
+
+    #[command(flatten)]
+    format: Format,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+
+    #[command(flatten)]
+    server: ServerOptions,
+}
+
+/// Create the first management token
+///
+/// This works once. To do it again, write the index from the error into the file
+/// acl-bootstrap-reset in the leader's data directory.
+#[derive(Debug, clap::Args)]
+pub(super) struct Bootstrap {
+    /// File with the secret to use, or - for standard input [default: a random one]
+    #[arg(value_name = "FILE")]
+    file: Option<String>,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+impl Bootstrap {
+    async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let secret = match self.file.as_deref() {
+            None => String::new(),
+            Some("-") => read_text("-", world)?,
+            Some(path) => read_text(&format!("@{path}"), world)?,
+        };
+        let body = json!({ "BootstrapSecret": secret.trim() });
+        let api = Api::new(&self.common, "Failed ACL bootstrapping", world)?;
+        print::one(
+            Kind::Token,
+            &api.put("bootstrap", &body).await?,
+            &self.common,
+            world,
+        )
+    }
+}
+
+/// Say which rule allows or denies an access, or which rule to add
+///
+/// Exits with 0 if the access is allowed, and with 2 if it is denied. Example: quorate acl explain
+/// key write app/config
+#[derive(Debug, clap::Args)]
+pub(super) struct Explain {
+    /// The kind of rule, such as key, service, node or operator
+    resource: String,
+
+    /// read, list or write
+    access: String,
+
+    /// The key, service, node or other name; none for resources such as operator
+    #[arg(default_value = "", hide_default_value = true)]
+    name: String,
+
+    /// Explain this token instead of the one that the command sends; needs acl:read
+    #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
+    accessor_id: String,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+impl Explain {
+    async fn run(self, world: &mut World) -> Result<u8, Failure> {
+        let api = Api::new(&self.common, "Error explaining the access", world)?;
+        let params = [
+            ("resource", self.resource.as_str()),
+            ("access", &self.access),
+            ("name", &self.name),
+            ("accessor", &self.accessor_id),
+        ];
+        let found = api.get("explain", &params).await?;
+        let text = |field| sanitize_line(print::text(&found, field));
+        let is_allowed = found.get("Allowed") == Some(&Value::Bool(true));
+        if self.common.format.is_json() {
+            print_json(&found, world)?;
+        } else {
+            let verdict = if is_allowed { "Allowed" } else { "Denied" };
+            let rule = Some(text("Rule")).filter(|rule| !rule.is_empty());
+            let rule = rule.map(|rule| format!(": {rule}")).unwrap_or_default();
+            world
+                .out
+                .line(format!("{verdict} by {}{rule}", text("Source")));
+            if !is_allowed {
+                world.out.line(format!("To allow it, {}", text("Advice")));
+            }
+        }
+        Ok(if is_allowed { DONE } else { NOTHING })
+    }
+}
+
+/// Set one of the agent's own tokens
+///
+/// It lasts until the agent restarts, unless acl.enable_token_persistence is set.
+#[derive(Debug, clap::Args)]
+pub(super) struct SetAgentToken {
+    /// default, agent, recovery, dns or config_file_service_registration
+    #[arg(value_name = "TYPE")]
+    kind: String,
+
+    /// The token, @FILE, or - for standard input
+    #[arg(value_name = "TOKEN")]
+    secret: Secret,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+impl SetAgentToken {
+    async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let body = json!({ "Token": read_text(self.secret.expose(), world)?.trim() });
+        let kind = if self.kind == "recovery" {
+            "agent_recovery"
+        } else {
+            &self.kind
+        };
+        let client = self.agent.client(&world.env)?;
+        let set = client
+            .put("/v1/agent/token/", kind, &[], body.to_string().into())
+            .await;
+        set.map_err(Failure::context("Failed to set ACL token"))?;
+        world
+            .out
+            .line(format!("ACL token {:?} set successfully", self.kind));
+        Ok(())
+    }
+}
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Templates {
+    /// List the templates
+    List(Common),
+    /// Show a template
+    Read(Template),
+    /// Show the policy that a template gives
+    Preview(Template),
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Template {
+    /// Name of the template, such as builtin/service
+    #[arg(long)]
+    name: String,
+
+    /// A variable of the template
+    #[arg(long, value_name = "name:VALUE")]
+    var: Vec<String>,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+impl Templates {
+    async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let (Self::List(common)
+        | Self::Read(Template { common, .. })
+        | Self::Preview(Template { common, .. })) = &self;
+        let api = Api::new(common, "Error reading templated policies", world)?;
+        let found = match &self {
+            Self::List(_) => api.get("templated-policies", &[]).await?,
+            Self::Read(it) => {
+                api.get(&format!("templated-policy/name/{}", it.name), &[])
+                    .await?
+            }
+            Self::Preview(it) => {
+                let path = format!("templated-policy/preview/{}", it.name);
+                let policy = api.post(&path, &fields::variables(&it.var)?).await?;
+                return print::one(Kind::Policy, &policy, common, world);
+            }
+        };
+        if common.format.is_json() {
+            return print_json(&found, world);
+        }
+        let lines = match (&self, &found) {
+            (Self::List(_), Value::Object(all)) => all.keys().cloned().collect(),
+            _ => print::template(&found),
+        };
+        world.out.lines(lines);
+        Ok(())
+    }
+}

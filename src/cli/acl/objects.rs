@@ -1,0 +1,310 @@
+//! The commands that every kind of ACL object has: create, read, update, delete and list.
+
+use serde_json::{Value, json};
+
+use super::fields::{Fields, Mode};
+use super::{Common, print};
+use crate::acl::{ANONYMOUS_ID, Kind};
+use crate::cli::format::print_json;
+use crate::cli::{Failure, World};
+use crate::http::{Client, ClientError, Got};
+
+const PATH: &str = "/v1/acl/";
+
+/// The length of a whole UUID.
+const ID_LEN: usize = 36;
+
+/// Sends requests below `/v1/acl/`.
+pub(super) struct Api<'a> {
+    client: Client,
+    params: Vec<(&'a str, &'a str)>,
+    /// How an error message starts.
+    failed: String,
+}
+
+impl<'a> Api<'a> {
+    pub(super) fn new(common: &'a Common, failed: &str, world: &World) -> Result<Self, Failure> {
+        Ok(Self {
+            client: common.agent.client(&world.env)?,
+            params: common.server.params(),
+            failed: failed.to_owned(),
+        })
+    }
+
+    fn json(&self, got: Result<Got, ClientError>) -> Result<Value, Failure> {
+        got.and_then(|got| got.json_or_null())
+            .map_err(Failure::context(&self.failed))
+    }
+
+    pub(super) async fn get(&self, path: &str, params: &[(&str, &str)]) -> Result<Value, Failure> {
+        self.json(
+            self.client
+                .get(PATH, path, &[params, &self.params].concat())
+                .await,
+        )
+    }
+
+    pub(super) async fn put(&self, path: &str, body: &Value) -> Result<Value, Failure> {
+        self.json(
+            self.client
+                .put(PATH, path, &self.params, body.to_string().into())
+                .await,
+        )
+    }
+
+    pub(super) async fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
+        self.json(
+            self.client
+                .post(PATH, path, &self.params, body.to_string().into())
+                .await,
+        )
+    }
+}
+
+/// The path of one object, the path of the list, and the field that identifies an object.
+const fn names(kind: Kind) -> (&'static str, &'static str, &'static str) {
+    match kind {
+        Kind::Policy => ("policy", "policies", "ID"),
+        Kind::Token => ("token", "tokens", "AccessorID"),
+        Kind::Role => ("role", "roles", "ID"),
+        Kind::AuthMethod => ("auth-method", "auth-methods", "Name"),
+        Kind::BindingRule => ("binding-rule", "binding-rules", "ID"),
+    }
+}
+
+// Names an object.
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct Target {
+    /// The id, or a unique prefix of it; for a token, its accessor
+    #[arg(long, visible_aliases = ["accessor-id", "accessor"])]
+    id: Option<String>,
+
+    /// The name of a policy, role or auth method
+    #[arg(long)]
+    name: Option<String>,
+}
+
+impl Target {
+    /// Finds the object's whole id.
+    async fn id(&self, kind: Kind, api: &Api<'_>) -> Result<String, Failure> {
+        let (one, all, field) = names(kind);
+        match (self.id.as_deref(), self.name.as_deref(), kind) {
+            (_, Some(name), Kind::AuthMethod) => Ok(name.to_owned()),
+            (Some("anonymous"), _, Kind::Token) => Ok(ANONYMOUS_ID.to_owned()),
+            (Some(id), ..) if id.len() == ID_LEN => Ok(id.to_owned()),
+            (Some(prefix), ..) if !prefix.is_empty() => {
+                let all = api.get(all, &[]).await?;
+                let ids = print::items(&all).map(|object| print::text(object, field));
+                match ids.filter(|id| id.starts_with(prefix)).collect::<Vec<_>>()[..] {
+                    [id] => Ok(id.to_owned()),
+                    [] => Err(Failure::new(format!(
+                        "No {} has the ID prefix {prefix:?}",
+                        kind.as_str()
+                    ))),
+                    _ => Err(Failure::new(format!(
+                        "The ID prefix {prefix:?} is not unique"
+                    ))),
+                }
+            }
+            (_, Some(name), Kind::Policy | Kind::Role) => {
+                let found = api.get(&format!("{one}/name/{name}"), &[]).await?;
+                Ok(print::text(&found, field).to_owned())
+            }
+            _ => Err(Failure::misuse(match kind {
+                Kind::Policy | Kind::Role => "Must specify the -id or -name parameter",
+                Kind::Token => "Must specify the -accessor-id parameter",
+                Kind::AuthMethod => "Must specify the -name parameter",
+                Kind::BindingRule => "Must specify the -id parameter",
+            })),
+        }
+    }
+}
+
+#[derive(Debug, clap::Subcommand)]
+pub(in crate::cli) enum Objects<F: Fields> {
+    /// Create one
+    Create {
+        #[command(flatten)]
+        write: Write<F>,
+    },
+    /// Change one; what is not given stays
+    Update {
+        /// Start from nothing, instead of from the stored object
+        #[arg(long)]
+        no_merge: bool,
+
+        #[command(flatten)]
+        write: Write<F>,
+    },
+    /// Show one
+    Read {
+        #[command(flatten)]
+        target: Target,
+
+        /// Show the token that this command sends
+        #[arg(long = "self", hide = F::KIND != Kind::Token)]
+        is_self: bool,
+
+        /// Also show the token's roles and policies, with their rules
+        #[arg(long, hide = F::KIND != Kind::Token)]
+        expanded: bool,
+
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Delete one
+    Delete {
+        #[command(flatten)]
+        target: Target,
+
+        #[command(flatten)]
+        common: Common,
+    },
+    /// List all
+    List {
+        /// List only those of this auth method
+        #[arg(long, value_name = "NAME", hide = !matches!(F::KIND, Kind::Token | Kind::BindingRule))]
+        method: Option<String>,
+
+        #[command(flatten)]
+        common: Common,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct Write<F: Fields> {
+    #[command(flatten)]
+    target: Target,
+
+    /// A description for people
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+
+    #[command(flatten)]
+    fields: F,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+impl<F: Fields> Objects<F> {
+    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let (kind, (one, all, _)) = (F::KIND, names(F::KIND));
+        let failed = |doing| format!("Failed to {doing} {}", kind.as_str());
+        match self {
+            Self::Create { write } => write.run(Mode::Create, world).await,
+            Self::Update {
+                no_merge: true,
+                write,
+            } => write.run(Mode::Replace, world).await,
+            Self::Update { write, .. } => write.run(Mode::Merge, world).await,
+            Self::Read {
+                target,
+                is_self,
+                expanded,
+                common,
+            } => {
+                let api = Api::new(&common, &failed("read"), world)?;
+                let id = match (is_self, expanded) {
+                    (true, false) => "self".to_owned(),
+                    (true, true) => {
+                        print::text(&api.get("token/self", &[]).await?, "AccessorID").to_owned()
+                    }
+                    (false, _) => target.id(kind, &api).await?,
+                };
+                let params = expanded.then_some(("expanded", "true"));
+                let found = api.get(&format!("{one}/{id}"), params.as_slice()).await?;
+                print::one(kind, &found, &common, world)
+            }
+            Self::Delete { target, common } => {
+                let api = Api::new(&common, &failed("delete"), world)?;
+                let id = target.id(kind, &api).await?;
+                api.json(
+                    api.client
+                        .delete(PATH, &format!("{one}/{id}"), &api.params)
+                        .await,
+                )?;
+                let (first, rest) = kind.as_str().split_at(1);
+                world.out.line(format!(
+                    "{}{rest} {id:?} deleted successfully",
+                    first.to_uppercase()
+                ));
+                Ok(())
+            }
+            Self::List { method, common } => {
+                let params = method.as_deref().map(|name| ("authmethod", name));
+                let api = Api::new(&common, &format!("Failed to list {all}"), world)?;
+                let found = api.get(all, params.as_slice()).await?;
+                if common.format.is_json() {
+                    return print_json(&found, world);
+                }
+                world.out.lines(print::list(kind, &found, common.meta));
+                Ok(())
+            }
+        }
+    }
+}
+
+impl<F: Fields> Write<F> {
+    async fn run(self, mode: Mode, world: &mut World) -> Result<(), Failure> {
+        let (kind, (one, _, id_field)) = (F::KIND, names(F::KIND));
+        let doing = if mode == Mode::Create {
+            "create new"
+        } else {
+            "update"
+        };
+        let api = Api::new(
+            &self.common,
+            &format!("Failed to {doing} {}", kind.as_str()),
+            world,
+        )?;
+        let (path, mut object) = if mode == Mode::Create {
+            (one.to_owned(), json!({ id_field: self.target.id }))
+        } else {
+            let path = format!("{one}/{}", self.target.id(kind, &api).await?);
+            let stored = api.get(&path, &[]).await?;
+            (path, stored)
+        };
+        if let Value::Object(object) = &mut object {
+            // What identifies the object stays, even with `-no-merge`.
+            let is_kept = |name: &str| matches!(name, "Name" | "Local" | "Type");
+            object.retain(|name, _| mode != Mode::Replace || is_kept(name));
+            let given = [
+                ("Name", self.target.name),
+                ("Description", self.description),
+            ];
+            object.extend(
+                given
+                    .into_iter()
+                    .filter_map(|(name, it)| Some((name.to_owned(), it?.into()))),
+            );
+            self.fields.apply(object, mode, world)?;
+        }
+        print::one(kind, &api.put(&path, &object).await?, &self.common, world)
+    }
+}
+
+/// Copy a token, with a new accessor and secret
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct CloneToken {
+    #[command(flatten)]
+    target: Target,
+
+    /// The description of the copy [default: that of the original]
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+
+    #[command(flatten)]
+    common: Common,
+}
+
+impl CloneToken {
+    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let api = Api::new(&self.common, "Error cloning token", world)?;
+        let path = format!("token/{}/clone", self.target.id(Kind::Token, &api).await?);
+        let copy = api
+            .put(&path, &json!({ "Description": self.description }))
+            .await?;
+        print::one(Kind::Token, &copy, &self.common, world)
+    }
+}

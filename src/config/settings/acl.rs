@@ -1,0 +1,89 @@
+//! Settings of ACLs.
+
+use super::reader::Reader;
+use crate::acl::DefaultPolicy;
+use crate::config::{DownPolicy, Mode};
+
+settings! {
+    /// Enforce access control lists. Set it on the servers first, then on the clients.
+    "acl.enabled" => acl.enabled;
+
+    /// What a token may do where it has no rule: allow or deny.
+    "acl.default_policy" => acl.default = |it| it.parse(default_policy), default("allow"),
+        was(&["acl_default_policy"]);
+
+    /// What a client does with a token while no server answers: extend-cache, async-cache, deny or
+    /// allow.
+    "acl.down_policy" => acl.down_policy = |it| it.parse(down_policy), default("extend-cache"),
+        was(&["acl_down_policy"]);
+
+    /// How long a client caches a token for its own endpoints.
+    "acl.token_ttl" => acl.token_ttl, default("30s"), was(&["acl_ttl"]);
+
+    /// How long a client caches the policies of a token.
+    "acl.policy_ttl" => acl.policy_ttl, default("30s");
+
+    /// How long a client caches a token that has roles.
+    "acl.role_ttl" => acl.role_ttl, default("0s");
+
+    /// Require the level list on a prefix to list its keys.
+    "acl.enable_key_list_policy" => acl.guards_key_lists, default("false"),
+        was(&["acl_enable_key_list_policy"]);
+
+    /// Keep tokens that are set through the API in the data directory. They win over these settings.
+    "acl.enable_token_persistence" => acl.persists_tokens, default("false");
+
+    /// Former name of acl.tokens.initial_management.
+    "acl.tokens.master" => acl.initial_management, secret;
+
+    /// A management token that the leader creates if it is missing.
+    "acl.tokens.initial_management" => acl.initial_management, secret, was(&["acl_master_token"]);
+
+    /// The token for requests that have none.
+    "acl.tokens.default" => acl.tokens.default, secret, reloaded, was(&["acl_token"]);
+
+    /// The token with which the agent registers its node, and removes services and checks.
+    "acl.tokens.agent" => acl.tokens.agent, secret, reloaded, was(&["acl_agent_token"]);
+
+    /// Former name of acl.tokens.agent_recovery.
+    "acl.tokens.agent_master" => acl.tokens.agent_recovery, secret, reloaded;
+
+    /// A token for this agent's own endpoints that needs no server. Defaults to a random one in the
+    /// file agent-recovery-token of the data directory.
+    "acl.tokens.agent_recovery" => acl.tokens.agent_recovery, secret, reloaded,
+        was(&["acl_agent_master_token"]);
+
+    /// The token for services and checks in configuration files that have none.
+    "acl.tokens.config_file_service_registration" => acl.tokens.config_file, secret, reloaded;
+
+    /// The token for all DNS queries.
+    "acl.tokens.dns" => acl.tokens.dns, secret, reloaded;
+}
+
+fn default_policy(word: &str) -> Result<DefaultPolicy, &'static str> {
+    let mut all = [DefaultPolicy::Allow, DefaultPolicy::Deny].into_iter();
+    let found = all.find(|it| it.as_str() == word);
+    found.ok_or("is not a default policy; use allow or deny")
+}
+
+fn down_policy(word: &str) -> Result<DownPolicy, &'static str> {
+    let found = DownPolicy::ALL.into_iter().find(|it| it.as_str() == word);
+    found.ok_or("is not a down policy; use extend-cache, async-cache, deny or allow")
+}
+
+/// Makes sure that a configuration that asks for access control gets it, or says what is missing.
+pub(super) fn check(it: &mut Reader<'_>) {
+    if it.config.acl.default == DefaultPolicy::Deny && it.merged.find("acl.enabled").is_none() {
+        it.config.acl.enabled = true;
+        it.report
+            .warn("acl.default_policy = \"deny\" switches ACLs on; set acl.enabled to say so");
+    }
+    let tls = it.config.tls_of_rpc();
+    let is_exposed = it.config.mode == Mode::Server && !it.config.dev;
+    if it.config.acl.enabled && is_exposed && !(tls.verify_incoming && tls.verify_server_hostname) {
+        it.report.warn(
+            "whoever can reach the server port can bypass ACLs by posing as a server; set \
+             verify_incoming and verify_server_hostname in tls.internal_rpc",
+        );
+    }
+}

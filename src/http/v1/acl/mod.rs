@@ -1,0 +1,275 @@
+//! `/v1/acl/`: policies, tokens, roles, auth methods and binding rules. The servers check
+//! permissions and contents.
+
+pub(in crate::http) mod explain;
+pub(in crate::http) mod templates;
+
+use axum::http::Method;
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use serde_json::{Value, json};
+
+use crate::acl::{Kind, NOT_FOUND, Object, TokenSetting};
+use crate::api::{Edit, Response, query};
+use crate::http::json::acl::{decode, encode, id_field};
+use crate::http::listing;
+use crate::http::server::endpoint::Context;
+use crate::http::server::endpoints::Handler;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
+use crate::state::acl::{ListFilter, Lookup};
+use crate::types::parse_switch;
+
+/// Lists the objects of a kind.
+pub(in crate::http) struct List(pub(in crate::http) Kind);
+
+/// Creates an object, or reads, updates or deletes the one whose id is in the path.
+pub(in crate::http) struct One(pub(in crate::http) Kind);
+
+/// Reads the object whose name is in the path.
+pub(in crate::http) struct Named(pub(in crate::http) Kind);
+
+impl Handler for List {
+    fn call(&self, context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult> {
+        list(self.0, context, request).boxed()
+    }
+}
+
+impl Handler for One {
+    fn call(&self, context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult> {
+        match request.method {
+            Method::PUT => put(self.0, context, request).boxed(),
+            Method::DELETE => delete(self.0, context, request).boxed(),
+            _ => get(self.0, context, request).boxed(),
+        }
+    }
+}
+
+impl Handler for Named {
+    fn call(&self, context: Context, request: ApiRequest) -> BoxFuture<'static, HandlerResult> {
+        let kind = self.0;
+        async move {
+            let name = request.require_rest(&format!("{} Name", kind.as_str()))?;
+            show(
+                kind,
+                &context,
+                &request,
+                Lookup::Name(kind, name.to_owned()),
+            )
+            .await
+        }
+        .boxed()
+    }
+}
+
+async fn read(
+    context: &Context,
+    request: &ApiRequest,
+    lookup: Lookup,
+) -> Result<Response<Vec<Object>>, Refusal> {
+    listing::read_with(
+        context,
+        query::acl(lookup),
+        request.params.options(request.random)?,
+    )
+    .await
+}
+
+async fn list(kind: Kind, context: Context, request: ApiRequest) -> HandlerResult {
+    let param = |name| request.params.value(name).unwrap_or_default().to_owned();
+    let filter = ListFilter {
+        policy: param("policy"),
+        role: param("role"),
+        auth_method: param("authmethod"),
+        service: param("servicename"),
+    };
+    let found = read(&context, &request, Lookup::List(kind, filter)).await?;
+    listing::reply(&context, &request, &found, |all, json| {
+        json.list(all, |it| encode(it, true))
+    })
+    .await
+}
+
+async fn get(kind: Kind, context: Context, request: ApiRequest) -> HandlerResult {
+    let id = path_id(kind, &request)?;
+    let is_expanded = request.params.value("expanded");
+    let is_expanded = is_expanded.is_some_and(|it| it.is_empty() || parse_switch(it) == Some(true));
+    if kind != Kind::Token || !is_expanded {
+        return show(kind, &context, &request, Lookup::Id(kind, id)).await;
+    }
+    let found = read(&context, &request, Lookup::Expanded(id)).await?;
+    let (token, linked) = found.value()?.split_first().ok_or_else(|| absent(kind))?;
+    let of_kind = |kind| {
+        let all = linked.iter().filter(move |it| it.kind() == kind);
+        all.map(|it| encode(it, false)).collect()
+    };
+    let settings = context.node.own().settings;
+    let setting = |name| settings.pointer(name).cloned().unwrap_or_default();
+    let mut shown = encode(token, false);
+    let added: [(&str, Value); 5] = [
+        ("ExpandedPolicies", of_kind(Kind::Policy)),
+        ("ExpandedRoles", of_kind(Kind::Role)),
+        ("AgentACLDefaultPolicy", setting("/acl/default_policy")),
+        ("AgentACLDownPolicy", setting("/acl/down_policy")),
+        ("ResolvedByAgent", context.own.name.as_str().into()),
+    ];
+    shown.extend(added.map(|(name, value)| (name.to_owned(), value)));
+    let reply = Reply::json(&request.params, &shown)?.with_filtered(found.is_filtered);
+    Ok(reply.with_freshness(&found.reading, request.params.consistency()?))
+}
+
+/// Shows the caller's own token.
+pub(in crate::http) async fn own_token(context: Context, request: ApiRequest) -> HandlerResult {
+    let lookup = Lookup::Secret(context.reader.caller().token.unwrap_or_default());
+    let shown = show(Kind::Token, &context, &request, lookup).await;
+    shown.map_err(|refusal| {
+        if refusal.to_string() == NOT_FOUND {
+            absent(Kind::Token)
+        } else {
+            refusal
+        }
+    })
+}
+
+async fn show(
+    kind: Kind,
+    context: &Context,
+    request: &ApiRequest,
+    lookup: Lookup,
+) -> HandlerResult {
+    let found = read(context, request, lookup).await?;
+    if found.value()?.is_empty() {
+        return Err(absent(kind));
+    }
+    listing::reply(context, request, &found, |all, json| {
+        json.value(&all.first().map(|it| encode(it, false)))
+    })
+    .await
+}
+
+fn absent(kind: Kind) -> Refusal {
+    match kind {
+        Kind::Token => Refusal::forbidden(format!("token does not exist: {NOT_FOUND}")),
+        _ => Refusal::not_found(format!(
+            "Requested {} does not exist: {NOT_FOUND}",
+            kind.as_str()
+        )),
+    }
+}
+
+fn path_id(kind: Kind, request: &ApiRequest) -> Result<String, Refusal> {
+    let what = format!("{} {}", kind.as_str(), id_field(kind));
+    request.require_rest(&what).map(str::to_owned)
+}
+
+async fn put(kind: Kind, context: Context, request: ApiRequest) -> HandlerResult {
+    let (params, id) = (request.params.clone(), request.rest.clone());
+    let mut body = request.into_object().await?;
+    let edit = if let Some(id) = id.strip_suffix("/clone").filter(|_| kind == Kind::Token) {
+        let (id, description) = (id.to_owned(), body.text("Description")?);
+        Edit::Clone { id, description }
+    } else {
+        let (mut object, ttl) = decode(kind, body)?;
+        let (is_new, field, what) = (id.is_empty(), id_field(kind), kind.as_str());
+        if is_new && !object.id.is_empty() && field == "ID" {
+            return Err(Refusal::bad(format!(
+                "Cannot specify the ID when creating a new {what}"
+            )));
+        } else if object.id.is_empty() {
+            object.id = id;
+        } else if !is_new && !object.id.eq_ignore_ascii_case(&id) {
+            return Err(Refusal::bad(format!(
+                "The {what} {field} in URL and payload do not match"
+            )));
+        }
+        let object = Box::new(object);
+        Edit::Put {
+            object,
+            is_new,
+            ttl,
+        }
+    };
+    Reply::json(&params, &encode(&write(&context, edit).await?, false))
+}
+
+async fn write(context: &Context, edit: Edit) -> Result<Object, Refusal> {
+    let written = context.acls()?.edit(context.reader.caller(), edit).await?;
+    written.ok_or_else(|| Refusal::failed("the leader returned no object"))
+}
+
+async fn delete(kind: Kind, context: Context, request: ApiRequest) -> HandlerResult {
+    let edit = Edit::Delete(kind, path_id(kind, &request)?);
+    match context.acls()?.edit(context.reader.caller(), edit).await? {
+        Some(_) => Reply::json(&request.params, &true),
+        None => Err(Refusal::not_found(format!(
+            "Cannot find {} to delete",
+            kind.as_str()
+        ))),
+    }
+}
+
+/// Creates the first management token.
+pub(in crate::http) async fn bootstrap(context: Context, request: ApiRequest) -> HandlerResult {
+    let params = request.params.clone();
+    let secret = request.into_object().await?.text("BootstrapSecret")?;
+    let token = write(&context, Edit::Bootstrap(secret.as_str().into())).await?;
+    let mut shown = encode(&token, false);
+    // Scripts for early versions of Consul read the secret from this field.
+    shown.insert(
+        "ID".to_owned(),
+        token.token().map(|it| it.secret.expose()).into(),
+    );
+    Reply::json(&params, &shown)
+}
+
+/// Exchanges the proof of an identity for a token.
+pub(in crate::http) async fn login(context: Context, request: ApiRequest) -> HandlerResult {
+    let params = request.params.clone();
+    let mut body = request.into_object().await?;
+    let edit = Edit::Login {
+        method: body.text("AuthMethod")?,
+        bearer: body.text("BearerToken")?.as_str().into(),
+        meta: body.map("Meta")?,
+    };
+    Reply::json(&params, &encode(&write(&context, edit).await?, false))
+}
+
+/// Deletes the caller's token, which a login created.
+pub(in crate::http) async fn logout(context: Context, request: ApiRequest) -> HandlerResult {
+    if context.reader.caller().is_anonymous() {
+        return Err(Refusal::unauthorized("Supplied token does not exist"));
+    }
+    write(&context, Edit::Logout).await?;
+    Reply::json(&request.params, &true)
+}
+
+/// Reports that nothing is replicated, as Consul does in a primary datacenter.
+pub(in crate::http) async fn replication(_context: Context, request: ApiRequest) -> HandlerResult {
+    const NEVER: &str = "0001-01-01T00:00:00Z";
+    let status = json!({
+        "Enabled": false, "Running": false, "SourceDatacenter": "", "ReplicationType": "",
+        "ReplicatedIndex": 0, "ReplicatedRoleIndex": 0, "ReplicatedTokenIndex": 0,
+        "LastSuccess": NEVER, "LastError": NEVER, "LastErrorMessage": "",
+    });
+    Reply::json(&request.params, &status)
+}
+
+/// Sets one of this agent's own tokens.
+pub(in crate::http) async fn set_agent_token(
+    context: Context,
+    request: ApiRequest,
+) -> HandlerResult {
+    let acls = context.acls()?;
+    let unknown = || Refusal::not_found(format!("Token {:?} is unknown", request.rest));
+    let setting = TokenSetting::parse(&request.rest).ok_or_else(unknown)?;
+    acls.set_token(setting, request.into_object().await?.text("Token")?)
+        .await?;
+    Ok(Reply::empty())
+}
+
+/// The response for any other path below `/v1/acl/`.
+pub(in crate::http) async fn unknown(_context: Context, _request: ApiRequest) -> HandlerResult {
+    Err(Refusal::not_found(
+        "Invalid URL path: not a recognized HTTP API endpoint",
+    ))
+}

@@ -1,0 +1,435 @@
+//! The table of ACL objects, and what they allow in the other tables.
+
+mod edit;
+mod permission;
+#[cfg(test)]
+mod tests;
+mod visible;
+
+use std::sync::{Arc, LazyLock};
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+
+use super::map::reindex_on_load;
+use super::{Applied, Changes, Command, Query, Topic};
+use crate::acl::{
+    ANONYMOUS_ID, Body, DefaultPolicy, Grant, HIDDEN, Holder, Kind, Link, Links, Object, Secret,
+    Source,
+};
+pub(crate) use visible::View;
+
+/// A change of ACL objects. Only the leader creates one, after checking it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AclCommand(pub(crate) Box<Change>);
+
+/// A read of ACL objects.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AclQuery(pub(crate) Box<Lookup>);
+
+/// The result of an [`AclQuery`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AclObjects(pub(crate) Vec<Object>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Change {
+    Create(Object),
+    Update(Object),
+    /// Deletes the objects with these ids.
+    Delete(Kind, Vec<String>),
+    /// Creates a management token, if the last bootstrap had this index.
+    Bootstrap(Object, u64),
+    /// Records the leader's default policy.
+    SetDefault(DefaultPolicy),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Lookup {
+    Id(Kind, String),
+    /// A policy or role by name.
+    Name(Kind, String),
+    /// The token with this secret. It needs no permission.
+    Secret(Secret),
+    /// The token with this accessor, followed by its roles and policies.
+    Expanded(String),
+    List(Kind, ListFilter),
+    /// Has no result. Watching it tells that the rights of a token may have changed.
+    Rights,
+}
+
+impl From<Change> for Command {
+    fn from(change: Change) -> Self {
+        Self::Acl(AclCommand(Box::new(change)))
+    }
+}
+
+impl From<Lookup> for Query {
+    fn from(lookup: Lookup) -> Self {
+        Self::Acl(AclQuery(Box::new(lookup)))
+    }
+}
+
+/// Selects objects by what they refer to. An empty field selects all.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ListFilter {
+    pub(crate) policy: String,
+    pub(crate) role: String,
+    pub(crate) auth_method: String,
+    pub(crate) service: String,
+}
+
+impl ListFilter {
+    fn accepts(&self, object: &Object) -> bool {
+        let none = Links::default();
+        let links = object.links().unwrap_or(&none);
+        let has = |links: &[Link], id: &str| {
+            id.is_empty() || links.iter().any(|link| link.id.eq_ignore_ascii_case(id))
+        };
+        let method = object.auth_method().unwrap_or_default();
+        has(&links.policies, &self.policy)
+            && has(&links.roles, &self.role)
+            && (self.auth_method.is_empty() || method.eq_ignore_ascii_case(&self.auth_method))
+            && (self.service.is_empty() || links.services.iter().any(|it| it.name == self.service))
+    }
+}
+
+type Key = (Kind, String);
+
+fn key(kind: Kind, id: &str) -> Key {
+    (kind, id.to_lowercase())
+}
+
+/// What else identifies an object: its name in lower case, or a token's secret.
+fn alias(object: &Object) -> Option<Alias> {
+    let secret = || object.token().map(|token| token.secret.expose().to_owned());
+    let text = object.name().map(str::to_lowercase).or_else(secret)?;
+    Some(Alias((object.kind(), text)))
+}
+
+/// A key that may be a secret.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Alias(Key);
+
+impl std::fmt::Debug for Alias {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(HIDDEN)
+    }
+}
+
+/// The built-in objects. They are stored only once they are edited, so a cluster that uses no ACLs
+/// keeps the formats of earlier releases.
+static BUILTINS: LazyLock<[Object; 3]> = LazyLock::new(Object::builtins);
+
+/// The ACL objects.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub(crate) struct Acls {
+    #[serde(with = "super::map")]
+    objects: OrdMap<Key, Arc<Object>>,
+    #[serde(skip)]
+    aliases: OrdMap<Alias, Arc<Object>>,
+    /// The default policy of the last leader; `None` if ACLs have never been enforced.
+    default: Option<DefaultPolicy>,
+    /// The index of the last bootstrap; 0 while it is still allowed.
+    bootstrap_index: u64,
+    /// The index of the last change.
+    index: u64,
+    /// The index of the last change that could affect an existing token.
+    rights_index: u64,
+    /// The index of the last change of rights that left no trace in a token's objects: a new default
+    /// policy, or the deletion of a policy or role.
+    floor: u64,
+}
+
+reindex_on_load!(Acls);
+
+impl Acls {
+    fn reindexed(mut self) -> Self {
+        let entry = |object: &Arc<Object>| Some((alias(object)?, Arc::clone(object)));
+        self.aliases = self.objects.values().filter_map(entry).collect();
+        self
+    }
+
+    pub(crate) const fn default_policy(&self) -> Option<DefaultPolicy> {
+        self.default
+    }
+
+    pub(crate) const fn bootstrap_index(&self) -> u64 {
+        self.bootstrap_index
+    }
+
+    pub(crate) const fn index(&self) -> u64 {
+        self.index
+    }
+
+    /// Changes whenever the rights of an existing token may have changed.
+    pub(crate) const fn rights_index(&self) -> u64 {
+        self.rights_index
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.objects.len()
+    }
+
+    pub(crate) fn get(&self, kind: Kind, id: &str) -> Option<&Object> {
+        let builtin = || BUILTINS.iter().find(|it| it.kind() == kind && it.id == id);
+        let stored = self.objects.get(&key(kind, id));
+        stored.map(Arc::as_ref).or_else(builtin)
+    }
+
+    fn by_alias(&self, wanted: &Alias) -> Option<&Object> {
+        let builtin = || {
+            let mut unedited = self.unedited(wanted.0.0);
+            unedited.find(|it| alias(it).as_ref() == Some(wanted))
+        };
+        self.aliases.get(wanted).map(Arc::as_ref).or_else(builtin)
+    }
+
+    /// Finds a policy or role.
+    pub(crate) fn by_name(&self, kind: Kind, name: &str) -> Option<&Object> {
+        let found = self.by_alias(&Alias(key(kind, name)));
+        found.filter(|_| kind != Kind::Token)
+    }
+
+    pub(crate) fn by_secret(&self, secret: &str) -> Option<&Object> {
+        self.by_alias(&Alias((Kind::Token, secret.to_owned())))
+    }
+
+    fn unedited(&self, kind: Kind) -> impl Iterator<Item = &Object> {
+        BUILTINS
+            .iter()
+            .filter(move |it| it.kind() == kind && !self.objects.contains_key(&key(kind, &it.id)))
+    }
+
+    /// All objects of a kind.
+    pub(crate) fn all(&self, kind: Kind) -> impl Iterator<Item = &Object> {
+        let stored = self.objects.range(key(kind, "")..);
+        let stored = stored.take_while(move |((own, _), _)| *own == kind);
+        self.unedited(kind).chain(stored.map(|(_, it)| &**it))
+    }
+
+    /// The objects that these links lead to. A link to a deleted object leads nowhere.
+    fn linked<'a>(&'a self, kind: Kind, links: &'a [Link]) -> impl Iterator<Item = &'a Object> {
+        links
+            .iter()
+            .filter_map(move |link| self.get(kind, &link.id))
+    }
+
+    /// The policies of a token or role, including those that its identities stand for.
+    fn policies<'a>(&'a self, links: &'a Links) -> impl Iterator<Item = Object> {
+        let stored = self.linked(Kind::Policy, &links.policies).cloned();
+        stored.chain(links.identities().filter_map(|identity| identity.policy()))
+    }
+
+    /// Collects the rules of a token that apply in a datacenter.
+    pub(crate) fn grant(&self, token: &Object, datacenter: &str, default: DefaultPolicy) -> Grant {
+        let mut grant = Grant::new(Holder::Token(token.id.as_str().into()), Some(default));
+        let Some(own) = token.token() else {
+            return grant;
+        };
+        (grant.expires, grant.index) = (own.expires, self.floor);
+        for owner in std::iter::once(token).chain(self.linked(Kind::Role, &own.links.roles)) {
+            grant.index = grant.index.max(owner.modify_index);
+            grant.has_roles |= owner.kind() == Kind::Role;
+            let role = owner.name().map(|name| format!(" of role {name:?}"));
+            for object in owner.links().into_iter().flat_map(|it| self.policies(it)) {
+                grant.index = grant.index.max(object.modify_index);
+                let Body::Policy(policy) = object.body else {
+                    continue;
+                };
+                let mut origin = match object.modify_index {
+                    0 => format!("template {}", object.id),
+                    _ => format!("policy {:?}", policy.name),
+                };
+                origin.extend(role.clone());
+                let (places, rules) = (policy.datacenters, policy.rules);
+                if places.is_empty() || places.iter().any(|it| it == datacenter) {
+                    grant.sources.push(Source { origin, rules });
+                }
+            }
+        }
+        grant
+    }
+
+    /// An object as the API shows it: its links have current names, and none leads nowhere.
+    pub(crate) fn resolved(&self, object: &Object) -> Object {
+        let mut object = object.clone();
+        if let Some(links) = object.links_mut() {
+            let lists = [
+                (Kind::Policy, &mut links.policies),
+                (Kind::Role, &mut links.roles),
+            ];
+            for (kind, list) in lists {
+                *list = self.linked(kind, list).map(link_to).collect();
+            }
+        }
+        object
+    }
+
+    pub(super) fn look_up(&self, lookup: &Lookup) -> Vec<Object> {
+        let found: Vec<&Object> = match lookup {
+            Lookup::Id(kind, id) => self.get(*kind, id).into_iter().collect(),
+            Lookup::Name(kind, name) => self.by_name(*kind, name).into_iter().collect(),
+            Lookup::Secret(secret) => self.by_secret(secret.expose()).into_iter().collect(),
+            Lookup::List(kind, filter) => self.all(*kind).filter(|it| filter.accepts(it)).collect(),
+            Lookup::Expanded(accessor) => return self.expand(accessor).unwrap_or_default(),
+            Lookup::Rights => Vec::new(),
+        };
+        found.into_iter().map(|it| self.resolved(it)).collect()
+    }
+
+    fn expand(&self, accessor: &str) -> Option<Vec<Object>> {
+        let token = self.get(Kind::Token, accessor)?;
+        let owners = std::iter::once(token).chain(self.linked(Kind::Role, &token.links()?.roles));
+        let mut all: Vec<Object> = owners.map(|it| self.resolved(it)).collect();
+        let links = all.iter().filter_map(Object::links);
+        let mut policies: Vec<Object> = links.flat_map(|it| self.policies(it)).collect();
+        policies.sort_by(|a, b| a.id.cmp(&b.id));
+        policies.dedup();
+        all.extend(policies);
+        Some(all)
+    }
+
+    /// Applies a change. The leader has checked it, but other changes may have come between. So
+    /// this checks again what such a race could break.
+    pub(crate) fn apply(&mut self, index: u64, change: &Change, changes: &mut Changes) -> Applied {
+        let done = match change {
+            Change::Create(object) => self.put(index, object, true),
+            Change::Update(object) => self.put(index, object, false),
+            Change::Delete(kind, ids) => {
+                for id in ids {
+                    self.delete(index, *kind, id);
+                }
+                Ok(())
+            }
+            Change::Bootstrap(_, last) if *last != self.bootstrap_index => {
+                Err(self.bootstrap_closed())
+            }
+            Change::Bootstrap(token, _) => self.put(index, token, true).map(|()| {
+                self.bootstrap_index = index;
+                self.default.get_or_insert_default();
+            }),
+            Change::SetDefault(policy) => {
+                (self.default, self.floor) = (Some(*policy), index);
+                Ok(())
+            }
+        };
+        if let Err(text) = done {
+            return Applied::Refused(text);
+        }
+        self.index = index;
+        changes.note(Topic::Acls);
+        if !matches!(change, Change::Create(_)) {
+            self.rights_index = index;
+            changes.note(Topic::Rights);
+        }
+        Applied::Done
+    }
+
+    /// The error for a second bootstrap.
+    pub(crate) fn bootstrap_closed(&self) -> String {
+        let index = self.bootstrap_index;
+        format!("Permission denied: ACL bootstrap no longer allowed (reset index: {index})")
+    }
+
+    fn put(&mut self, index: u64, object: &Object, is_new: bool) -> Result<(), String> {
+        let (kind, id) = (object.kind(), &object.id);
+        let old = self.get(kind, id);
+        match (old, kind) {
+            (Some(_), Kind::Token) if is_new => {
+                return Err("Invalid Token: AccessorID is already in use".to_owned());
+            }
+            (Some(_), _) if is_new => return Err(format!("{} {id} exists", kind.as_str())),
+            (None, _) if !is_new => return Err(format!("cannot find {} {id}", kind.as_str())),
+            _ => {}
+        }
+        let holder = alias(object).and_then(|alias| self.by_alias(&alias));
+        if holder.is_some_and(|holder| !holder.id.eq_ignore_ascii_case(id)) {
+            let kind = edit::title(kind);
+            return Err(object.name().map_or_else(
+                || "Invalid Token: SecretID is already in use".to_owned(),
+                |name| format!("Invalid {kind}: A {kind} with Name {name:?} already exists"),
+            ));
+        }
+        if let Some(method) = object.auth_method()
+            && self.get(Kind::AuthMethod, method).is_none()
+        {
+            return Err(format!("cannot find auth method with name {method:?}"));
+        }
+        let create_index = old.map_or(index, |old| old.create_index);
+        self.insert(Object {
+            create_index,
+            modify_index: index,
+            ..object.clone()
+        });
+        Ok(())
+    }
+
+    /// Stores an object as it is, with its indexes.
+    pub(crate) fn insert(&mut self, object: Object) {
+        self.remove(object.kind(), &object.id);
+        self.index = self.index.max(object.modify_index);
+        let object = Arc::new(object);
+        if let Some(alias) = alias(&object) {
+            self.aliases.insert(alias, Arc::clone(&object));
+        }
+        self.objects.insert(key(object.kind(), &object.id), object);
+    }
+
+    fn remove(&mut self, kind: Kind, id: &str) {
+        let removed = self.objects.remove(&key(kind, id));
+        if let Some(alias) = removed.and_then(|object| alias(&object)) {
+            self.aliases.remove(&alias);
+        }
+    }
+
+    fn delete(&mut self, index: u64, kind: Kind, id: &str) {
+        self.remove(kind, id);
+        match kind {
+            Kind::Policy | Kind::Role => self.floor = index,
+            Kind::AuthMethod => {
+                let owned = |it: &&Arc<Object>| {
+                    it.auth_method()
+                        .is_some_and(|it| it.eq_ignore_ascii_case(id))
+                };
+                for object in self.objects.clone().values().filter(owned) {
+                    self.remove(object.kind(), &object.id);
+                }
+            }
+            Kind::Token | Kind::BindingRule => {}
+        }
+    }
+
+    /// The accessors of the tokens that have expired.
+    pub(crate) fn expired(&self, now_ms: u64) -> impl Iterator<Item = String> {
+        let is_over = move |at: u64| at / 1_000_000 <= now_ms;
+        let tokens = self.all(Kind::Token);
+        let expired =
+            tokens.filter(move |it| it.token().and_then(|it| it.expires).is_some_and(is_over));
+        expired.map(|token| token.id.clone())
+    }
+
+    /// The token for requests without one.
+    pub(crate) fn anonymous(&self) -> Option<&Object> {
+        self.get(Kind::Token, ANONYMOUS_ID)
+    }
+
+    /// Prepares a table from a backup to replace `old` at `index`. A restore never switches
+    /// enforcement off, and a backup with ACL objects switches it on.
+    pub(super) fn prepare_to_replace(&mut self, old: &Self, index: u64) {
+        let has_objects = !self.objects.is_empty();
+        self.default = old
+            .default
+            .or_else(|| has_objects.then(DefaultPolicy::default));
+        if self.default.is_some() {
+            (self.index, self.rights_index, self.floor) = (index, index, index);
+        }
+    }
+}
+
+fn link_to(object: &Object) -> Link {
+    Link {
+        id: object.id.clone(),
+        name: object.name().unwrap_or_default().to_owned(),
+    }
+}

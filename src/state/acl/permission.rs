@@ -1,0 +1,199 @@
+//! The permissions that a command needs.
+//!
+//! The catalog ignores case, and a write can replace an entry of another name. So a write needs
+//! access both to the names in the request and to the stored names of whatever it replaces.
+
+use crate::acl::Level::{Read, Write};
+use crate::acl::{Authorizer, Denial, Resource};
+use crate::state::catalog::lower;
+use crate::state::{Command, Deregistration, KvVerb, Registration, State, TxnOp, TxnVerb};
+use crate::types::{Check, NodeId, Service, SessionId};
+
+type Decision = Result<(), Denial>;
+
+impl State {
+    /// Checks that `it` may send a command. A transaction gives its first denial.
+    pub(crate) fn permit(&self, command: &Command, it: &Authorizer) -> Decision {
+        match command {
+            Command::KvSet { key, .. }
+            | Command::KvDelete { key, .. }
+            | Command::KvLock { key, .. } => it.require(Resource::Key, Write, key),
+            Command::KvDeleteTree { prefix } => it.require_tree(prefix),
+            Command::RegisterNode(node) => self.permit_node(node.name.as_str(), Some(node.id), it),
+            Command::DeregisterNode { id } => {
+                let name = self.nodes.name_of(*id);
+                let name = name.and_then(|name| self.stored_name(name.as_str()));
+                it.require(Resource::Node, Write, &name.unwrap_or_default())
+            }
+            Command::Register(all) => all.iter().try_for_each(|one| self.permit_register(one, it)),
+            Command::Deregister(what) => self.permit_deregister(what, it),
+            Command::SetCoordinates(all) => {
+                let mut names = all.iter().map(|(node, _)| node);
+                names.try_for_each(|node| self.permit_node(node, None, it))
+            }
+            Command::BeginSession(session) => {
+                let stored = self.stored_name(&session.node);
+                let mut names = std::iter::once(&session.node).chain(&stored);
+                names.try_for_each(|node| it.require(Resource::Session, Write, node))
+            }
+            Command::EndSession(id) => self.permit_session(*id, it),
+            Command::Txn(ops) => {
+                let first = self.denials(ops, it).into_iter().next();
+                first.map_or(Ok(()), |(_, denial)| Err(denial))
+            }
+            Command::FireEvent(event) => it.require(Resource::Event, Write, &event.name),
+            Command::SetAutopilot { .. } | Command::RemoveServer(_) => {
+                it.require(Resource::Operator, Write, "")
+            }
+            // A backup holds all secrets.
+            Command::Restore { .. } | Command::Acl(_) => it.require(Resource::Acl, Write, ""),
+        }
+    }
+
+    /// Checks that `it` may renew or destroy a session. An absent one needs no permission.
+    pub(crate) fn permit_session(&self, id: SessionId, it: &Authorizer) -> Decision {
+        let entry = self.tables.sessions.get(id);
+        entry.map_or(Ok(()), |entry| {
+            it.require(Resource::Session, Write, &entry.session.node)
+        })
+    }
+
+    fn stored_name(&self, node: &str) -> Option<String> {
+        Some(self.nodes.get(node)?.record.name.to_string())
+    }
+
+    /// Requires write access to a node, and to the node that has its id now.
+    fn permit_node(&self, name: &str, id: Option<NodeId>, it: &Authorizer) -> Decision {
+        it.require(Resource::Node, Write, name)?;
+        let renamed = id.and_then(|id| self.nodes.name_of(id));
+        let replaced = std::iter::once(name).chain(renamed.as_ref().map(|it| it.as_str()));
+        let mut stored = replaced.filter_map(|name| self.stored_name(name));
+        stored.try_for_each(|name| it.require(Resource::Node, Write, &name))
+    }
+
+    /// Requires write access to the instance that has this id now.
+    fn permit_stored_service(&self, node: &str, id: &str, it: &Authorizer) -> Decision {
+        let stored = self.service(node, id);
+        stored.map_or(Ok(()), |old| {
+            it.require(Resource::Service, Write, &old.name)
+        })
+    }
+
+    /// Requires write access to a check's service. Without a service, it is a check of the node.
+    fn permit_owner(&self, node: &str, service: Option<&Service>, it: &Authorizer) -> Decision {
+        match service {
+            Some(_) => it.require_check(node, service),
+            None => self.permit_node(node, None, it),
+        }
+    }
+
+    /// Requires write access to a check and to the one that it replaces. `beside` is a service that
+    /// is registered with it.
+    fn permit_check(
+        &self,
+        node: &str,
+        check: &Check,
+        beside: Option<&Service>,
+        it: &Authorizer,
+    ) -> Decision {
+        if let Some(old) = self.tables.catalog.check(&lower(node), &check.id) {
+            self.permit_owner(node, old.service.as_deref(), it)?;
+        }
+        let stored = self.service(node, &check.service_id);
+        let beside = beside.filter(|service| service.id == check.service_id);
+        let owner = beside.or(stored.as_deref());
+        self.permit_owner(node, owner.filter(|_| !check.service_id.is_empty()), it)
+    }
+
+    fn permit_register(&self, what: &Registration, it: &Authorizer) -> Decision {
+        let node = what.node.name.as_str();
+        let is_kept = self.nodes.get(node).is_some_and(|stored| {
+            what.skip_node_update || self.catalog_node(stored).info == what.node
+        });
+        if let Some(service) = &what.service {
+            it.require_service(service)?;
+            self.permit_stored_service(node, &service.id, it)?;
+        }
+        if !is_kept {
+            self.permit_node(node, what.node.id, it)?;
+        }
+        let mut checks = what.checks.iter();
+        checks.try_for_each(|check| self.permit_check(node, check, what.service.as_ref(), it))
+    }
+
+    /// Write access to a node allows removing everything on it.
+    fn permit_deregister(&self, what: &Deregistration, it: &Authorizer) -> Decision {
+        self.permit_node(&what.node, None, it).or_else(|denial| {
+            let service = match (&what.service_id, &what.check_id) {
+                (Some(id), _) => self.service(&what.node, id),
+                (None, Some(id)) => {
+                    let check = self.tables.catalog.check(&lower(&what.node), id);
+                    check.and_then(|check| check.service)
+                }
+                (None, None) => None,
+            };
+            it.require(Resource::Service, Write, &service.ok_or(denial)?.name)
+        })
+    }
+
+    /// The operations of a transaction that `it` may not send, with their positions.
+    pub(crate) fn denials(&self, ops: &[TxnOp], it: &Authorizer) -> Vec<(u64, Denial)> {
+        // An operation is judged by what the earlier ones leave, such as a service for its check.
+        let mut state = self.clone();
+        let mut denials = Vec::new();
+        for (at, op) in (0..).zip(ops) {
+            if let Err(denial) = state.permit_op(op, it) {
+                denials.push((at, denial));
+            } else if !matches!(op, TxnOp::Kv { .. }) {
+                state.apply(state.last_index() + 1, &Command::Txn(vec![op.clone()]));
+            }
+        }
+        denials
+    }
+
+    fn permit_op(&self, op: &TxnOp, it: &Authorizer) -> Decision {
+        use TxnVerb::{Cas, Get, Set};
+        match op {
+            TxnOp::Kv { verb, key, .. } => match verb {
+                // Their results are filtered.
+                KvVerb::GetOrEmpty | KvVerb::GetTree => Ok(()),
+                KvVerb::Get | KvVerb::CheckIndex | KvVerb::CheckSession => {
+                    it.require(Resource::Key, Read, key)
+                }
+                KvVerb::DeleteTree => it.require_tree(key),
+                KvVerb::Set
+                | KvVerb::Cas
+                | KvVerb::Lock
+                | KvVerb::Unlock
+                | KvVerb::CheckNotExists
+                | KvVerb::Delete
+                | KvVerb::DeleteCas => it.require(Resource::Key, Write, key),
+            },
+            // See `Self::refuse_txn`.
+            TxnOp::Node { verb: Get, .. }
+            | TxnOp::Service { verb: Get, .. }
+            | TxnOp::Check { verb: Get, .. } => Ok(()),
+            TxnOp::Node { node, .. } => self.permit_node(node.name.as_str(), node.id, it),
+            TxnOp::Service {
+                verb,
+                node,
+                service,
+                ..
+            } => {
+                if matches!(verb, Set | Cas) || self.service(node, &service.id).is_none() {
+                    it.require_service(service)?;
+                }
+                self.permit_stored_service(node, &service.id, it)
+            }
+            TxnOp::Check {
+                verb, node, check, ..
+            } => match self.tables.catalog.check(&lower(node), &check.id) {
+                Some(old) if !matches!(verb, Set | Cas) => {
+                    self.permit_owner(node, old.service.as_deref(), it)
+                }
+                _ => self.permit_check(node, check, None, it),
+            },
+            TxnOp::EndSession(id) => self.permit_session(*id, it),
+        }
+    }
+}

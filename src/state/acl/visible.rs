@@ -1,0 +1,235 @@
+//! What a caller may see of the state.
+//!
+//! A read of one thing needs a permission. A list needs none: hidden entries are dropped, before
+//! anything is grouped, counted or filtered by an expression.
+
+use std::cell::Cell;
+
+use super::{AclObjects, Lookup};
+use crate::acl::Level::{List, Read, Write};
+use crate::acl::Resource::{Acl, Event, Key, Node, Operator, Service, Session};
+use crate::acl::{Authorizer, Body, Denial, HIDDEN, Resource};
+use crate::state::kv::folder;
+use crate::state::txn::absence;
+use crate::state::{
+    Answer, Applied, CheckEntry, ChecksOf, Instance, KvVerb, NodeItems, Query, SessionsOf, State,
+    TxnDone, TxnOp, TxnResult,
+};
+
+impl Query {
+    /// Checks that `it` may run this query. `guards_lists` is `acl.enable_key_list_policy`.
+    pub(crate) fn permit(&self, it: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
+        match self {
+            Self::KvGet { key } | Self::Key { key } => it.require(Key, Read, key),
+            Self::KvList { prefix } | Self::KvKeys { prefix, .. } | Self::Tree { prefix }
+                if guards_lists =>
+            {
+                it.require(Key, List, prefix)
+            }
+            Self::Autopilot => it.require(Operator, Read, ""),
+            Self::Coordinates { node: Some(node) } => it.require(Node, Read, node),
+            Self::Acl(query) if !matches!(*query.0, Lookup::Secret(_)) => it.require(Acl, Read, ""),
+            _ => Ok(()),
+        }
+    }
+
+    /// The resources whose rules filter the result, each with the name that the query asks for.
+    pub(crate) fn filters(&self) -> [Option<(Resource, Option<&str>)>; 2] {
+        let any = |resource| Some((resource, None));
+        match self {
+            // `permit` decides about these alone.
+            Self::KvGet { .. } | Self::Key { .. } | Self::Autopilot => [None, None],
+            Self::KvList { .. } | Self::KvKeys { .. } | Self::Tree { .. } => [any(Key), None],
+            Self::Nodes | Self::CatalogNodes | Self::Coordinates { .. } => [any(Node), None],
+            Self::Node { name } => [Some((Node, Some(name))), None],
+            Self::NodeItems { node } | Self::Checks(ChecksOf::Node(node)) => {
+                [Some((Node, Some(node))), any(Service)]
+            }
+            Self::Instances {
+                service: Some(name),
+            }
+            | Self::Checks(ChecksOf::Service(name)) => [Some((Service, Some(name))), any(Node)],
+            Self::Services { .. }
+            | Self::ServiceNames
+            | Self::Instances { service: None }
+            | Self::Checks(ChecksOf::State(_)) => [any(Service), any(Node)],
+            Self::Sessions(SessionsOf::Node(node)) => [Some((Session, Some(node))), None],
+            Self::Sessions(_) => [any(Session), None],
+            Self::Events => [any(Event), None],
+            // See `is_filtered_for`.
+            Self::Txn(_) | Self::Acl(_) => [None, None],
+        }
+    }
+
+    /// Whether the result for `it` can differ from that without ACLs.
+    pub(crate) fn is_filtered_for(&self, it: &Authorizer) -> bool {
+        match self {
+            Self::Txn(_) => it.is_enforced(),
+            Self::Acl(query) => {
+                !matches!(*query.0, Lookup::Secret(_)) && !it.allows(Acl, Write, "")
+            }
+            _ => {
+                let mut filters = self.filters().into_iter().flatten();
+                filters.any(|(resource, _)| !it.reads_all(resource))
+            }
+        }
+    }
+}
+
+/// The state as one caller sees it. Remembers whether it has hidden something.
+#[derive(Debug, Default)]
+pub(crate) struct View<'a> {
+    /// `None` hides nothing.
+    authorizer: Option<&'a Authorizer>,
+    is_filtered: Cell<bool>,
+}
+
+impl<'a> View<'a> {
+    pub(crate) const fn new(authorizer: Option<&'a Authorizer>) -> Self {
+        Self {
+            authorizer,
+            is_filtered: Cell::new(false),
+        }
+    }
+
+    pub(crate) const fn is_filtered(&self) -> bool {
+        self.is_filtered.get()
+    }
+
+    pub(crate) fn shows_all(&self, resource: Resource) -> bool {
+        self.authorizer.is_none_or(|it| it.reads_all(resource))
+    }
+
+    pub(crate) fn shows(&self, resource: Resource, name: &str) -> bool {
+        let shows = self
+            .authorizer
+            .is_none_or(|it| it.allows(resource, Read, name));
+        self.is_filtered.set(self.is_filtered() || !shows);
+        shows
+    }
+
+    pub(crate) fn shows_instance(&self, it: &Instance) -> bool {
+        self.shows(Service, &it.service.service.name)
+            && self.shows(Node, it.node.info.name.as_str())
+    }
+
+    pub(crate) fn shows_check(&self, it: &CheckEntry) -> bool {
+        self.shows(Node, &it.node) && self.shows_service_of(it)
+    }
+
+    fn shows_service_of(&self, it: &CheckEntry) -> bool {
+        let service = it.service.as_ref();
+        service.is_none_or(|service| self.shows(Service, &service.name))
+    }
+
+    fn shows_result(&self, result: &TxnResult) -> bool {
+        match result {
+            TxnResult::Key(it) => self.shows(Key, &it.entry.key),
+            TxnResult::Node(it) => self.shows(Node, it.info.name.as_str()),
+            TxnResult::Service(it) => self.shows(Service, &it.service.name),
+            TxnResult::Check(it) if it.service.is_some() => self.shows_service_of(it),
+            TxnResult::Check(it) => self.shows(Node, &it.node),
+        }
+    }
+
+    /// Drops the hidden results of a transaction.
+    pub(crate) fn filter_results(&self, applied: &mut Applied) {
+        if let Applied::Txn(done) = applied {
+            done.results.retain(|result| self.shows_result(result));
+        }
+    }
+
+    fn filter_node(&self, items: &mut Option<NodeItems>) {
+        items.take_if(|it| !self.shows(Node, it.node.info.name.as_str()));
+        if let Some(it) = items {
+            it.services
+                .retain(|it| self.shows(Service, &it.service.name));
+            it.checks.retain(|it| self.shows_check(it));
+        }
+    }
+
+    fn filter(&self, answer: &mut Answer) {
+        match answer {
+            Answer::Entry(entry) => drop(entry.take_if(|it| !self.shows(Key, &it.key))),
+            Answer::Entries(all) => all.retain(|it| self.shows(Key, &it.key)),
+            Answer::Locked(all) => all.retain(|it| self.shows(Key, &it.entry.key)),
+            Answer::Nodes(all) => all.retain(|it| self.shows(Node, it.record.name.as_str())),
+            Answer::CatalogNodes(all) => all.retain(|it| self.shows(Node, it.info.name.as_str())),
+            Answer::Instances(all) => all.retain(|it| self.shows_instance(it)),
+            Answer::NodeItems(items) => self.filter_node(items),
+            Answer::Checks(all) => all.retain(|it| self.shows_check(it)),
+            Answer::Sessions(all) => all.retain(|it| self.shows(Session, &it.session.node)),
+            Answer::Coordinates(all) => all.retain(|(node, _)| self.shows(Node, node)),
+            Answer::Events(all) => all.retain(|(_, it)| self.shows(Event, &it.name)),
+            Answer::Txn(applied) => self.filter_results(applied),
+            Answer::Acl(AclObjects(all)) => {
+                for object in all {
+                    if let Body::Token(token) = &mut object.body {
+                        token.secret = HIDDEN.into();
+                        self.is_filtered.set(true);
+                    }
+                }
+            }
+            // `State::answer_for` builds these from visible entries, and the last has none.
+            Answer::Keys(_) | Answer::Services(_) | Answer::Autopilot(_) => {}
+        }
+    }
+}
+
+impl State {
+    /// Runs a query for one caller.
+    pub(crate) fn answer_for(&self, query: &Query, view: &View<'_>) -> Answer {
+        let Some(authorizer) = view.authorizer else {
+            return self.answer(query);
+        };
+        let mut answer = match query {
+            Query::KvKeys { prefix, separator } => {
+                let separator = separator.as_deref().filter(|it| !it.is_empty());
+                let keys = self.kv.below(prefix).map(|row| row.key());
+                let keys = keys.filter(|key| view.shows(Key, key));
+                let names = keys.map(|key| folder(key, prefix.len(), separator).unwrap_or(key));
+                let mut names: Vec<&str> = names.collect();
+                names.dedup();
+                Answer::Keys(names.into_iter().map(str::to_owned).collect())
+            }
+            Query::Services { node_meta } => Answer::Services(self.services(node_meta, view)),
+            Query::ServiceNames => Answer::Services(self.services(&[], view)),
+            Query::Txn(ops) => {
+                // A hidden key gives no result, whether it exists or not.
+                let mut ops = ops.clone();
+                for op in &mut ops {
+                    if let TxnOp::Kv { verb, key, .. } = op
+                        && *verb == KvVerb::Get
+                        && !view.shows(Key, key)
+                    {
+                        *verb = KvVerb::GetOrEmpty;
+                    }
+                }
+                let refused = self.refuse_txn(&ops, authorizer).map(Answer::Txn);
+                refused.unwrap_or_else(|| self.answer(&Query::Txn(ops)))
+            }
+            _ => self.answer(query),
+        };
+        view.filter(&mut answer);
+        answer
+    }
+
+    /// The result of a transaction that `it` may not run. Getting a hidden node, service or check
+    /// fails as if there were none.
+    pub(crate) fn refuse_txn(&self, ops: &[TxnOp], it: &Authorizer) -> Option<Applied> {
+        let denials = self.denials(ops, it).into_iter();
+        let mut errors: Vec<_> = denials.map(|(at, why)| (at, why.to_string())).collect();
+        let view = View::new(Some(it));
+        for (at, op) in (0..).zip(ops) {
+            if let Some(text) = absence(op)
+                && let Answer::Txn(Applied::Txn(done)) = self.answer(&Query::Txn(vec![op.clone()]))
+                && !done.results.iter().all(|result| view.shows_result(result))
+            {
+                errors.push((at, text));
+            }
+        }
+        errors.sort();
+        let results = Vec::new();
+        (!errors.is_empty()).then_some(Applied::Txn(TxnDone { results, errors }))
+    }
+}

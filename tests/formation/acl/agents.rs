@@ -1,0 +1,196 @@
+//! An agent's own tokens: syncing services, persistence, and outages of the servers.
+
+use std::os::unix::fs::PermissionsExt as _;
+
+use serde_json::json;
+
+use super::{ROOT, Token, acl, client, get, put, send, server};
+use crate::support::{Agent, World, eventually};
+
+async fn catalog_has(server: &Agent, path: &str, text: &str, is_wanted: bool) {
+    eventually(&format!("{path} has {text}: {is_wanted}"), || async {
+        (get(server, ROOT, path).await.text.contains(text) == is_wanted).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn each_service_is_synced_with_its_own_token_and_a_bad_one_blocks_no_other() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let (web, api) = (
+        Token::create(&server, "service web write").await,
+        Token::create(&server, "service api write").await,
+    );
+    let files = format!(
+        "-hcl=services {{ name = \"bad\" token = \"unknown\" }} services {{ name = \"web\" token = \"{}\" }} \
+         checks {{ name = \"tokenless\" service_id = \"web\" ttl = \"1h\" }}",
+        web.secret
+    );
+    let mut client = client(
+        &world,
+        2,
+        &[&acl("deny", "enable_token_persistence = true"), &files],
+    )
+    .await;
+    // The leader has entered the node, so the services need no right to it.
+    catalog_has(&server, "catalog/nodes", "n2", true).await;
+    send(
+        &client,
+        &api.secret,
+        "PUT",
+        "agent/service/register",
+        &json!({"Name": "api"}),
+    )
+    .await
+    .json();
+    put(
+        &client,
+        "agent/token/dns",
+        json!({"Token": "starts-a-sync"}),
+    )
+    .await;
+    for name in ["web", "api"] {
+        catalog_has(&server, "catalog/node/n2", name, true).await;
+    }
+    eventually("the agent names the setting and the rule", || async {
+        let why = get(&client, ROOT, "agent/why").await.text;
+        why.contains("acl.tokens.agent needs the rule node")
+            .then_some(())
+    })
+    .await;
+    let synced = get(&server, ROOT, "internal/ui/node/n2").await.text;
+    assert!(
+        !synced.contains("bad") && !synced.contains("tokenless"),
+        "{synced}"
+    );
+
+    let agent = Token::create(&server, "node n2 write; service_prefix * read").await;
+    put(&client, "agent/token/agent", json!({"Token": agent.secret})).await;
+    catalog_has(&server, "catalog/node/n2", "consul-version", true).await;
+    let stored = std::fs::metadata(world.path("data-2/acl-tokens.json")).unwrap();
+    assert_eq!(stored.permissions().mode() & 0o777, 0o600);
+    client.kill().await;
+    put(
+        &server,
+        "catalog/deregister",
+        json!({"Node": "n2", "ServiceID": "api"}),
+    )
+    .await;
+    client.restart();
+    client.led().await;
+    catalog_has(&server, "catalog/node/n2", "api", true).await;
+
+    // The agent's token removes a service whose own token is gone.
+    api.delete(&server).await;
+    put(&client, "agent/service/deregister/api", json!(null)).await;
+    catalog_has(&server, "catalog/node/n2", "api", false).await;
+}
+
+#[tokio::test]
+async fn default_token_is_not_stored_with_a_service() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    put(&server, "agent/token/default", json!({"Token": ROOT})).await;
+    send(
+        &server,
+        "",
+        "PUT",
+        "agent/service/register",
+        &json!({"Name": "web"}),
+    )
+    .await
+    .json();
+    catalog_has(&server, "catalog/services", "web", true).await;
+    let file = std::fs::read_dir(world.path("data-1/services"))
+        .unwrap()
+        .next()
+        .unwrap();
+    assert!(
+        !std::fs::read_to_string(file.unwrap().path())
+            .unwrap()
+            .contains(ROOT)
+    );
+    assert_eq!(
+        get(&server, "unknown", "kv/k").await.status,
+        403,
+        "no fallback"
+    );
+}
+
+#[tokio::test]
+async fn down_policy_decides_while_no_server_answers() {
+    let world = World::new();
+    let mut server = server(&world, "deny").await;
+    let token = Token::create(&server, "agent_prefix * read").await;
+    let policies = [
+        ("extend-cache", 200, 403),
+        ("async-cache", 200, 403),
+        ("deny", 403, 403),
+        ("allow", 200, 200),
+    ];
+    let mut clients = Vec::new();
+    for (n, (policy, ..)) in (2..).zip(policies) {
+        let settings = acl(
+            "deny",
+            &format!("down_policy = \"{policy}\" token_ttl = \"0s\""),
+        );
+        let client = client(
+            &world,
+            n,
+            &[&settings, "-hcl=performance { rpc_hold_timeout = \"1s\" }"],
+        )
+        .await;
+        get(&client, &token.secret, "agent/self").await.json();
+        clients.push(client);
+    }
+    server.kill().await;
+    let tries = clients
+        .iter()
+        .zip(policies)
+        .map(async |(client, (policy, cached, uncached))| {
+            assert_eq!(
+                get(client, &token.secret, "agent/self").await.status,
+                cached,
+                "{policy}"
+            );
+            let reply = get(client, ROOT, "agent/self").await;
+            assert_eq!(reply.status, uncached, "{policy}");
+            assert!(
+                uncached == 200 || reply.text.contains("agent_recovery"),
+                "{reply:?}"
+            );
+        });
+    futures_util::future::join_all(tries).await;
+
+    let open = get(&clients[0], "", "agent/why").await.json();
+    assert!(
+        open["Code"] != "" && open["Line"] == "" && open["Sources"] == json!([]),
+        "{open}"
+    );
+    let recovery = std::fs::read_to_string(world.path("data-2/agent-recovery-token")).unwrap();
+    assert_ne!(
+        get(&clients[0], &recovery, "agent/why").await.json()["Line"],
+        ""
+    );
+}
+
+#[tokio::test]
+async fn cluster_under_default_deny_takes_new_tokens_everywhere_and_lets_a_server_leave() {
+    let world = World::new();
+    let mut servers = world.servers(3, &[&acl("deny", "")]);
+    for server in &servers {
+        server.led().await;
+    }
+    for server in &servers {
+        let token = Token::create(&servers[0], "key k read; agent_prefix * read").await;
+        assert_eq!(get(server, &token.secret, "kv/k?stale").await.status, 404);
+        assert_eq!(get(server, &token.secret, "agent/self").await.status, 200);
+        assert_eq!(
+            get(server, "", "operator/raft/configuration").await.status,
+            403
+        );
+    }
+    put(&servers[2], "agent/leave", json!(null)).await;
+    assert_eq!(servers[2].ended().await, Some(0));
+}

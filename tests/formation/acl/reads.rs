@@ -1,0 +1,193 @@
+//! What lists, waiting queries, the cache and DNS show to whom.
+
+use hickory_proto::op::ResponseCode;
+use serde_json::json;
+
+use super::{ROOT, Token, acl, client, get, put, register, send, server};
+use crate::formation::dns::ask;
+use crate::support::{World, eventually};
+
+#[tokio::test]
+async fn lists_are_filtered_before_grouping_and_before_an_expression() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    register(&server, "open", "web", "web").await;
+    register(&server, "hidden", "web", "web").await;
+    register(&server, "open", "web-2", "secret").await;
+    let token = Token::create(&server, "node open read; service_prefix web read").await;
+    let services = get(&server, &token.secret, "catalog/services").await;
+    assert_eq!(services.json(), json!({"web": ["open"]}));
+    assert!(services.is_filtered);
+    let node = get(&server, &token.secret, "catalog/node/open").await;
+    assert!(
+        node.text.contains("web") && !node.text.contains("secret"),
+        "{node:?}"
+    );
+    for name in ["secret", "absent"] {
+        let path = format!("catalog/services?filter=ServiceName=={name}");
+        let found = get(&server, &token.secret, &path).await;
+        assert_eq!(
+            (found.json(), found.is_filtered),
+            (json!({}), true),
+            "{name}"
+        );
+    }
+    let anonymous = get(&server, "", "catalog/services").await;
+    assert_eq!(
+        (anonymous.json(), anonymous.is_filtered),
+        (json!({}), false)
+    );
+    assert!(!get(&server, ROOT, "catalog/services").await.is_filtered);
+}
+
+#[tokio::test]
+async fn transaction_does_not_tell_whether_a_hidden_key_exists() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    put(&server, "kv/there", json!(1)).await;
+    let mut replies = Vec::new();
+    for key in ["there", "absent"] {
+        let ops = json!([{"KV": {"Verb": "get", "Key": key}}]);
+        let reply = send(&server, "", "PUT", "txn", &ops).await;
+        replies.push((reply.status, reply.json()["Results"].clone()));
+    }
+    assert_eq!(replies[0], replies[1]);
+}
+
+#[tokio::test]
+async fn write_needs_access_to_the_stored_name_of_what_it_replaces() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let id = "11111111-2222-3333-4444-555555555555";
+    put(
+        &server,
+        "catalog/register",
+        json!({"ID": id, "Node": "db", "Address": "192.0.2.1"}),
+    )
+    .await;
+    let token = Token::create(&server, "node DB write; node mine write").await;
+    for (path, body) in [
+        (
+            "catalog/register",
+            json!({"Node": "DB", "Address": "192.0.2.2"}),
+        ),
+        (
+            "catalog/register",
+            json!({"ID": id, "Node": "mine", "Address": "192.0.2.2"}),
+        ),
+        ("catalog/deregister", json!({"Node": "DB"})),
+    ] {
+        let reply = send(&server, &token.secret, "PUT", path, &body).await;
+        assert!(
+            reply.text.ends_with("'node:write' on \"db\""),
+            "{body}: {reply:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn waiting_and_cached_reads_follow_the_rights_of_their_token() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let client = client(&world, 2, &[&acl("deny", "")]).await;
+    register(&server, "ext", "web", "web").await;
+    put(&server, "kv/k", json!("old")).await;
+    for agent in [&server, &client] {
+        let token = Token::create(&server, "key k read").await;
+        let path = "health/service/web";
+        let empty = get(agent, &token.secret, path).await;
+        let waiting = format!("{path}?index={}", empty.index);
+        let granting = token.set_rules(&server, "key k read; node ext read; service web read");
+        let (shown, ()) = tokio::join!(get(agent, &token.secret, &waiting), granting);
+        assert_eq!(
+            (empty.json(), shown.json()[0]["Node"]["Node"].clone()),
+            (json!([]), json!("ext"))
+        );
+
+        let cached = format!("{path}?cached");
+        assert_eq!(
+            get(agent, &token.secret, &cached).await.json(),
+            shown.json()
+        );
+        assert_eq!(get(agent, "", &cached).await.json(), json!([]));
+        let waiting = format!(
+            "kv/k?raw&index={}",
+            get(agent, &token.secret, "kv/k").await.index
+        );
+        let revoking = async {
+            token.delete(&server).await;
+            put(&server, "kv/k", json!(token.path)).await;
+        };
+        let (reply, ()) = tokio::join!(get(agent, &token.secret, &waiting), revoking);
+        assert_eq!((reply.status, reply.text.as_str()), (403, "ACL not found"));
+        eventually("the cache drops the token", || async {
+            (get(agent, &token.secret, &cached).await.status == 403).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn dns_uses_its_token_and_fails_with_an_unknown_one() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    register(&server, "ext", "web", "web").await;
+    let token = Token::create(&server, "node ext read; service web read").await;
+    for (secret, code) in [
+        ("", ResponseCode::NXDomain),
+        (&token.secret, ResponseCode::NoError),
+        ("unknown", ResponseCode::ServFail),
+        ("", ResponseCode::NXDomain),
+    ] {
+        put(&server, "agent/token/dns", json!({"Token": secret})).await;
+        for name in ["web.service.consul.", "ext.node.consul."] {
+            let answer = eventually(name, || ask(server.addr(), name)).await;
+            assert_eq!(
+                answer.metadata.response_code, code,
+                "{name} with {secret:?}"
+            );
+        }
+    }
+    eventually("the agent names the missing rule", || async {
+        let why = get(&server, ROOT, "agent/why").await.text;
+        why.contains(r#"acl.tokens.dns needs the rule node \"ext\""#)
+            .then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn client_without_acls_gets_nothing_past_the_servers() {
+    let world = World::new();
+    let _server = server(&world, "deny").await;
+    let client = client(&world, 2, &[]).await;
+    for path in [
+        "kv/k",
+        "snapshot",
+        "operator/keyring",
+        "operator/why",
+        "operator/raft/configuration",
+    ] {
+        assert_eq!(get(&client, "", path).await.status, 403, "{path}");
+    }
+    assert_eq!(get(&client, ROOT, "kv/k").await.status, 404);
+}
+
+#[tokio::test]
+async fn default_allow_counts_and_logs_what_deny_would_refuse() {
+    let world = World::new();
+    let server = server(&world, "allow").await;
+    assert_eq!(get(&server, "", "kv/app/config").await.status, 404);
+    server.logged("app/config").await;
+    let metrics = get(&server, "", "agent/metrics?format=prometheus").await;
+    let counted = metrics
+        .text
+        .lines()
+        .find(|line| line.starts_with("consul_acl_would_deny"));
+    assert!(
+        counted.is_some_and(|line| !line.ends_with(" 0")),
+        "{metrics:?}"
+    );
+    assert_eq!(get(&server, "unknown", "kv/k").await.status, 403);
+    assert_eq!(get(&server, "", "snapshot").await.status, 403);
+}
