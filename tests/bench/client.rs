@@ -3,8 +3,10 @@
 
 use std::borrow::Cow;
 use std::cell::Cell;
+use std::collections::VecDeque;
 use std::io;
 use std::net::Ipv4Addr;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
@@ -12,6 +14,17 @@ use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, RecordType};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
+
+/// Header lines with tokens. Each request takes the next one; blocking queries keep that of their
+/// connection.
+pub(crate) static TOKENS: Mutex<VecDeque<String>> = Mutex::new(VecDeque::new());
+
+fn next_token() -> String {
+    let mut tokens = TOKENS.lock().unwrap();
+    let next = tokens.pop_front();
+    tokens.extend(next.clone());
+    next.unwrap_or_default()
+}
 
 /// Sends one request at a time, and panics unless it succeeds.
 pub(crate) trait Client {
@@ -25,13 +38,18 @@ pub(crate) struct Http {
     answer: Vec<u8>,
     /// The length of the answer's head, once it has arrived.
     head_len: usize,
+    token: String,
 }
 
 impl Http {
     pub(crate) fn request(method: &str, path: &str, body: &str) -> Vec<u8> {
+        Self::request_with(&next_token(), method, path, body)
+    }
+
+    fn request_with(token: &str, method: &str, path: &str, body: &str) -> Vec<u8> {
         let length = body.len();
         format!(
-            "{method} {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n{body}"
+            "{method} {path} HTTP/1.1\r\nHost: localhost\r\n{token}Content-Length: {length}\r\n\r\n{body}"
         )
         .into_bytes()
     }
@@ -56,7 +74,7 @@ impl Http {
     /// A blocking query at the index of the last answer.
     pub(crate) fn blocking(&self, path: &str) -> Vec<u8> {
         let index = self.header("X-Consul-Index: ").unwrap_or(0);
-        Self::request("GET", &format!("{path}?index={index}"), "")
+        Self::request_with(&self.token, "GET", &format!("{path}?index={index}"), "")
     }
 
     /// The last answer, with its head.
@@ -114,6 +132,7 @@ impl Client for Http {
             stream,
             answer,
             head_len: 0,
+            token: next_token(),
         }
     }
 

@@ -12,6 +12,8 @@
     reason = "a benchmark prints, and panics after an unexpected result"
 )]
 
+#[path = "../acl.rs"]
+mod acl;
 #[path = "../client.rs"]
 #[expect(dead_code, reason = "other benches use more of it than this one")]
 mod client;
@@ -85,7 +87,7 @@ struct Cluster {
 
 impl Cluster {
     async fn start(program: &Program) -> Self {
-        let world = program.world();
+        let world = acl::configure(program).world();
         let flags = ["-hcl=limits { http_max_conns_per_client = 10000 }"];
         let mut servers = world.servers(3, &flags);
         for server in &servers {
@@ -94,6 +96,7 @@ impl Cluster {
         }
         let leader = servers[0].led().await;
         servers.sort_by_key(|server| leader != format!("{}:8300", server.addr()));
+        acl::create_tokens(program, &servers[0], false).await;
         Self {
             servers,
             _world: world,

@@ -12,6 +12,8 @@
     reason = "a benchmark prints, and panics after an unexpected result"
 )]
 
+#[path = "../acl.rs"]
+mod acl;
 mod catalog;
 #[path = "../client.rs"]
 #[expect(dead_code, reason = "other benches use more of it than this one")]
@@ -112,7 +114,7 @@ struct Cluster {
 impl Cluster {
     async fn start(program: &Program, clients: u8, server_flags: &[&str]) -> Self {
         let limit = "-hcl=limits { http_max_conns_per_client = 10000 }";
-        let world = program.with(program.name, limit).world();
+        let world = acl::configure(program).with(program.name, limit).world();
         let mut servers = world.servers(3, server_flags);
         let join = world.list([1]).remove(0);
         let clients: Vec<_> = (4..4 + clients).map(|n| world.agent(n, &[&join])).collect();
@@ -123,6 +125,7 @@ impl Cluster {
         }
         let leader = servers[0].led().await;
         servers.sort_by_key(|server| leader != format!("{}:8300", server.addr()));
+        acl::create_tokens(program, &servers[0], true).await;
         Self {
             servers,
             clients,
