@@ -230,7 +230,16 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
             let inner = matches.subcommand().map_or(matches, |(_, inner)| inner);
             explain::run(inner, world).map(|()| DONE)
         }
-        (_, Ok(command)) => Box::pin(command.run(as_consul, world)).await,
+        (_, Ok(command)) => {
+            let running = Box::pin(command.run(as_consul, world));
+            let (ended, is_filtered) = crate::http::noting_filters(running).await;
+            if is_filtered {
+                world
+                    .out
+                    .problem("Note: ACLs hide some results from this token");
+            }
+            ended
+        }
         (_, Err(error)) => Err(Failure::new(error.to_string())),
     };
     ended.unwrap_or_else(|failure| {

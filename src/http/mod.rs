@@ -23,6 +23,7 @@ pub use crate::api::node::{
     PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,
 };
 pub(crate) use archive::Archive;
+pub(crate) use client::noting_filters;
 pub use client::{Access, AccessError, Client, ClientError, Got, Token, plain_http};
 pub use json::agent::{
     KvJson, LockedKvJson, MemberJson, NodeJson, RaftConfigurationJson, RaftServerJson,

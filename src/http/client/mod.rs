@@ -76,6 +76,16 @@ pub struct Access {
     pub login: Option<Token>,
 }
 
+tokio::task_local! {
+    static IS_FILTERED: std::cell::Cell<bool>;
+}
+
+/// Awaits `work`, and tells whether ACLs hid something from a response that it got.
+pub(crate) async fn noting_filters<T>(work: impl Future<Output = T>) -> (T, bool) {
+    let noting = async { (work.await, IS_FILTERED.with(std::cell::Cell::get)) };
+    IS_FILTERED.scope(false.into(), noting).await
+}
+
 /// A client for one agent.
 #[derive(Debug, Clone)]
 pub struct Client {
@@ -342,6 +352,12 @@ impl Client {
         let (verb, asked) = (verb(&method), url.to_string());
         let answer = self.begin(method, url, body, REQUEST_TIMEOUT).await?;
         let status = answer.status();
+        if answer
+            .headers()
+            .contains_key("x-consul-results-filtered-by-acls")
+        {
+            let _nobody_asks = IS_FILTERED.try_with(|it| it.set(true));
+        }
         let index = answer.headers().get("x-consul-index");
         let index = index.and_then(|value| value.to_str().ok()?.parse().ok());
         let body = read(answer).await.map_err(|why| ClientError::Sent {
