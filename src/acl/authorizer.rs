@@ -154,6 +154,9 @@ pub(crate) struct Authorizer {
     index: u64,
 }
 
+/// A rule as `(is_prefix, name, level)`.
+type Found<'a> = (bool, &'a [u8], Level);
+
 impl Authorizer {
     pub(crate) fn new(grant: &Grant) -> Self {
         let mut merged: BTreeMap<Resource, Rules> = BTreeMap::new();
@@ -222,8 +225,8 @@ impl Authorizer {
         })
     }
 
-    /// The rule that decides about a name, as `(is_prefix, its name, level)`.
-    fn find(&self, resource: Resource, name: &str) -> Option<(bool, &[u8], Level)> {
+    /// The rule that decides about a name.
+    fn find(&self, resource: Resource, name: &str) -> Option<Found<'_>> {
         let rules = self.rules.get(&resource)?;
         let exact = rules.exact.get_key_value(name.as_bytes());
         let (name, level) = exact.or_else(|| rules.longest_prefix(name.as_bytes()))?;

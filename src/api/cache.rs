@@ -159,11 +159,9 @@ impl Cache {
 async fn refresh(cache: Weak<Cache>, upstream: Upstream, latest: watch::Sender<Latest>) {
     let slot = upstream.slot();
     let evict = || {
-        drop(
-            cache
-                .upgrade()
-                .map(|it| lock(&it.entries).remove(slot.key())),
-        )
+        if let Some(cache) = cache.upgrade() {
+            lock(&cache.entries).remove(slot.key());
+        }
     };
     loop {
         let index = latest.borrow().reading.index;

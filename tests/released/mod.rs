@@ -5,6 +5,7 @@
 //! three servers and a client that were stopped with TERM, with snapshots and later log entries,
 //! and what the API returned then. That of version 0.2 also has a backup of the same state.
 
+mod acl;
 mod interface;
 mod paths;
 mod programs;

@@ -183,11 +183,7 @@ impl Local {
                 let edited = Box::pin(self.acls.edit(caller, edit.clone())).await;
                 edited.map_or_else(|it| *it, |object| Response::Acl(object.map(Box::new)))
             }
-            Request::Chunk { id, offset } => match self.transfers.chunk(*id, *offset) {
-                Some(chunk) => Response::Chunk(chunk),
-                None if !self.is_leader() => Response::NotLeader,
-                None => Response::Failed(overloaded("a large result was not fetched in time")),
-            },
+            Request::Chunk { id, offset } => self.chunk(*id, *offset),
             Request::Leader => Response::Leader(self.leader()),
             Request::Peers => Response::Peers(addresses(&self.raft.status())),
             Request::RaftConfiguration { stale } => self.configuration(*stale),
@@ -209,6 +205,14 @@ impl Local {
             Request::Raft(_) | Request::Founding(_) | Request::Why | Request::From(_) => {
                 Response::Failed(NodeError::Invalid("unexpected request type".to_owned()))
             }
+        }
+    }
+
+    fn chunk(&self, id: u64, offset: usize) -> Response {
+        match self.transfers.chunk(id, offset) {
+            Some(chunk) => Response::Chunk(chunk),
+            None if !self.is_leader() => Response::NotLeader,
+            None => Response::Failed(overloaded("a large result was not fetched in time")),
         }
     }
 

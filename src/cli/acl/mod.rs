@@ -170,10 +170,10 @@ impl Explain {
 
 /// Set one of the agent's own tokens
 ///
-/// It lasts until the agent restarts, unless acl.enable_token_persistence is set.
+/// It lasts until the agent restarts, unless `acl.enable_token_persistence` is set.
 #[derive(Debug, clap::Args)]
 pub(super) struct SetAgentToken {
-    /// default, agent, recovery, dns or config_file_service_registration
+    /// default, agent, recovery, dns or `config_file_service_registration`
     #[arg(value_name = "TYPE")]
     kind: String,
 

@@ -55,20 +55,20 @@ impl Fields {
         };
         self.optional(
             "Policies",
-            Value::from_iter(links.policies.iter().map(link)),
+            links.policies.iter().map(link).collect::<Value>(),
         )
-        .optional("Roles", Value::from_iter(links.roles.iter().map(link)))
+        .optional("Roles", links.roles.iter().map(link).collect::<Value>())
         .optional(
             "ServiceIdentities",
-            Value::from_iter(links.services.iter().map(service)),
+            links.services.iter().map(service).collect::<Value>(),
         )
         .optional(
             "NodeIdentities",
-            Value::from_iter(links.nodes.iter().map(node)),
+            links.nodes.iter().map(node).collect::<Value>(),
         )
         .optional(
             "TemplatedPolicies",
-            Value::from_iter(links.templates.iter().map(templated)),
+            links.templates.iter().map(templated).collect::<Value>(),
         )
     }
 }

@@ -240,9 +240,9 @@ impl DetailedWhyJson {
         self.sources.clear();
         self.founding = None;
         for warning in &mut self.warnings {
-            warning.line = "details need a token with agent:read".to_owned();
-            warning.advice =
-                "Use -token-file with agent-recovery-token of the data directory.".to_owned();
+            "details need a token with agent:read".clone_into(&mut warning.line);
+            "Use -token-file with agent-recovery-token of the data directory."
+                .clone_into(&mut warning.advice);
         }
     }
 

@@ -102,18 +102,17 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
         return Err(Refusal::bad(text));
     }
     let services = context.services()?;
-    let (node, replaced) = (
-        context.own.name.as_str(),
-        services.service(&definition.service.id),
-    );
+    let node = context.own.name.as_str();
+    let stored = services.service(&definition.service.id);
     let checks = definition.checks.iter();
     let checks: Vec<_> = checks
         .filter_map(|check| services.check(&check.id))
         .collect();
     let permit = |it: &Authorizer| {
         it.require_service(&definition.service)?;
-        let mut replaced = replaced.iter();
-        replaced.try_for_each(|old| it.require(Resource::Service, Level::Write, &old.name))?;
+        if let Some(old) = &stored {
+            it.require(Resource::Service, Level::Write, &old.name)?;
+        }
         checks
             .iter()
             .try_for_each(|old| it.require_check(node, old.service.as_deref()))

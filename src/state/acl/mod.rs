@@ -218,7 +218,7 @@ impl Acls {
     /// The policies of a token or role, including those that its identities stand for.
     fn policies<'a>(&'a self, links: &'a Links) -> impl Iterator<Item = Object> {
         let stored = self.linked(Kind::Policy, &links.policies).cloned();
-        stored.chain(links.identities().filter_map(|identity| identity.policy()))
+        stored.chain(links.identities().filter_map(crate::acl::Identity::policy))
     }
 
     /// Collects the rules of a token that apply in a datacenter.

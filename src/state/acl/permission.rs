@@ -66,7 +66,8 @@ impl State {
     fn permit_node(&self, name: &str, id: Option<NodeId>, it: &Authorizer) -> Decision {
         it.require(Resource::Node, Write, name)?;
         let renamed = id.and_then(|id| self.nodes.name_of(id));
-        let replaced = std::iter::once(name).chain(renamed.as_ref().map(|it| it.as_str()));
+        let replaced =
+            std::iter::once(name).chain(renamed.as_ref().map(crate::state::key::Key::as_str));
         let mut stored = replaced.filter_map(|name| self.stored_name(name));
         stored.try_for_each(|name| it.require(Resource::Node, Write, &name))
     }

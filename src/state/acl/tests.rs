@@ -89,7 +89,7 @@ fn backup_keeps_several_objects_of_each_kind_and_deleting_a_method_takes_its_own
     for n in [10, 20] {
         let name = format!("n{n}");
         let method = Body::AuthMethod(AuthMethod::default());
-        let rule = Body::BindingRule(BindingRule {
+        let binding = Body::BindingRule(BindingRule {
             auth_method: name.clone(),
             ..BindingRule::default()
         });
@@ -99,7 +99,7 @@ fn backup_keeps_several_objects_of_each_kind_and_deleting_a_method_takes_its_own
         });
         put(&mut state, policy(n, &name), true);
         put(&mut state, token(n + 1, &name), true);
-        for (id, body) in [(name, method), (id(n + 2), rule), (id(n + 3), role)] {
+        for (id, body) in [(name, method), (id(n + 2), binding), (id(n + 3), role)] {
             put(&mut state, Object::new(&id, "", body), true);
         }
     }

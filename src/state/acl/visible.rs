@@ -9,12 +9,15 @@ use super::{AclObjects, Lookup};
 use crate::acl::Level::{List, Read, Write};
 use crate::acl::Resource::{Acl, Event, Key, Node, Operator, Service, Session};
 use crate::acl::{Authorizer, Body, Denial, HIDDEN, Resource};
-use crate::state::kv::folder;
+use crate::state::kv::{Row, folder};
 use crate::state::txn::absence;
 use crate::state::{
     Answer, Applied, CheckEntry, ChecksOf, Instance, KvVerb, NodeItems, Query, SessionsOf, State,
     TxnDone, TxnOp, TxnResult,
 };
+
+/// A resource, with the name that a query asks for.
+type Filter<'a> = (Resource, Option<&'a str>);
 
 impl Query {
     /// Checks that `it` may run this query. `guards_lists` is `acl.enable_key_list_policy`.
@@ -33,12 +36,16 @@ impl Query {
         }
     }
 
-    /// The resources whose rules filter the result, each with the name that the query asks for.
-    pub(crate) fn filters(&self) -> [Option<(Resource, Option<&str>)>; 2] {
+    /// The resources whose rules filter the result.
+    pub(crate) fn filters(&self) -> [Option<Filter<'_>>; 2] {
         let any = |resource| Some((resource, None));
         match self {
-            // `permit` decides about these alone.
-            Self::KvGet { .. } | Self::Key { .. } | Self::Autopilot => [None, None],
+            // `permit` decides about the first three alone. For the others, see `is_filtered_for`.
+            Self::KvGet { .. }
+            | Self::Key { .. }
+            | Self::Autopilot
+            | Self::Txn(_)
+            | Self::Acl(_) => [None, None],
             Self::KvList { .. } | Self::KvKeys { .. } | Self::Tree { .. } => [any(Key), None],
             Self::Nodes | Self::CatalogNodes | Self::Coordinates { .. } => [any(Node), None],
             Self::Node { name } => [Some((Node, Some(name))), None],
@@ -56,8 +63,6 @@ impl Query {
             Self::Sessions(SessionsOf::Node(node)) => [Some((Session, Some(node))), None],
             Self::Sessions(_) => [any(Session), None],
             Self::Events => [any(Event), None],
-            // See `is_filtered_for`.
-            Self::Txn(_) | Self::Acl(_) => [None, None],
         }
     }
 
@@ -185,7 +190,7 @@ impl State {
         let mut answer = match query {
             Query::KvKeys { prefix, separator } => {
                 let separator = separator.as_deref().filter(|it| !it.is_empty());
-                let keys = self.kv.below(prefix).map(|row| row.key());
+                let keys = self.kv.below(prefix).map(Row::key);
                 let keys = keys.filter(|key| view.shows(Key, key));
                 let names = keys.map(|key| folder(key, prefix.len(), separator).unwrap_or(key));
                 let mut names: Vec<&str> = names.collect();

@@ -9,7 +9,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::state::key::Key;
-use crate::state::kv::row::{Content, Row, Rows};
+pub(super) use crate::state::kv::row::Row;
+use crate::state::kv::row::{Content, Rows};
 use crate::state::kv::tombstones::{TOMBSTONES_MAX, Tombstones};
 use crate::state::{Applied, KvEntry};
 

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::json;
 
-use super::{ROOT, Token, acl, client, get, put, send, server};
+use super::{ROOT, Token, acl, client, get, put, register, send, server};
 use crate::support::{Agent, World, eventually};
 
 async fn catalog_has(server: &Agent, path: &str, text: &str, is_wanted: bool) {
@@ -35,21 +35,11 @@ async fn each_service_is_synced_with_its_own_token_and_a_bad_one_blocks_no_other
     .await;
     // The leader has entered the node, so the services need no right to it.
     catalog_has(&server, "catalog/nodes", "n2", true).await;
-    send(
-        &client,
-        &api.secret,
-        "PUT",
-        "agent/service/register",
-        &json!({"Name": "api"}),
-    )
-    .await
-    .json();
-    put(
-        &client,
-        "agent/token/dns",
-        json!({"Token": "starts-a-sync"}),
-    )
-    .await;
+    let (path, service) = ("agent/service/register", json!({"Name": "api"}));
+    let registered = send(&client, &api.secret, "PUT", path, &service).await;
+    assert_eq!(registered.status, 200);
+    let any_token = json!({"Token": "starts-a-sync"});
+    put(&client, "agent/token/dns", any_token).await;
     for name in ["web", "api"] {
         catalog_has(&server, "catalog/node/n2", name, true).await;
     }
@@ -71,12 +61,8 @@ async fn each_service_is_synced_with_its_own_token_and_a_bad_one_blocks_no_other
     let stored = std::fs::metadata(world.path("data-2/acl-tokens.json")).unwrap();
     assert_eq!(stored.permissions().mode() & 0o777, 0o600);
     client.kill().await;
-    put(
-        &server,
-        "catalog/deregister",
-        json!({"Node": "n2", "ServiceID": "api"}),
-    )
-    .await;
+    let instance = json!({"Node": "n2", "ServiceID": "api"});
+    put(&server, "catalog/deregister", instance).await;
     client.restart();
     client.led().await;
     catalog_has(&server, "catalog/node/n2", "api", true).await;
@@ -193,4 +179,38 @@ async fn cluster_under_default_deny_takes_new_tokens_everywhere_and_lets_a_serve
     }
     put(&servers[2], "agent/leave", json!(null)).await;
     assert_eq!(servers[2].ended().await, Some(0));
+}
+
+#[tokio::test]
+async fn watches_and_alias_checks_read_with_their_own_tokens() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    register(&server, "ext", "web", "web").await;
+    let reader = Token::create(&server, "node ext read; service web read")
+        .await
+        .secret;
+    let file = world.path("watched");
+    let watch =
+        json!({"type": "nodes", "token": reader, "args": ["sh", "-c", "cat >\"$0\"", file]});
+    let alias = |id, token| json!({"id": id, "name": id, "alias_node": "ext", "alias_service": "web", "token": token});
+    let settings = json!({"watches": [watch], "checks": [alias("seeing", reader.as_str()), alias("blind", "")]});
+    let path = world.path("more.json");
+    std::fs::write(&path, settings.to_string()).unwrap();
+    let flag = format!("-config-file={}", path.display());
+    let client = client(&world, 2, &[&acl("deny", ""), &flag]).await;
+    let watched = eventually("the watch has run", || async {
+        serde_json::from_slice::<Vec<serde_json::Value>>(&std::fs::read(&file).ok()?).ok()
+    })
+    .await;
+    assert!(
+        watched.len() == 1 && watched[0]["Node"] == "ext",
+        "{watched:?}"
+    );
+    let checks = eventually("both checks have a result", || async {
+        let checks = get(&client, ROOT, "agent/checks").await.json();
+        (checks["seeing"]["Status"] == "passing" && checks["blind"]["Output"] != "")
+            .then_some(checks)
+    })
+    .await;
+    assert_eq!(checks["blind"]["Status"], "critical", "{checks}");
 }

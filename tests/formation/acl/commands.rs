@@ -56,10 +56,9 @@ async fn bootstrap_works_once_and_again_after_a_reset() {
     assert_eq!(tokens.matches("Bootstrap Token").count(), 2, "{tokens}");
 }
 
-#[tokio::test]
-async fn objects_are_managed_and_their_decisions_explained() {
-    let world = World::new();
-    let server = server(&world, "deny").await;
+/// Starts a server with a policy, a role and a token. Returns what `acl token create` printed.
+async fn with_objects(world: &World) -> (Agent, String) {
+    let server = server(world, "deny").await;
     let admin = async |line: &str| output(&server, ROOT, line).await;
     admin(r#"acl|policy|create|-name=app|-rules=key_prefix "app/" { policy = "read" }"#).await;
     admin("acl|role|create|-name=ops|-policy-name=app").await;
@@ -70,6 +69,13 @@ async fn objects_are_managed_and_their_decisions_explained() {
     );
     let token =
         admin("acl|token|create|-role-name=ops|-expires-ttl=1h|-node-identity=n.1:dc1").await;
+    (server, token)
+}
+
+#[tokio::test]
+async fn decisions_are_explained_and_filtered_lists_are_noted() {
+    let world = World::new();
+    let (server, token) = with_objects(&world).await;
     let (id, secret) = (field(&token, "AccessorID:"), field(&token, "SecretID:"));
 
     assert_eq!(
@@ -90,6 +96,21 @@ async fn objects_are_managed_and_their_decisions_explained() {
         "{denied:?}"
     );
 
+    put(&server, "kv/hidden", json!(1)).await;
+    assert!(
+        run(&server, &secret, "kv|export")
+            .await
+            .stderr
+            .contains("ACLs hide")
+    );
+}
+
+#[tokio::test]
+async fn objects_are_updated_listed_and_deleted() {
+    let world = World::new();
+    let (server, token) = with_objects(&world).await;
+    let (id, secret) = (field(&token, "AccessorID:"), field(&token, "SecretID:"));
+    let admin = async |line: &str| output(&server, ROOT, line).await;
     let short = id.split('-').next().unwrap();
     let reader = "-append-policy-name=builtin/global-read-only";
     let updated = admin(&format!("acl|token|update|-accessor-id={short}|{reader}")).await;
@@ -220,17 +241,11 @@ async fn login_gives_what_the_binding_rules_say_until_logout_or_the_end_of_the_m
 #[tokio::test]
 async fn secrets_show_in_no_log_metric_archive_explanation_or_error() {
     let world = World::new();
-    let tokens = [
-        "default",
-        "agent",
-        "agent_recovery",
-        "dns",
-        "config_file_service_registration",
-        "replication",
-    ];
-    let tokens = tokens
-        .map(|name| format!("{name} = \"{name}-s3cret\""))
-        .join(" ");
+    let names = "default agent agent_recovery dns config_file_service_registration replication";
+    let tokens = names
+        .split(' ')
+        .map(|name| format!("{name} = \"{name}-s3cret\" "));
+    let tokens: String = tokens.collect();
     let watch = "watches { type = \"nodes\" token = \"w-s3cret\" args = [\"true\"] }";
     let flags = [
         "-server",
@@ -267,15 +282,11 @@ async fn secrets_show_in_no_log_metric_archive_explanation_or_error() {
     ] {
         seen += &get(&server, token, path).await.text;
     }
-    seen += &output(
-        &server,
-        "",
-        &format!(
-            "config|explain|-data-dir=/d|-bind=127.0.0.1|{}",
-            flags.join("|")
-        ),
-    )
-    .await;
+    let explain = format!(
+        "config|explain|-data-dir=/d|-bind=127.0.0.1|{}",
+        flags.join("|")
+    );
+    seen += &output(&server, "", &explain).await;
     seen += &server.log_text();
     assert!(seen.contains("acl.tokens.agent") && seen.contains("ACL not found"));
     for secret in ["s3cret", &token.secret] {

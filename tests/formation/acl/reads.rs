@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{ROOT, Token, acl, client, get, put, register, send, server};
 use crate::formation::dns::ask;
-use crate::support::{World, eventually};
+use crate::support::{Clock, World, eventually};
 
 #[tokio::test]
 async fn lists_are_filtered_before_grouping_and_before_an_expression() {
@@ -190,4 +190,84 @@ async fn default_allow_counts_and_logs_what_deny_would_refuse() {
     );
     assert_eq!(get(&server, "unknown", "kv/k").await.status, 403);
     assert_eq!(get(&server, "", "snapshot").await.status, 403);
+}
+
+#[tokio::test]
+async fn expired_token_is_refused_although_it_is_cached() {
+    let world = World::new();
+    let is_slow = world.path("clock-is-slow");
+    let env = Clock::new(&world).env_while(-600, &is_slow);
+    let server = world.agent_in(
+        1,
+        &["-server", "-bootstrap-expect=1", &acl("deny", "")],
+        env,
+    );
+    server.led().await;
+    let token = json!({"ExpirationTTL": "5m", "Policies": [{"Name": "builtin/global-read-only"}]});
+    let token = put(&server, "acl/token", token).await;
+    let secret = token["SecretID"].as_str().unwrap();
+    assert_eq!(get(&server, secret, "kv/k").await.status, 404);
+    std::fs::remove_file(is_slow).unwrap();
+    for path in ["kv/k", "agent/self", "acl/token/self"] {
+        assert_eq!(get(&server, secret, path).await.status, 403, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn key_list_policy_needs_list_for_recursive_reads() {
+    let world = World::new();
+    let settings = acl("deny", "enable_key_list_policy = true");
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", &settings]);
+    server.led().await;
+    put(&server, "kv/a/k", json!(1)).await;
+    for (level, status) in [("read", 403), ("list", 200), ("write", 200)] {
+        let token = Token::create(&server, &format!("key_prefix a/ {level}")).await;
+        for (path, status) in [
+            ("kv/a/k", 200),
+            ("kv/a/?keys", status),
+            ("kv/a/?recurse", status),
+        ] {
+            assert_eq!(
+                get(&server, &token.secret, path).await.status,
+                status,
+                "{level} {path}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn restore_brings_back_the_tokens_of_the_snapshot_and_no_others() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let old = Token::create(&server, "key k read").await;
+    let snapshot = |method| {
+        server
+            .http()
+            .request(method, server.url("/v1/snapshot"))
+            .header("x-consul-token", ROOT)
+    };
+    let saved = snapshot(reqwest::Method::GET)
+        .send()
+        .await
+        .unwrap()
+        .bytes()
+        .await
+        .unwrap();
+    old.delete(&server).await;
+    let new = Token::create(&server, "key k read").await;
+    let statuses = async || {
+        [
+            get(&server, &old.secret, "kv/k").await.status,
+            get(&server, &new.secret, "kv/k").await.status,
+        ]
+    };
+    assert_eq!(statuses().await, [403, 404]);
+    let restored = snapshot(reqwest::Method::PUT)
+        .body(saved)
+        .send()
+        .await
+        .unwrap();
+    assert_eq!(restored.status(), 200);
+    assert_eq!(statuses().await, [404, 403]);
 }

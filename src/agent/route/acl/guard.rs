@@ -32,6 +32,24 @@ struct Cache {
     by_secret: HashMap<Option<Secret>, Arc<Authorizer>>,
 }
 
+impl Cache {
+    fn insert(
+        &mut self,
+        (secret, authorizer): (Option<Secret>, Arc<Authorizer>),
+        rules: usize,
+        rights_index: u64,
+    ) {
+        if self.rights_index != rights_index || self.rules > CACHED_RULES_MAX {
+            *self = Self {
+                rights_index,
+                ..Self::default()
+            };
+        }
+        self.rules += 10 + rules;
+        self.by_secret.insert(secret, authorizer);
+    }
+}
+
 /// Enforces ACLs at one server.
 #[derive(Debug)]
 pub(crate) struct Guard {
@@ -157,16 +175,9 @@ impl Guard {
         let authorizer = Arc::new(Authorizer::new(grant));
         // At index 0 it is still open whether ACLs will be enforced.
         if rights_index > 0 {
-            let mut cache = lock(&self.cache);
-            if cache.rights_index != rights_index || cache.rules > CACHED_RULES_MAX {
-                *cache = Cache {
-                    rights_index,
-                    ..Cache::default()
-                };
-            }
-            cache.rules += 10 + grant.sources.iter().map(|it| it.rules.len()).sum::<usize>();
-            let (secret, cached) = (caller.token.clone(), Arc::clone(&authorizer));
-            cache.by_secret.insert(secret, cached);
+            let rules = grant.sources.iter().map(|it| it.rules.len()).sum();
+            let entry = (caller.token.clone(), Arc::clone(&authorizer));
+            lock(&self.cache).insert(entry, rules, rights_index);
         }
         authorizer
     }
@@ -278,9 +289,10 @@ impl Guard {
             // A token may see its own rules, and delete itself.
             Request::Resolve(None) | Request::Acl(Edit::Logout) => Ok(()),
             // A snapshot holds all secrets.
-            Request::SaveSnapshot(_) | Request::Acl(_) => it.require(Acl, Write, ""),
+            Request::SaveSnapshot(_)
+            | Request::Acl(_)
             // These never get here. See `is_open`, and the server port for raft and bootstrap.
-            Request::Leader
+            | Request::Leader
             | Request::Peers
             | Request::Removal(_)
             | Request::Chunk { .. }
@@ -354,4 +366,27 @@ pub(super) fn management_token(
         name: String::new(),
     });
     Object::new(id, description, Body::Token(token))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cache_is_bounded_by_its_rules_and_holds_one_version_of_the_rights() {
+        let entry = |n: usize| {
+            (
+                Caller::with_token(&n.to_string()).token,
+                Authorizer::unrestricted(),
+            )
+        };
+        let mut cache = Cache::default();
+        for n in 0..100 {
+            cache.insert(entry(n), CACHED_RULES_MAX / 10, 1);
+            assert_eq!(cache.by_secret.len(), n % 10 + 1);
+        }
+        cache.insert(entry(0), 0, 1);
+        cache.insert(entry(1), 0, 2);
+        assert_eq!(cache.by_secret.len(), 1);
+    }
 }

@@ -22,11 +22,13 @@ const PENDING_MAX: usize = 256;
 /// Maximum size of a login's `Meta`, which is stored in the token's description.
 const META_BYTES_MAX: usize = 4_096;
 
+/// By the method's name, with its modify index. A verifier caches the issuer's keys.
+type Verifiers = HashMap<String, (u64, Arc<Verifier>)>;
+
 /// The logins at the leader.
 #[derive(Debug)]
 pub(in crate::agent::route) struct Logins {
-    /// By the method's name, with its modify index. A verifier caches the issuer's keys.
-    verifiers: Mutex<HashMap<String, (u64, Arc<Verifier>)>>,
+    verifiers: Mutex<Verifiers>,
     pending: Semaphore,
 }
 

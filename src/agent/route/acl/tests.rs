@@ -197,8 +197,11 @@ async fn every_route_needs_exactly_its_permission() {
     assert_eq!(untried.collect::<Vec<_>>(), [], "add these to routes.txt");
 }
 
-/// Requests with the rules that they need, and what a list shows only with them.
-fn requests(session: &str) -> Vec<(Request, &'static str, Option<&'static str>)> {
+/// A request, the rules that it needs, and what a list shows only with them.
+type Case = (Request, &'static str, Option<&'static str>);
+
+#[expect(clippy::too_many_lines, reason = "a table")]
+fn requests(session: &str) -> Vec<Case> {
     let read = |query| {
         Request::Read(Read {
             query,
