@@ -192,13 +192,43 @@ pub(crate) async fn route(lookup: Lookup<'_>) -> Result<Route, ResolveError> {
         no_proxy: given("no_proxy")
             .or_else(|| variable("NO_PROXY"))
             .unwrap_or_default(),
-        roots_pem: match given("ca_file").or_else(|| lookup.io.environment().value("SSL_CERT_FILE"))
-        {
-            Some(path) => Some(pem(lookup, &path).await?),
-            None => None,
-        },
+        roots_pem: roots(lookup).await?,
         identity: identity(lookup).await?,
     })
+}
+
+/// Reads the roots to trust; `None` for those of the system.
+async fn roots(lookup: Lookup<'_>) -> Result<Option<Vec<u8>>, ResolveError> {
+    let (file, environment) = (lookup.value("ca_file"), lookup.io.environment());
+    let folder = match lookup.query.provider() {
+        "consul" => environment.value("CONSUL_CAPATH"),
+        "nomad" => environment.value("NOMAD_CAPATH"),
+        _ => None,
+    };
+    let Some(folder) = folder.filter(|_| file.is_none()) else {
+        return match file.or_else(|| environment.value("SSL_CERT_FILE")) {
+            Some(path) => pem(lookup, &path).await.map(Some),
+            None => Ok(None),
+        };
+    };
+    let failed = || {
+        let error = lookup.error(Kind::Credentials, "read a folder of certificates");
+        error.with("folder", &folder)
+    };
+    let paths = lookup.io.files().list(Path::new(&folder)).await;
+    let mut all = Vec::new();
+    for path in paths.map_err(|error| failed().with_source(error))? {
+        // Kubernetes mounts a secret with links such as `..data`, which lead to folders.
+        let name = path.file_name().unwrap_or_default();
+        if !name.as_encoded_bytes().starts_with(b".") && all.len() <= PEM_BYTES_MAX {
+            all.extend(pem(lookup, &path.to_string_lossy()).await?);
+            all.push(b'\n');
+        }
+    }
+    if all.is_empty() || all.len() > PEM_BYTES_MAX {
+        return Err(failed().with("cause", "it is empty, or has more than 4 MiB"));
+    }
+    Ok(Some(all))
 }
 
 async fn identity(lookup: Lookup<'_>) -> Result<Option<Identity>, ResolveError> {
@@ -232,6 +262,27 @@ async fn pem(lookup: Lookup<'_>, path: &str) -> Result<Vec<u8>, ResolveError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn vendor_folder_of_roots_comes_between_its_file_and_that_of_the_system() {
+        use crate::{Environment, FakeDns, FakeFiles, Io, Limits, Query};
+
+        let files = ["/ca/..data", "/ca/a", "/ca/b", "/system"].into_iter();
+        let files = files.fold(FakeFiles::default(), |files, path| files.with(path, path));
+        for (keys, variable, wanted) in [
+            ("consul", "CONSUL_CAPATH", "/ca/a\n/ca/b\n"),
+            ("nomad", "NOMAD_CAPATH", "/ca/a\n/ca/b\n"),
+            ("nomad ca_file=/ca/b", "NOMAD_CAPATH", "/ca/b"),
+            ("nomad", "CONSUL_CAPATH", "/system"),
+        ] {
+            let variables = Environment::fixed([(variable, "/ca"), ("SSL_CERT_FILE", "/system")]);
+            let io = &Io::new(variables, FakeDns::default()).with_files(files.clone());
+            let query = &Query::parse(&format!("provider={keys} service=a")).unwrap();
+            let limits = &Limits::default();
+            let found = route(Lookup { query, io, limits }).await.unwrap().roots_pem;
+            assert_eq!(found.as_deref(), Some(wanted.as_bytes()), "{keys}");
+        }
+    }
 
     #[test]
     fn every_form_of_host_becomes_a_url() {

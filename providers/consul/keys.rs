@@ -2,8 +2,8 @@
 //!
 //! The provider reads the same environment variables as Consul's command line:
 //! <https://developer.hashicorp.com/consul/commands#environment-variables>, accessed in 2026.
-//! However, it ignores `CONSUL_HTTP_SSL_VERIFY` (certificates are always checked),
-//! `CONSUL_HTTP_AUTH` and `CONSUL_CAPATH`.
+//! However, it ignores `CONSUL_HTTP_SSL_VERIFY` (certificates are always checked) and
+//! `CONSUL_HTTP_AUTH`.
 
 use crate::common::keys::go_bool;
 use crate::common::options::{NO_PROXY, PROXY, check_url, socket_path};
@@ -19,7 +19,7 @@ pub(super) const KEYS: &[Key] = &[
     .choices(&["true", "false"]),
     Key::optional(
         "ca_file",
-        "PEM file with the roots to trust; default: `CONSUL_CACERT`, `SSL_CERT_FILE`, the system's",
+        "PEM file with the roots to trust; default: `CONSUL_CACERT`, the folder `CONSUL_CAPATH`, `SSL_CERT_FILE`, the system's",
     )
     .variable("CONSUL_CACERT"),
     Key::optional(
