@@ -9,6 +9,7 @@
 //! public or elastic address.
 
 mod reply;
+mod scaling;
 mod sign;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ use crate::{
     ADDRESS_KEYS, About, AddressKind, BoxFuture, Call, Key, Keys, Lookup, Pages, Provider, Query,
     ResolveError, Rest, Seen,
 };
+use sign::client;
 
 const NAME: &str = "aliyun";
 
@@ -28,7 +30,7 @@ const HTTP_KEYS: &[Key] =
 const ABOUT: About = About {
     finds: "running Alibaba Cloud instances with a tag, in one region",
     credentials: "`access_key_id` and `access_key_secret`, or `ALIBABA_CLOUD_ACCESS_KEY_ID` and `ALIBABA_CLOUD_ACCESS_KEY_SECRET`; the role of the instance",
-    permissions: "`ecs:DescribeInstances`",
+    permissions: "`ecs:DescribeInstances`; for a scaling group `ess:DescribeScalingInstances`, or else the whole region is listed",
     link: "https://www.alibabacloud.com/help/en/ecs/developer-reference/api-ecs-2014-05-26-describeinstances",
 };
 
@@ -96,29 +98,21 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     // first have to be read from this machine's metadata.
     let rest = Rest::open(lookup, "https://ecs.aliyuncs.com").await?;
     let account = Account::find(&rest, Cloud::Alibaba).await?;
-    let service = if options::is_private(lookup) {
-        "ecs-vpc"
-    } else {
-        "ecs"
-    };
-    let rest = rest.at_endpoint(&format!(
-        "https://{service}.{}.aliyuncs.com",
-        account.region
-    ))?;
     let rest = rest.with_judge(reply::judge).knowing(&account.pair.secret);
-    let rest = rest.signed_by(sign::Acs3(account.pair));
     let tag = ["tag_key", "tag_value"].map(|key| lookup.query.value(key).unwrap_or_default());
+    let batches = match (lookup.query.value(group::INSTANCE_ID.name), tag) {
+        (Some(id), _) => vec![vec![id.to_owned()]],
+        (None, [scaling::TAG, id]) if !id.is_empty() => scaling::batches(&rest, &account, id).await,
+        _ => Vec::new(),
+    };
+    let rest = client(&rest, &account, ["ecs", OPERATION, "2014-05-26"])?;
     let first = list(&rest, &account.region, tag);
-    let mut pages = Pages::new(&rest, OPERATION);
-    let mut page: reply::Page = first.json().await?;
-    loop {
-        let found = page.instances.instance.into_iter();
-        seen.instances.extend(found.map(|one| one.instance(tag)));
-        let Some(next) = page.next_token.filter(|next| !next.is_empty()) else {
-            break;
-        };
-        pages.turn(&next)?;
-        page = first.clone().query("NextToken", &next).json().await?;
+    if batches.is_empty() {
+        read_pages(&first, tag, seen).await?;
+    }
+    for ids in batches {
+        let ids = serde_json::json!(ids).to_string();
+        read_pages(&first.clone().query("InstanceIds", &ids), tag, seen).await?;
     }
     if seen.instances.is_empty() {
         check_permission(&first).await?;
@@ -126,14 +120,25 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     Ok(())
 }
 
+async fn read_pages(first: &Call<'_>, tag: [&str; 2], seen: &mut Seen) -> Result<(), ResolveError> {
+    let mut pages = Pages::new(first.rest(), OPERATION);
+    let mut page: reply::Page = first.json().await?;
+    loop {
+        let found = page.instances.instance.into_iter();
+        seen.instances.extend(found.map(|one| one.instance(tag)));
+        let Some(next) = page.next_token.filter(|next| !next.is_empty()) else {
+            return Ok(());
+        };
+        pages.turn(&next)?;
+        page = first.clone().query("NextToken", &next).json().await?;
+    }
+}
+
 fn list<'r>(rest: &'r Rest<'_>, region: &str, [key, value]: [&str; 2]) -> Call<'r> {
-    let mut call = rest
+    let call = rest
         .get(OPERATION, "")
         .query("MaxResults", PAGE)
         .query("RegionId", region);
-    if let Some(id) = rest.lookup().query.value(group::INSTANCE_ID.name) {
-        call = call.query("InstanceIds", &serde_json::json!([id]).to_string());
-    }
     if key.starts_with(SYSTEM_TAG_PREFIX) {
         return call;
     }

@@ -9,19 +9,41 @@ use data_encoding::HEXLOWER;
 use reqwest::Url;
 use reqwest::header::HeaderValue;
 
-use super::OPERATION;
 use crate::common::auth::{self, Signer, hmac_sha256, sha256};
 use crate::common::io::Request;
-use crate::common::machine::KeyPair;
+use crate::common::machine::{Account, KeyPair};
+use crate::common::options::is_private;
 use crate::common::time::rfc3339;
-use crate::escape;
+use crate::{ResolveError, Rest, escape};
 
-/// The version of the API.
-const VERSION: &str = "2014-05-26";
-
-/// Signs with an access key.
+/// Signs the requests for one operation with an access key.
 #[derive(Debug)]
-pub(super) struct Acs3(pub(super) KeyPair);
+struct Acs3 {
+    pair: KeyPair,
+    operation: &'static str,
+    /// The version of the operation's API.
+    version: &'static str,
+}
+
+/// A client for one operation of a service, in the account's region.
+pub(super) fn client<'a>(
+    rest: &Rest<'a>,
+    account: &Account,
+    [service, operation, version]: [&'static str; 3],
+) -> Result<Rest<'a>, ResolveError> {
+    let network = if is_private(rest.lookup()) {
+        "-vpc"
+    } else {
+        ""
+    };
+    let host = format!("https://{service}{network}.{}.aliyuncs.com", account.region);
+    let pair = account.pair.clone();
+    Ok(rest.at_endpoint(&host)?.signed_by(Acs3 {
+        pair,
+        operation,
+        version,
+    }))
+}
 
 impl Signer for Acs3 {
     fn sign(&self, request: &mut Request, now: SystemTime) {
@@ -33,17 +55,17 @@ impl Signer for Acs3 {
         let (hash, date, nonce) = (sha256(&request.body), rfc3339(now), nonce());
         let mut headers = vec![
             ("host", host.as_str()),
-            ("x-acs-action", OPERATION),
+            ("x-acs-action", self.operation),
             ("x-acs-content-sha256", &hash),
             ("x-acs-date", &date),
             ("x-acs-signature-nonce", &nonce),
-            ("x-acs-version", VERSION),
+            ("x-acs-version", self.version),
         ];
-        if let Some(token) = &self.0.token {
+        if let Some(token) = &self.pair.token {
             headers.insert(4, ("x-acs-security-token", token.reveal()));
         }
         let method = request.method.as_str();
-        let auth_header = authorization(&self.0, [method, request.url.path(), &query], &headers);
+        let auth_header = authorization(&self.pair, [method, request.url.path(), &query], &headers);
         headers.push(("authorization", &auth_header));
         // Skip `host`, which the HTTP client sets.
         for (name, value) in headers.into_iter().skip(1) {

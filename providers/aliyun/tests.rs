@@ -40,11 +40,38 @@ async fn both_pages_are_read_and_each_request_is_signed() {
 async fn a_tag_of_the_vendor_is_compared_here() {
     let all = "/?MaxResults=100&RegionId=cn-hangzhou";
     let only = PAGE_1.replace("caeba0bbb2be03f84eb48b699f0a4883", "");
-    let tape = Tape::play([Take::get(all).json(&only)]).await;
+    let denied = members(1).status(403).json(r#"{"Code":"Forbidden.RAM"}"#);
+    let tape = Tape::play([denied, Take::get(all).json(&only)]).await;
     let query = format!("{QUERY} tag_key=acs:autoscaling:scalingGroupId tag_value=asg-1");
     let answer = tape.resolve(&query).await.unwrap();
     assert_eq!(shown(&answer), ["172.17.0.1"]);
     assert_eq!(fate(&answer, "server-off"), dropped("lacks the tag"));
+    tape.finish();
+}
+
+fn members(page: u8) -> Take {
+    let target =
+        format!("/?PageNumber={page}&PageSize=50&RegionId=cn-hangzhou&ScalingGroupId=asg-1");
+    let request = Take::get(&target).header("x-acs-action", "DescribeScalingInstances");
+    request.header("x-acs-version", "2014-08-28")
+}
+
+#[tokio::test]
+async fn only_the_members_of_a_scaling_group_are_read() {
+    let page = |id| {
+        format!(
+            r#"{{"TotalCount":2,"ScalingInstances":{{"ScalingInstance":[{{"InstanceId":"{id}"}}]}}}}"#
+        )
+    };
+    let by_id = "/?InstanceIds=%5B%22i-1%22%2C%22i-2%22%5D&MaxResults=100&RegionId=cn-hangzhou";
+    let tape = Tape::play([
+        members(1).json(&page("i-1")),
+        members(2).json(&page("i-2")),
+        Take::get(by_id).json(&PAGE_1.replace("caeba0bbb2be03f84eb48b699f0a4883", "")),
+    ])
+    .await;
+    let query = format!("{QUERY} tag_key=acs:autoscaling:scalingGroupId tag_value=asg-1");
+    assert_eq!(shown(&tape.resolve(&query).await.unwrap()), ["172.17.0.1"]);
     tape.finish();
 }
 

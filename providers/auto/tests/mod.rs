@@ -147,6 +147,7 @@ async fn a_scaling_group_is_found_by_the_tag_that_the_vendor_puts_on_it() {
     let role = r#"{"AccessKeyId":"a","AccessKeySecret":"hush","SecurityToken":"b"}"#;
     let roles = format!("GET {meta}/meta-data/ram/security-credentials/");
     let list = "https://ecs.cn-hangzhou.aliyuncs.com/?MaxResults=100&RegionId=cn-hangzhou";
+    let members = "GET https://ess.cn-hangzhou.aliyuncs.com/?PageNumber=1&PageSize=50&RegionId=cn-hangzhou&ScalingGroupId=asg-1";
     let network = |id: &str| {
         Network::default()
             .with(&format!("PUT {meta}/api/token"), 200, "t")
@@ -166,7 +167,11 @@ async fn a_scaling_group_is_found_by_the_tag_that_the_vendor_puts_on_it() {
                 200,
                 &page,
             )
-            .with(&format!("GET {list}"), 200, &page)
+            .with(
+                members,
+                200,
+                r#"{"TotalCount":1,"ScalingInstances":{"ScalingInstance":[{"InstanceId":"i-1"}]}}"#,
+            )
     };
     let inside = FakeFiles::default().with("/sys/class/dmi/id/product_name", "Alibaba Cloud ECS");
     let known = network("i-1");
