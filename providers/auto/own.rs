@@ -16,6 +16,9 @@ const AWS_GROUP: &str = "aws:autoscaling:groupName";
 /// The tag that Oracle puts on the machines of an instance pool.
 const ORACLE_GROUP: &str = "oci:compute:instancepool";
 
+const OTHER_EXOSCALE_ZONES: &str =
+    "one zone (for more, set EXOSCALE_ZONE=ch-gva-2,ch-dk-2 and add `addr=public_v4`)";
+
 /// Reads this machine's identity, location and instance group from the cloud's metadata. Where the
 /// metadata allows, also checks whether the machine has `tag`.
 pub(super) async fn read(
@@ -55,9 +58,25 @@ pub(super) async fn read(
             ..id_and_region(&metadata, "region").await?
         }),
         Cloud::Tencent | Cloud::Ibm => id_and_region(&metadata, "region").await,
-        Cloud::Exoscale => id_and_region(&metadata, "zone").await,
+        Cloud::Exoscale => exoscale(lookup, &metadata, tag.is_some()).await,
         _ => json(&metadata, cloud, word.as_deref()).await,
     }
+}
+
+/// The same tag in another zone may belong to another cluster, so other zones must be asked for.
+async fn exoscale(
+    lookup: Lookup<'_>,
+    metadata: &Metadata<'_>,
+    is_tagged: bool,
+) -> Result<ThisMachine, ResolveError> {
+    let mut own = id_and_region(metadata, "zone").await?;
+    if is_tagged {
+        match lookup.io.environment().value("EXOSCALE_ZONE") {
+            Some(zones) if zones.contains(',') => own.place.clear(),
+            _ => lookup.io.searched(OTHER_EXOSCALE_ZONES),
+        }
+    }
+    Ok(own)
 }
 
 /// Reads this machine's id and region from the metadata service. `key` is the name of the provider

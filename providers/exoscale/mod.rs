@@ -79,7 +79,12 @@ impl Provider for Exoscale {
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = Rest::open(lookup, "https://api.exoscale.com").await?;
     let signer = signer(lookup).await?;
-    let mut zones: Vec<String> = lookup.query.items("zone").map(str::to_owned).collect();
+    let listed = lookup.value("zone").unwrap_or_default();
+    let listed = listed
+        .split(',')
+        .map(str::trim)
+        .filter(|zone| !zone.is_empty());
+    let mut zones: Vec<String> = listed.map(str::to_owned).collect();
     if zones.is_empty() {
         zones.push(machine::region(&rest, Cloud::Exoscale, "zone").await?);
     }

@@ -193,3 +193,27 @@ fn a_query_without_tag_and_group_is_refused() {
         );
     }
 }
+
+#[tokio::test]
+async fn exoscale_tag_is_searched_in_the_listed_zones() {
+    let list = r#"{"instances":[{"id":"i","state":"running","labels":{"a":"b"},"public-ip":"203.0.113.N"}]}"#;
+    let zone = |name| format!("GET https://api-{name}.exoscale.com/v2/instance");
+    let network = Network::default()
+        .with(&format!("{META}/1.0/meta-data/instance-id"), 200, "i")
+        .with(&format!("{META}/1.0/meta-data/availability-zone"), 200, "x")
+        .with(&zone("x"), 200, &list.replace('N', "1"))
+        .with(&zone("y"), 200, &list.replace('N', "2"));
+    for (zones, wanted) in [
+        ("y", &["203.0.113.1"][..]),
+        ("x,y", &["203.0.113.1", "203.0.113.2"]),
+    ] {
+        let variables = [
+            ("EXOSCALE_API_KEY", "k"),
+            ("EXOSCALE_API_SECRET", "hush"),
+            ("EXOSCALE_ZONE", zones),
+        ];
+        let query = "provider=auto cloud=exoscale tag_key=a tag_value=b";
+        let answer = network.resolve(query, &variables).await.unwrap();
+        assert_eq!(shown(&answer), wanted);
+    }
+}
