@@ -16,7 +16,7 @@ use azure_core::{
 };
 use azure_mgmt_compute::package_2024_07_01::Client;
 use futures_util::{Stream, StreamExt as _};
-use serde::de::IgnoredAny;
+use serde_json::{Value, json};
 
 use crate::{Kind, Pages, ResolveError};
 
@@ -123,7 +123,41 @@ impl Transport {
             url.set_path(&path);
         }
         let reply = self.session.get(self.operation, &url).await?;
-        let _is_json: IgnoredAny = rest.get(self.operation, "").parse(&reply)?;
-        Ok(reply.body)
+        let mut page: Value = rest.get(self.operation, "").parse(&reply)?;
+        if let Some(Value::Array(machines)) = page.get_mut("value") {
+            let reduced: Vec<Value> = machines.iter().filter_map(reduce).collect();
+            // A page without any machine that has an id is an error, which the SDK reports.
+            if !reduced.is_empty() {
+                *machines = reduced;
+            }
+        }
+        Ok(page.to_string().into_bytes())
     }
+}
+
+/// Keeps only what the provider reads of a machine, and only if it has the right type. The SDK
+/// refuses a whole page if any of its hundreds of fields is odd in one machine.
+fn reduce(machine: &Value) -> Option<Value> {
+    let text = |pointer| machine.pointer(pointer).and_then(Value::as_str);
+    let list = |pointer| {
+        machine
+            .pointer(pointer)
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+    };
+    let zones: Vec<&str> = list("/zones").filter_map(Value::as_str).collect();
+    let statuses = list("/properties/instanceView/statuses");
+    let codes = statuses.filter_map(|status| Some(json!({"code": status.get("code")?.as_str()?})));
+    Some(json!({
+        "id": text("/id")?,
+        "name": text("/name"),
+        "location": text("/location").unwrap_or_default(),
+        "zones": zones,
+        "tags": machine.get("tags"),
+        "properties": {
+            "virtualMachineScaleSet": {"id": text("/properties/virtualMachineScaleSet/id")},
+            "instanceView": {"statuses": codes.collect::<Vec<_>>()},
+        },
+    }))
 }

@@ -179,6 +179,24 @@ async fn null_properties_of_one_interface_cost_nothing() {
     assert!(answer.is_complete());
 }
 
+#[tokio::test]
+async fn malformed_machine_costs_no_other_address() {
+    let mut list: serde_json::Value = serde_json::from_str(MACHINES).unwrap();
+    let all = list["value"].as_array_mut().unwrap();
+    all[1]["properties"]["storageProfile"] = serde_json::json!({"osDisk": {"diskSizeGB": "big"}});
+    all.push(serde_json::json!({"id": "/odd", "zones": 1, "properties": []}));
+    all.push(serde_json::Value::Null);
+    let tape = azure([
+        nics().json(NICS),
+        machines().json(&list.to_string()),
+        power().json(super::POWER),
+    ])
+    .await;
+    let answer = tape.resolve(&query("")).await.unwrap();
+    assert_eq!(super::shown(&answer), ["10.1.0.4", "10.1.0.5", "fd00:1::4"]);
+    assert!(answer.is_complete());
+}
+
 /// Adds an entry to a list.
 fn with_last(list: &str, entry: &str) -> String {
     let open = list.strip_suffix("]}").unwrap();
