@@ -65,10 +65,10 @@ bootstrap_safety = "majority"
 # strings. May be repeated. Flag: -retry-join.
 #retry_join = ["10.0.0.5"]
 
-# Maximum delay between join attempts for each retry_join entry. Early retries come sooner. At
-# the default, an agent without a cluster reads names and files at least every 5s. Flag:
+# Maximum delay between join attempts for each retry_join entry. Early retries come sooner. If
+# it is not set, an agent without a cluster reads names and files at least every 5s. Flag:
 # -retry-interval.
-retry_interval = "30s"
+#retry_interval = "30s"
 
 # Number of join attempts after which an agent that has never joined exits with an error. 0
 # retries forever. Flag: -retry-max.

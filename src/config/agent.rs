@@ -14,6 +14,8 @@ use super::{AclConfig, Config, SETTINGS, Setting};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct AgentConfig {
     pub(crate) base: Config,
+    /// Whether the operator set `retry_interval`, even if to its default.
+    pub(crate) has_retry_interval: bool,
     pub(crate) dns_cache: DnsCache,
     pub(crate) acl: AclConfig,
 }
@@ -32,6 +34,7 @@ impl From<Config> for AgentConfig {
     fn from(base: Config) -> Self {
         Self {
             base,
+            has_retry_interval: false,
             dns_cache: DnsCache::default(),
             acl: AclConfig::default(),
         }

@@ -131,6 +131,11 @@ fn policy(config: &Config, is_server: bool, has_no_cluster: bool) -> Policy {
     Policy::configured(config.retry_interval, retry_max).founding(has_no_cluster && expects_others)
 }
 
+/// A program that embeds the agent can set the interval only by changing its value.
+fn is_interval_unset(config: &AgentConfig) -> bool {
+    !config.has_retry_interval && config.retry_interval == Policy::default().interval
+}
+
 impl JoinDriver {
     pub(crate) fn new(
         inputs: Inputs,
@@ -144,7 +149,7 @@ impl JoinDriver {
             inputs.raft.is_some(),
             has_no_cluster,
         );
-        let is_default = inputs.settings.borrow().retry_interval == Policy::default().interval;
+        let is_default = is_interval_unset(&inputs.settings.borrow());
         Self {
             engine: Engine::new(policy, sources.manners()).polling(has_no_cluster && is_default),
             memory: StoredAddresses::default(),

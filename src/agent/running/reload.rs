@@ -148,11 +148,7 @@ impl Settings {
         }
         (reload.set_log_level)(next.log_level);
         // Keep these fields in sync with the settings that are marked `is_reloaded`.
-        let AgentConfig {
-            base: next,
-            dns_cache,
-            acl,
-        } = next;
+        let (dns_cache, acl, next) = (next.dns_cache, next.acl, next.base);
         let acl = AclConfig {
             tokens: acl.tokens,
             ..before.acl.clone()
@@ -183,6 +179,7 @@ impl Settings {
         }
         self.now.send_replace(Arc::new(AgentConfig {
             base,
+            has_retry_interval: before.has_retry_interval,
             dns_cache,
             acl,
         }));

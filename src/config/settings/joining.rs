@@ -21,7 +21,7 @@ settings! {
     "retry_join" => retry_join = sources, flag("retry-join");
 
     /// Maximum delay between join attempts for each retry_join entry. Early retries come sooner.
-    /// At the default, an agent without a cluster reads names and files at least every 5s.
+    /// If it is not set, an agent without a cluster reads names and files at least every 5s.
     "retry_interval" => retry_interval = retry_interval, flag("retry-interval"), default("30s");
 
     /// Number of join attempts after which an agent that has never joined exits with an error. 0
@@ -101,6 +101,7 @@ fn sources(it: &mut Reader<'_>) -> Option<Texts> {
 }
 
 fn retry_interval(it: &mut Reader<'_>) -> Option<Duration> {
+    it.config.has_retry_interval = it.merged.place(it.value()?) != "default";
     it.parse_required(|text| match duration(text)? {
         Duration::ZERO => Err("must be greater than zero, such as 30s".to_owned()),
         time => Ok(time),

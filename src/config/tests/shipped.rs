@@ -13,6 +13,9 @@ use crate::config::{Kind, SETTINGS, Setting, command};
 /// The width of comment lines.
 const COLUMNS: usize = 96;
 
+/// Setting it, even to its default, turns off the quick reading of names and files.
+const BETTER_UNSET: &str = "retry_interval";
+
 fn path(name: &str) -> PathBuf {
     [env!("CARGO_MANIFEST_DIR"), "config", name]
         .iter()
@@ -34,6 +37,7 @@ fn line(setting: &Setting, indent: &str) -> String {
     };
     match setting.default {
         None => format!("{indent}#{key} = {example}\n"),
+        Some(text) if key == BETTER_UNSET => format!("{indent}#{key} = \"{text}\"\n"),
         Some(text) if matches!(setting.kind, Kind::Text | Kind::Duration) => {
             format!("{indent}{key} = \"{text}\"\n")
         }
@@ -126,7 +130,8 @@ fn every_line_that_the_reference_comments_out_is_right() {
     let examples = examples.filter(|rest| rest.starts_with(char::is_alphabetic));
     let unset: Vec<&Setting> = SETTINGS
         .iter()
-        .filter(|setting| setting.is_used() && setting.default.is_none())
+        .filter(|setting| setting.is_used())
+        .filter(|setting| setting.default.is_none() || setting.key == BETTER_UNSET)
         .collect();
     assert_eq!(examples.clone().count(), unset.len());
     for (example, setting) in examples.zip(unset) {

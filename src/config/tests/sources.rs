@@ -408,3 +408,11 @@ fn it_is_told_where_each_setting_came_from() {
     assert_eq!(of("pid_file"), "null");
     assert!(of("telemetry.statsite_address").starts_with("\"c\" a.hcl:4:13 no effect: "));
 }
+
+#[test]
+fn retry_interval_counts_as_set_even_with_its_default_value() {
+    assert!(!config(&[]).has_retry_interval);
+    for set in ["--retry-interval=30s", "--hcl=retry_interval = \"30s\""] {
+        assert!(config(&[set]).has_retry_interval, "{set}");
+    }
+}
