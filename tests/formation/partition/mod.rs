@@ -4,6 +4,7 @@
 
 mod cuts;
 mod half;
+mod hosts;
 mod leaderless;
 mod removed;
 mod staleness;

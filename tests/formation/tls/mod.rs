@@ -4,6 +4,7 @@
 mod files;
 mod refused;
 mod reload;
+mod settings;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};

@@ -1,0 +1,74 @@
+//! What needs a machine of its own: multicast, and the socket of syslog.
+
+use std::process::Command;
+
+use tokio::net::UnixDatagram;
+
+use crate::support::{Agent, Net, World, eventually};
+
+#[tokio::test]
+#[ignore = "needs root and `ip`: just netns"]
+async fn servers_and_a_client_form_a_cluster_over_mdns() {
+    let name = "servers_and_a_client_form_a_cluster_over_mdns";
+    let Some(net) = Net::enter(module_path!(), name, 4) else {
+        return;
+    };
+    let world = World::new();
+    let agents = [1, 2, 3, 4].map(|n| {
+        // Multicast follows the default route, which the other tests do without.
+        let through = net.through(n);
+        let mut route = Command::new(&through[0]);
+        route.args(&through[1..]).arg(&through[0]);
+        let added = route.args(["route", "add", "default", "dev", "eth0"]);
+        assert!(added.status().unwrap().success());
+        let mut flags = world.flags(n);
+        flags.extend([
+            format!("-bind={}", Net::addr(n)),
+            format!("-client={}", Net::api(n)),
+            "-retry-join=provider=mdns service=_quorate._tcp".to_owned(),
+        ]);
+        if n < 4 {
+            flags.extend(["-server", "-bootstrap-expect=3"].map(str::to_owned));
+        }
+        Agent::start_through(through, Net::api(n), flags)
+    });
+    agents[3].write("a", "1").await;
+    for agent in &agents {
+        agent.sees(4).await;
+        agent.holds("a").await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs root and `unshare`: just netns"]
+async fn syslog_gets_the_log_with_the_configured_facility() {
+    let world = World::new();
+    let folder = world.path("dev");
+    std::fs::create_dir(&folder).unwrap();
+    let daemon = UnixDatagram::bind(folder.join("log")).unwrap();
+    // Only the agent sees the folder in place of `/dev`.
+    let script = r#"mount --bind "$0" /dev && exec "$@""#;
+    let path = "PATH=/usr/bin:/bin";
+    let through = [
+        "/usr/bin/env",
+        path,
+        "unshare",
+        "--mount",
+        "sh",
+        "-c",
+        script,
+        folder.to_str().unwrap(),
+    ];
+    let mut flags = world.flags(1);
+    flags.extend(["-syslog", r#"-hcl=syslog_facility = "LOCAL3""#].map(str::to_owned));
+    let _agent = Agent::start_through(through.map(str::to_owned).to_vec(), world.addr(1), flags);
+    let line = eventually("syslog gets the line", || async {
+        let mut buffer = [0; 2_000];
+        let len = daemon.try_recv(&mut buffer).ok()?;
+        let line = String::from_utf8_lossy(&buffer[..len]).into_owned();
+        line.contains("agent running").then_some(line)
+    })
+    .await;
+    // Facility 19 and severity 5.
+    assert!(line.starts_with("<157>"), "{line}");
+}
