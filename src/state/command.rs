@@ -162,6 +162,7 @@ pub struct NodeInfo {
     /// The node's id, if it has one.
     pub id: Option<NodeId>,
     /// The node's name.
+    #[serde(deserialize_with = "NodeName::decode_in_catalog")]
     pub name: NodeName,
     /// IP address or host name.
     pub address: String,
@@ -193,6 +194,7 @@ pub struct NodeRecord {
     /// The node.
     pub id: NodeId,
     /// The node's name.
+    #[serde(deserialize_with = "NodeName::decode_in_catalog")]
     pub name: NodeName,
     /// The node's IP address.
     pub address: IpAddr,

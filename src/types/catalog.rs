@@ -107,6 +107,36 @@ pub struct Check {
     pub definition: String,
 }
 
+/// The other states of an external check, each with the start of the definition that records it.
+///
+/// Consul treats them like `warning`: they fail `?passing`, but keep DNS records and sessions. So
+/// they are stored as warnings, which every version can decode.
+const OTHER_STATES: [(&str, &str); 2] = [
+    ("unknown", r#"{"Status":"unknown""#),
+    ("maintenance", r#"{"Status":"maintenance""#),
+];
+
+impl Check {
+    /// The status as the API shows it.
+    pub(crate) fn status_name(&self) -> &'static str {
+        let is_it = |start| self.status == Health::Warning && self.definition.starts_with(start);
+        let other = OTHER_STATES.iter().find(|(_, start)| is_it(*start));
+        other.map_or(self.status.as_str(), |(name, _)| name)
+    }
+
+    /// Sets the status of a new check, after its definition.
+    pub(crate) fn set_status(&mut self, name: &str) -> Result<(), HealthError> {
+        self.status = Health::stored_for(name)?;
+        if let Some((_, start)) = OTHER_STATES.iter().find(|(other, _)| *other == name) {
+            self.definition = match self.definition.strip_prefix('{') {
+                Some(rest) => format!("{start},{rest}"),
+                None => format!("{start}}}"),
+            };
+        }
+        Ok(())
+    }
+}
+
 /// The result of a check. The variants are ordered from best to worst.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
@@ -122,6 +152,14 @@ pub enum Health {
 }
 
 impl Health {
+    /// What is stored for a state that [`Check::status_name`] returns.
+    pub(crate) fn stored_for(name: &str) -> Result<Self, HealthError> {
+        if OTHER_STATES.iter().any(|(other, _)| *other == name) {
+            return Ok(Self::Warning);
+        }
+        name.parse()
+    }
+
     /// The name in Consul's API.
     pub const fn as_str(self) -> &'static str {
         match self {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// Maximum length of a name, in bytes. Matches the node name limit of memberlist, Consul's gossip
 /// library.
@@ -61,6 +61,17 @@ pub struct NodeName(String);
 pub struct Datacenter(String);
 
 impl NodeName {
+    /// The name of a node in the catalogue. Unlike that of an agent, it may have spaces and slashes.
+    pub(crate) fn in_catalog(text: &str) -> Result<Self, NameError> {
+        check(text, |c| !c.is_control(), "use printable characters")?;
+        Ok(Self(text.to_owned()))
+    }
+
+    /// Decodes a name that [`Self::in_catalog`] accepts.
+    pub(crate) fn decode_in_catalog<'de, D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        Self::in_catalog(&String::deserialize(from)?).map_err(serde::de::Error::custom)
+    }
+
     /// The name as text.
     pub fn as_str(&self) -> &str {
         &self.0

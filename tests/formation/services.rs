@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, World, eventually, leader_and_others};
+use crate::support::{Agent, World, eventually, leader_and_others, quorate};
 
 /// Registers a service with a TTL check, and reports that it is passing.
 async fn register(at: &Agent, name: &str) {
@@ -204,4 +204,39 @@ async fn session_ttl_min_of_the_server_limits_sessions_made_through_a_client() {
     assert_eq!(create("5s").await.0, 200);
     let text = "Invalid Session TTL '1000000000', must be between [2s=24h0m0s]";
     assert_eq!(create("1s").await, (500, text.to_owned()));
+}
+
+#[tokio::test]
+async fn external_nodes_with_a_space_or_slash_survive_a_restart_and_a_backup() {
+    let world = World::new();
+    let mut server = world.agent(1, &["-server", "-bootstrap"]);
+    let client = world.agent(2, &[&format!("-retry-join={}", world.addr(1))]);
+    client.write("ready", "1").await;
+    let names = [
+        ("My Database", "My%20Database"),
+        ("db/primary", "db/primary"),
+    ];
+    for (name, _) in names {
+        let body = json!({"Node": name, "Address": "10.0.0.1", "Service": {"Service": "db"}});
+        let response = client.put("/v1/catalog/register", &body.to_string()).await;
+        assert_eq!(response, (200, "true".to_owned()));
+    }
+    let file = world.path("backup");
+    for verb in ["save", "restore"] {
+        let words = ["snapshot", verb, file.to_str().unwrap()];
+        let output = quorate(&words, Some(format!("{}:8500", server.addr()))).await;
+        assert_eq!(output.code, Some(0), "{output:?}");
+    }
+    server.kill().await;
+    server.restart();
+    client.write("ready", "2").await;
+    for (name, path) in names {
+        let node = client.get_json(&format!("/v1/catalog/node/{path}")).await;
+        assert_eq!(node["Node"]["Node"], name);
+    }
+    let answer = eventually("DNS answers", || {
+        super::dns::ask(client.addr(), "db.service.consul.")
+    })
+    .await;
+    assert_eq!(answer.answers[0].data.to_string(), "10.0.0.1");
 }

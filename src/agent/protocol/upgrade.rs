@@ -13,8 +13,10 @@ use std::net::SocketAddr;
 use crate::agent::common::members::{alive_servers, has_raft_id};
 use crate::http::NodeError;
 use crate::raft::PeerStatus;
-use crate::state::{Answer, CatalogNode, Command, LockedEntry, Query, RestoreStep};
-use crate::types::{Announcement, Member, RaftId};
+use crate::state::{
+    Answer, CatalogNode, Command, LockedEntry, NodeInfo, Query, RestoreStep, TxnOp,
+};
+use crate::types::{Announcement, Member, MemberStatus, NodeName, RaftId};
 
 /// A major and a minor version.
 pub(crate) type Version = (u64, u64);
@@ -100,13 +102,35 @@ pub(crate) fn check(
     members: &[Member],
     peers: &[PeerStatus],
 ) -> Result<(), NodeError> {
-    let names = outdated(command_since(command), members, peers).join(", ");
+    let mut names = outdated(command_since(command), members, peers);
+    if has_new_kind_of_name(command) {
+        // Older clients could not decode a list of nodes either.
+        let present = members.iter().filter(|it| it.status != MemberStatus::Left);
+        let old = present.filter(|member| !runs(V0_3, &member.says));
+        names = outdated(V0_3, members, peers);
+        names.extend(old.map(|member| member.says.name.as_str()));
+        names.sort_unstable();
+        names.dedup();
+    }
+    let names = names.join(", ");
     if names.is_empty() {
         return Ok(());
     }
     Err(NodeError::Failed(format!(
         "{TOO_OLD}; upgrade {names} first"
     )))
+}
+
+/// Whether a command has a node name with a space or a slash, which version 0.2 cannot decode.
+fn has_new_kind_of_name(command: &Command) -> bool {
+    let is_new = |node: &NodeInfo| node.name.as_str().parse::<NodeName>().is_err();
+    match command {
+        Command::Register(all) => all.iter().any(|one| is_new(&one.node)),
+        Command::Txn(ops) => ops
+            .iter()
+            .any(|op| matches!(op, TxnOp::Node { node, .. } if is_new(node))),
+        _ => false,
+    }
 }
 
 /// Rewrites a query into a form that older servers understand. Returns `None` if every
@@ -193,7 +217,6 @@ mod tests {
     use super::*;
     use crate::http::fake::server;
     use crate::raft::Peer;
-    use crate::types::MemberStatus;
 
     /// A server that runs this version.
     fn running(number: u8, build: &str, status: MemberStatus) -> Member {
@@ -254,6 +277,24 @@ mod tests {
         let step = RestoreStep::Append(bytes::Bytes::new());
         check(&Command::Restore { id: 1, step }, &members, &[peer(2)]).unwrap_err();
         assert!(has_server_before(V0_3, &members));
+    }
+
+    #[test]
+    fn node_name_with_a_space_waits_for_every_member() {
+        let register = |name| {
+            let json = serde_json::json!({"Register": [{
+                "node": {"name": name, "address": "", "datacenter": "", "tagged_addresses": {}, "meta": {}},
+                "skip_node_update": false,
+                "checks": [],
+            }]});
+            serde_json::from_value(json).unwrap()
+        };
+        let new = running(1, "0.3.0", MemberStatus::Alive);
+        let members = [new, running(2, "0.2.0", MemberStatus::Alive)];
+        check(&register("db"), &members, &[peer(1)]).unwrap();
+        check(&register("my db"), &members[..1], &[peer(1)]).unwrap();
+        let refused = check(&register("my db"), &members, &[peer(1)]).unwrap_err();
+        assert!(refused.to_string().ends_with("upgrade s2 first"));
     }
 
     #[test]

@@ -78,7 +78,7 @@ fields! {
         "Node" => text(it.node),
         "CheckID" => text(it.check.id),
         "Name" => text(it.check.name),
-        "Status" => text(it.check.status.as_str()),
+        "Status" => text(it.check.status_name()),
         "Notes" => text(it.check.notes),
         "Output" => text(it.check.output),
         "ServiceID" => text(it.check.service_id),

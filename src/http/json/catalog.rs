@@ -266,7 +266,7 @@ impl From<&CheckEntry> for CheckJson {
             node: entry.node.clone(),
             check_id: check.id.clone(),
             name: check.name.clone(),
-            status: check.status.as_str(),
+            status: check.status_name(),
             notes: check.notes.clone(),
             output: check.output.clone(),
             service_id: check.service_id.clone(),

@@ -8,7 +8,7 @@ use crate::http::json::unknown::refuse_mistakes;
 use crate::http::server::reply::Refusal;
 use crate::state::{NodeInfo, Registration, SERF_HEALTH};
 use crate::types::{
-    Check, Health, Locality, Loose, NodeId, Service, ServiceAddress, Session, SessionBehavior,
+    Check, Locality, Loose, NodeId, NodeName, Service, ServiceAddress, Session, SessionBehavior,
     SessionId, Weights, duration, is_same_field,
 };
 
@@ -97,9 +97,7 @@ pub(in crate::http) fn node_of(
     let own = body.text("Datacenter")?;
     Ok(NodeInfo {
         id,
-        name: name
-            .parse()
-            .map_err(|error| Refusal::failed(format!("{error}")))?,
+        name: NodeName::in_catalog(&name).map_err(|error| Refusal::failed(error.to_string()))?,
         address: body.text("Address")?,
         datacenter: Some(own)
             .filter(|own| !own.is_empty())
@@ -157,18 +155,11 @@ pub(in crate::http) fn check_of(body: &mut Loose) -> Result<(String, Check), Ref
     let id = body.text("CheckID")?;
     let name = body.text("Name")?;
     let status = body.text("Status")?;
-    let status = match status.as_str() {
-        "" => Health::Critical,
-        text => text
-            .parse()
-            .map_err(|error| Refusal::failed(format!("Bad check status: {error}")))?,
-    };
     let definition = stored_json(body, "Definition", DEFINITION)?;
     let kind = body.text("Type")?;
-    let check = Check {
+    let mut check = Check {
         id: if id.is_empty() { name.clone() } else { id },
         name,
-        status,
         notes: body.text("Notes")?,
         output: body.text("Output")?,
         service_id: body.text("ServiceID")?,
@@ -181,7 +172,12 @@ pub(in crate::http) fn check_of(body: &mut Loose) -> Result<(String, Check), Ref
         timeout: body.text("Timeout")?,
         exposed_port: body.number("ExposedPort")?.unwrap_or_default(),
         definition,
+        ..Check::default()
     };
+    if !status.is_empty() {
+        let set = check.set_status(&status);
+        set.map_err(|error| Refusal::failed(format!("Bad check status: {error}")))?;
+    }
     Ok((node, check))
 }
 

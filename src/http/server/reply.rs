@@ -148,6 +148,11 @@ impl Refusal {
         }
     }
 
+    /// Whether the status is that of [`Self::failed`].
+    pub(in crate::http) fn is_failure(&self) -> bool {
+        self.status == StatusCode::INTERNAL_SERVER_ERROR
+    }
+
     fn new(status: StatusCode, text: impl Into<String>) -> Self {
         Self {
             status,

@@ -6,19 +6,19 @@ use super::{assert_rows, get, send};
 use crate::http::fake::{Served, serve_fake};
 
 /// Sends a request, and applies the resulting commands to the state that reads return.
-async fn write(served: &Served, request: &str, body: &Value) -> (u16, String) {
+pub(super) async fn write(served: &Served, request: &str, body: &Value) -> (u16, String) {
     served.node.applies_writes();
     let seen = send(served, request, &body.to_string()).await;
     (seen.status, seen.body)
 }
 
-async fn json_of(served: &Served, target: &str) -> Value {
+pub(super) async fn json_of(served: &Served, target: &str) -> Value {
     let seen = get(served, target).await;
     assert_eq!(seen.status, 200, "{target}: {}", seen.body);
     serde_json::from_str(&seen.body).unwrap()
 }
 
-fn web(node: &str, id: &str, status: &str) -> Value {
+pub(super) fn web(node: &str, id: &str, status: &str) -> Value {
     json!({
         "Node": node, "Address": "10.0.0.7", "NodeMeta": {"rack": "a"},
         "Service": {"ID": id, "Service": "web", "Port": 8080, "Tags": ["v1", id]},
@@ -27,7 +27,7 @@ fn web(node: &str, id: &str, status: &str) -> Value {
     })
 }
 
-fn ids(list: &Value, pointer: &str) -> Vec<String> {
+pub(super) fn ids(list: &Value, pointer: &str) -> Vec<String> {
     let list = list.as_array().unwrap();
     let id = |one: &Value| one.pointer(pointer).unwrap().as_str().unwrap().to_owned();
     list.iter().map(id).collect()

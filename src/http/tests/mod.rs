@@ -4,6 +4,7 @@ mod autopilot;
 mod bounds;
 mod catalog;
 mod client;
+mod external;
 mod keys;
 mod listeners;
 mod requests;

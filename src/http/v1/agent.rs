@@ -25,8 +25,16 @@ pub(in crate::http) async fn own(context: Context, request: ApiRequest) -> Handl
         status: MemberStatus::Alive,
     });
     let mut shown = SelfJson::new(own, &member);
+    set_acl_tag(&context, &mut shown.member);
     shown.coord = super::coordinate::own(&context);
     Reply::json(&request.params, &shown)
+}
+
+/// Sets the tag `acls` of a server. Gossip does not carry it, so this agent's setting stands in.
+fn set_acl_tag(context: &Context, member: &mut MemberJson) {
+    if let Some(tag) = member.tags.get_mut("acls") {
+        *tag = u8::from(context.acls().is_ok()).to_string();
+    }
 }
 
 /// The version of the program.
@@ -53,8 +61,11 @@ pub(in crate::http) async fn members(context: Context, request: ApiRequest) -> H
         .iter()
         .filter(|member| !is_wan || member.says.server().is_some());
     let mut members: Vec<MemberJson> = members.map(MemberJson::from).collect();
-    for member in members.iter_mut().filter(|_| is_wan) {
-        member.name = format!("{}.{}", member.name, context.own.datacenter);
+    for member in &mut members {
+        set_acl_tag(&context, member);
+        if is_wan {
+            member.name = format!("{}.{}", member.name, context.own.datacenter);
+        }
     }
     let members = listing::apply_filter(&context, &request, members, member_fields).await?;
     Ok(Reply::json(&request.params, &members)?.with_filtered(is_filtered))

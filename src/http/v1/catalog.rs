@@ -79,6 +79,9 @@ pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> 
 /// The instances of a service.
 pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("service name")?.to_owned();
+    if request.params.non_empty("peer").is_some() {
+        return Box::pin(super::mesh::nothing(context, request)).await;
+    }
     let query = query::registrations(name).with(instance_criteria(&context, &request));
     listing::serve(&context, &request, query, |all, json| {
         json.list(all, ServiceNodeJson::from)

@@ -29,7 +29,7 @@ pub(in crate::http) async fn service_checks(
 pub(in crate::http) async fn state(context: Context, request: ApiRequest) -> HandlerResult {
     let state: Option<Health> = match request.rest.as_str() {
         "any" | "" => None,
-        text => match text.parse() {
+        text => match Health::stored_for(text) {
             Ok(state) => Some(state),
             // Return an empty list for an unknown health state.
             Err(_no_state) => return Ok(Reply::json::<[u8]>(&request.params, &[])?.with_index(1)),
@@ -40,7 +40,15 @@ pub(in crate::http) async fn state(context: Context, request: ApiRequest) -> Han
 
 async fn checks(context: Context, request: ApiRequest, of: ChecksOf, what: &str) -> HandlerResult {
     request.require_rest(what)?;
-    let query = query::checks(of).with(listing::criteria(&context, &request));
+    let mut criteria = listing::criteria(&context, &request);
+    // Several states are stored as warnings.
+    if of == ChecksOf::State(Some(Health::Warning)) {
+        if !criteria.filter.is_empty() {
+            criteria.filter = format!("({}) and ", criteria.filter);
+        }
+        criteria.filter.extend(["Status == ", &request.rest]);
+    }
+    let query = query::checks(of).with(criteria);
     listing::serve(&context, &request, query, |checks, json| {
         json.list(checks, CheckJson::from)
     })
@@ -51,6 +59,9 @@ async fn checks(context: Context, request: ApiRequest, of: ChecksOf, what: &str)
 /// instances whose checks all pass are listed.
 pub(in crate::http) async fn service(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("service name")?.to_owned();
+    if request.params.non_empty("peer").is_some() {
+        return Box::pin(super::mesh::nothing(context, request)).await;
+    }
     let is_passing = match request.params.value("passing") {
         None => false,
         Some("") => true,

@@ -7,6 +7,7 @@ use data_encoding::HEXLOWER;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, SerialNumber};
 use serde_json::{Value, json};
 
+use crate::acl::{Level, Resource};
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
@@ -69,12 +70,26 @@ fn root() -> Result<Value, rcgen::Error> {
     }))
 }
 
-/// Lists things that cannot be created here, such as prepared queries, for tools that enumerate
-/// them. The list never changes, so a blocking query waits until it times out.
+/// Lists things that cannot be created here, such as config entries, for tools that enumerate them.
 pub(in crate::http) async fn empty_list(context: Context, request: ApiRequest) -> HandlerResult {
     if request.rest.contains('/') {
         return Err(Refusal::not_found("Config entry not found"));
     }
+    nothing(context, request).await
+}
+
+/// The proxies or gateways of a service. There are none, but Consul requires access to the service.
+pub(in crate::http) async fn proxies(context: Context, request: ApiRequest) -> HandlerResult {
+    let name = request.require_rest("service name")?;
+    let permit = context.enforce(|it| it.require(Resource::Service, Level::Read, name));
+    permit.await?;
+    nothing(context, request).await
+}
+
+/// An empty list. It never changes, so a blocking query waits until it times out.
+pub(in crate::http) async fn nothing(context: Context, request: ApiRequest) -> HandlerResult {
+    // Like any list, it is refused to an unknown token.
+    context.authorizer().await?;
     if request
         .params
         .non_empty("index")

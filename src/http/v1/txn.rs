@@ -43,11 +43,18 @@ pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> Han
             given.len()
         )));
     }
-    let ops: Result<Vec<TxnOp>, Refusal> = given
-        .into_iter()
-        .map(|op| operation(op, datacenter.as_str()))
-        .collect();
-    let ops = ops?;
+    let (mut ops, mut invalid) = (Vec::new(), TxnDone::default());
+    for (at, op) in (0..).zip(given) {
+        match operation(op, datacenter.as_str()) {
+            Ok(op) => ops.push(op),
+            // Not 500: a client would repeat the request.
+            Err(error) if error.is_failure() => invalid.errors.push((at, error.to_string())),
+            Err(error) => return Err(error),
+        }
+    }
+    if !invalid.errors.is_empty() {
+        return reply(&context, &params, StatusCode::CONFLICT, invalid).await;
+    }
     check_values(&ops, value_max)?;
     if !ops.iter().all(is_read) {
         let applied = context.node.apply(Command::Txn(ops)).await?;

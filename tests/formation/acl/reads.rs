@@ -271,3 +271,36 @@ async fn restore_brings_back_the_tokens_of_the_snapshot_and_no_others() {
     assert_eq!(restored.status(), 200);
     assert_eq!(statuses().await, [404, 403]);
 }
+
+#[tokio::test]
+async fn empty_lists_refuse_an_unknown_token_and_members_show_that_acls_are_on() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    for path in [
+        "config/mesh",
+        "catalog/connect/a",
+        "health/service/a?peer=b",
+    ] {
+        assert_eq!(get(&server, "unknown", path).await.status, 403, "{path}");
+        assert_eq!(get(&server, "", path).await.json(), json!([]), "{path}");
+    }
+    let members = get(&server, ROOT, "agent/members").await.json();
+    assert_eq!(members[0]["Tags"]["acls"], "1");
+}
+
+#[tokio::test]
+async fn token_list_explains_a_missing_bootstrap_and_takes_one_filter() {
+    let world = World::new();
+    let deny = r#"-hcl=acl { enabled = true default_policy = "deny" }"#;
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", deny]);
+    server.led().await;
+    let refused = get(&server, "early", "acl/tokens").await;
+    assert_eq!(refused.status, 403);
+    assert!(refused.text.contains("must be bootstrapped"), "{refused:?}");
+    let token = send(&server, "", "PUT", "acl/bootstrap", &json!({}))
+        .await
+        .json();
+    let path = "acl/tokens?servicename=a&authmethod=b";
+    let refused = get(&server, token["SecretID"].as_str().unwrap(), path).await;
+    assert!(refused.text.contains("only filter by one"), "{refused:?}");
+}

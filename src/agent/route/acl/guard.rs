@@ -10,7 +10,7 @@ use crate::acl::Level::{Read, Write};
 use crate::acl::Resource::{Acl, Agent, Operator};
 use crate::acl::{
     Authorizer, Body, Caller, DENIED, DISABLED, DefaultPolicy, Denial, Grant, Holder, Kind, Link,
-    MANAGEMENT_ID, NOT_FOUND, Object, Secret, Token,
+    MANAGEMENT_ID, NOT_BOOTSTRAPPED, NOT_FOUND, Object, Secret, Token,
 };
 use crate::agent::protocol::{Request, Response};
 use crate::agent::route::reads::{Rejection, barrier, failed};
@@ -127,6 +127,7 @@ impl Guard {
                 let token = management_token("initial_management", "", Secret::default(), 0);
                 Ok(acls.grant(&token, &self.datacenter, default))
             }
+            None if acls.bootstrap_index() == 0 => Err(NodeError::Failed(NOT_BOOTSTRAPPED.into())),
             None => Err(not_found()),
         }
     }

@@ -83,6 +83,16 @@ async fn list(kind: Kind, context: Context, request: ApiRequest) -> HandlerResul
         auth_method: param("authmethod"),
         service: param("servicename"),
     };
+    let given = [
+        &filter.policy,
+        &filter.role,
+        &filter.auth_method,
+        &filter.service,
+    ];
+    if kind == Kind::Token && given.iter().filter(|it| !it.is_empty()).count() > 1 {
+        let text = "can only filter by one of policy, role, serviceName, or methodName at a time";
+        return Err(Refusal::failed(text));
+    }
     let found = read(&context, &request, Lookup::List(kind, filter)).await?;
     listing::reply(&context, &request, &found, |all, json| {
         json.list(all, |it| encode(it, true))
