@@ -62,10 +62,16 @@ api-suite PATTERN=".":
     cargo build {{small}} --bin quorate
     tests/api-suite.sh "${CARGO_TARGET_DIR:-target}/debug/quorate" '{{PATTERN}}'
 
-# Run consul-template, Prometheus and HAProxy, which have to be on the path, against three servers.
+# Send the same random requests to Consul and to this program, and print what differs: just compare /usr/bin/consul [--acl] [--seeds 3 4]
+compare CONSUL *ARGS:
+    cargo build {{small}} --bin quorate
+    tests/compare/run "{{CONSUL}}" "${CARGO_TARGET_DIR:-target}/debug/quorate" {{ARGS}}
+
+# Run consul-template, Prometheus and HAProxy, which have to be on the path, against three servers: without ACLs, then with default deny.
 programs:
     cargo build {{small}} --bin quorate
     tests/programs.sh "${CARGO_TARGET_DIR:-target}/debug/quorate"
+    tests/programs.sh "${CARGO_TARGET_DIR:-target}/debug/quorate" deny
 
 # Test the web page in a real browser: `chromium` on the path, or the one in CHROMIUM: just browser [links]
 browser *ARGS:
