@@ -51,7 +51,7 @@ netns:
 
 # Run the tests that wait for ten seconds to several minutes, side by side: just long [formation::long::moved]
 long FILTER="formation::":
-    cargo test {{small}} --test main -- --ignored {{FILTER}} --skip partition:: --test-threads=16
+    cargo test {{small}} --test main -- --ignored {{FILTER}} --skip partition:: --skip stand_ins:: --test-threads=16
 
 # Test the providers against real programs (BIND, moto, Prometheus, a Kubernetes API server), which are first installed into a cache folder.
 stand-ins *ARGS:
@@ -125,10 +125,10 @@ cure *ARGS:
 model:
     QUORATE_MODEL=large cargo test --release {{small}} --test main model
 
-# Parse random bytes as config strings; needs a nightly toolchain and `cargo install cargo-fuzz`: just fuzz 300
-fuzz SECONDS="60":
-    mkdir -p "${CARGO_TARGET_DIR:-target}/fuzz-corpus"
-    cargo +nightly fuzz run --fuzz-dir tests/fuzz --sanitizer none query "${CARGO_TARGET_DIR:-target}/fuzz-corpus" tests/fuzz/corpus/query -- -max_total_time={{SECONDS}}
+# Parse random bytes as config strings (`query`) or enrolment requests (`enrolment`); needs a nightly toolchain and `cargo install cargo-fuzz`: just fuzz 300
+fuzz SECONDS="60" TARGET="query":
+    mkdir -p "${CARGO_TARGET_DIR:-target}/fuzz-corpus/{{TARGET}}"
+    cargo +nightly fuzz run --fuzz-dir tests/fuzz --sanitizer none {{TARGET}} "${CARGO_TARGET_DIR:-target}/fuzz-corpus/{{TARGET}}" tests/fuzz/corpus/{{TARGET}} -- -max_total_time={{SECONDS}}
 
 # Build the documentation, with warnings as errors.
 doc *ARGS:

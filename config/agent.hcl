@@ -258,6 +258,86 @@ acl {
 }
 
 
+### Secure join
+
+secure_join {
+  # On a client: prove this machine's identity in AWS, Azure, Google Cloud or Kubernetes to the
+  # servers, and get a certificate, the gossip keys and an agent token. Needs ca_file. Flag:
+  # -secure-join.
+  enabled = false
+
+  # The platform whose identity is used: aws, azure, gce or k8s. By default it is detected.
+  #platform = "gce"
+
+  # The audience of the identity token, as in the servers' rule. Azure needs it. In Google Cloud
+  # it defaults to quorate.
+  #audience = "api://a"
+
+  # The projected token of the pod's service account, by default /var/run/secrets/quorate/token.
+  # It is read at each attempt.
+  #kubernetes_token_file = "t"
+
+  # On a client: join with this token from `quorate secure-join token create`. Needs no ca_file.
+  # Flags are visible in `ps`, so prefer the file if the token has several uses. Flag:
+  # -join-token.
+  #token = "..."
+
+  # File with a join token. It is read at each attempt, and may be deleted after the first join.
+  # Flag: -join-token-file.
+  #token_file = "t"
+
+  # On servers: admit clients that have a join token.
+  allow_tokens = false
+
+  # On servers: the platform identities that may join, such as { platform = "aws", account =
+  # "123456789012", role = "web" }.
+  #rules = [{ platform = "aws" account = 1 role = "a" }]
+
+  # On servers: how long the certificates of clients are valid: 72h, or less. Clients renew them
+  # after 50 to 70 % of that time.
+  #certificate_ttl = "1h"
+}
+
+auto_encrypt {
+  # On a client: get a certificate from the servers, with the agent token. Needs ca_file.
+  tls = false
+
+  # More DNS names for that certificate, which also serves ports.https.
+  #dns_san = ["a"]
+
+  # More IP addresses for that certificate.
+  #ip_san = ["10.0.0.1"]
+
+  # On servers: issue a certificate to every client whose token may write its node.
+  allow_tls = false
+}
+
+auto_config {
+  # On a client: get a certificate, the gossip keys and an agent token from the servers, with a
+  # JWT. Needs ca_file.
+  enabled = false
+
+  # That JWT. The variable CONSUL_INTRO_TOKEN overrides it.
+  #intro_token = "..."
+
+  # File with that JWT. It is read at each attempt.
+  #intro_token_file = "t"
+
+  # Servers to enrol at and to join, as in retry_join. A port is their server port.
+  #server_addresses = ["a:8300"]
+
+  # More DNS names for the certificate.
+  #dns_sans = ["a"]
+
+  # More IP addresses for the certificate.
+  #ip_sans = ["10.0.0.1"]
+
+  # On servers: { enabled = true, static { ... } } admits clients with a JWT. `static` has the
+  # settings of a jwt auth method, claim_assertions and allow_reuse.
+  #authorization = { enabled = true static { claim_assertions = ["a"] } }
+}
+
+
 ### Addresses and ports
 
 # IP address that gossip and the server port listen on. Defaults to 127.0.0.1 with -dev. All

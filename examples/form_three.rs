@@ -3,6 +3,7 @@
 //! The servers have a list of addresses, and the client knows one server. With the `aws` feature,
 //! the first server finds the others through a simulated EC2 API instead. Each line is a change that
 //! an agent noticed. With `--ui`, the agents keep running and serve their web pages until Ctrl-C.
+//! With `--secure`, a client joins a secured cluster with only a join token.
 
 #![expect(clippy::print_stdout, reason = "an example talks to a person")]
 
@@ -12,11 +13,14 @@
     reason = "the tests use more of the stand-in than this example"
 )]
 mod ec2;
+#[path = "form_three/secure.rs"]
+mod secure;
 
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::net::Ipv4Addr;
 use std::path::Path;
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -36,10 +40,23 @@ const FORMATION_TIMEOUT: Duration = Duration::from_secs(30);
 const HAS_AWS: bool = cfg!(feature = "aws");
 
 #[tokio::main]
-async fn main() -> Result<(), Failure> {
+async fn main() -> Result<ExitCode, Failure> {
+    if std::env::var_os(secure::AS_PROGRAM).is_some() {
+        let world = quorate::cli::World::of_process();
+        return Ok(quorate::cli::run(std::env::args_os().collect(), world).await);
+    }
     let net = u8::try_from(std::process::id() % 200)? + 20;
     let ip = move |n: u8| Ipv4Addr::new(127, net, 33, n);
     let dir = tempfile::tempdir()?;
+    if std::env::args().any(|word| word == "--secure") {
+        secure::run(ip, dir.path()).await?;
+    } else {
+        form(ip, dir.path()).await?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn form(ip: impl Fn(u8) -> Ipv4Addr + Copy, dir: &Path) -> Result<(), Failure> {
     let instance = |n| ec2::Instance::running(&format!("i-{n}"), ip(n)).tag("role", "server");
     let has_page = std::env::args().any(|word| word == "--ui");
     let cloud = ec2::StandIn::start((1..=3).map(instance).collect()).await?;
@@ -56,7 +73,7 @@ async fn main() -> Result<(), Failure> {
     let started = Instant::now();
     let mut agents = Agents::new();
     for n in 1..=4 {
-        let (name, mut flags) = describe(n, ip, &cloud.url(), dir.path());
+        let (name, mut flags) = describe(n, ip, &cloud.url(), dir);
         flags.extend(has_page.then(|| "--ui".to_owned()));
         log(Some(started), &format!("starting {name} at {}", ip(n)));
         agents.insert(name, Agent::start(configure(flags)?).await?);

@@ -12,6 +12,7 @@ pub mod datadir;
 pub mod definition;
 pub mod dns;
 pub mod docs;
+mod enrol;
 #[cfg(test)]
 mod formats;
 pub mod gossip;

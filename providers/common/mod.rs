@@ -8,6 +8,7 @@ pub(crate) mod auth;
 pub mod conformance;
 pub(crate) mod error;
 pub(crate) mod grammar;
+pub(crate) mod instance;
 pub(crate) mod io;
 pub(crate) mod keys;
 pub(crate) mod list;

@@ -11,6 +11,7 @@
 
 mod access;
 mod cache;
+pub(crate) mod enrolment;
 pub(crate) mod filter;
 pub(crate) mod node;
 pub(crate) mod query;

@@ -88,6 +88,14 @@ impl Reader {
         self.source.workers()
     }
 
+    /// Carries out an operation on enrolment.
+    pub(crate) async fn enrolment(
+        &self,
+        operation: super::enrolment::Operation,
+    ) -> Result<serde_json::Value, NodeError> {
+        self.source.enrolment(&self.caller, operation).await
+    }
+
     /// Performs a read.
     pub(crate) fn read<T>(
         &self,

@@ -7,6 +7,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
+use super::enrolment;
 use super::node::{Found, Node, Read};
 use super::selection::Inputs;
 use super::{
@@ -61,6 +62,15 @@ pub(crate) type Outcome = Result<Reading<Option<Arc<Selected>>>, NodeError>;
 pub(crate) trait Source: Send + Sync + 'static {
     /// Performs a read. A blocking read may fail with `NoLeader` as soon as its server cannot go on.
     fn select<'a>(&'a self, caller: &'a Caller, select: Select) -> BoxFuture<'a, Outcome>;
+
+    /// Carries out an operation on enrolment. A backend without one has no CAs.
+    fn enrolment<'a>(
+        &'a self,
+        _caller: &'a Caller,
+        operation: enrolment::Operation,
+    ) -> BoxFuture<'a, Result<serde_json::Value, NodeError>> {
+        std::future::ready(operation.unsupported("this agent has no secure join")).boxed()
+    }
 
     /// Whether this agent answers such a read from its own state, so that sharing saves no request.
     fn is_local(&self, _consistency: Consistency) -> bool {

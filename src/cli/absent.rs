@@ -12,10 +12,6 @@ pub(super) const ABSENT: &[(&[&str], &str)] = &[
          `event -name=NAME` to a watch of type event that runs a fixed program",
     ),
     (
-        &["login", "logout"],
-        "use POST /v1/acl/login and /v1/acl/logout",
-    ),
-    (
         &["connect", "intention", "troubleshoot", "resource"],
         "there is no service mesh; services find each other by DNS or /v1/health/service",
     ),

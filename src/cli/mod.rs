@@ -24,6 +24,7 @@ mod kv;
 mod leave;
 mod live;
 mod lock;
+mod login;
 mod maint;
 mod man;
 mod members;
@@ -35,6 +36,7 @@ mod process;
 mod reload;
 mod rtt;
 mod screen;
+mod secure_join;
 mod services;
 mod snapshot;
 mod table;
@@ -194,6 +196,11 @@ enum Command {
     Discover(discover::Discover),
     Keygen(keygen::Keygen),
     Keyring(keyring::Keyring),
+    Login(login::Login),
+    Logout(login::Logout),
+    /// Manage join tokens, enrolled nodes and the node CA
+    #[command(subcommand, arg_required_else_help = true)]
+    SecureJoin(secure_join::SecureJoin),
     Rtt(rtt::Rtt),
     /// Create a CA and certificates for servers and clients
     #[command(subcommand, arg_required_else_help = true)]
@@ -298,6 +305,9 @@ impl Command {
             Self::Operator(operator) => operator.run(world).await,
             Self::Keygen(keygen::Keygen {}) => keygen::run(world),
             Self::Keyring(keyring) => keyring.run(world).await,
+            Self::Login(login) => login.run(world).await,
+            Self::Logout(logout) => logout.run(world).await,
+            Self::SecureJoin(command) => command.run(world).await,
             Self::Rtt(rtt) => rtt.run(world).await,
             Self::Tls(tls) => tls.run(world),
             Self::Validate(validate) => validate.run(world),

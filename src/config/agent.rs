@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use super::{AclConfig, Config, SETTINGS, Setting};
+use super::{AclConfig, ApiPort, Config, SETTINGS, Setting};
+use crate::tls::{Tls, TlsError};
 
 /// The configuration that an agent runs with. It dereferences to its [`Config`].
 ///
@@ -17,6 +18,7 @@ pub(crate) struct AgentConfig {
     /// Whether the operator set `retry_interval`, even if to its default.
     pub(crate) has_retry_interval: bool,
     pub(crate) dns_cache: DnsCache,
+    pub(crate) enrolment: super::EnrolmentConfig,
     pub(crate) acl: AclConfig,
 }
 
@@ -36,6 +38,7 @@ impl From<Config> for AgentConfig {
             base,
             has_retry_interval: false,
             dns_cache: DnsCache::default(),
+            enrolment: super::EnrolmentConfig::default(),
             acl: AclConfig::default(),
         }
     }
@@ -56,6 +59,25 @@ impl DerefMut for AgentConfig {
 }
 
 impl AgentConfig {
+    /// Whether the HTTPS port is served with a certificate that the cluster issues.
+    pub(crate) fn awaits_https_certificate(&self) -> bool {
+        self.enrolment.proof_kind().is_some() && self.tls_of_https().cert_file.is_none()
+    }
+
+    /// Loads the certificates of the HTTPS port.
+    pub(crate) fn load_https(&self) -> Result<Tls, TlsError> {
+        if self.awaits_https_certificate() && self.https_port.is_some() {
+            return Tls::load_awaiting(&self.tls.of_https(&self.tls_extras), true);
+        }
+        Tls::load(&self.tls_of_https())
+    }
+
+    /// The listeners of the API, including an HTTPS port that awaits its certificate.
+    pub(crate) fn api_ports(&self) -> Vec<ApiPort> {
+        let has_certificate = self.tls_of_https().cert_file.is_some();
+        self.api_ports_with(has_certificate || self.awaits_https_certificate())
+    }
+
     /// Like [`Config::describe`], with the values of the newer settings.
     pub(crate) fn describe(&self) -> Value {
         let mut shown = Map::new();

@@ -256,7 +256,10 @@ impl Config {
     /// Returns the addresses that the API listens on. Plain HTTP addresses come before HTTPS
     /// addresses. Empty if both protocols are disabled.
     pub fn api_ports(&self) -> Vec<ApiPort> {
-        let has_certificate = self.tls_of_https().cert_file.is_some();
+        self.api_ports_with(self.tls_of_https().cert_file.is_some())
+    }
+
+    pub(super) fn api_ports_with(&self, has_certificate: bool) -> Vec<ApiPort> {
         let https_port = self.https_port.filter(|_| has_certificate);
         let mut ports = Vec::new();
         for (port, is_tls) in [(self.ports.http, false), (https_port, true)] {

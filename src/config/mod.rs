@@ -16,6 +16,7 @@ mod command;
 mod decode;
 mod definition;
 mod dns;
+mod enrolment;
 mod error;
 mod explain;
 mod files;
@@ -47,6 +48,9 @@ pub(crate) use agent::{AgentConfig, DnsCache};
 pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
 pub use command::command;
 pub use dns::{DnsConfig, RecursorStrategy, Soa};
+pub(crate) use enrolment::{
+    Authorization, EnrolmentConfig, JoinRule, Platform, ProofKind, SecureJoin, is_platform_audience,
+};
 pub use error::{ConfigError, ConfigErrors};
 pub use explain::{Explained, explain};
 pub use http::{ApiAddress, ApiPlace, ApiPort, HttpConfig, UnixSockets, WRITE_BYTES_MAX};
@@ -104,6 +108,13 @@ pub fn load(matches: &ArgMatches, check_query: QueryCheck) -> Result<Loaded, Con
         return Err(ConfigErrors::one(ConfigError::Conflict {
             text: "acl.default_policy = \"deny\" is not supported here".to_owned(),
             from: "only the command `quorate agent` enforces ACLs".to_owned(),
+        }));
+    }
+    let kind = loaded.config.enrolment.proof_kind();
+    if kind.is_some_and(|kind| kind != ProofKind::AclToken) {
+        return Err(ConfigErrors::one(ConfigError::Conflict {
+            text: "auto_config and secure_join are not supported here".to_owned(),
+            from: "only the command `quorate agent` enrols".to_owned(),
         }));
     }
     let mut warnings = loaded.warnings;

@@ -249,6 +249,18 @@ impl Gossip {
         keyring::configure(&self.driver, keys)
     }
 
+    /// Takes the cluster's keys from an enrolment; `None` if it does not encrypt. May block on the
+    /// disk.
+    pub(crate) fn adopt_keys(&self, keys: Option<Keys>) {
+        keyring::adopt(&self.driver, keys);
+    }
+
+    /// This agent's keys.
+    pub(crate) fn keys(&self) -> Option<Keys> {
+        self.driver
+            .step(|machine, _| machine.encryption().keys().cloned())
+    }
+
     /// Reads the gossip keys of every live member. Then applies `change` to each member, provided
     /// that the change is valid for all members.
     ///

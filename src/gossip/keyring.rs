@@ -124,6 +124,13 @@ impl Keyring {
         Ok(())
     }
 
+    /// Like [`Self::store`], for the keys of an enrolment. They count even if they cannot be saved.
+    pub(super) fn adopt(&mut self, keys: Option<&Keys>) -> Result<(), String> {
+        self.managed = keys.cloned();
+        self.revision += 1;
+        self.save(&self.configured, keys)
+    }
+
     fn save(&self, configured: &[Fingerprint], keys: Option<&Keys>) -> Result<(), String> {
         let configured = configured.to_vec();
         let content = keys.cloned().map(|keys| StoredKeyring { configured, keys });

@@ -19,6 +19,7 @@ const AWS: &[&str] = &[
     "entity_name",
     "entity_id",
     "account_id",
+    "partition",
     "session_name",
     "entity_path",
     "entity_tags.",
@@ -56,7 +57,7 @@ impl Claims {
         }
     }
 
-    pub(super) fn set(&mut self, name: &str, value: &str) {
+    pub(crate) fn set(&mut self, name: &str, value: &str) {
         self.values.insert(name.to_owned(), value.to_owned());
     }
 

@@ -53,6 +53,15 @@ impl Fetcher {
         })
     }
 
+    /// For a service that only this machine can reach, and so no proxy.
+    pub(super) fn direct() -> Self {
+        Self {
+            roots: None,
+            is_direct: true,
+            client: OnceCell::new(),
+        }
+    }
+
     async fn build(&self) -> Result<Client, Box<dyn Error + Send + Sync>> {
         let mut roots = self.roots.clone().unwrap_or_else(RootCertStore::empty);
         if roots.is_empty() {

@@ -14,19 +14,33 @@ const NAME_ANNOTATION: &str = "/metadata/annotations/consul.hashicorp.com~1servi
 pub(super) struct Kubernetes {
     host: Url,
     fetcher: Fetcher,
-    /// The token with which the API server is called.
-    reviewer: String,
+    reviewer: Reviewer,
+}
+
+/// The token with which the API server is called.
+enum Reviewer {
+    Login(String),
+    /// The file is read each time, because Kubernetes replaces the token in it.
+    Enrolment {
+        file: String,
+        audience: String,
+    },
 }
 
 impl Kubernetes {
-    pub(super) fn new(config: &mut Loose) -> Result<Self, Invalid> {
+    pub(super) fn new(config: &mut Loose, is_enrolment: bool) -> Result<Self, Invalid> {
         let mut required = |name: &str| match config.text(name)? {
             text if text.is_empty() => Err(Invalid(format!("Config.{name} is required"))),
             text => Ok(text),
         };
         let (mut host, ca) = (required("Host")?, required("CACert")?);
-        let reviewer = required("ServiceAccountJWT")?.trim().to_owned();
-        if !is_jwt(&reviewer) {
+        let reviewer = if is_enrolment {
+            let (file, audience) = (required("TokenFile")?, required("Audience")?);
+            Reviewer::Enrolment { file, audience }
+        } else {
+            Reviewer::Login(required("ServiceAccountJWT")?)
+        };
+        if matches!(&reviewer, Reviewer::Login(token) if !is_jwt(token.trim())) {
             return Err("Config.ServiceAccountJWT is not a valid JWT".into());
         }
         if !host.contains("://") {
@@ -45,16 +59,24 @@ impl Kubernetes {
         if !is_jwt(token) {
             return Err(refused("the bearer token is not a signed JWT"));
         }
+        let audiences = match &self.reviewer {
+            Reviewer::Enrolment { audience, .. } => json!([audience]),
+            Reviewer::Login(_) => Value::Null,
+        };
         let review = json!({
             "apiVersion": "authentication.k8s.io/v1",
             "kind": "TokenReview",
-            "spec": { "token": token },
+            "spec": { "token": token, "audiences": audiences },
         });
         let path = ["apis", "authentication.k8s.io", "v1", "tokenreviews"];
         let review = self.call(&path, Some(&review)).await?;
         // A refusal has the status 201 too.
         if review.pointer("/status/authenticated") != Some(&Value::Bool(true)) {
             return Err(refused("Kubernetes does not accept the token"));
+        }
+        // An authenticator that ignores audiences answers with those of the API server.
+        if !audiences.is_null() && review.pointer("/status/audiences") != Some(&audiences) {
+            return Err(refused("the token is for another audience"));
         }
         let user = |path: &str| {
             let value = review.pointer(&format!("/status/user/{path}"));
@@ -72,7 +94,10 @@ impl Kubernetes {
             "serviceaccounts",
             name,
         ];
-        let account = self.call(&path, None).await?;
+        let account = match self.reviewer {
+            Reviewer::Login(_) => self.call(&path, None).await?,
+            Reviewer::Enrolment { .. } => Value::Null,
+        };
         let alias = account.pointer(NAME_ANNOTATION).and_then(Value::as_str);
         claims.set("serviceaccount.namespace", namespace);
         claims.set("serviceaccount.name", alias.unwrap_or(name));
@@ -92,8 +117,19 @@ impl Kubernetes {
         let method = body.map_or(Method::GET, |_| Method::POST);
         let mut request = Request::new(method, url);
         *request.body_mut() = body.map(|body| body.to_string().into());
+        let token = match &self.reviewer {
+            Reviewer::Login(token) => token.clone(),
+            Reviewer::Enrolment { file, .. } => {
+                tokio::fs::read_to_string(file).await.map_err(|error| {
+                    fetch::unavailable(
+                        &self.host,
+                        format_args!("read the reviewer's token: {error}"),
+                    )
+                })?
+            }
+        };
         let mut bearer =
-            HeaderValue::try_from(format!("Bearer {}", self.reviewer)).map_err(|_invalid| {
+            HeaderValue::try_from(format!("Bearer {}", token.trim())).map_err(|_invalid| {
                 fetch::unavailable(&self.host, "the reviewer's token is invalid")
             })?;
         bearer.set_sensitive(true);

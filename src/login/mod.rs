@@ -16,6 +16,8 @@ use std::fmt;
 
 use serde_json::Value;
 
+pub(crate) use aws::container_credentials;
+pub(crate) use aws::sign::{Credentials, Signer, hex};
 pub(crate) use claims::Claims;
 
 use crate::types::{Loose, LooseError};
@@ -68,15 +70,24 @@ impl Verifier {
     /// # Errors
     /// The type is unknown, or a field is missing, invalid or unknown.
     pub(crate) fn new(kind: &str, config: &Value) -> Result<Self, String> {
-        Self::parse(kind, config).map_err(|Invalid(reason)| reason)
+        Self::parse(kind, config, false).map_err(|Invalid(reason)| reason)
     }
 
-    fn parse(kind: &str, config: &Value) -> Result<Self, Invalid> {
+    /// Like [`Self::new`], for a rule in the server's own configuration. A JWT needs `exp`. AWS
+    /// accepts every principal, so the caller must check the claims. Kubernetes takes `Audience`,
+    /// reads the reviewer's token from `TokenFile`, and ignores annotations.
+    pub(crate) fn for_enrolment(kind: &str, config: &Value) -> Result<Self, String> {
+        Self::parse(kind, config, true).map_err(|Invalid(reason)| reason)
+    }
+
+    fn parse(kind: &str, config: &Value, is_enrolment: bool) -> Result<Self, Invalid> {
         let mut config = Loose::new(config.clone())?;
         let method = match kind {
-            "jwt" => Method::Jwt(Box::new(jwt::Jwt::new(&mut config)?)),
-            "kubernetes" => Method::Kubernetes(Box::new(kubernetes::Kubernetes::new(&mut config)?)),
-            "aws-iam" => Method::Aws(Box::new(aws::Aws::new(&mut config)?)),
+            "jwt" => Method::Jwt(jwt::Jwt::new(&mut config, is_enrolment)?.into()),
+            "kubernetes" => {
+                Method::Kubernetes(kubernetes::Kubernetes::new(&mut config, is_enrolment)?.into())
+            }
+            "aws-iam" => Method::Aws(aws::Aws::new(&mut config, is_enrolment)?.into()),
             _ => return Err("the type must be jwt, kubernetes or aws-iam".into()),
         };
         // A misspelt `BoundIssuer` would otherwise trust every issuer.

@@ -15,6 +15,7 @@ use super::listener::Shared;
 use super::outbox::{Outbox, let_others_queue};
 use super::{Caller, Refusal, Remote, Service};
 use crate::host::{Stream, propagate_panic};
+use crate::tls::{Fault, NodePeer};
 
 /// Maximum length of a [`Refusal`] reason on the wire, in bytes. Longer reasons are truncated.
 const REASON_BYTES_MAX: usize = 4 << 10;
@@ -33,6 +34,8 @@ pub(super) struct Inbound<S> {
     shared: Arc<Shared<S>>,
     remote: Arc<Remote>,
     may_be_server: bool,
+    /// Set if the peer has shown a node certificate.
+    node: Option<NodePeer>,
     running: JoinSet<Done>,
     /// Payload bytes of the requests in `running`.
     running_bytes: usize,
@@ -43,11 +46,17 @@ pub(super) struct Inbound<S> {
 }
 
 impl<S: Service> Inbound<S> {
-    pub(super) fn new(shared: Arc<Shared<S>>, remote: Arc<Remote>, may_be_server: bool) -> Self {
+    pub(super) fn new(
+        shared: Arc<Shared<S>>,
+        remote: Arc<Remote>,
+        may_be_server: bool,
+        node: Option<NodePeer>,
+    ) -> Self {
         Self {
             shared,
             remote,
             may_be_server,
+            node,
             running: JoinSet::new(),
             running_bytes: 0,
             next_id: 0,
@@ -150,6 +159,12 @@ impl<S: Service> Inbound<S> {
         self.next_id = id.wrapping_add(1);
         if self.shared.identity.admit(&self.remote, cluster).is_err() {
             self.send(Kind::Conflict, id, Bytes::new());
+            return Ok(());
+        }
+        // For each request, so that a revocation counts at once.
+        let name = self.remote.party.name.as_str();
+        if self.node.as_ref().is_some_and(|node| !node.is(name)) {
+            self.send(Kind::Refusal, id, Fault::not_enrolled().into());
             return Ok(());
         }
         let permit = Arc::clone(&self.shared.running_total).try_acquire_owned();

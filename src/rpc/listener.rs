@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -15,11 +16,25 @@ use tokio_util::sync::CancellationToken;
 use super::inbound::Inbound;
 use super::{HelloError, Identity, Limits, Remote, RpcError, Service, hello};
 use crate::host::{self, Host, Refused, Stream, propagate_panic};
-use crate::tls::{self, Accepted, Fault, TLS_FIRST_BYTE};
+use crate::tls::{self, Accepted, Channel, Fault, Incoming, TLS_FIRST_BYTE};
 
 /// Backoff after a failed accept. Such a failure usually means that file descriptors ran out. The
 /// backoff avoids a busy loop without noticeably delaying connections.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+
+/// Serves the connections on which clients enrol. They never reach the [`Service`].
+pub(crate) trait Enrolments: std::fmt::Debug + Send + Sync {
+    fn serve(&self, channel: Channel, from: SocketAddr) -> BoxFuture<'_, ()>;
+}
+
+/// A connection after its handshake.
+enum Opened {
+    /// The flag says whether the connection is plaintext.
+    Agent(Accepted, Option<tls::NodePeer>, Arc<Remote>, bool),
+    Enrolment(Channel),
+    /// The peer is in another cluster. `Identity::admit` has counted and logged that.
+    Foreign,
+}
 
 /// A bound server port.
 #[derive(Debug)]
@@ -28,9 +43,15 @@ pub struct Listener {
     addr: SocketAddr,
     identity: Identity,
     limits: Limits,
+    enrolments: Option<Arc<dyn Enrolments>>,
 }
 
 impl Listener {
+    pub(crate) fn with_enrolments(mut self, enrolments: Arc<dyn Enrolments>) -> Self {
+        self.enrolments = Some(enrolments);
+        self
+    }
+
     /// Binds the address; port 0 selects a free port. Incoming connections are queued until
     /// [`Listener::serve`] runs. Must be called within a tokio runtime.
     ///
@@ -66,6 +87,7 @@ impl Listener {
             addr,
             identity,
             limits,
+            enrolments: None,
         })
     }
 
@@ -89,12 +111,14 @@ impl Listener {
             socket,
             identity,
             limits,
+            enrolments,
             ..
         } = self;
         let shared = Arc::new(Shared {
             service,
             identity,
             limits,
+            enrolments,
             running_total: Arc::new(Semaphore::new(limits.running_total)),
             stop: CancellationToken::new(),
         });
@@ -152,6 +176,7 @@ pub(super) struct Shared<S> {
     pub(super) service: Arc<S>,
     pub(super) identity: Identity,
     pub(super) limits: Limits,
+    enrolments: Option<Arc<dyn Enrolments>>,
     /// Limits concurrent requests across all connections. Each running request holds one permit.
     pub(super) running_total: Arc<Semaphore>,
     /// Cancelled when the listener starts to shut down.
@@ -166,15 +191,20 @@ impl<S: Service> Shared<S> {
             () = self.stop.cancelled() => return,
         };
         match handshake.unwrap_or(Err(HelloError::Slow)) {
-            Ok(Some((accepted, remote, is_plain))) => {
-                let inbound = Inbound::new(self, remote, accepted.may_be_server);
+            Ok(Opened::Agent(accepted, node, remote, is_plain)) => {
+                let inbound = Inbound::new(self, remote, accepted.may_be_server, node);
                 let result = inbound.run(accepted.stream, is_plain).await;
                 let error = result.err().map(tracing::field::display);
                 tracing::debug!(addr = %from, error, "connection ended");
             }
-            // The peer is in another cluster. `Identity::admit` has already counted and logged
-            // that.
-            Ok(None) => {}
+            Ok(Opened::Enrolment(channel)) => {
+                if let Some(enrolments) = &self.enrolments {
+                    self.stop
+                        .run_until_cancelled(enrolments.serve(channel, from))
+                        .await;
+                }
+            }
+            Ok(Opened::Foreign) => {}
             Err(error) => {
                 if let HelloError::Tls(fault) = &error {
                     self.identity.tls().note(from, true, fault);
@@ -184,20 +214,22 @@ impl<S: Service> Shared<S> {
         }
     }
 
-    /// Reads the peer's handshake message and sends ours. Returns `None` if the peer is in another
-    /// cluster. The flag says whether the connection is plaintext.
+    /// Reads the peer's handshake message and sends ours.
     ///
     /// We reply even if the cluster id or protocol version differs, so that the peer can report why
     /// the connection failed.
-    async fn handshake(
-        &self,
-        mut stream: Stream,
-        addr: SocketAddr,
-    ) -> Result<Option<(Accepted, Arc<Remote>, bool)>, HelloError> {
+    async fn handshake(&self, mut stream: Stream, addr: SocketAddr) -> Result<Opened, HelloError> {
         let opening = hello::first(&mut stream).await?;
         let is_plain = opening != TLS_FIRST_BYTE;
-        let (first, mut accepted) = self.open(stream, opening).await?;
+        let (mut accepted, node) = match self.open(stream, opening).await? {
+            Incoming::Agent(accepted, node) => (accepted, node),
+            Incoming::Enrolment(channel) => return Ok(Opened::Enrolment(channel)),
+        };
         let stream = &mut accepted.stream;
+        let first = match opening {
+            TLS_FIRST_BYTE => hello::first(stream).await?,
+            first => first,
+        };
         let party = match hello::receive(first, stream).await {
             Ok(party) => party,
             Err(error) => {
@@ -210,17 +242,16 @@ impl<S: Service> Shared<S> {
         let remote = Remote { party, addr };
         let admitted = self.identity.admit(&remote, remote.party.cluster);
         hello::send(stream, &self.identity).await?;
-        Ok(admitted
-            .is_ok()
-            .then(|| (accepted, Arc::new(remote), is_plain)))
+        Ok(admitted.map_or(Opened::Foreign, |()| {
+            Opened::Agent(accepted, node, Arc::new(remote), is_plain)
+        }))
     }
 
-    /// Starts TLS if the peer uses it. Returns the stream and the one byte already read from it:
-    /// the first byte of the peer's RPC handshake.
+    /// Starts TLS if the peer uses it. `first` is the byte that was already read.
     ///
     /// Fails if the peer uses TLS but this agent does not accept TLS, or if the peer uses plaintext
     /// but this agent requires TLS. In both cases the peer is notified first.
-    async fn open(&self, mut stream: Stream, first: u8) -> Result<(u8, Accepted), HelloError> {
+    async fn open(&self, mut stream: Stream, first: u8) -> Result<Incoming, HelloError> {
         let tls = self.identity.tls();
         if first == TLS_FIRST_BYTE {
             if !tls.takes_tls() {
@@ -228,9 +259,7 @@ impl<S: Service> Shared<S> {
                 tls::linger(&mut stream).await;
                 return Err(HelloError::Tls(Fault::CallsWithTls));
             }
-            let mut accepted = tls.accept(stream).await.map_err(HelloError::Tls)?;
-            let first = hello::first(&mut accepted.stream).await?;
-            return Ok((first, accepted));
+            return tls.accept_any(stream).await.map_err(HelloError::Tls);
         }
         if first == hello::FIRST_BYTE && tls.takes_tls_only() {
             tls::alert(&mut stream).await;
@@ -240,6 +269,6 @@ impl<S: Service> Shared<S> {
             stream,
             may_be_server: tls.lets_plain_be_server(),
         };
-        Ok((first, accepted))
+        Ok(Incoming::Agent(accepted, None))
     }
 }

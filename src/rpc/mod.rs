@@ -38,6 +38,7 @@ pub use error::{Outcome, RpcError};
 pub use hello::HelloError;
 pub use identity::{Caller, Conflict, Conflicts, Identity, Party, Remote};
 pub use limits::Limits;
+pub(crate) use listener::Enrolments;
 pub use listener::Listener;
 pub use pool::Pool;
 

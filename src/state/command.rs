@@ -97,6 +97,8 @@ pub enum Command {
     },
     /// Changes ACL objects.
     Acl(AclCommand),
+    /// Changes which nodes are enrolled.
+    Enrolment(super::EnrolmentCommand),
 }
 
 impl Command {

@@ -11,6 +11,7 @@ mod changes;
 pub(crate) mod codec;
 mod command;
 mod cost;
+pub(crate) mod enrolment;
 mod events;
 mod key;
 mod kv;
@@ -32,6 +33,7 @@ pub use autopilot::{Autopilot, AutopilotEntry};
 pub use catalog::register::SERF_HEALTH;
 pub(crate) use changes::{Changes, Interest, Topic};
 pub use command::{Applied, Command, Deregistration, NodeInfo, NodeRecord, Registration};
+pub use enrolment::EnrolmentCommand;
 pub use events::UserEvent;
 pub use query::{
     Answer, CatalogNode, CheckEntry, ChecksOf, Instance, KvEntry, LockedEntry, NodeEntry,
@@ -70,6 +72,8 @@ pub struct State {
     tables: Tables,
     #[serde(skip)]
     acls: Acls,
+    #[serde(skip)]
+    enrolment: enrolment::Enrolment,
 }
 
 impl State {
@@ -120,6 +124,7 @@ impl State {
             }
             Command::Restore { id, step } => return self.restore(index, *id, step, changes),
             Command::Acl(change) => return self.acls.apply(index, &change.0, changes),
+            Command::Enrolment(it) => return self.apply_enrolment(index, it, changes),
             Command::FireEvent(event) => {
                 self.tables.events.add(index, event);
                 changes.note(Topic::Events);

@@ -210,6 +210,7 @@ impl State {
         // Ignore the user events in the backup, and keep the current ones. Otherwise, handlers that
         // watch for events would run again for old events.
         self.tables.events = old.tables.events.clone();
+        self.keep_enrolment(index, &old.enrolment);
         self.with_removals(old.removals.clone())
     }
 }

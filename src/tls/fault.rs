@@ -77,6 +77,11 @@ impl Fault {
         format!("{CODE}: {self}")
     }
 
+    /// The rejection of an RPC whose node certificate does not, or no longer, fit a record.
+    pub(crate) fn not_enrolled() -> String {
+        format!("{CODE}: the node is revoked, or is not enrolled with this name and key")
+    }
+
     /// Classifies a handshake error.
     pub(super) fn of_handshake(error: &io::Error) -> Self {
         Self::of_io(error).unwrap_or_else(|| match error.kind() {

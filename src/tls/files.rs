@@ -101,9 +101,17 @@ pub(super) fn trusted(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsEr
 
 /// The trusted certificates as a root store.
 pub(super) fn roots(path: &Path) -> Result<RootCertStore, TlsError> {
+    root_store(&trusted(path)?, path)
+}
+
+/// Converts certificates that were read from `path`.
+pub(super) fn root_store(
+    certificates: &[CertificateDer<'static>],
+    path: &Path,
+) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
-    for certificate in trusted(path)? {
-        roots.add(certificate).map_err(|_unfit| {
+    for certificate in certificates {
+        roots.add(certificate.clone()).map_err(|_unfit| {
             content(
                 CA,
                 path,

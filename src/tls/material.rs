@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{
     ClientConfig, Error, InconsistentKeys, RootCertStore, ServerConfig, SupportedProtocolVersion,
@@ -14,7 +15,8 @@ use rustls::{
 };
 
 use super::files::{self, content};
-use super::verify::Verifier;
+use super::node::{OperatorOrNode, Registry};
+use super::verify::{Verifier, verify_chain};
 use super::{MinVersion, Settings, TlsError};
 
 const SINCE_12: &[&SupportedProtocolVersion] = &[&version::TLS13, &version::TLS12];
@@ -22,6 +24,37 @@ const SINCE_13: &[&SupportedProtocolVersion] = &[&version::TLS13];
 
 /// Certificate chain and key.
 type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
+
+/// Maximum number of the operator's CAs that a joiner gets.
+const SERVER_CAS_MAX: usize = 8;
+
+/// The settings, and the content of the files that they name.
+#[derive(Default)]
+pub(super) struct Files {
+    settings: Settings,
+    cas: Vec<CertificateDer<'static>>,
+    own: Option<Identity>,
+    /// Whether a certificate may be missing, because the cluster is going to issue one.
+    awaits_certificate: bool,
+}
+
+/// What the cluster has issued to this client, in DER. The files of the settings take precedence.
+#[derive(Clone)]
+pub(crate) struct Issued {
+    pub(crate) certificate: Vec<u8>,
+    /// In PKCS 8.
+    pub(crate) key: Vec<u8>,
+    pub(crate) server_cas: Vec<Vec<u8>>,
+}
+
+/// What a [`Material`] is built from. A reload replaces only `files`.
+#[derive(Clone, Default)]
+pub(super) struct Inputs {
+    pub(super) files: Arc<Files>,
+    pub(super) issued: Option<Issued>,
+    /// Set on a server that admits nodes.
+    pub(super) registry: Option<Arc<dyn Registry>>,
+}
 
 /// The TLS configuration for new connections.
 #[derive(Default)]
@@ -37,45 +70,137 @@ pub(super) struct Material {
     /// If true, a peer that connects to this agent may act as a Raft server only if the peer's
     /// certificate is valid for `server_name`.
     pub(super) verifies_peer_name: bool,
+    /// The operator's CAs.
+    pub(super) roots: Option<Arc<RootCertStore>>,
+    /// Verifies that a client's certificate is from one of them; `None` without `verify_incoming`.
+    pub(super) operator: Option<Arc<dyn ClientCertVerifier>>,
+    /// The configuration for enrolments, which have no client certificate.
+    pub(super) enrolment: Option<Arc<ServerConfig>>,
+    /// The operator's CAs for a joiner, starting with the one that signed this server.
+    pub(super) server_cas: Vec<CertificateDer<'static>>,
+    pub(super) registry: Option<Arc<dyn Registry>>,
 }
 
-impl Material {
-    /// Reads and validates the configured certificates and key.
-    pub(super) fn load(settings: &Settings) -> Result<Self, TlsError> {
-        let roots = settings.ca_file.as_deref().map(files::roots).transpose()?;
+impl Files {
+    /// Reads the configured certificates and key.
+    pub(super) fn read(settings: &Settings, awaits_certificate: bool) -> Result<Self, TlsError> {
+        let cas = settings
+            .ca_file
+            .as_deref()
+            .map(files::trusted)
+            .transpose()?;
         let own = match (&settings.cert_file, &settings.key_file) {
             (Some(cert), Some(key)) => {
                 Some((files::certificates("cert_file", cert)?, files::key(key)?))
             }
             _ => None,
         };
+        Ok(Self {
+            settings: settings.clone(),
+            cas: cas.unwrap_or_default(),
+            own,
+            awaits_certificate,
+        })
+    }
+}
+
+impl Inputs {
+    fn own(&self) -> Option<Identity> {
+        let configured = self.files.own.as_ref();
+        let configured = configured.map(|(chain, key)| (chain.clone(), key.clone_key()));
+        configured.or_else(|| {
+            let Issued {
+                certificate, key, ..
+            } = self.issued.clone()?;
+            Some((
+                vec![certificate.into()],
+                PrivatePkcs8KeyDer::from(key).into(),
+            ))
+        })
+    }
+
+    fn cas(&self) -> Vec<CertificateDer<'static>> {
+        match &self.issued {
+            Some(issued) if self.files.cas.is_empty() => {
+                issued.server_cas.iter().cloned().map(Into::into).collect()
+            }
+            _ => self.files.cas.clone(),
+        }
+    }
+}
+
+impl Material {
+    /// Validates the certificates and the key.
+    pub(super) fn build(inputs: &Inputs) -> Result<Self, TlsError> {
+        let mut settings = inputs.files.settings.clone();
+        // An enrolled node has verified the servers once, and goes on doing so.
+        let cas = inputs.cas();
+        let is_enrolled = inputs.issued.is_some() && !cas.is_empty();
+        settings.verify_outgoing |= is_enrolled;
+        settings.verify_server_hostname |= is_enrolled;
+        let roots = files::root_store(&cas, &settings.ca_file.clone().unwrap_or_default())?;
         let loader = Loader {
-            settings,
+            settings: &settings,
             provider: Arc::new(rustls::crypto::ring::default_provider()),
-            roots: roots.map(Arc::new),
+            roots: (!cas.is_empty()).then(|| Arc::new(roots)),
         };
-        let copy = own
-            .as_ref()
-            .map(|(chain, key)| (chain.clone(), key.clone_key()));
-        let server = own.map(|own| loader.server(own)).transpose()?;
-        if settings.verify_incoming && server.is_none() {
+        let is_mutual = settings.verify_incoming && inputs.own().is_some();
+        let operator = is_mutual.then(|| loader.operator()).transpose()?;
+        let verifier = match (operator.clone(), inputs.registry.clone()) {
+            (Some(operator), Some(registry)) => Arc::new(OperatorOrNode { operator, registry }),
+            (Some(operator), None) => operator,
+            (None, _) => WebPkiClientVerifier::no_client_auth(),
+        };
+        let server = inputs
+            .own()
+            .map(|own| loader.server(own, verifier, loader.versions()));
+        let server = server.transpose()?;
+        if settings.verify_incoming && server.is_none() && !inputs.files.awaits_certificate {
             return Err(TlsError::Missing(
                 "verify_incoming needs cert_file and key_file",
             ));
         }
         let client = settings
             .verify_outgoing
-            .then(|| loader.client(copy))
-            .transpose()?;
-        let server_name = ServerName::try_from(settings.server_name.clone());
+            .then(|| loader.client(inputs.own()));
+        let admitting = inputs.own().filter(|_| inputs.registry.is_some());
+        let server_cas = admitting
+            .as_ref()
+            .map(|(chain, _)| signer_first(cas, chain));
+        let server_cas = server_cas.unwrap_or_default();
+        let enrolment = admitting.map(|own| loader.enrolment(own, server_cas.first()));
         Ok(Self {
             server: server.map(Arc::new),
             is_strict: settings.verify_incoming,
-            client: client.map(Arc::new),
-            server_name: server_name.ok(),
+            client: client.transpose()?.map(Arc::new),
+            server_name: ServerName::try_from(settings.server_name.clone()).ok(),
             verifies_peer_name: settings.verify_incoming && settings.verify_server_hostname,
+            roots: loader.roots.clone(),
+            operator,
+            enrolment: enrolment.transpose()?.map(Arc::new),
+            server_cas,
+            registry: inputs.registry.clone(),
         })
     }
+}
+
+/// Moves the CA that signed `chain` to the front. Returns no CA if none did.
+fn signer_first(
+    mut cas: Vec<CertificateDer<'static>>,
+    chain: &[CertificateDer<'static>],
+) -> Vec<CertificateDer<'static>> {
+    let has_signed = |ca: &CertificateDer<'static>| {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates([ca.clone()]);
+        let verify = |(leaf, rest)| verify_chain(leaf, rest, &roots, UnixTime::now()).is_ok();
+        chain.split_first().is_some_and(verify)
+    };
+    let Some(at) = cas.iter().position(has_signed) else {
+        return Vec::new();
+    };
+    cas.swap(0, at);
+    cas.truncate(SERVER_CAS_MAX);
+    cas
 }
 
 struct Loader<'a> {
@@ -96,23 +221,38 @@ impl Loader<'_> {
         self.roots.clone().ok_or(TlsError::Missing(missing))
     }
 
-    fn server(&self, (chain, key): Identity) -> Result<ServerConfig, TlsError> {
-        let builder = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
-            .with_protocol_versions(self.versions())
-            .map_err(|error| self.identity_error(&error))?;
-        let builder = if self.settings.verify_incoming {
-            let roots = self.roots("verify_incoming needs ca_file")?;
-            let provider = Arc::clone(&self.provider);
-            let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
-                // Do not reveal the list of trusted CAs to unauthenticated peers.
-                .clear_root_hint_subjects()
-                .build()
-                .map_err(|error| self.roots_error(&error.to_string()))?;
-            builder.with_client_cert_verifier(verifier)
-        } else {
-            builder.with_no_client_auth()
-        };
-        let mut config = builder
+    fn operator(&self) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+        let roots = self.roots("verify_incoming needs ca_file")?;
+        WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&self.provider))
+            // Do not reveal the list of trusted CAs to unauthenticated peers.
+            .clear_root_hint_subjects()
+            .build()
+            .map_err(|error| self.roots_error(&error.to_string()))
+    }
+
+    /// The chain ends with the CA, which a joiner with only its pin needs.
+    fn enrolment(
+        &self,
+        (mut chain, key): Identity,
+        ca: Option<&CertificateDer<'static>>,
+    ) -> Result<ServerConfig, TlsError> {
+        chain.extend(ca.cloned());
+        let anyone = WebPkiClientVerifier::no_client_auth();
+        let mut config = self.server((chain, key), anyone, SINCE_13)?;
+        config.alpn_protocols = vec![super::enrolment::PROTOCOL.to_vec()];
+        Ok(config)
+    }
+
+    fn server(
+        &self,
+        (chain, key): Identity,
+        verifier: Arc<dyn ClientCertVerifier>,
+        versions: &[&'static SupportedProtocolVersion],
+    ) -> Result<ServerConfig, TlsError> {
+        let mut config = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
+            .with_protocol_versions(versions)
+            .map_err(|error| self.identity_error(&error))?
+            .with_client_cert_verifier(verifier)
             .with_single_cert(chain, key)
             .map_err(|error| self.identity_error(&error))?;
         config.session_storage = Arc::new(NoServerSessionStorage {});

@@ -11,44 +11,54 @@
 //! verification against reloaded certificates.
 
 mod caller;
+mod enrolment;
 mod error;
 mod failures;
 mod fault;
 mod files;
 pub mod make;
 mod material;
+mod node;
 mod settings;
 mod stream;
 mod verify;
 
 pub use caller::Caller;
+pub(crate) use enrolment::{Channel, sha256};
 pub use error::TlsError;
 pub use failures::Trouble;
 pub use fault::Fault;
+pub(crate) use material::Issued;
+pub(crate) use node::{CA_LIFETIME, NodeCertificate, NodePeer, Registry, create_ca};
 pub use settings::{MinVersion, Settings, server_name};
+pub(crate) use stream::Incoming;
 pub use stream::{Accepted, TLS_FIRST_BYTE, alert, is_alert, linger};
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 
 use failures::RecentFailures;
-use material::Material;
+use material::{Files, Inputs, Material};
+
+use crate::host::lock;
 
 /// An agent's current TLS configuration. Clones share it.
 #[derive(Clone)]
 pub struct Tls {
     material: Arc<ArcSwap<Material>>,
+    /// What `material` was built from. Locked while it is replaced.
+    inputs: Arc<Mutex<Inputs>>,
     failures: Arc<RecentFailures>,
 }
 
 impl Default for Tls {
     /// Uses plaintext for incoming and outgoing connections.
     fn default() -> Self {
-        Self::of(Material::default())
+        Self::of(Material::default(), Inputs::default())
     }
 }
 
@@ -58,12 +68,50 @@ impl Tls {
     /// # Errors
     /// The first file that cannot be used, with its path and what to do.
     pub fn load(settings: &Settings) -> Result<Self, TlsError> {
-        Ok(Self::of(Material::load(settings)?))
+        Self::load_awaiting(settings, false)
     }
 
-    fn of(material: Material) -> Self {
+    /// Like [`Tls::load`]. With `awaits_certificate`, no connection is accepted until there is one.
+    pub(crate) fn load_awaiting(
+        settings: &Settings,
+        awaits_certificate: bool,
+    ) -> Result<Self, TlsError> {
+        let inputs = Inputs {
+            files: Arc::new(Files::read(settings, awaits_certificate)?),
+            ..Inputs::default()
+        };
+        Ok(Self::of(Material::build(&inputs)?, inputs))
+    }
+
+    /// Changes the inputs, unless the result is invalid.
+    fn update(&self, change: impl FnOnce(&mut Inputs)) -> Result<(), TlsError> {
+        let mut inputs = lock(&self.inputs);
+        let mut next = inputs.clone();
+        change(&mut next);
+        self.material.store(Arc::new(Material::build(&next)?));
+        *inputs = next;
+        Ok(())
+    }
+
+    /// Uses a certificate that the cluster has issued, also after a reload.
+    pub(crate) fn set_issued(&self, issued: Issued) -> Result<(), TlsError> {
+        self.update(|inputs| inputs.issued = Some(issued))
+    }
+
+    /// Accepts enrolments and node certificates, also after a reload.
+    pub(crate) fn admit_nodes(&self, registry: Arc<dyn Registry>) -> Result<(), TlsError> {
+        self.update(|inputs| inputs.registry = Some(registry))
+    }
+
+    /// Whether this agent has no CA to verify servers with.
+    pub(crate) fn has_no_ca(&self) -> bool {
+        self.material.load().roots.is_none()
+    }
+
+    fn of(material: Material, inputs: Inputs) -> Self {
         Self {
             material: Arc::new(ArcSwap::from_pointee(material)),
+            inputs: Arc::new(Mutex::new(inputs)),
             failures: Arc::default(),
         }
     }
@@ -73,13 +121,16 @@ impl Tls {
     /// # Errors
     /// As [`Tls::load`]. The previous configuration then stays in effect.
     pub fn reload(&self, settings: &Settings) -> Result<(), TlsError> {
-        self.material.store(Arc::new(Material::load(settings)?));
-        Ok(())
+        let files = Arc::new(Files::read(settings, false)?);
+        self.update(|inputs| inputs.files = files)
     }
 
     /// Adopts the configuration of `other`. Only new connections are affected.
     pub fn take(&self, other: &Self) {
-        self.material.store(other.material.load_full());
+        let files = Arc::clone(&lock(&other.inputs).files);
+        if let Err(error) = self.update(|inputs| inputs.files = files) {
+            tracing::error!(%error, "certificates not reloaded");
+        }
     }
 
     /// Whether incoming TLS connections are accepted.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::verify_server_name;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::{Acceptor, ParsedCertificate};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
@@ -12,7 +12,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 
 use super::material::Material;
-use super::{Fault, Tls};
+use super::{Channel, Fault, NodePeer, Tls, enrolment};
 use crate::host::Stream;
 
 /// The first byte of every TLS connection: the handshake record type (RFC 8446, 5.1).
@@ -38,6 +38,15 @@ pub struct Accepted {
     pub may_be_server: bool,
 }
 
+/// An accepted connection on the server port.
+#[derive(Debug)]
+pub(crate) enum Incoming {
+    /// An agent, which may have shown a node certificate.
+    Agent(Accepted, Option<NodePeer>),
+    /// Somebody who wants to enrol. The connection must be used for nothing else.
+    Enrolment(Channel),
+}
+
 impl Tls {
     /// Starts TLS on an outgoing stream, if configured. Sets no timeout.
     ///
@@ -60,6 +69,16 @@ impl Tls {
     /// # Errors
     /// The handshake failed. The peer has been sent the reason and given time to read it.
     pub async fn accept(&self, stream: Stream) -> Result<Accepted, Fault> {
+        match self.accept_any(stream).await? {
+            Incoming::Agent(accepted, None) => Ok(accepted),
+            _ => Err(Fault::Handshake(
+                "nodes are served only on the server port".to_owned(),
+            )),
+        }
+    }
+
+    /// Like [`Self::accept`], on a server that may admit nodes.
+    pub(crate) async fn accept_any(&self, stream: Stream) -> Result<Incoming, Fault> {
         let material = self.material.load_full();
         let Some(config) = &material.server else {
             return Err(Fault::CallsWithTls);
@@ -70,12 +89,25 @@ impl Tls {
             .map_err(|error| Fault::of_handshake(&error))?;
         let begun = LazyConfigAcceptor::new(acceptor, stream).await;
         let begun = begun.map_err(|error| Fault::of_handshake(&error))?;
-        let encrypted = begun.into_stream(Arc::clone(config)).into_fallible();
-        match encrypted.await {
-            Ok(encrypted) => Ok(Accepted {
-                may_be_server: material.may_act_as_server(&encrypted),
+        let wants_enrolment = begun
+            .client_hello()
+            .alpn()
+            .is_some_and(|mut offered| offered.any(|name| name == enrolment::PROTOCOL));
+        let enrolment = material.enrolment.as_ref().filter(|_| wants_enrolment);
+        let encrypted = begun.into_stream(Arc::clone(enrolment.unwrap_or(config)));
+        match encrypted.into_fallible().await {
+            Ok(encrypted) if enrolment.is_some() => Ok(Incoming::Enrolment(Channel {
+                challenge: enrolment::challenge(encrypted.get_ref().1)?,
                 stream: Box::new(encrypted),
-            }),
+            })),
+            Ok(encrypted) => {
+                let node = material.node(&encrypted);
+                let accepted = Accepted {
+                    may_be_server: node.is_none() && material.may_act_as_server(&encrypted),
+                    stream: Box::new(encrypted),
+                };
+                Ok(Incoming::Agent(accepted, node))
+            }
             Err((error, mut stream)) => {
                 linger(&mut stream).await;
                 Err(Fault::of_handshake(&error))
@@ -98,6 +130,16 @@ impl Tls {
 }
 
 impl Material {
+    /// A peer is a node unless the operator's CA vouches for it, whatever names it has.
+    fn node(&self, stream: &TlsStream<Stream>) -> Option<NodePeer> {
+        let (registry, operator) = (self.registry.as_ref()?, self.operator.as_ref()?);
+        let (leaf, rest) = stream.get_ref().1.peer_certificates()?.split_first()?;
+        let verdict = operator.verify_client_cert(leaf, rest, UnixTime::now());
+        verdict
+            .is_err()
+            .then(|| NodePeer::new(Arc::clone(registry), leaf))
+    }
+
     fn may_act_as_server(&self, stream: &TlsStream<Stream>) -> bool {
         if !self.verifies_peer_name {
             return true;

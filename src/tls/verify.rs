@@ -32,6 +32,9 @@ pub(super) enum Verifier {
         /// The name to verify. Defaults to the host that was connected to.
         name: Option<ServerName<'static>>,
     },
+    /// Accepts a certificate for the host name if the server also presents the CA that signed it,
+    /// and that CA's certificate has this SHA-256 digest.
+    Pinned([u8; 32]),
 }
 
 impl ServerCertVerifier for Verifier {
@@ -46,6 +49,13 @@ impl ServerCertVerifier for Verifier {
         match self {
             Self::AnyCertificate => {}
             Self::AnyName(roots) => verify_chain(end_entity, intermediates, roots, now)?,
+            Self::Pinned(pin) => {
+                let mut roots = RootCertStore::empty();
+                let pinned = intermediates.iter().filter(|ca| super::sha256(ca) == *pin);
+                roots.add_parsable_certificates(pinned.cloned());
+                verify_chain(end_entity, intermediates, &roots, now)?;
+                verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
+            }
             Self::SignedOrListed {
                 chain,
                 listed,

@@ -43,6 +43,7 @@ const MODULES: &[(&str, u8)] = &[
     ("api", 4),
     ("login", 5),
     ("dns", 6),
+    ("enrol", 6),
     ("http", 6),
     ("agent", 7),
     ("cli", 8),
@@ -74,6 +75,7 @@ const PROVIDER_MODULES: &[(&str, u8)] = &[
     ("tape", 6),
     ("rest", 7),
     ("machine", 8),
+    ("instance", 10),
     ("conformance", 10),
     ("watch", 10),
     ("lib", 10),
@@ -118,7 +120,7 @@ const IMPURE: &[&str] = &[
 ];
 
 /// The only modules that know the providers crate.
-const KNOW_PROVIDERS: &[&str] = &["agent", "cli", "config"];
+const KNOW_PROVIDERS: &[&str] = &["agent", "cli", "config", "enrol"];
 
 /// One source file.
 struct Source {

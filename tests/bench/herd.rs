@@ -3,7 +3,8 @@
 //! `just herd` prints how long it takes until all are in the catalogue, how long a read takes
 //! meanwhile, and how much memory each client uses. `-- 3` makes three runs. The servers have the
 //! same priority as in the systemd unit, which needs root. Without root, `nice` prints a warning,
-//! and the servers get less processor time.
+//! and the servers get less processor time. With `--secure`, the cluster has mutual TLS and a
+//! gossip key, and the clients enrol with a join token.
 
 #![expect(
     clippy::unwrap_used,
@@ -109,8 +110,10 @@ async fn one_herd(program: &Program) -> [f64; 9] {
 
 /// Three servers, as the unit in `config/` starts them.
 fn start_servers(world: &World) -> Vec<Agent> {
+    let secure = is_secure().then(|| secure_settings(world));
     let start = |n| {
         let mut flags = world.flags(n);
+        flags.extend(secure.clone());
         flags.extend(["-server", "-bootstrap-expect=3"].map(String::from));
         flags.extend(world.list(1..=3));
         let nice = NICE.split(' ').map(String::from);
@@ -119,9 +122,43 @@ fn start_servers(world: &World) -> Vec<Agent> {
     (1..=3).map(start).collect()
 }
 
+fn is_secure() -> bool {
+    std::env::args().any(|word| word == "--secure")
+}
+
+/// Creates the servers' secrets, and returns the flag with their settings.
+fn secure_settings(world: &World) -> String {
+    let dir = world.path("");
+    let run = |words: &str| {
+        let mut command = std::process::Command::new(support::OURS);
+        let output = command.args(words.split(' ')).current_dir(&dir).output();
+        String::from_utf8(output.unwrap().stdout).unwrap()
+    };
+    run("tls ca create");
+    run("tls cert create -server");
+    let (key, dir) = (run("keygen"), dir.display());
+    format!(
+        "-hcl=encrypt = \"{}\" secure_join {{ allow_tokens = true }} tls {{ defaults {{ \
+         ca_file = \"{dir}/consul-agent-ca.pem\" cert_file = \"{dir}/dc1-server-consul-0.pem\" \
+         key_file = \"{dir}/dc1-server-consul-0-key.pem\" verify_incoming = true \
+         verify_server_hostname = true }} }}",
+        key.trim()
+    )
+}
+
 /// Starts all clients. Returns them, and the seconds until all are in the catalogue.
 async fn start_all(world: &World, server: &Agent) -> (Vec<Agent>, f64) {
-    let joins = world.list(1..=3);
+    let mut joins = world.list(1..=3);
+    if is_secure() {
+        let words = [
+            "secure-join",
+            "token",
+            "create",
+            &format!("-uses={CLIENTS}"),
+        ];
+        let created = support::quorate(&words, Some(format!("{}:8500", server.addr()))).await;
+        joins.push(format!("-join-token={}", created.stdout.trim()));
+    }
     let joins: Vec<&str> = joins.iter().map(String::as_str).collect();
     let started = Instant::now();
     let mut clients = Vec::new();

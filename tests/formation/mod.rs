@@ -15,6 +15,7 @@ mod coordinates;
 mod damaged_snapshots;
 mod discover;
 mod dns;
+mod enrol;
 mod gossip_keys;
 mod growth;
 mod guide;

@@ -15,11 +15,11 @@ pub(crate) mod tests;
 
 pub(crate) use account::{Account, KeyPair};
 pub(crate) use cloud::Cloud;
+#[cfg(feature = "azure")]
+pub(crate) use endpoints::AZURE_VARIABLE;
 #[cfg(feature = "gce")]
 pub(crate) use endpoints::GOOGLE_VARIABLE;
-pub(crate) use endpoints::disabled_by;
-#[cfg(feature = "azure")]
-pub(crate) use endpoints::{AZURE_VARIABLE, metadata_url};
+pub(crate) use endpoints::{disabled_by, metadata_url};
 pub(crate) use facts::Facts;
 pub(crate) use metadata::Metadata;
 pub(crate) use signs::recognise;

@@ -19,7 +19,7 @@ use crate::agent::common::runtime;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::running::Parts;
 use crate::api::Reader;
-use crate::config::{ApiPlace, Config, UnixSockets};
+use crate::config::{AgentConfig, ApiPlace, UnixSockets};
 use crate::host::why_not_bound;
 use crate::http::{Api, Listener};
 use crate::tls::Tls;
@@ -46,7 +46,7 @@ impl Drop for SocketFile {
 }
 
 /// Binds every configured address of the API.
-pub(crate) async fn open(config: &Config, tls: &Tls) -> Result<Vec<ApiListener>, AgentError> {
+pub(crate) async fn open(config: &AgentConfig, tls: &Tls) -> Result<Vec<ApiListener>, AgentError> {
     let mut opened = Vec::new();
     for port in config.api_ports() {
         let mut one = match port.place {
@@ -190,7 +190,7 @@ mod tests {
     use crate::tls::make::{Ca, Wish};
 
     /// The settings of an in-memory server without DNS, extended by the HCL in `text`.
-    fn settings(text: &str) -> Config {
+    fn settings(text: &str) -> crate::config::Config {
         dev_config(&["--dns-port=-1", &format!("--hcl={text}")])
     }
 

@@ -13,6 +13,7 @@ use crate::agent::protocol::upgrade;
 use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::why;
+use crate::api::enrolment::Operation;
 use crate::api::{AccessControl, Caller, Outcome, Select, Source, Workers, select_by_queries};
 use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
 use crate::gossip::{KeyChange, MemberKeys};
@@ -87,6 +88,25 @@ impl Source for AgentNode {
                         .note(caller, select.selection, &outcome);
                     outcome
                 }
+            }
+        }
+        .boxed()
+    }
+
+    fn enrolment<'a>(
+        &'a self,
+        caller: &'a Caller,
+        operation: Operation,
+    ) -> BoxFuture<'a, Result<serde_json::Value, NodeError>> {
+        async move {
+            let node = self.for_caller(caller.clone());
+            match node.ask(call::enrolment(operation.clone())).await {
+                Err(NodeError::Failed(text)) if text.starts_with(upgrade::TOO_OLD) => {
+                    operation.unsupported(&text)
+                }
+                json => serde_json::from_str(json?.expose()).map_err(|_quotes_it| {
+                    NodeError::Failed("a server sent invalid JSON".to_owned())
+                }),
             }
         }
         .boxed()

@@ -35,6 +35,7 @@ use crate::agent::membership::evidence::Evidence;
 use crate::agent::peers::ServerReason;
 use crate::config::{AgentConfig, Config};
 use crate::datadir::DataDir;
+use crate::enrol::Joiner;
 use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::join::{Action, Engine, Event, Notice, Outcome, Policy, SourceId};
@@ -51,6 +52,7 @@ use memory::StoredAddresses;
 pub(crate) use sources::{Entry, Sources};
 pub(crate) use status::SourceStatus;
 use status::StatusTracker;
+pub(crate) use work::enrol_and_join;
 
 /// The dependencies of a [`JoinDriver`].
 #[derive(Debug)]
@@ -58,6 +60,7 @@ pub(crate) struct Inputs {
     pub(crate) settings: watch::Receiver<Arc<AgentConfig>>,
     pub(crate) lookup: Lookup,
     pub(crate) gossip: Gossip,
+    pub(crate) joiner: Option<Arc<Joiner>>,
     pub(crate) raft: Option<Raft>,
     pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) server_status: watch::Receiver<ServerReason>,
@@ -98,6 +101,7 @@ pub(crate) struct JoinDriver {
     sources: Sources,
     lookup: Lookup,
     gossip: Gossip,
+    joiner: Option<Arc<Joiner>>,
     raft: Option<Raft>,
     membership: Arc<Membership>,
     dir: DataDir,
@@ -160,6 +164,7 @@ impl JoinDriver {
             sources,
             lookup: inputs.lookup,
             gossip: inputs.gossip,
+            joiner: inputs.joiner,
             raft: inputs.raft,
             membership: inputs.membership,
             dir: inputs.dir,
@@ -256,7 +261,8 @@ impl JoinDriver {
                     } else {
                         BTreeSet::new()
                     };
-                    let join = work::join(self.gossip.clone(), source, token, addresses, skipped);
+                    let through = (self.gossip.clone(), self.joiner.clone());
+                    let join = work::join(through, source, token, addresses, skipped);
                     self.work.push(Box::pin(join));
                 }
                 Action::Sleep { token, window } => {

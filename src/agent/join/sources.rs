@@ -10,7 +10,7 @@ use super::SourceStatus;
 use super::lookup::Source;
 use crate::agent::common::AgentError;
 use crate::agent::membership::evidence::Evidence;
-use crate::config::{Config, JoinSource};
+use crate::config::{AgentConfig, Config, JoinSource};
 use crate::datadir::Home;
 use crate::join::{self, Cost, Engine, Kind, Manner, SourceId};
 use crate::types::Address;
@@ -41,6 +41,22 @@ impl Sources {
         let entry = |(setting, text): (_, &str)| parse(setting, text).map(Entry::Retry);
         let entries = retry.chain(start).map(entry).collect::<Result<_, _>>()?;
         Ok(Self { entries })
+    }
+
+    /// Adds `auto_config.server_addresses`, without their ports: those are not for gossip.
+    pub(crate) fn with_servers(mut self, config: &AgentConfig) -> Result<Self, AgentError> {
+        let settings = &config.enrolment.auto_config;
+        for text in settings
+            .server_addresses
+            .iter()
+            .filter(|_| settings.enabled)
+        {
+            let address = text.parse::<Address>().ok();
+            let host = address.as_ref().map_or(text, Address::host);
+            self.entries
+                .push(Entry::Retry(parse("auto_config.server_addresses", host)?));
+        }
+        Ok(self)
     }
 
     /// Adds the member addresses that the agent saved before its restart. They are tried before the

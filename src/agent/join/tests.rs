@@ -33,6 +33,7 @@ impl World {
         let (source_statuses, shown) = watch::channel(Vec::new());
         let (end, ends) = mpsc::channel(1);
         let mut driver = JoinDriver {
+            joiner: None,
             engine: Engine::new(Policy::default(), Vec::<Kind>::new()),
             memory: StoredAddresses::default(),
             files: Files::new(&lookup, std::iter::empty()),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_providers::{Kind, Retry as LookupRetry};
@@ -13,6 +14,7 @@ use super::lookup::{Listed, Lookup, Unresolved};
 use super::sources::socket_addr;
 use super::{Detail, Done, Entry};
 use crate::agent::common::chain;
+use crate::enrol::{JoinFailure, Joiner};
 use crate::gossip::{Gossip, GossipError, JoinReport};
 use crate::join::{Event, Failure, Found, Reason, Retry, SourceId, Token, Window};
 use crate::types::Address;
@@ -126,7 +128,7 @@ fn failure(unresolved: &Unresolved) -> Failure {
 /// Joins the agents at `addresses`. The addresses in `skipped` belong to existing members, so they
 /// count as reached without being contacted.
 pub(super) async fn join(
-    gossip: Gossip,
+    (gossip, joiner): (Gossip, Option<Arc<Joiner>>),
     source: SourceId,
     token: Token,
     addresses: Vec<Address>,
@@ -134,7 +136,10 @@ pub(super) async fn join(
 ) -> Done {
     let targets = addresses.iter().filter_map(socket_addr);
     let (skipped, targets): (Vec<_>, Vec<_>) = targets.partition(|addr| skipped.contains(addr));
-    let report = gossip.join(&targets).await;
+    let report = match enrol_and_join(&gossip, joiner.as_deref(), &targets).await {
+        Ok(report) => report,
+        Err(failure) => return not_enrolled(source, token, failure),
+    };
     let detail = Detail {
         error: (!report.failed.is_empty()).then(|| failures(&report)),
         refused: Some(refused(&report)),
@@ -163,6 +168,54 @@ pub(super) async fn join(
     };
     Done {
         event,
+        detail: Some((source, detail)),
+    }
+}
+
+/// Joins the agents at `targets`. A client that gets its gossip keys from the servers enrols first,
+/// and again if its keys are out of date.
+pub(crate) async fn enrol_and_join(
+    gossip: &Gossip,
+    joiner: Option<&Joiner>,
+    targets: &[SocketAddr],
+) -> Result<JoinReport, JoinFailure> {
+    let Some(joiner) = joiner.filter(|_| !targets.is_empty()) else {
+        return Ok(gossip.join(targets).await);
+    };
+    Box::pin(joiner.before_join(gossip, targets)).await?;
+    let report = gossip.join(targets).await;
+    if refusal(&report) == Some(Reason::KeyMismatch)
+        && Box::pin(joiner.after_key_mismatch(gossip, targets)).await?
+    {
+        return Ok(gossip.join(targets).await);
+    }
+    Ok(report)
+}
+
+fn not_enrolled(source: SourceId, token: Token, failure: JoinFailure) -> Done {
+    let JoinFailure {
+        reason,
+        error,
+        server,
+        silent,
+    } = failure;
+    let refused = (reason != Reason::PeersUnreachable).then(|| Refused {
+        address: server.map(|addr| addr.to_string()).unwrap_or_default(),
+        reason,
+        error: error.clone(),
+    });
+    let detail = Detail {
+        error: Some(error),
+        refused: Some(refused.into_iter().collect()),
+        silent: Some(silent),
+        ..Detail::default()
+    };
+    let failure = Failure {
+        reason,
+        retry: Retry::Backoff,
+    };
+    Done {
+        event: Event::JoinFailed { token, failure },
         detail: Some((source, detail)),
     }
 }

@@ -15,6 +15,7 @@ pub(crate) async fn start(
     config: &Config,
     base: &Base,
     role: Option<&ServerRole>,
+    joiner: Option<&crate::enrol::Joiner>,
 ) -> Result<Gossip, AgentError> {
     let announcement = Announcement {
         node_id: base.node_id,
@@ -28,6 +29,7 @@ pub(crate) async fn start(
         role: role.map_or(Role::Client, |role| Role::Server(role.clone())),
     };
     let (keyring, keys) = gossip_keys::open(config, &base.dir, base.former.is_none()).await?;
+    let keys = joiner.map_or_else(|| keys.clone(), |it| it.initial_keys(keys.clone()));
     let options = Options {
         accepts_unencrypted: !config.encrypt_verify_incoming,
         sends_unencrypted: !config.encrypt_verify_outgoing,

@@ -73,6 +73,14 @@ fn services(parts: &Arc<Parts>, tasks: &Tasks) {
     });
 }
 
+/// Starts the task that renews the certificate of an enrolled client.
+pub(super) fn renewal(parts: &Arc<Parts>, tasks: &Tasks) {
+    if let Some(joiner) = &parts.joiner {
+        joiner.link(Box::new(Arc::downgrade(parts)));
+        tasks.spawn("renewal", Arc::clone(joiner).renew(parts.gossip.clone()));
+    }
+}
+
 /// Starts the tasks that run only on servers.
 pub(super) fn server(
     parts: &Arc<Parts>,
@@ -119,7 +127,10 @@ pub(super) fn server(
         why: parts.why.clone(),
         tls: parts.tls.clone(),
     });
-    let stopping = tasks.stopping();
+    let (stopping, listener) = (
+        tasks.stopping(),
+        listener.with_enrolments(Arc::new(local.clone())),
+    );
     tasks.spawn_to_end("rpc", listener.serve(port, stopping.cancelled_owned()));
 }
 
@@ -186,6 +197,7 @@ pub(super) fn join(
         settings: parts.settings.watch(),
         server_status: parts.peers.reason(),
         lookup: parts.lookup.clone(),
+        joiner: parts.joiner.clone(),
         gossip: parts.gossip.clone(),
         raft: parts.raft.clone(),
         raft_view: parts.raft_view.clone(),

@@ -32,6 +32,7 @@ use crate::agent::why::Why;
 use crate::api::Reader;
 use crate::config::{AgentConfig, Config, Mode};
 use crate::datadir::{DataDir, Home};
+use crate::enrol::{Client, Issuer, Joiner, Rules};
 use crate::gossip::Gossip;
 use crate::host::{Host, Storage, is_disk_full, why_not_bound};
 use crate::rpc::{Identity, Limits, Pool};
@@ -63,8 +64,9 @@ pub(crate) async fn start(
     io: Io,
     config: AgentConfig,
 ) -> Result<Agent, AgentError> {
-    let (sources, tls) = (Sources::parse(&config)?, Tls::load(&config.tls_of_rpc())?);
-    let https = Tls::load(&config.tls_of_https())?;
+    let sources = Sources::parse(&config)?.with_servers(&config)?;
+    let (tls, https) = (Tls::load(&config.tls_of_rpc())?, config.load_https()?);
+    let rules = Rules::new(&config.enrolment).map_err(AgentError::Enrolment)?;
     let api = http::open(&config, &https).await?;
     let dns = dns::open(&config).await?;
     check_addresses(&*host, &config)?;
@@ -73,7 +75,9 @@ pub(crate) async fn start(
         Mode::Server => Some(server::open(&config, &base).await?),
         Mode::Client => None,
     };
-    let gossip = gossip::start(&config, &base, server.as_ref().map(|it| &it.role)).await?;
+    let joiner = Box::pin(open_joiner(&config, &base, &io, [&tls, &https])).await?;
+    let role = server.as_ref().map(|it| &it.role);
+    let gossip = gossip::start(&config, &base, role, joiner.as_deref()).await?;
     unless_disk_full(write_pid(&config), config.mode)?;
     let (tasks, panics) = Tasks::new();
     let (end, ends) = mpsc::channel(4);
@@ -86,15 +90,22 @@ pub(crate) async fn start(
 
     let raft = server.as_ref().map(|server| server.raft.clone());
     let raft_view = spawn::raft_view(raft.clone(), end.clone(), &tasks);
-    let local = raft.clone().map(|raft| {
-        Local::new(
-            raft,
-            gossip.clone(),
-            Arc::clone(&base.host),
-            tasks.stopping(),
-            &config,
-        )
+    let issuer = raft.clone().map(|raft| {
+        let (rules, host) = ((config.enrolment.clone(), rules), Arc::clone(&base.host));
+        Issuer::new(rules, (raft, gossip.clone()), host, tls.clone())
     });
+    let local = raft
+        .clone()
+        .zip(issuer.transpose()?)
+        .map(|raft_and_issuer| {
+            Local::new(
+                raft_and_issuer,
+                gossip.clone(),
+                Arc::clone(&base.host),
+                tasks.stopping(),
+                &config,
+            )
+        });
     let (pool, hold) = (base.pool.clone(), config.rpc_hold_timeout);
     let router = Router::new(gossip.clone(), pool, Arc::clone(&peers), local, hold);
     let router = Arc::new(router.with_default_policy(config.acl.default_policy()));
@@ -119,6 +130,7 @@ pub(crate) async fn start(
     let parts = Arc::new(Parts {
         access,
         denied_lookup: DeniedLookup::default(),
+        joiner,
         dir: base.dir.clone(),
         membership: base.membership,
         lookup: Lookup::new(io, gossip.local_addr().port()),
@@ -137,6 +149,7 @@ pub(crate) async fn start(
         tls,
         config,
     });
+    spawn::renewal(&parts, &tasks);
     let reader = Reader::new(Arc::new(AgentNode::new(Arc::clone(&parts))));
     let http_addr = http::serve(api, &parts, reader.clone(), &tasks);
     let dns_addr = dns::serve(dns, &parts, &reader, &tasks);
@@ -157,6 +170,28 @@ pub(crate) async fn start(
         ends,
         reload_requests: Some(reload_requests),
     })
+}
+
+/// Loads what an earlier enrolment stored, if this agent is a client that enrols.
+async fn open_joiner(
+    config: &AgentConfig,
+    base: &Base,
+    io: &Io,
+    [tls, https]: [&Tls; 2],
+) -> Result<Option<Arc<Joiner>>, AgentError> {
+    let Some(kind) = config.enrolment.proof_kind() else {
+        return Ok(None);
+    };
+    let client = Client {
+        kind,
+        config: config.clone(),
+        host: Arc::clone(&base.host),
+        io: io.clone(),
+        tls: tls.clone(),
+        tokens: std::sync::OnceLock::new(),
+    };
+    let joiner = Joiner::open(client, base.dir.clone(), https.clone()).await;
+    Ok(Some(Arc::new(joiner.map_err(AgentError::Enrolment)?)))
 }
 
 /// Loads this agent's services from the configuration files, then restores the services that were

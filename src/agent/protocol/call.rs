@@ -155,6 +155,9 @@ calls! {
     edit_acl(edit: Edit) -> Option<Object> {
         Request::Acl(edit), Response::Acl(object) => object.map(|it| *it)
     }
+    enrolment(operation: crate::api::enrolment::Operation) -> crate::acl::Secret {
+        Request::Enrolment(operation), Response::Enrolment(json) => json
+    }
     snapshot_chunk(id: u64) -> bytes::Bytes {
         Request::SnapshotChunk(id), Response::SnapshotChunk(chunk) => chunk
     }

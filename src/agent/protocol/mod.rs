@@ -90,6 +90,8 @@ pub(crate) enum Request {
     Resolve(Option<String>),
     /// Changes ACL objects. Handled only by the leader.
     Acl(Edit),
+    /// Reads or changes join tokens, enrolled nodes and the node CAs.
+    Enrolment(crate::api::enrolment::Operation),
 }
 
 /// A raft message, and the cluster that it belongs to.
@@ -129,6 +131,9 @@ impl Request {
 
     /// Whether the request changes something, so that repeating it may do harm.
     pub(crate) const fn is_change(&self) -> bool {
+        if let Self::Enrolment(operation) = self {
+            return operation.is_change();
+        }
         matches!(
             self,
             Self::Write(_)
@@ -216,6 +221,8 @@ pub(crate) enum Response {
     Grant(Box<Grant>),
     /// The response to `Acl`.
     Acl(Option<Box<Object>>),
+    /// The response to `Enrolment`, in JSON. It may hold a join token.
+    Enrolment(crate::acl::Secret),
 }
 
 /// The result of a `Select`.

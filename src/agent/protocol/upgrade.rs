@@ -38,6 +38,7 @@ const fn command_since(command: &Command) -> Version {
             step: RestoreStep::Append(_),
             ..
         }
+        | Command::Enrolment(_)
         | Command::Acl(_) => V0_3,
         Command::KvSet { .. }
         | Command::KvDelete { .. }

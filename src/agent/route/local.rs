@@ -19,6 +19,7 @@ use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Request, Response};
 use crate::api::{Workers, overloaded};
 use crate::config::AgentConfig;
+use crate::enrol::Issuer;
 use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::http::{
@@ -44,7 +45,8 @@ pub(crate) struct Local {
     snapshots: Arc<Snapshots>,
     workers: Workers,
     reads: Arc<Reads>,
-    writes: Arc<Writes>,
+    pub(super) writes: Arc<Writes>,
+    pub(super) issuer: Arc<Issuer>,
     guard: Arc<Guard>,
     acls: Arc<AclAdmin>,
     transfers: Transfers,
@@ -55,7 +57,7 @@ impl Local {
     /// Creates the handler. Once `stopping` is cancelled, blocking reads return `NotLeader`, so
     /// that the sender retries on another server.
     pub(crate) fn new(
-        raft: Raft,
+        (raft, issuer): (Raft, Arc<Issuer>),
         gossip: Gossip,
         host: Arc<dyn Host>,
         stopping: CancellationToken,
@@ -80,6 +82,7 @@ impl Local {
             }),
             reads: Arc::new(reads),
             writes,
+            issuer,
             guard,
             transfers: Transfers::default(),
             workers,
@@ -179,6 +182,7 @@ impl Local {
                 let grant = self.guard.resolve(caller, accessor.as_deref());
                 grant.map_or_else(Response::Failed, |it| Response::Grant(Box::new(it)))
             }
+            Request::Enrolment(operation) => Box::pin(self.enrolment(operation)).await,
             Request::Acl(edit) => {
                 let edited = Box::pin(self.acls.edit(caller, edit.clone())).await;
                 edited.map_or_else(|it| *it, |object| Response::Acl(object.map(Box::new)))

@@ -6,6 +6,7 @@
 //! overwrite another client's later write.
 
 pub(crate) mod acl;
+mod enrolment;
 pub(crate) mod local;
 mod reads;
 pub(crate) mod session_timers;
@@ -318,7 +319,7 @@ impl Router {
     ) -> Attempt {
         let is_new = matches!(
             request,
-            Request::Select(_) | Request::Resolve(_) | Request::Acl(_)
+            Request::Select(_) | Request::Resolve(_) | Request::Acl(_) | Request::Enrolment(_)
         );
         let is_too_old = (is_new || caller.is_sent())
             && !upgrade::server_runs(upgrade::V0_3, to, &self.gossip.members());

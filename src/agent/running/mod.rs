@@ -17,8 +17,8 @@ use tracing::{info, warn};
 
 use crate::agent::common::members::alive_servers;
 use crate::agent::common::{End, join_with};
-use crate::agent::join::failures;
 use crate::agent::join::lookup::Lookup;
+use crate::agent::join::{enrol_and_join, failures};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::conflicts;
 use crate::agent::peers::Peers;
@@ -51,6 +51,8 @@ pub(crate) struct Parts {
     pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) bootstrap: Option<Arc<BootstrapDriver>>,
     pub(crate) lookup: Lookup,
+    /// Set on a client that gets its certificate from the servers.
+    pub(crate) joiner: Option<Arc<crate::enrol::Joiner>>,
     /// The services registered with this agent.
     pub(crate) services: Services,
     /// Whether this node is in the catalogue.
@@ -99,7 +101,8 @@ impl Parts {
         let found = found.addresses;
         let lan_addresses = format!("[{}]", join_with(found.iter(), ", "));
         info!(target: "agent", %lan_addresses, "(LAN) joining");
-        let report = self.gossip.join(&found).await;
+        let report = enrol_and_join(&self.gossip, self.joiner.as_deref(), &found).await;
+        let report = report.map_err(|failure| NodeError::Failed(failure.error))?;
         let reached = report.contacted.len();
         if reached == 0 {
             let error = if report.failed.is_empty() {

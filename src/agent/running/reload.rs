@@ -147,42 +147,8 @@ impl Settings {
             warn!(target: "agent", settings = names(&need_restart), "changed settings need a restart");
         }
         (reload.set_log_level)(next.log_level);
-        // Keep these fields in sync with the settings that are marked `is_reloaded`.
-        let (dns_cache, acl, next) = (next.dns_cache, next.acl, next.base);
-        let acl = AclConfig {
-            tokens: acl.tokens,
-            ..before.acl.clone()
-        };
-        let mut base = Config {
-            log_level: next.log_level,
-            node_meta: next.node_meta,
-            definitions: next.definitions,
-            tls: next.tls,
-            tls_extras: next.tls_extras,
-            discard_check_output: next.discard_check_output,
-            enable_agent_tls_for_checks: next.enable_agent_tls_for_checks,
-            dns: DnsConfig {
-                addrs: before.dns.addrs.clone(),
-                port: before.dns.port,
-                domain: before.dns.domain.clone(),
-                alt_domain: before.dns.alt_domain.clone(),
-                ..next.dns
-            },
-            http: HttpConfig {
-                max_conns_per_client: next.http.max_conns_per_client,
-                ..before.http.clone()
-            },
-            ..before.base.clone()
-        };
-        if has_new_keys {
-            (base.encrypt, base.encrypt_accept) = (next.encrypt, next.encrypt_accept);
-        }
-        self.now.send_replace(Arc::new(AgentConfig {
-            base,
-            has_retry_interval: before.has_retry_interval,
-            dns_cache,
-            acl,
-        }));
+        self.now
+            .send_replace(Arc::new(reloaded(&before, next, has_new_keys)));
         info!(target: "agent", settings = names(&applied), "settings reloaded");
         Ok(())
     }
@@ -191,7 +157,7 @@ impl Settings {
     fn read(reload: &Reloader) -> Result<Loaded, String> {
         let next = (reload.load)()?;
         let keys = gossip_keys::of(&next).map_err(|error| error.to_string())?;
-        let https = Tls::load(&next.tls_of_https());
+        let https = next.load_https();
         let https = https.map_err(|error| error.to_string())?;
         let rpc = Tls::load(&next.tls_of_rpc()).map_err(|error| error.to_string())?;
         Ok(Loaded {
@@ -200,6 +166,46 @@ impl Settings {
             rpc,
             https,
         })
+    }
+}
+
+/// Takes the settings that are marked `is_reloaded` from `next`. Keep both in sync.
+fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> AgentConfig {
+    let (dns_cache, acl, next) = (next.dns_cache, next.acl, next.base);
+    let acl = AclConfig {
+        tokens: acl.tokens,
+        ..before.acl.clone()
+    };
+    let mut base = Config {
+        log_level: next.log_level,
+        node_meta: next.node_meta,
+        definitions: next.definitions,
+        tls: next.tls,
+        tls_extras: next.tls_extras,
+        discard_check_output: next.discard_check_output,
+        enable_agent_tls_for_checks: next.enable_agent_tls_for_checks,
+        dns: DnsConfig {
+            addrs: before.dns.addrs.clone(),
+            port: before.dns.port,
+            domain: before.dns.domain.clone(),
+            alt_domain: before.dns.alt_domain.clone(),
+            ..next.dns
+        },
+        http: HttpConfig {
+            max_conns_per_client: next.http.max_conns_per_client,
+            ..before.http.clone()
+        },
+        ..before.base.clone()
+    };
+    if has_new_keys {
+        (base.encrypt, base.encrypt_accept) = (next.encrypt, next.encrypt_accept);
+    }
+    AgentConfig {
+        base,
+        has_retry_interval: before.has_retry_interval,
+        dns_cache,
+        acl,
+        enrolment: before.enrolment.clone(),
     }
 }
 

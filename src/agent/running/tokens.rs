@@ -2,12 +2,13 @@
 //! directory.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use arc_swap::{ArcSwap, Guard};
 use tracing::{info, warn};
 
-use crate::acl::{AgentTokens, Secret, TokenSetting};
+use super::Parts;
+use crate::acl::{AgentTokens, Caller, Secret, TokenSetting};
 use crate::agent::common::chain;
 use crate::config::AclConfig;
 use crate::datadir::{DataDir, DataDirError};
@@ -29,6 +30,8 @@ struct Layers {
     configured: AgentTokens,
     /// Set through the API. They win over the settings.
     overrides: Overrides,
+    /// The agent token from an enrolment. It counts if no other is set.
+    issued: Option<Secret>,
 }
 
 /// The tokens of one agent.
@@ -63,6 +66,7 @@ impl Tokens {
             layers: Mutex::new(Layers {
                 configured,
                 overrides,
+                issued: None,
             }),
             setting: tokio::sync::Mutex::default(),
             generated_recovery,
@@ -114,11 +118,39 @@ impl Tokens {
                 tokens.set(setting, token.expose());
             }
         }
+        if tokens.agent.is_none() {
+            tokens.agent.clone_from(&layers.issued);
+        }
         if tokens.agent_recovery.is_none() {
             tokens.agent_recovery.clone_from(&self.generated_recovery);
         }
         self.now.store(Arc::new(tokens.clone()));
         self.services.set_tokens(tokens);
+    }
+}
+
+/// Weak, because the agent's parts hold the joiner.
+impl crate::enrol::AgentToken for Weak<Parts> {
+    fn secret(&self) -> String {
+        let agent = Caller::of(TokenSetting::Agent);
+        let caller = self
+            .upgrade()
+            .map(|it| it.access.tokens.now().identify(&agent));
+        caller.unwrap_or_default().secret().to_owned()
+    }
+
+    fn set_issued(&self, token: Option<Secret>) {
+        if let Some(parts) = self.upgrade() {
+            parts.access.tokens.change(|layers| layers.issued = token);
+        }
+    }
+
+    fn is_refused(&self) -> bool {
+        self.upgrade().is_some_and(|parts| {
+            let (tokens, denied) = (&parts.access.tokens, parts.services.denied());
+            denied.is_some_and(|text| text.contains("acl.tokens.agent"))
+                && tokens.now().agent == lock(&tokens.layers).issued
+        })
     }
 }
 

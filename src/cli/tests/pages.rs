@@ -43,6 +43,8 @@ const TESTS: &[(&str, &[&str])] = &[
     ("tests/formation/acl/commands.rs", &["acl"]),
     ("tests/formation/config_files.rs", &["agent"]),
     ("tests/formation/tls/files.rs", &["tls"]),
+    ("tests/formation/enrol/consul.rs", &["login", "logout"]),
+    ("tests/formation/enrol/tokens.rs", &["secure-join"]),
     ("tests/formation/snapshots.rs", &["snapshot"]),
     ("tests/formation/telemetry.rs", &["monitor"]),
     ("tests/formation/keyring.rs", &["keyring"]),

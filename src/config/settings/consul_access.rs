@@ -1,7 +1,7 @@
 //! Consul settings for ACLs and for server-issued certificates.
 
-use super::setting::Kind::{Integer, List, Switch, Text};
-use super::setting::Verdict::{Idle, Missing, Refused};
+use super::setting::Kind::{Integer, Switch, Text};
+use super::setting::Verdict::{Idle, Missing};
 use super::setting::{Setting, any, row};
 
 const ONE_DATACENTER: &str = "there is one datacenter, so no ACLs are replicated";
@@ -9,9 +9,6 @@ const NO_MSP: &str = "there is no managed service";
 const STRONG_CIPHERS: &str = "all supported cipher suites are strong";
 const NO_CALLS: &str = "agents don't connect to each other over HTTPS";
 const NO_GRPC: &str = "there is no gRPC, so no Envoy proxy can be attached";
-const NO_AUTO_CONFIG: &str = "servers do not distribute settings";
-const NO_AUTO_ENCRYPT: &str = "servers issue no certificates: if they verify clients, give each \
-                               client a cert_file and key_file, made by `quorate tls cert create`";
 
 /// Consul's settings for ACLs and server-issued certificates. They are recognized in files and
 /// flags, but not stored in the configuration.
@@ -28,25 +25,6 @@ pub(super) const ROWS: &[Setting] = &[
         Switch,
         Idle("Consul ignores it too"),
     ),
-    row("auto_encrypt.allow_tls", Switch, Missing(NO_AUTO_ENCRYPT)).harmless(&["false"]),
-    row("auto_encrypt.tls", Switch, Missing(NO_AUTO_ENCRYPT)).harmless(&["false"]),
-    row("auto_encrypt.dns_san", List, Idle(NO_AUTO_ENCRYPT)),
-    row("auto_encrypt.ip_san", List, Idle(NO_AUTO_ENCRYPT)),
-    row(
-        "auto_config.enabled",
-        Switch,
-        Refused(
-            "is not supported: servers do not distribute settings, so this agent would run without \
-             a gossip key or certificates; set encrypt, tls and retry_join here",
-        ),
-    )
-    .harmless(&["false"]),
-    any("auto_config.authorization", Missing(NO_AUTO_CONFIG)),
-    row("auto_config.dns_sans", List, Idle(NO_AUTO_CONFIG)),
-    row("auto_config.intro_token", Text, Idle(NO_AUTO_CONFIG)).secret(),
-    row("auto_config.intro_token_file", Text, Idle(NO_AUTO_CONFIG)),
-    row("auto_config.ip_sans", List, Idle(NO_AUTO_CONFIG)),
-    row("auto_config.server_addresses", List, Idle(NO_AUTO_CONFIG)),
     row(
         "tls_prefer_server_cipher_suites",
         Switch,

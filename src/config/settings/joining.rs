@@ -68,7 +68,7 @@ settings! {
 
 /// Reads the `retry_join` or `start_join` setting, and reports every invalid entry. An entry with a
 /// `{{ ... }}` address template may expand to several addresses.
-fn sources(it: &mut Reader<'_>) -> Option<Texts> {
+pub(super) fn sources(it: &mut Reader<'_>) -> Option<Texts> {
     let mut sources = Vec::new();
     for value in it.elements()? {
         let text = value.as_str().unwrap_or_default().trim();
@@ -86,7 +86,9 @@ fn sources(it: &mut Reader<'_>) -> Option<Texts> {
             let checked = match JoinSource::parse(source) {
                 Ok(JoinSource::Query(query)) => (it.check_query)(query),
                 Ok(address @ JoinSource::Address(_)) => {
-                    if let Some(flaw) = address.flaw() {
+                    // The ports of `auto_config` are server ports.
+                    let is_gossip = !it.setting.key.starts_with("auto_config.");
+                    if let Some(flaw) = address.flaw().filter(|_| is_gossip) {
                         it.report
                             .warn(format!("the join address \"{source}\" {flaw}"));
                     }

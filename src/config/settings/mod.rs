@@ -54,6 +54,7 @@ mod consul;
 mod consul_access;
 mod consul_mesh;
 mod dns;
+mod enrolment;
 mod field;
 mod http;
 mod identity;
@@ -88,6 +89,7 @@ const PARTS: &[Part] = &[
     (joining::ROWS, Group::Joining, None),
     (tls::ROWS, Group::Trust, None),
     (acl::ROWS, Group::Trust, Some("Access control")),
+    (enrolment::ROWS, Group::Trust, Some("Secure join")),
     (addresses::ROWS, Group::Addresses, None),
     (http::ROWS, Group::Addresses, Some("HTTP API and web page")),
     (dns::ROWS, Group::Addresses, Some("DNS")),
@@ -173,6 +175,7 @@ pub(super) fn read(
         (setting.store)(&mut reader);
     }
     tls::check(&mut reader);
+    enrolment::check(&mut reader);
     acl::check(&mut reader);
     addresses::check(&mut reader);
     Some(reader.config)

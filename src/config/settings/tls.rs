@@ -118,8 +118,7 @@ fn contradictions(rpc: &tls::Settings) -> [(bool, &'static str, &'static str); 5
             rpc.verify_incoming && !(has_cert && has_key),
             "VerifyIncoming requires either a Cert and Key pair in the configuration file, or \
              auto_encrypt/auto_config be enabled",
-            "set cert_file and key_file in tls.defaults; auto_encrypt and auto_config are \
-             unsupported",
+            "set cert_file and key_file in tls.defaults",
         ),
         (
             rpc.verify_outgoing && !has_ca,

@@ -84,6 +84,38 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("acl.tokens.agent_recovery", "\"t\"", ""),
     ("acl.tokens.config_file_service_registration", "\"t\"", ""),
     ("acl.tokens.dns", "\"t\"", ""),
+    ("secure_join.enabled", "true", "true"),
+    ("secure_join.platform", "\"gce\"", ""),
+    ("secure_join.audience", "\"api://a\"", ""),
+    ("secure_join.kubernetes_token_file", "\"t\"", ""),
+    (
+        "secure_join.token",
+        "\"quorate-join-1.AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA.AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA\"",
+        "quorate-join-1.AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA.AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA",
+    ),
+    ("secure_join.token_file", "\"t\"", "t"),
+    ("secure_join.allow_tokens", "true", ""),
+    (
+        "secure_join.rules",
+        "[{ platform = \"aws\" account = 1 role = \"a\" }]",
+        "",
+    ),
+    ("secure_join.certificate_ttl", "\"1h\"", ""),
+    ("auto_encrypt.tls", "true", ""),
+    ("auto_encrypt.dns_san", "[\"a\"]", ""),
+    ("auto_encrypt.ip_san", "[\"10.0.0.1\"]", ""),
+    ("auto_encrypt.allow_tls", "true", ""),
+    ("auto_config.enabled", "true", ""),
+    ("auto_config.intro_token", "\"t\"", ""),
+    ("auto_config.intro_token_file", "\"t\"", ""),
+    ("auto_config.server_addresses", "[\"a:8300\"]", ""),
+    ("auto_config.dns_sans", "[\"a\"]", ""),
+    ("auto_config.ip_sans", "[\"10.0.0.1\"]", ""),
+    (
+        "auto_config.authorization",
+        "{ enabled = true static { claim_assertions = [\"a\"] } }",
+        "",
+    ),
     ("bind_addr", "\"10.0.0.8\"", "10.0.0.8"),
     ("advertise_addr", "\"10.0.0.5\"", "10.0.0.5"),
     ("advertise_addr_ipv4", "\"10.0.0.9\"", ""),
@@ -206,6 +238,17 @@ pub(super) fn company(key: &str) -> &'static [&'static str] {
     match key {
         "bootstrap" | "bootstrap_expect" => &["--server"],
         "encrypt_accept" => &["--encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="],
+        "secure_join.enabled" | "auto_encrypt.tls" | "auto_config.enabled" => {
+            &["--hcl=tls { defaults { ca_file = \"a\" } }"]
+        }
+        "secure_join.allow_tokens"
+        | "secure_join.rules"
+        | "auto_encrypt.allow_tls"
+        | "auto_config.authorization" => &[
+            "--server",
+            "--hcl=tls { defaults { ca_file = \"a\" cert_file = \"b\" key_file = \"c\" } }",
+            "--hcl=tls { defaults { verify_incoming = true } }",
+        ],
         _ if key.starts_with("tls.") => {
             &["--hcl=tls { defaults { ca_file = \"a\"\n cert_file = \"b\"\n key_file = \"c\" } }"]
         }

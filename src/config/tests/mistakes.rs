@@ -124,6 +124,10 @@ fn a_value_that_means_nothing_is_refused_by_every_setting_that_means_something()
                 | "telemetry.dogstatsd_tags"
         ) || matches!(key, "unix_sockets.user" | "unix_sockets.group")
             || key.starts_with("acl.tokens.")
+            || matches!(key, "secure_join.audience" | "auto_config.intro_token")
+            || key.ends_with("token_file")
+            // As in Consul, an invalid address is only a warning. The servers check the names.
+            || key.trim_end_matches('s').ends_with("_san")
             || (key.starts_with("tls.") && key.ends_with("_file"))
             || (key.starts_with("tls.") && key.ends_with("_path"))
     };

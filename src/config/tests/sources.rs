@@ -17,6 +17,15 @@ fn without_a_word_the_defaults_hold() {
         "rejoin_after_leave": false, "reconnect_timeout": "72h", "encrypt": null, "encrypt_accept": [],
         "encrypt_verify_incoming": true, "encrypt_verify_outgoing": true,
         "disable_keyring_file": false, "disable_coordinates": false,
+        "secure_join": {
+            "enabled": false, "platform": null, "audience": null, "kubernetes_token_file": null,
+            "token": null, "token_file": null, "allow_tokens": false, "rules": [], "certificate_ttl": null
+        },
+        "auto_encrypt": { "tls": false, "dns_san": [], "ip_san": [], "allow_tls": false },
+        "auto_config": {
+            "enabled": false, "intro_token": null, "intro_token_file": null, "server_addresses": [],
+            "dns_sans": [], "ip_sans": [], "authorization": null
+        },
         "tls": {
             "defaults": {
                 "ca_file": null, "ca_path": null, "cert_file": null, "key_file": null,

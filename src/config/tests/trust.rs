@@ -164,3 +164,57 @@ fn https_without_a_certificate_is_told_and_never_the_only_api() {
         ]
     );
 }
+
+#[test]
+fn enrolment_that_would_admit_strangers_or_trust_any_server_is_refused() {
+    let tls = blocks("verify_incoming = true", "");
+    let rule = |fields: &str| format!("--hcl=secure_join {{ rules {{ {fields} }} }}");
+    let azure = r#"platform = "azure" tenant = "t" subscription = "s" resource_group = "g""#;
+    let kubernetes = r#"platform = "k8s" namespace = "n" service_account = "s""#;
+    let on_a_server = [
+        (rule(r#"platform = "aws" role = "web""#), "exact `account`"),
+        (
+            rule(r#"platform = "aws" account = "*" role = "web""#),
+            "exact `account`",
+        ),
+        (
+            rule(r#"platform = "gce" project = "p""#),
+            "exact `service_account`",
+        ),
+        (
+            rule(r#"platform = "aws" account = "1" role = "a" prefix = "b""#),
+            "`prefix` is unknown",
+        ),
+        (rule(azure), "`audience`"),
+        (
+            rule(&format!(
+                r#"{azure} audience = "https://management.azure.com/""#
+            )),
+            "`audience`",
+        ),
+        (
+            rule(&format!(r#"{azure} audience = "a" scale_set = "s""#)),
+            "`name_prefix`",
+        ),
+        (rule(kubernetes), "`audience`"),
+        ("--secure-join".to_owned(), "only a client"),
+    ];
+    let cases = on_a_server
+        .iter()
+        .map(|(word, text)| (vec!["--server", &tls, word], *text));
+    let others = [
+        (vec!["--secure-join"], "cannot authenticate the servers"),
+        (vec!["--join-token=SECRET"], "not a join token"),
+        (
+            vec!["--server", "--hcl=secure_join { allow_tokens = true }"],
+            "verifies clients",
+        ),
+    ];
+    for (words, text) in cases.chain(others) {
+        let errors = mistakes(&[&["--data-dir=/d"], &words[..]].concat()).concat();
+        assert!(
+            errors.contains(text) && !errors.contains("SECRET"),
+            "{errors}"
+        );
+    }
+}

@@ -136,6 +136,15 @@ pub(crate) fn configure(driver: &Driver, keys: Keys) -> Result<(), String> {
     Ok(())
 }
 
+/// Takes the keys that a server has sent. May block on the disk.
+pub(crate) fn adopt(driver: &Driver, keys: Option<Keys>) {
+    let mut keyring = lock(&driver.keyring);
+    if let Err(error) = keyring.adopt(keys.as_ref()) {
+        tracing::warn!(target: "agent", error, "cannot update the keyring file");
+    }
+    driver.step(|machine, _| machine.replace_keys(keys));
+}
+
 fn current(driver: &Driver) -> Result<Keys, String> {
     let keys = driver.step(|machine, _| machine.encryption().keys().cloned());
     keys.ok_or_else(|| "Keyring is empty (encryption not enabled)".to_owned())

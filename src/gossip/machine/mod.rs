@@ -346,6 +346,12 @@ impl Machine {
         self.encryption.renew(keys);
     }
 
+    /// Replaces the keys, and may turn encryption on or off.
+    pub(crate) fn replace_keys(&mut self, keys: Option<Keys>) {
+        self.report.key_uses.clear();
+        self.encryption.replace(keys);
+    }
+
     pub(crate) fn shown_keys(&self) -> Option<ShownKeys> {
         Some(self.encryption.keys()?.shown(&self.report.key_uses))
     }

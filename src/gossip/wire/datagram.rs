@@ -57,6 +57,11 @@ impl Encryption {
         }
     }
 
+    /// Replaces the keys, and may turn encryption on or off.
+    pub(crate) fn replace(&mut self, keys: Option<Keys>) {
+        self.keys = keys;
+    }
+
     pub(crate) const fn keys(&self) -> Option<&Keys> {
         self.keys.as_ref()
     }

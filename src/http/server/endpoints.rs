@@ -12,8 +12,8 @@ use crate::http::server::permission::Permission::{Acls, Local, Open, Servers};
 use crate::http::server::reply::HandlerResult;
 use crate::http::server::request::ApiRequest;
 use crate::http::v1::{
-    acl, agent, autopilot, catalog, coordinate, event, health, host, internal, keyring, kv, mesh,
-    operator, profile, session, snapshot, status, telemetry, txn, usage, why,
+    acl, agent, autopilot, catalog, coordinate, enrolment, event, health, host, internal, keyring,
+    kv, mesh, operator, profile, session, snapshot, status, telemetry, txn, usage, why,
 };
 use crate::http::v1::{agent_checks, agent_services};
 
@@ -166,8 +166,34 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
     cluster("/v1/coordinate/node/", GET, Servers, &coordinate::node),
     cluster("/v1/coordinate/update", PUT, Servers, &coordinate::update),
     cluster("/v1/operator/usage", GET, Servers, &usage::usage),
-    local("/v1/agent/connect/ca/roots", GET, Open, &mesh::roots),
-    cluster("/v1/connect/ca/roots", GET, Open, &mesh::roots),
+    local("/v1/agent/connect/ca/roots", GET, Open, &enrolment::roots),
+    cluster("/v1/connect/ca/roots", GET, Open, &enrolment::roots),
+    cluster("/v1/secure-join/nodes", GET, Servers, &enrolment::nodes),
+    cluster(
+        "/v1/secure-join/node/",
+        &[Method::DELETE],
+        Servers,
+        &enrolment::forget,
+    ),
+    cluster("/v1/secure-join/revoke/", PUT, Servers, &enrolment::revoke),
+    cluster(
+        "/v1/secure-join/rotate-ca",
+        PUT,
+        Servers,
+        &enrolment::rotate_ca,
+    ),
+    cluster(
+        "/v1/secure-join/tokens",
+        &[Method::GET, Method::PUT],
+        Servers,
+        &enrolment::tokens,
+    ),
+    cluster(
+        "/v1/secure-join/token/",
+        &[Method::DELETE],
+        Servers,
+        &enrolment::delete_token,
+    ),
     cluster("/v1/config/", GET, HANDLER, &mesh::empty_list),
     cluster("/v1/catalog/connect/", GET, HANDLER, &mesh::nothing),
     cluster("/v1/health/connect/", GET, HANDLER, &mesh::proxies),

@@ -8,6 +8,7 @@ pub(super) mod agent_services;
 pub(super) mod autopilot;
 pub(super) mod catalog;
 pub(super) mod coordinate;
+pub(super) mod enrolment;
 pub(super) mod event;
 pub(super) mod health;
 pub(super) mod host;

@@ -1,5 +1,6 @@
 //! The method `aws-iam`: the proof is a signed `GetCallerIdentity` request, and STS says who signed.
 
+pub(super) mod sign;
 mod signed;
 mod xml;
 
@@ -29,7 +30,7 @@ pub(super) struct Aws {
 }
 
 impl Aws {
-    pub(super) fn new(config: &mut Loose) -> Result<Self, Invalid> {
+    pub(super) fn new(config: &mut Loose, trusts_all: bool) -> Result<Self, Invalid> {
         let mut endpoint = |name| match config.text(name)? {
             text if text.is_empty() => Ok(None),
             text => fetch::url(name, &text).map(Some),
@@ -37,7 +38,7 @@ impl Aws {
         let (sts, iam) = (endpoint("STSEndpoint")?, endpoint("IAMEndpoint")?);
         // The caller retries, which also works when the server is replaced meanwhile.
         config.number::<i64>("MaxRetries")?;
-        let it = Self {
+        let mut it = Self {
             principals: config.texts("BoundIAMPrincipalARNs")?,
             reads_entity: config.flag("EnableIAMEntityDetails")?,
             tags: config.texts("IAMEntityTags")?,
@@ -47,6 +48,10 @@ impl Aws {
             sts,
             iam,
         };
+        if trusts_all {
+            it.principals = vec!["*".to_owned()];
+            return Ok(it);
+        }
         if it.principals.is_empty() {
             return Err("BoundIAMPrincipalARNs needs at least one entry".into());
         }
@@ -85,7 +90,7 @@ impl Aws {
             signed.require(CHALLENGE_HEADER, challenge)?;
         }
         let request = self.rebuild(&signed, "sts", self.sts.as_ref())?;
-        let mut arn = read_caller(&self.send(request).await?, claims)
+        let mut arn = read_caller(&send(&self.fetcher, request).await?, claims)
             .ok_or_else(|| refused("STS names no IAM user or role"))?;
         if self.reads_entity {
             arn = self.read_entity(&signed.entity_request()?, claims).await?;
@@ -107,7 +112,7 @@ impl Aws {
         let kind = ["Role", "User"].into_iter().find(is_for);
         let kind = kind.ok_or_else(|| refused("the request to IAM is not GetRole or GetUser"))?;
         let request = self.rebuild(signed, "iam", self.iam.as_ref())?;
-        let document = self.send(request).await?;
+        let document = send(&self.fetcher, request).await?;
         let path = |name: &str| format!("Get{kind}Response/Get{kind}Result/{kind}/{name}");
         let one = |name: &str| document.one(&path(name));
         // Anyone with the right to read a role can sign a request for it.
@@ -139,25 +144,37 @@ impl Aws {
         }
         signed.rebuild(service, to, &self.more_headers)
     }
+}
 
-    async fn send(&self, request: Request) -> Result<Document, Failure> {
-        let url = request.url().clone();
-        let (status, body) = self.fetcher.send(request).await?;
-        let document = Document::parse(&body);
-        if status == StatusCode::OK {
-            return document.ok_or_else(|| unavailable(&url, "invalid XML"));
-        }
-        // The message of an error may quote the request, so only the code is shown.
-        let code = document.as_ref();
-        let code = code.and_then(|it| it.one("ErrorResponse/Error/Code"));
-        let code = code.filter(|code| code.len() < 64).unwrap_or_default();
-        let reason = format!("status {} {code}", status.as_u16());
-        let is_throttled = status == StatusCode::TOO_MANY_REQUESTS || code.starts_with("Throttl");
-        if status.is_client_error() && !is_throttled {
-            return Err(refused(format!("AWS rejects the request: {reason}")));
-        }
-        Err(unavailable(&url, reason))
+async fn send(fetcher: &Fetcher, request: Request) -> Result<Document, Failure> {
+    let url = request.url().clone();
+    let (status, body) = fetcher.send(request).await?;
+    let document = Document::parse(&body);
+    if status == StatusCode::OK {
+        return document.ok_or_else(|| unavailable(&url, "invalid XML"));
     }
+    // The message of an error may quote the request, so only the code is shown.
+    let code = document.as_ref();
+    let code = code.and_then(|it| it.one("ErrorResponse/Error/Code"));
+    let code = code.filter(|code| code.len() < 64).unwrap_or_default();
+    let reason = format!("status {} {code}", status.as_u16());
+    let is_throttled = status == StatusCode::TOO_MANY_REQUESTS || code.starts_with("Throttl");
+    if status.is_client_error() && !is_throttled {
+        return Err(refused(format!("AWS rejects the request: {reason}")));
+    }
+    Err(unavailable(&url, reason))
+}
+
+/// Fetches the credentials of the ECS task that this process is in. ECS names `path` in a variable.
+pub(crate) async fn container_credentials(path: &str) -> Result<sign::Credentials, Failure> {
+    let url = Url::parse(&format!(
+        "http://169.254.170.2/{}",
+        path.trim_start_matches('/')
+    ));
+    let url = url.map_err(|_invalid| refused("the path of the task's credentials is invalid"))?;
+    let request = Request::new(reqwest::Method::GET, url);
+    let json = Fetcher::direct().json(request).await?;
+    serde_json::from_value(json).map_err(|_quotes_it| refused("the task has no credentials"))
 }
 
 /// Sets the claims that STS gives, and returns the ARN of the user or role.
@@ -177,6 +194,7 @@ fn read_caller(document: &Document, claims: &mut Claims) -> Option<String> {
     let id = one("UserId")?.split(':').next();
     claims.set("entity_id", id.filter(|id| !id.is_empty())?);
     claims.set("entity_name", name);
+    claims.set("partition", arn.partition);
     claims.set("account_id", arn.account);
     claims.set("session_name", session);
     let (partition, account) = (arn.partition, arn.account);

@@ -29,6 +29,7 @@ pub(super) struct Jwt {
     values: BTreeMap<String, String>,
     lists: BTreeMap<String, String>,
     clock_skew: Duration,
+    needs_expiry: bool,
     /// How long a token without `exp` is valid.
     implied_lifetime: Duration,
     /// How long before `exp` a token without `nbf` and `iat` is valid.
@@ -36,7 +37,7 @@ pub(super) struct Jwt {
 }
 
 impl Jwt {
-    pub(super) fn new(config: &mut Loose) -> Result<Self, Invalid> {
+    pub(super) fn new(config: &mut Loose, needs_expiry: bool) -> Result<Self, Invalid> {
         crypto::install();
         let algorithms = config.texts("JWTSupportedAlgs")?;
         let algorithms = algorithms.iter().map(|name| {
@@ -50,6 +51,7 @@ impl Jwt {
             audiences: config.texts("BoundAudiences")?,
             values: mappings(config, "ClaimMappings", "value")?,
             lists: mappings(config, "ListClaimMappings", "list")?,
+            needs_expiry,
             clock_skew: leeway(config, "ClockSkewLeeway", CLOCK_SKEW)?,
             implied_lifetime: leeway(config, "ExpirationLeeway", IMPLIED_LIFETIME)?,
             implied_start: leeway(config, "NotBeforeLeeway", IMPLIED_LIFETIME)?,
@@ -118,7 +120,7 @@ impl Jwt {
         let (issued, not_before) = (time("iat")?, time("nbf")?);
         let start = issued.into_iter().chain(not_before).reduce(f64::max);
         let implied_end = start.map(|start| start + self.implied_lifetime.as_secs_f64());
-        let end = time("exp")?.or(implied_end);
+        let end = time("exp")?.or_else(|| implied_end.filter(|_| !self.needs_expiry));
         let end = end.ok_or_else(|| refused("the token has no expiry"))?;
         let start = start.unwrap_or(end - self.implied_start.as_secs_f64());
         let now = SystemTime::now().duration_since(UNIX_EPOCH);

@@ -46,7 +46,9 @@ impl State {
                 it.require(Resource::Operator, Write, "")
             }
             // A backup holds all secrets.
-            Command::Restore { .. } | Command::Acl(_) => it.require(Resource::Acl, Write, ""),
+            Command::Restore { .. } | Command::Acl(_) | Command::Enrolment(_) => {
+                it.require(Resource::Acl, Write, "")
+            }
         }
     }
 

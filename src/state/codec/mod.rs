@@ -68,6 +68,7 @@ sections! {
     Events = "events" => tables.events,
     Restores = "restores" => tables.restores,
     Acls = "acls" => acls,
+    Enrolment = "enrolment" => enrolment,
 }
 
 /// Why a stored state cannot be read.

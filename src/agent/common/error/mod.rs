@@ -43,6 +43,9 @@ pub enum AgentError {
     /// A certificate, a key or a TLS setting cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// A rule for enrolment, or what an earlier enrolment stored, cannot be used.
+    #[error("{0}")]
+    Enrolment(String),
     /// This server is a cluster member, but its raft log is gone, so the server has forgotten its
     /// votes and entries. If it started with its old raft id, it could vote twice in one term, and
     /// acknowledged writes could be lost.

@@ -14,6 +14,7 @@ use crate::acl::{
 };
 use crate::agent::protocol::{Request, Response};
 use crate::agent::route::reads::{Rejection, barrier, failed};
+use crate::api::enrolment::Operation;
 use crate::api::{Consistency, Edit, NodeError, Selection, enforce, rehearse};
 use crate::config::{AclConfig, AgentConfig};
 use crate::host::{Host, lock};
@@ -248,8 +249,10 @@ impl Guard {
         {
             return Err(failed(self.disabled()));
         }
-        if matches!(request, Request::Write(Command::Acl(_)))
-            || (it.is_enforced() && matches!(request, Request::Write(Command::RemoveServer(_))))
+        if matches!(
+            request,
+            Request::Write(Command::Acl(_) | Command::Enrolment(_))
+        ) || (it.is_enforced() && matches!(request, Request::Write(Command::RemoveServer(_))))
         {
             let text = format!("{DENIED}: only the leader creates this command");
             return Err(failed(NodeError::Failed(text)));
@@ -286,12 +289,14 @@ impl Guard {
             Request::Why => it
                 .require(Agent, Read, &self.node)
                 .or_else(|_| it.require(Operator, Read, "")),
+            Request::Enrolment(operation) if !operation.is_change() => it.require(Acl, Read, ""),
             Request::Resolve(Some(_)) => it.require(Acl, Read, ""),
             // A token may see its own rules, and delete itself.
             Request::Resolve(None) | Request::Acl(Edit::Logout) => Ok(()),
-            // A snapshot holds all secrets.
+            // A snapshot holds all secrets, and enrolment decides who gets a token.
             Request::SaveSnapshot(_)
             | Request::Acl(_)
+            | Request::Enrolment(_)
             // These never get here. See `is_open`, and the server port for raft and bootstrap.
             | Request::Leader
             | Request::Peers
@@ -337,6 +342,7 @@ const fn is_open(caller: &Caller, request: &Request) -> bool {
         Request::Leader
         | Request::Peers
         | Request::Removal(_)
+        | Request::Enrolment(Operation::Roots)
         | Request::Acl(Edit::Bootstrap(_) | Edit::Login { .. })
         // Only the caller that was admitted knows the random id.
         | Request::Chunk { .. }

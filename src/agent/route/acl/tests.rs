@@ -10,6 +10,7 @@ use crate::acl::{ANONYMOUS_ID, Caller, DENIED, Kind, Level, Resource, Rule};
 use crate::agent::Agent;
 use crate::agent::protocol::Request;
 use crate::agent::protocol::call::Call;
+use crate::api::enrolment::Operation;
 use crate::api::{Consistency, Edit, Select, query};
 use crate::http::{PeerName, Read, plain_http, route_of, routes};
 use crate::state::acl::{Change, Lookup};
@@ -252,6 +253,9 @@ fn requests(session: &str) -> Vec<Case> {
         (Request::Chunk { id: 1, offset: 0 }, "", None),
         (Request::SnapshotChunk(1), "", None),
         (Request::Resolve(None), "", None),
+        (Request::Enrolment(Operation::Roots), "", None),
+        (Request::Enrolment(Operation::Tokens), "acl - read", None),
+        (Request::Enrolment(Operation::RotateCa), "acl - write", None),
         (
             Request::Resolve(Some(ANONYMOUS_ID.to_owned())),
             "acl - read",
@@ -396,6 +400,10 @@ async fn every_request_of_the_server_port_needs_exactly_its_permission() {
     };
     for command in [
         Command::RemoveServer(removal),
+        Command::Enrolment(crate::state::EnrolmentCommand {
+            now_ms: 0,
+            change: crate::state::enrolment::Change::Forget(String::new()).into(),
+        }),
         Change::Delete(Kind::Token, Vec::new()).into(),
     ] {
         assert!(

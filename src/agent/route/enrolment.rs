@@ -1,0 +1,47 @@
+//! Connects the issuer of node certificates to this server's ACLs and to its raft log.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+
+use super::local::Local;
+use crate::acl::{Authorizer, Caller};
+use crate::agent::protocol::Response;
+use crate::api::NodeError;
+use crate::api::enrolment::Operation;
+use crate::enrol::Server;
+use crate::rpc::Enrolments;
+use crate::state::{Applied, Command};
+use crate::tls::Channel;
+
+impl Server for Local {
+    fn authorize(&self, caller: &Caller) -> Result<Arc<Authorizer>, NodeError> {
+        self.guard().authorizer(caller)
+    }
+
+    async fn commit(&self, command: Command) -> Result<Applied, NodeError> {
+        match self.writes.write(command).await {
+            Response::Written(applied) => Ok(applied),
+            Response::Failed(error) => Err(error),
+            _ => Err(NodeError::NoLeader),
+        }
+    }
+}
+
+impl Enrolments for Local {
+    fn serve(&self, channel: Channel, from: SocketAddr) -> BoxFuture<'_, ()> {
+        self.issuer.serve(self, channel, from).boxed()
+    }
+}
+
+impl Local {
+    pub(super) async fn enrolment(&self, operation: &Operation) -> Response {
+        match self.issuer.operate(self, operation).await {
+            Ok(json) => Response::Enrolment(json.to_string().as_str().into()),
+            Err(NodeError::NoLeader) => Response::NotLeader,
+            Err(error) => Response::Failed(error),
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! What an operator can ask about enrolment. The result is JSON.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Operation {
+    /// Lists the node CAs, and creates the first one.
+    Roots,
+    RotateCa,
+    Nodes,
+    Revoke(String),
+    /// Deletes a record, and with it a revocation.
+    Forget(String),
+    Tokens,
+    CreateToken {
+        ttl: Duration,
+        uses: u32,
+        /// The node name that it admits, or the beginning of that name.
+        name: String,
+        is_prefix: bool,
+    },
+    /// Deletes the join token with this id.
+    DeleteToken(String),
+}
+
+impl Operation {
+    /// The result where enrolment does not exist: no CAs, and otherwise an error.
+    pub(crate) fn unsupported(&self, reason: &str) -> Result<serde_json::Value, super::NodeError> {
+        match self {
+            Self::Roots => {
+                Ok(serde_json::json!({ "ActiveRootID": "", "TrustDomain": "", "Roots": [] }))
+            }
+            _ => Err(super::NodeError::Failed(reason.to_owned())),
+        }
+    }
+
+    pub(crate) const fn is_change(&self) -> bool {
+        !matches!(self, Self::Roots | Self::Nodes | Self::Tokens)
+    }
+}

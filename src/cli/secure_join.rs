@@ -1,0 +1,152 @@
+//! `secure-join`: join tokens, enrolled nodes and the node CA.
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+
+use super::connect::AgentOptions;
+use super::{Failure, World, table};
+use crate::http::{Client, ClientError};
+
+const TOKENS: &str = "/v1/secure-join/tokens";
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum SecureJoin {
+    /// Create, list and delete join tokens
+    #[command(subcommand, arg_required_else_help = true)]
+    Token(Token),
+    /// List the enrolled nodes
+    List(AgentOptions),
+    /// Shut a node out: servers refuse its certificate, and its token is deleted
+    ///
+    /// The node still knows the gossip key. Cut the machine off, then rotate that key.
+    Revoke(Node),
+    /// Delete a node's record, so that its name and machine can enrol anew
+    Forget(Node),
+    /// Create a new node CA; the previous one is trusted for three more days
+    RotateCa(AgentOptions),
+}
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Token {
+    /// Print a token with which a new client joins: `agent -join-token=TOKEN`
+    Create(Create),
+    /// List the join tokens that can still be used
+    List(AgentOptions),
+    /// Delete a join token
+    Delete(Delete),
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Node {
+    /// Name of the node
+    #[arg(value_name = "NODE")]
+    name: String,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Delete {
+    /// ID of the token, as listed
+    #[arg(value_name = "ID")]
+    id: String,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Create {
+    /// How long the token is valid, at most 24h
+    #[arg(long, value_name = "DURATION", default_value = "15m")]
+    ttl: String,
+
+    /// How many nodes may join with it
+    #[arg(long, value_name = "N", default_value = "1")]
+    uses: u32,
+
+    /// Admit only the node with this name
+    #[arg(long, value_name = "NAME", conflicts_with = "node_prefix")]
+    node: Option<String>,
+
+    /// Admit only nodes whose names begin with this
+    #[arg(long, value_name = "PREFIX")]
+    node_prefix: Option<String>,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+impl SecureJoin {
+    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let (Self::List(agent)
+        | Self::RotateCa(agent)
+        | Self::Revoke(Node { agent, .. })
+        | Self::Forget(Node { agent, .. })
+        | Self::Token(
+            Token::List(agent)
+            | Token::Create(Create { agent, .. })
+            | Token::Delete(Delete { agent, .. }),
+        )) = &self;
+        let lines = self.send(&agent.client(&world.env)?).await;
+        world.out.lines(lines.map_err(Failure::context("Error"))?);
+        Ok(())
+    }
+
+    async fn send(&self, client: &Client) -> Result<Vec<String>, ClientError> {
+        let line = match self {
+            Self::List(_) => {
+                let columns = ["Node", "Method", "RenewTime", "Revoked"];
+                return list(client, "/v1/secure-join/nodes", &columns).await;
+            }
+            Self::Token(Token::List(_)) => {
+                let columns = ["ID", "ExpirationTime", "Uses", "Node", "NodePrefix"];
+                return list(client, TOKENS, &columns).await;
+            }
+            Self::Token(Token::Create(it)) => {
+                let body = json!({
+                    "TTL": it.ttl, "Uses": it.uses, "Node": it.node, "NodePrefix": it.node_prefix,
+                });
+                let created = client.put(TOKENS, "", &[], body.to_string().into()).await?;
+                cell(created.json::<Value>()?.get("Token"))
+            }
+            Self::Token(Token::Delete(Delete { id, .. })) => {
+                client.delete("/v1/secure-join/token/", id, &[]).await?;
+                format!("Deleted the join token {id}")
+            }
+            Self::Revoke(Node { name, .. }) => {
+                client
+                    .put("/v1/secure-join/revoke/", name, &[], Bytes::new())
+                    .await?;
+                format!("Revoked {name}")
+            }
+            Self::Forget(Node { name, .. }) => {
+                client.delete("/v1/secure-join/node/", name, &[]).await?;
+                format!("Deleted the record of {name}")
+            }
+            Self::RotateCa(_) => {
+                client
+                    .put("/v1/secure-join/rotate-ca", "", &[], Bytes::new())
+                    .await?;
+                "Created a new node CA".to_owned()
+            }
+        };
+        Ok(vec![line])
+    }
+}
+
+async fn list(client: &Client, path: &str, columns: &[&str]) -> Result<Vec<String>, ClientError> {
+    let items: Vec<Value> = client.get(path, "", &[]).await?.json()?;
+    let mut rows = vec![columns.iter().map(ToString::to_string).collect()];
+    let row = |item: &Value| columns.iter().map(|name| cell(item.get(name))).collect();
+    rows.extend(items.iter().map(row));
+    Ok(table::columns(&rows))
+}
+
+fn cell(value: Option<&Value>) -> String {
+    match value {
+        Some(Value::String(text)) => text.clone(),
+        other => other.map(Value::to_string).unwrap_or_default(),
+    }
+}

@@ -1,0 +1,246 @@
+//! The settings by which a client gets its certificate, and by which servers admit it.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::Texts;
+use crate::acl::Secret;
+use crate::types::{JoinTokenText, Loose, LooseError};
+
+/// The blocks `auto_encrypt`, `auto_config` and `secure_join`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct EnrolmentConfig {
+    pub(crate) auto_encrypt: AutoEncrypt,
+    pub(crate) auto_config: AutoConfig,
+    pub(crate) secure_join: SecureJoin,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct AutoEncrypt {
+    pub(crate) tls: bool,
+    pub(crate) allow_tls: bool,
+    pub(crate) dns_san: Vec<String>,
+    pub(crate) ip_san: Vec<IpAddr>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct AutoConfig {
+    pub(crate) enabled: bool,
+    pub(crate) intro_token: Option<Secret>,
+    pub(crate) intro_token_file: Option<PathBuf>,
+    pub(crate) server_addresses: Texts,
+    pub(crate) dns_sans: Vec<String>,
+    pub(crate) ip_sans: Vec<IpAddr>,
+    pub(crate) authorization: Option<Authorization>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct SecureJoin {
+    pub(crate) enabled: bool,
+    pub(crate) platform: Option<Platform>,
+    pub(crate) audience: Option<String>,
+    pub(crate) kubernetes_token_file: Option<PathBuf>,
+    pub(crate) token: Option<JoinTokenText>,
+    pub(crate) token_file: Option<PathBuf>,
+    pub(crate) allow_tokens: bool,
+    pub(crate) rules: Vec<JoinRule>,
+    pub(crate) certificate_ttl: Option<Duration>,
+}
+
+/// How a client proves that it may enrol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ProofKind {
+    AclToken,
+    IntroToken,
+    JoinToken,
+    Platform,
+}
+
+impl EnrolmentConfig {
+    /// `None` if this agent does not enrol.
+    pub(crate) fn proof_kind(&self) -> Option<ProofKind> {
+        let it = &self.secure_join;
+        let kinds = [
+            (
+                it.token.is_some() || it.token_file.is_some(),
+                ProofKind::JoinToken,
+            ),
+            (it.enabled, ProofKind::Platform),
+            (self.auto_config.enabled, ProofKind::IntroToken),
+            (self.auto_encrypt.tls, ProofKind::AclToken),
+        ];
+        kinds
+            .into_iter()
+            .find_map(|(is_on, kind)| is_on.then_some(kind))
+    }
+
+    /// Whether this agent admits others by some method.
+    pub(crate) const fn admits_nodes(&self) -> bool {
+        self.auto_encrypt.allow_tls
+            || self.auto_config.authorization.is_some()
+            || self.secure_join.admits_nodes()
+    }
+}
+
+/// The longest life of a node certificate, and the default, as in Consul. A replaced CA is trusted
+/// for this long.
+pub(super) const CERTIFICATE_TTL_MAX: Duration = Duration::from_hours(72);
+
+impl SecureJoin {
+    pub(crate) fn certificate_ttl(&self) -> Duration {
+        self.certificate_ttl.unwrap_or(CERTIFICATE_TTL_MAX)
+    }
+
+    pub(super) const fn admits_nodes(&self) -> bool {
+        self.allow_tokens || !self.rules.is_empty()
+    }
+}
+
+/// The block `auto_config.authorization.static`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Authorization {
+    /// The settings of a `jwt` auth method.
+    pub(crate) jwt: Value,
+    pub(crate) assertions: Vec<String>,
+    pub(crate) allow_reuse: bool,
+}
+
+impl Authorization {
+    /// Parses `auto_config.authorization`; `None` if it is not enabled.
+    pub(super) fn parse(block: Value) -> Result<Option<Self>, LooseError> {
+        let mut block = Loose::new(block)?;
+        let mut it = block.object("static")?.unwrap_or_default();
+        let (assertions, allow_reuse) = (it.texts("claim_assertions")?, it.flag("allow_reuse")?);
+        let jwt = it.remaining().map(|(name, value)| (name, value.clone()));
+        Ok(block.flag("enabled")?.then(|| Self {
+            jwt: jwt.collect(),
+            assertions,
+            allow_reuse,
+        }))
+    }
+}
+
+/// A platform that gives its machines an identity. The words are those of the providers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Platform {
+    Aws,
+    Azure,
+    Gce,
+    Kubernetes,
+}
+
+impl Platform {
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Aws => "aws",
+            Self::Azure => "azure",
+            Self::Gce => "gce",
+            Self::Kubernetes => "k8s",
+        }
+    }
+
+    pub(crate) fn parse(word: &str) -> Result<Self, &'static str> {
+        let mut all = [Self::Aws, Self::Azure, Self::Gce, Self::Kubernetes].into_iter();
+        all.find(|it| it.as_str() == word)
+            .ok_or("is not one of the platforms aws, azure, gce and k8s")
+    }
+
+    /// The claims that a rule must name. With fewer, it would admit strangers.
+    pub(crate) const fn claims(self) -> &'static [&'static str] {
+        match self {
+            Self::Aws => &["account", "role"],
+            Self::Azure => &["tenant", "subscription", "resource_group"],
+            Self::Gce => &["project", "service_account"],
+            Self::Kubernetes => &["namespace", "service_account"],
+        }
+    }
+
+    const fn options(self) -> &'static [&'static str] {
+        match self {
+            Self::Aws => &["partition", "sts_endpoint"],
+            Self::Azure => &["audience", "issuer", "scale_set"],
+            Self::Gce => &["audience", "issuer"],
+            Self::Kubernetes => &["audience", "host", "ca_file", "token_file"],
+        }
+    }
+}
+
+/// Whether tokens for this audience give rights at the platform itself, or are held by every pod.
+pub(crate) fn is_platform_audience(audience: &str) -> bool {
+    let host = audience.trim_start_matches("https://").split('/').next();
+    let host = host.unwrap_or_default().to_ascii_lowercase();
+    let domains = [".azure.com", ".azure.net", ".windows.net", ".microsoft.com"];
+    host.starts_with("kubernetes.default") || domains.iter().any(|it| host.ends_with(it))
+}
+
+/// An entry of `secure_join.rules`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct JoinRule {
+    pub(crate) platform: Platform,
+    fields: BTreeMap<&'static str, String>,
+}
+
+impl JoinRule {
+    pub(super) fn parse(block: Value) -> Result<Self, String> {
+        let mut block = Loose::new(block).map_err(|error| error.to_string())?;
+        let mut text = |name| block.text(name).map_err(|error| error.to_string());
+        let platform = Platform::parse(&text("platform")?);
+        let platform = platform.map_err(|reason| format!("`platform` {reason}"))?;
+        let names = [
+            platform.claims(),
+            platform.options(),
+            &["name", "name_prefix"],
+        ];
+        let fields = names
+            .concat()
+            .into_iter()
+            .map(|name| Ok((name, text(name)?)));
+        let fields = fields.collect::<Result<_, String>>()?;
+        if let Some(name) = block.left().next() {
+            return Err(format!("`{name}` is unknown for {}", platform.as_str()));
+        }
+        let rule = Self { platform, fields };
+        rule.check().map(|()| rule)
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let is_open = |name: &&&str| self.get(name).is_none_or(|it| it.contains('*'));
+        if let Some(name) = self.platform.claims().iter().find(is_open) {
+            return Err(format!(
+                "without an exact `{name}` it would admit strangers"
+            ));
+        }
+        let needs_audience = matches!(self.platform, Platform::Azure | Platform::Kubernetes);
+        let has = |name| self.get(name).is_some();
+        let problem = if self
+            .get("audience")
+            .map_or(needs_audience, is_platform_audience)
+        {
+            "it needs an `audience` that only this cluster uses"
+        } else if has("name") && has("name_prefix") {
+            "`name` and `name_prefix` exclude each other"
+        } else if has("scale_set") && !has("name_prefix") {
+            "`scale_set` needs `name_prefix`"
+        } else {
+            return Ok(());
+        };
+        Err(problem.to_owned())
+    }
+
+    /// The value of a field; `None` if it is empty.
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        let value = self.fields.get(name).map(String::as_str);
+        value.filter(|value| !value.is_empty())
+    }
+
+    /// Names the rule by its claims, as in `aws account=1 role=web`.
+    pub(crate) fn describe(&self) -> String {
+        let claim = |text, name| format!("{text} {name}={}", self.get(name).unwrap_or_default());
+        let claims = self.platform.claims().iter().copied();
+        claims.fold(self.platform.as_str().to_owned(), claim)
+    }
+}

@@ -1,0 +1,247 @@
+//! Settings with which clients get their certificates from the servers.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::Kind;
+use super::field::Field;
+use super::joining::sources;
+use super::reader::{Reader, duration};
+use crate::config::enrolment::{
+    Authorization, CERTIFICATE_TTL_MAX, JoinRule, Platform, ProofKind, is_platform_audience,
+};
+use crate::config::{ConfigError, Mode, mask};
+use crate::types::JoinTokenText;
+
+/// The shortest life of a node certificate. A client looks at its certificate once a second.
+const CERTIFICATE_TTL_MIN: Duration = Duration::from_secs(4);
+
+settings! {
+    /// On a client: prove this machine's identity in AWS, Azure, Google Cloud or Kubernetes to the
+    /// servers, and get a certificate, the gossip keys and an agent token. Needs ca_file.
+    "secure_join.enabled" => enrolment.secure_join.enabled, flag("secure-join"), default("false");
+
+    /// The platform whose identity is used: aws, azure, gce or k8s. By default it is detected.
+    "secure_join.platform" => enrolment.secure_join.platform = |it| it.parse(Platform::parse);
+
+    /// The audience of the identity token, as in the servers' rule. Azure needs it. In Google Cloud
+    /// it defaults to quorate.
+    "secure_join.audience" => enrolment.secure_join.audience = |it| it.parse(audience);
+
+    /// The projected token of the pod's service account, by default
+    /// /var/run/secrets/quorate/token. It is read at each attempt.
+    "secure_join.kubernetes_token_file" => enrolment.secure_join.kubernetes_token_file;
+
+    /// On a client: join with this token from `quorate secure-join token create`. Needs no
+    /// ca_file. Flags are visible in `ps`, so prefer the file if the token has several uses.
+    "secure_join.token" => enrolment.secure_join.token = |it| it.parse(str::parse::<JoinTokenText>),
+        flag("join-token"), secret;
+
+    /// File with a join token. It is read at each attempt, and may be deleted after the first join.
+    "secure_join.token_file" => enrolment.secure_join.token_file, flag("join-token-file");
+
+    /// On servers: admit clients that have a join token.
+    "secure_join.allow_tokens" => enrolment.secure_join.allow_tokens, default("false");
+
+    /// On servers: the platform identities that may join, such as { platform = "aws", account =
+    /// "123456789012", role = "web" }.
+    "secure_join.rules" => enrolment.secure_join.rules = rules, nested;
+
+    /// On servers: how long the certificates of clients are valid: 72h, or less. Clients renew them
+    /// after 50 to 70 % of that time.
+    "secure_join.certificate_ttl" => enrolment.secure_join.certificate_ttl = certificate_ttl;
+
+    /// On a client: get a certificate from the servers, with the agent token. Needs ca_file.
+    "auto_encrypt.tls" => enrolment.auto_encrypt.tls, default("false");
+
+    /// More DNS names for that certificate, which also serves ports.https.
+    "auto_encrypt.dns_san" => enrolment.auto_encrypt.dns_san;
+
+    /// More IP addresses for that certificate.
+    "auto_encrypt.ip_san" => enrolment.auto_encrypt.ip_san = addresses;
+
+    /// On servers: issue a certificate to every client whose token may write its node.
+    "auto_encrypt.allow_tls" => enrolment.auto_encrypt.allow_tls, default("false");
+
+    /// On a client: get a certificate, the gossip keys and an agent token from the servers, with a
+    /// JWT. Needs ca_file.
+    "auto_config.enabled" => enrolment.auto_config.enabled, default("false");
+
+    /// That JWT. The variable CONSUL_INTRO_TOKEN overrides it.
+    "auto_config.intro_token" => enrolment.auto_config.intro_token, secret;
+
+    /// File with that JWT. It is read at each attempt.
+    "auto_config.intro_token_file" => enrolment.auto_config.intro_token_file;
+
+    /// Servers to enrol at and to join, as in retry_join. A port is their server port.
+    "auto_config.server_addresses" => enrolment.auto_config.server_addresses = sources;
+
+    /// More DNS names for the certificate.
+    "auto_config.dns_sans" => enrolment.auto_config.dns_sans;
+
+    /// More IP addresses for the certificate.
+    "auto_config.ip_sans" => enrolment.auto_config.ip_sans = addresses;
+
+    /// On servers: { enabled = true, static { ... } } admits clients with a JWT. `static` has the
+    /// settings of a jwt auth method, claim_assertions and allow_reuse.
+    "auto_config.authorization" => enrolment.auto_config.authorization = authorization, nested;
+}
+
+impl Field for Platform {
+    const KIND: Kind = Kind::Text;
+
+    fn show(&self) -> Value {
+        self.as_str().into()
+    }
+}
+
+impl Field for JoinTokenText {
+    const KIND: Kind = Kind::Text;
+
+    fn show(&self) -> Value {
+        mask::HIDDEN.into()
+    }
+}
+
+impl Field for JoinRule {
+    const KIND: Kind = Kind::Map;
+
+    fn show(&self) -> Value {
+        self.describe().into()
+    }
+}
+
+impl Field for Authorization {
+    const KIND: Kind = Kind::Map;
+
+    fn show(&self) -> Value {
+        json!({ "claim_assertions": self.assertions, "allow_reuse": self.allow_reuse })
+    }
+}
+
+fn audience(text: &str) -> Result<String, &'static str> {
+    if is_platform_audience(text) {
+        return Err("would hand this machine's rights to the servers; use this cluster's audience");
+    }
+    Ok(text.to_owned())
+}
+
+fn addresses(it: &mut Reader<'_>) -> Option<Vec<IpAddr>> {
+    let (key, texts) = (it.setting.key, it.list(|text| Ok(text.to_owned()))?);
+    let parsed = texts.iter().filter_map(|text| {
+        let ignore = |_: &_| {
+            it.report
+                .warn(format!("{key}: {text:?} is no IP address and is ignored"))
+        };
+        text.parse().inspect_err(ignore).ok()
+    });
+    Some(parsed.collect())
+}
+
+fn certificate_ttl(it: &mut Reader<'_>) -> Option<Duration> {
+    it.parse_required(|text| match duration(text)? {
+        ttl if (CERTIFICATE_TTL_MIN..=CERTIFICATE_TTL_MAX).contains(&ttl) => Ok(ttl),
+        _ => Err("is out of range; use 4s to 72h".to_owned()),
+    })
+}
+
+fn rules(it: &mut Reader<'_>) -> Option<Vec<JoinRule>> {
+    let rules = it.elements()?.iter().filter_map(|block| {
+        let rule = JoinRule::parse(serde_json::to_value(block).unwrap_or_default());
+        it.accept(
+            block,
+            rule.map_err(|reason| format!("is invalid: {reason}")),
+        )
+    });
+    Some(rules.collect())
+}
+
+fn authorization(it: &mut Reader<'_>) -> Option<Authorization> {
+    let block = it.value()?;
+    let mut json = serde_json::to_value(block).unwrap_or_default();
+    // JSON that was converted from HCL wraps each block in a list.
+    if let Some(only) = json.get_mut(0) {
+        json = only.take();
+    }
+    let parsed = Authorization::parse(json);
+    it.accept(
+        block,
+        parsed.map_err(|reason| format!("is invalid: {reason}")),
+    )?
+}
+
+/// Refuses settings that cannot work.
+pub(super) fn check(it: &mut Reader<'_>) {
+    ignore_unusable(it);
+    let (tls, is_server) = (it.config.tls_of_rpc(), it.config.mode == Mode::Server);
+    let settings = &it.config.enrolment;
+    let denies = it.config.acl.default_policy() == Some(crate::acl::DefaultPolicy::Deny);
+    if settings.auto_encrypt.allow_tls && !denies {
+        it.report.warn(
+            "auto_encrypt.allow_tls gives a certificate to everyone who reaches the server port; \
+             set acl.default_policy to deny",
+        );
+    }
+    let (kind, admits) = (settings.proof_kind(), settings.secure_join.admits_nodes());
+    let has_two_methods = settings.auto_config.enabled && kind != Some(ProofKind::IntroToken);
+    let conflicts = [
+        (
+            is_server && kind.is_some(),
+            "only a client can enrol: auto_config.enabled, secure_join.enabled and join tokens \
+             are not for servers",
+            "give servers cert_file, key_file and encrypt",
+        ),
+        (
+            kind.is_some_and(|it| it != ProofKind::JoinToken) && tls.ca_file.is_none(),
+            "this agent cannot authenticate the servers before it enrols",
+            "set ca_file in tls.defaults, or use a join token",
+        ),
+        (
+            has_two_methods,
+            "auto_config and secure_join are both enabled",
+            "use one of them",
+        ),
+        (
+            admits && !(is_server && tls.verify_incoming),
+            "secure_join.rules and secure_join.allow_tokens need a server that verifies clients",
+            "set server, and verify_incoming in tls.defaults or tls.internal_rpc",
+        ),
+    ];
+    for (_, text, hint) in conflicts.into_iter().filter(|(is_wrong, ..)| *is_wrong) {
+        let (text, from) = (text.to_owned(), hint.to_owned());
+        it.report.error(ConfigError::Conflict { text, from });
+    }
+}
+
+/// Turns off Consul's settings where they cannot work. Earlier versions started with them, so they
+/// cause only a warning.
+fn ignore_unusable(it: &mut Reader<'_>) {
+    let (tls, is_server) = (it.config.tls_of_rpc(), it.config.mode == Mode::Server);
+    let can_enrol = !is_server && tls.ca_file.is_some();
+    let can_admit = is_server && tls.ca_file.is_some() && tls.cert_file.is_some();
+    let (settings, report) = (&mut it.config.enrolment, &mut *it.report);
+    let needs = "has no effect: it needs a server with ca_file, cert_file and key_file";
+    if !can_enrol && std::mem::take(&mut settings.auto_encrypt.tls) {
+        report.warn("auto_encrypt.tls has no effect: it needs a client with ca_file");
+    }
+    if !can_admit && std::mem::take(&mut settings.auto_encrypt.allow_tls) {
+        report.warn(format!("auto_encrypt.allow_tls {needs}"));
+    }
+    let authorization = &mut settings.auto_config.authorization;
+    if authorization.take_if(|_| !can_admit).is_some() {
+        report.warn(format!("auto_config.authorization {needs}"));
+    }
+    let has_own_keys = |it: &Authorization| {
+        let keys = crate::types::Loose::new(it.jwt.clone());
+        keys.is_ok_and(|jwt| jwt.has("jwt_validation_pub_keys"))
+    };
+    let is_open = |it: &mut Authorization| it.assertions.is_empty() && !has_own_keys(it);
+    if authorization.take_if(is_open).is_some() {
+        report.warn(
+            "auto_config.authorization has no effect: without claim_assertions it would admit \
+             every customer of the issuer",
+        );
+    }
+}

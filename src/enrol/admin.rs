@@ -1,0 +1,193 @@
+//! Carries out what an operator asks about enrolment. The caller has checked the permission.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use x509_parser::prelude::{FromDer as _, X509Certificate};
+
+use super::{Issuer, Server};
+use crate::api::NodeError;
+use crate::api::enrolment::Operation;
+use crate::login::hex;
+use crate::raft::Freshness;
+use crate::state::Applied;
+use crate::state::enrolment::{Change, Digest, JoinToken, Method, NodeCa, Record};
+use crate::telemetry::rfc3339;
+use crate::tls::sha256;
+use crate::types::JoinTokenText;
+
+/// The longest life of a join token, as in kubeadm by default.
+const TOKEN_TTL_MAX: Duration = Duration::from_hours(24);
+
+impl Issuer {
+    /// Returns the result as JSON.
+    ///
+    /// # Errors
+    /// `NoLeader` if nothing was done because this server is not the leader.
+    pub(crate) async fn operate(
+        &self,
+        server: &impl Server,
+        operation: &Operation,
+    ) -> Result<Value, NodeError> {
+        // Any server can list the CAs, so that programs start without a leader.
+        if *operation != Operation::Roots || self.cas().is_empty() {
+            let barrier = self.raft.read_barrier(Freshness::Lease).await;
+            barrier.map_err(|_no_leader| NodeError::NoLeader)?;
+        }
+        let (state, now_ms) = (self.raft.shared_state(), self.host.now_ms());
+        let tokens = || state.enrolment().tokens(now_ms);
+        let change = match operation {
+            Operation::Roots => return self.roots(server).await,
+            Operation::RotateCa => return done(self.add_ca(server, false).await?),
+            Operation::Nodes => return Ok(state.enrolment().records().map(show_record).collect()),
+            Operation::Tokens => return Ok(tokens().map(show_token).collect()),
+            Operation::Revoke(name) => Change::Revoke(name.clone()),
+            Operation::Forget(name) => Change::Forget(name.clone()),
+            Operation::DeleteToken(id) => {
+                let digest = tokens()
+                    .map(|(digest, _)| *digest)
+                    .find(|it| id_of(it) == *id);
+                Change::DeleteToken(digest.ok_or_else(|| invalid("no join token has this id"))?)
+            }
+            Operation::CreateToken {
+                ttl,
+                uses,
+                name,
+                is_prefix,
+            } => {
+                if ttl.is_zero() || *ttl > TOKEN_TTL_MAX || *uses == 0 || name.len() > 128 {
+                    return Err(invalid(
+                        "a join token needs a TTL of at most 24h, at least one use, and a name of \
+                         at most 128 bytes",
+                    ));
+                }
+                let token = JoinToken {
+                    expires_ms: now_ms + u64::try_from(ttl.as_millis()).unwrap_or_default(),
+                    uses: *uses,
+                    name: name.to_lowercase(),
+                    is_prefix: *is_prefix,
+                };
+                return self.create_token(server, token).await;
+            }
+        };
+        done(self.change(server, change).await?)
+    }
+
+    async fn create_token(
+        &self,
+        server: &impl Server,
+        token: JoinToken,
+    ) -> Result<Value, NodeError> {
+        if !self.settings.secure_join.allow_tokens {
+            return Err(invalid("set secure_join.allow_tokens on the servers first"));
+        }
+        let ca = self.tls.server_cas().into_iter().next();
+        let ca =
+            ca.ok_or_else(|| invalid("the leader's ca_file has not signed its certificate"))?;
+        let text = JoinTokenText {
+            secret: rand::random(),
+            pin: sha256(&ca),
+        };
+        let digest = sha256(&text.secret);
+        let mut shown = show_token((&digest, &token));
+        done(self.change(server, Change::AddToken(digest, token)).await?)?;
+        if let Some(fields) = shown.as_object_mut() {
+            fields.insert("Token".to_owned(), text.reveal().into());
+        }
+        Ok(shown)
+    }
+
+    /// The body of `/v1/agent/connect/ca/roots`.
+    async fn roots(&self, server: &impl Server) -> Result<Value, NodeError> {
+        if self.cas().is_empty() {
+            self.active_ca(server).await?;
+        }
+        let cas = self.cas().into_iter().enumerate();
+        let roots: Vec<Value> = cas.filter_map(|(at, ca)| show_root(&ca, at == 0)).collect();
+        let cluster = self.gossip.own().cluster.unwrap_or_default();
+        Ok(json!({
+            "ActiveRootID": roots.first().and_then(|root| root.get("ID")),
+            "TrustDomain": format!("{cluster}.consul"),
+            "Roots": roots,
+        }))
+    }
+}
+
+fn invalid(reason: &str) -> NodeError {
+    NodeError::Invalid(reason.to_owned())
+}
+
+fn done(applied: Applied) -> Result<Value, NodeError> {
+    match applied {
+        Applied::Refused(reason) => Err(NodeError::Invalid(reason)),
+        _ => Ok(Value::Bool(true)),
+    }
+}
+
+fn id_of(digest: &Digest) -> String {
+    hex(digest.get(..8).unwrap_or_default())
+}
+
+fn show_token((digest, token): (&Digest, &JoinToken)) -> Value {
+    json!({
+        "ID": id_of(digest),
+        "ExpirationTime": rfc3339(token.expires_ms),
+        "Uses": token.uses,
+        "Node": if token.is_prefix { "" } else { &token.name },
+        "NodePrefix": if token.is_prefix { &token.name } else { "" },
+    })
+}
+
+fn show_record(record: &Record) -> Value {
+    let method = match &record.method {
+        Method::AutoEncrypt => "auto_encrypt",
+        Method::JoinToken => "join token",
+        Method::AutoConfig => "auto_config",
+        Method::Platform(rule) => rule,
+    };
+    json!({
+        "Node": record.name,
+        "Method": method,
+        "Instance": record.instance,
+        "AccessorID": record.accessor.as_deref().unwrap_or_default(),
+        "RenewTime": rfc3339(record.renewed_ms),
+        "Revoked": record.is_revoked,
+    })
+}
+
+fn show_root(ca: &NodeCa, is_active: bool) -> Option<Value> {
+    let (_, parsed) = X509Certificate::from_der(&ca.certificate).ok()?;
+    let pairs = |bytes: &[u8]| {
+        bytes
+            .chunks(1)
+            .take(20)
+            .map(hex)
+            .collect::<Vec<_>>()
+            .join(":")
+    };
+    let time = |at: i64| rfc3339(at.unsigned_abs().saturating_mul(1_000));
+    let lines = ca
+        .certificate
+        .chunks(48)
+        .map(|line| STANDARD.encode(line) + "\n");
+    let lines: String = lines.collect();
+    Some(json!({
+        "ID": pairs(&sha256(&ca.certificate)),
+        "Name": "Quorate node CA",
+        "SerialNumber": u64::try_from(&parsed.serial).ok()?,
+        "SigningKeyID": pairs(&sha256(parsed.public_key().raw)),
+        "ExternalTrustDomain": "",
+        "NotBefore": time(parsed.validity().not_before.timestamp()),
+        "NotAfter": time(parsed.validity().not_after.timestamp()),
+        "RootCert": format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n"),
+        "IntermediateCerts": null,
+        "Active": is_active,
+        "PrivateKeyType": "ec",
+        "PrivateKeyBits": 256,
+        // The time serves as the index of blocking queries: it grows with each rotation.
+        "CreateIndex": ca.created_ms,
+        "ModifyIndex": ca.created_ms,
+    }))
+}

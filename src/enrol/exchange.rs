@@ -1,0 +1,266 @@
+//! One enrolment, as the client sees it: finds a server, authenticates it, and only then sends a
+//! proof.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use quorate_providers::Io;
+use rand::seq::SliceRandom as _;
+use rcgen::{KeyPair, SigningKey as _};
+use tokio::time::timeout;
+
+use super::issuer::TIMEOUT;
+use super::message::{self, Proof, Request};
+use super::proof::{self, read_token};
+use super::response::{Grant, Response};
+use crate::acl::Secret;
+use crate::config::{AgentConfig, ProofKind};
+use crate::host::{Host, Stream};
+use crate::login::hex;
+use crate::tls::Tls;
+use crate::types::{Address, Announcement, JoinTokenText, Reason};
+
+/// Timeout for a TCP connection, and for the handshake on it. It allows one lost packet.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How many addresses are dialled at once. A join source may list many clients, too.
+const DIALS_AT_ONCE: usize = 16;
+
+/// Why an enrolment failed.
+#[derive(Debug)]
+pub(crate) struct JoinFailure {
+    pub(crate) reason: Reason,
+    pub(crate) error: String,
+    /// The server that responded.
+    pub(crate) server: Option<SocketAddr>,
+    /// The addresses that accepted no connection.
+    pub(crate) silent: Vec<SocketAddr>,
+}
+
+impl JoinFailure {
+    fn new(reason: Reason, error: impl ToString) -> Self {
+        Self {
+            reason,
+            error: error.to_string(),
+            server: None,
+            silent: Vec::new(),
+        }
+    }
+
+    /// This machine has no proof or key to send.
+    pub(super) fn local(error: impl ToString) -> Self {
+        Self::new(Reason::Credentials, error)
+    }
+}
+
+/// The agent's own ACL token.
+pub(crate) trait AgentToken: Send + Sync {
+    /// Its secret; empty if there is none.
+    fn secret(&self) -> String;
+
+    /// Takes the token that the servers issued.
+    fn set_issued(&self, token: Option<Secret>);
+
+    /// Whether the agent relies on an issued token, and the servers refuse it.
+    fn is_refused(&self) -> bool;
+}
+
+/// What an enrolment needs.
+pub(crate) struct Client {
+    pub(crate) kind: ProofKind,
+    pub(crate) config: AgentConfig,
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) io: Io,
+    pub(crate) tls: Tls,
+    /// Set once the agent has loaded its tokens, before it joins.
+    pub(crate) tokens: OnceLock<Box<dyn AgentToken>>,
+}
+
+impl Client {
+    /// The addresses at which the hosts of these gossip addresses may have a server port.
+    pub(super) fn server_ports(&self, targets: &[SocketAddr]) -> Vec<SocketAddr> {
+        let listed = self.config.enrolment.auto_config.server_addresses.iter();
+        let ports = listed.filter_map(|text| text.parse::<Address>().ok()?.port());
+        let ports: BTreeSet<u16> = ports.chain([self.config.ports.server]).collect();
+        let at = |port| targets.iter().map(move |it| SocketAddr::new(it.ip(), port));
+        let unique: BTreeSet<SocketAddr> = ports.into_iter().flat_map(at).collect();
+        unique.into_iter().collect()
+    }
+
+    /// Tries the servers in the order in which they accept a connection.
+    pub(super) async fn enrol(
+        &self,
+        key: &[u8],
+        own: &Announcement,
+        mut servers: Vec<SocketAddr>,
+    ) -> Result<Grant, JoinFailure> {
+        let key = KeyPair::try_from(key).map_err(JoinFailure::local)?;
+        servers.shuffle(&mut rand::rng());
+        let dials =
+            stream::iter(servers).map(|addr| async move { (addr, self.connect(addr).await) });
+        let mut dials = dials.buffer_unordered(DIALS_AT_ONCE);
+        let (mut silent, mut worst) = (Vec::new(), None::<JoinFailure>);
+        while let Some((addr, stream)) = dials.next().await {
+            let Some(stream) = stream else {
+                silent.push(addr);
+                continue;
+            };
+            let mut failure = match self.ask_leader(stream, &key, own).await {
+                Ok(grant) => return Ok(grant),
+                Err(failure) => failure,
+            };
+            failure.error = format!("enrol at {addr}: {}", failure.error);
+            failure.server = Some(addr);
+            // Another server would lead to the same leader.
+            if matches!(
+                failure.reason,
+                Reason::Credentials | Reason::DiscoveryFailed
+            ) {
+                return Err(failure);
+            }
+            worst.take_if(|it| it.reason == Reason::PeersUnreachable);
+            worst.get_or_insert(failure);
+        }
+        let mut failure = worst.unwrap_or_else(|| {
+            let listed: Vec<String> = silent.iter().take(3).map(ToString::to_string).collect();
+            let error = format!(
+                "enrol: no server port answers, such as {}",
+                listed.join(", ")
+            );
+            JoinFailure::new(Reason::PeersUnreachable, error)
+        });
+        failure.silent = silent;
+        Err(failure)
+    }
+
+    async fn connect(&self, addr: SocketAddr) -> Option<Stream> {
+        timeout(CONNECT_TIMEOUT, self.host.connect(addr))
+            .await
+            .ok()?
+            .ok()
+    }
+
+    async fn ask_leader(
+        &self,
+        stream: Stream,
+        key: &KeyPair,
+        own: &Announcement,
+    ) -> Result<Grant, JoinFailure> {
+        let mut response = self.ask(stream, key, own).await?;
+        if let Response::Redirect(leader) = response {
+            let silent =
+                || JoinFailure::new(Reason::NoLeader, format!("the leader {leader} is silent"));
+            response = self
+                .ask(self.connect(leader).await.ok_or_else(silent)?, key, own)
+                .await?;
+        }
+        Err(match response {
+            Response::Granted(grant) => return Ok(*grant),
+            Response::Redirect(_) | Response::NoLeader => {
+                JoinFailure::new(Reason::NoLeader, "the servers have no leader")
+            }
+            Response::Unavailable(reason) => JoinFailure::new(Reason::DiscoveryFailed, reason),
+            Response::Refused(reason) => {
+                JoinFailure::new(Reason::Credentials, format!("refused: {reason}"))
+            }
+        })
+    }
+
+    async fn ask(
+        &self,
+        stream: Stream,
+        key: &KeyPair,
+        own: &Announcement,
+    ) -> Result<Response, JoinFailure> {
+        let broken =
+            |error: &dyn ToString| JoinFailure::new(Reason::PeersUnreachable, error.to_string());
+        let token = self.join_token().await.map_err(JoinFailure::local)?;
+        let dial = self
+            .tls
+            .dial_enrolment(stream, token.as_ref().map(|it| it.pin));
+        let channel = timeout(HANDSHAKE_TIMEOUT, dial)
+            .await
+            .map_err(|it| broken(&it))?;
+        let mut channel = channel.map_err(|fault| JoinFailure::new(Reason::TlsMismatch, fault))?;
+        let proof = match token {
+            Some(token) => Proof::JoinToken(token.secret),
+            None => self
+                .proof(&channel.challenge)
+                .await
+                .map_err(JoinFailure::local)?,
+        };
+        let signature = key.sign(&message::signed_text(&channel.challenge));
+        let (encrypt, config) = (
+            &self.config.enrolment.auto_encrypt,
+            &self.config.enrolment.auto_config,
+        );
+        let request = Request {
+            name: own.name.clone(),
+            node_id: own.node_id,
+            cluster: own.cluster,
+            public_key: key.public_key_raw().to_vec(),
+            signature: signature.map_err(JoinFailure::local)?,
+            dns_names: [&*encrypt.dns_san, &config.dns_sans].concat(),
+            addresses: [&*encrypt.ip_san, &config.ip_sans].concat(),
+            proof,
+        };
+        let exchange = timeout(TIMEOUT, async {
+            message::send(&mut channel.stream, &request).await?;
+            message::receive(&mut channel.stream).await
+        });
+        exchange
+            .await
+            .map_err(|it| broken(&it))?
+            .map_err(|it| broken(&it))
+    }
+
+    /// `None` also if the token's file is gone: a node that is enrolled needs only its key.
+    async fn join_token(&self) -> Result<Option<JoinTokenText>, String> {
+        let settings = &self.config.enrolment.secure_join;
+        let (None, Some(path)) = (&settings.token, &settings.token_file) else {
+            return Ok(settings.token.clone());
+        };
+        let text = read_token(path).await;
+        let token = text.and_then(|it| {
+            it.parse()
+                .map_err(|reason| format!("{} {reason}", path.display()))
+        });
+        match token {
+            Err(error) if self.tls.has_no_ca() => Err(error),
+            token => Ok(token.ok()),
+        }
+    }
+
+    async fn proof(&self, challenge: &[u8; 32]) -> Result<Proof, String> {
+        let settings = &self.config.enrolment;
+        match self.kind {
+            ProofKind::AclToken => {
+                let token = self.tokens.get().map(|it| it.secret());
+                Ok(Proof::AclToken(token.unwrap_or_default()))
+            }
+            ProofKind::JoinToken => Ok(Proof::Key),
+            ProofKind::IntroToken => {
+                let it = &settings.auto_config;
+                let mut token = self.io.environment().value("CONSUL_INTRO_TOKEN");
+                token = token.or_else(|| Some(it.intro_token.as_ref()?.expose().to_owned()));
+                if let (None, Some(path)) = (&token, &it.intro_token_file) {
+                    token = read_token(path).await.ok();
+                }
+                Ok(token.map_or(Proof::Key, Proof::IntroToken))
+            }
+            ProofKind::Platform => {
+                let (challenge, now_ms) = (hex(challenge), self.host.now_ms());
+                Box::pin(proof::of_platform(
+                    &settings.secure_join,
+                    &self.io,
+                    &challenge,
+                    now_ms,
+                ))
+                .await
+            }
+        }
+    }
+}

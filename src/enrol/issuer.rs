@@ -1,0 +1,446 @@
+//! The server's side of an enrolment. Only the leader decides; the others point to it.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep_until, timeout};
+use tracing::{debug, info, warn};
+
+use super::message::{self, Proof, Request};
+use super::response::{Grant, Response};
+use super::rules::{Admitted, Denial, Rules, refused};
+use crate::acl::{self, Authorizer, Body, Caller, Kind, Level, Object, Resource};
+use crate::api::NodeError;
+use crate::config::{EnrolmentConfig, Platform};
+use crate::gossip::Gossip;
+use crate::host::{Host, LogLimiter, lock};
+use crate::login::{Failure, hex};
+use crate::raft::{Freshness, Raft};
+use crate::state::enrolment::{Admission, Basis, Change, Method, NO_RECORD, NodeCa, Record};
+use crate::state::{Applied, Command, EnrolmentCommand};
+use crate::tls::{self, Channel, NodeCertificate, Registry, Tls, sha256};
+use crate::types::{MemberStatus, NodeId};
+
+/// Maximum number of open enrolments. Each may hold 64 KiB.
+const CONNECTIONS_MAX: usize = 512;
+/// How long a joiner has for its request. It fetches its proof meanwhile.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a whole enrolment may take.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause between the starts of two decisions: 200 a second, which STS and raft can take.
+const SPACING: Duration = Duration::from_millis(5);
+/// How long a request waits for an election, so that new clients need no backoff.
+const LEADER_WAIT: Duration = Duration::from_secs(3);
+/// How long a name counts as in use after an enrolment, until gossip knows the node.
+const JOINING_MS: u64 = 60_000;
+/// Maximum number of further names and addresses in a certificate.
+const SANS_MAX: usize = 64;
+
+/// What the issuer needs from the request path of its server.
+pub(crate) trait Server: Sync {
+    /// The rights of a caller.
+    fn authorize(&self, caller: &Caller) -> Result<Arc<Authorizer>, NodeError>;
+
+    /// Writes a command if this server is the leader.
+    fn commit(&self, command: Command) -> impl Future<Output = Result<Applied, NodeError>> + Send;
+}
+
+/// Admits nodes and signs their certificates.
+#[derive(Debug)]
+pub(crate) struct Issuer {
+    pub(super) settings: EnrolmentConfig,
+    rules: Rules,
+    pub(super) raft: Raft,
+    pub(super) gossip: Gossip,
+    pub(super) host: Arc<dyn Host>,
+    pub(super) tls: Tls,
+    connections: Semaphore,
+    next_turn: Mutex<Instant>,
+    refusals: Mutex<LogLimiter<String>>,
+}
+
+/// The link from TLS back to the issuer. It is weak because raft's connections hold the `Tls`.
+#[derive(Debug)]
+struct Records(Weak<Issuer>);
+
+impl Registry for Records {
+    fn cas(&self) -> Vec<Vec<u8>> {
+        let cas = self.0.upgrade().map(|issuer| issuer.cas());
+        cas.into_iter().flatten().map(|ca| ca.certificate).collect()
+    }
+
+    fn is_enrolled(&self, name: &str, public_key: &[u8]) -> bool {
+        self.0.upgrade().is_some_and(|issuer| {
+            let state = issuer.raft.shared_state();
+            let record = state.enrolment().record(name);
+            record.is_some_and(|it| !it.is_revoked && it.public_key == public_key)
+        })
+    }
+}
+
+impl From<NodeError> for Denial {
+    fn from(error: NodeError) -> Self {
+        if error.is_refusal() {
+            return refused(error.to_string());
+        }
+        Failure::Unavailable(error.to_string()).into()
+    }
+}
+
+impl Issuer {
+    /// Creates the issuer. If the settings admit nodes, `tls` accepts them from now on.
+    pub(crate) fn new(
+        (settings, rules): (EnrolmentConfig, Rules),
+        (raft, gossip): (Raft, Gossip),
+        host: Arc<dyn Host>,
+        tls: Tls,
+    ) -> Result<Arc<Self>, tls::TlsError> {
+        let issuer = Arc::new(Self {
+            settings,
+            rules,
+            raft,
+            gossip,
+            host,
+            tls,
+            connections: Semaphore::new(CONNECTIONS_MAX),
+            next_turn: Mutex::new(Instant::now()),
+            refusals: Mutex::default(),
+        });
+        if issuer.settings.admits_nodes() {
+            issuer
+                .tls
+                .admit_nodes(Arc::new(Records(Arc::downgrade(&issuer))))?;
+        }
+        Ok(issuer)
+    }
+
+    /// Serves one enrolment.
+    pub(crate) async fn serve(&self, server: &impl Server, channel: Channel, from: SocketAddr) {
+        let Channel {
+            mut stream,
+            challenge,
+        } = channel;
+        let Ok(_open) = self.connections.try_acquire() else {
+            return debug!(addr = %from, "enrolment refused: limit reached");
+        };
+        let exchange = async {
+            let request = timeout(REQUEST_TIMEOUT, message::receive(&mut stream)).await??;
+            let response = self.respond(server, &request, &challenge, from).await;
+            message::send(&mut stream, &response).await
+        };
+        if let Err(error) = timeout(TIMEOUT, exchange)
+            .await
+            .unwrap_or_else(|it| Err(it.into()))
+        {
+            debug!(addr = %from, %error, "enrolment broke off");
+        }
+        tls::linger(&mut stream).await;
+    }
+
+    async fn respond(
+        &self,
+        server: &impl Server,
+        request: &Request,
+        challenge: &[u8; 32],
+        from: SocketAddr,
+    ) -> Response {
+        let mut view = self.raft.view();
+        let led = timeout(LEADER_WAIT, view.wait_for(|view| view.leader.is_some())).await;
+        match led
+            .ok()
+            .and_then(Result::ok)
+            .map(|it| (it.is_leader, it.leader))
+        {
+            Some((true, _)) => {}
+            Some((false, Some(leader))) => return Response::Redirect(leader),
+            _ => return Response::NoLeader,
+        }
+        let turn = {
+            let mut next = lock(&self.next_turn);
+            *next = (*next + SPACING).max(Instant::now());
+            *next
+        };
+        sleep_until(turn).await;
+        if self.raft.read_barrier(Freshness::Lease).await.is_err() {
+            return Response::NoLeader;
+        }
+        let Denial { failure, detail } = match self.enrol(server, request, challenge).await {
+            Ok(grant) => return Response::Granted(Box::new(grant)),
+            Err(denial) => denial,
+        };
+        let key = format!("{failure}{detail}");
+        if lock(&self.refusals).allow(key, Instant::now()).is_some() {
+            let (member, error) = (request.name.as_str(), failure.to_string());
+            warn!(target: "agent.server", member, addr = %from, error, detail, "node not enrolled");
+        }
+        match failure {
+            Failure::Refused(reason) => Response::Refused(reason),
+            Failure::Unavailable(reason) => Response::Unavailable(reason),
+        }
+    }
+
+    async fn enrol(
+        &self,
+        server: &impl Server,
+        request: &Request,
+        challenge: &[u8; 32],
+    ) -> Result<Grant, Denial> {
+        check_form(request, challenge).map_err(refused)?;
+        let own = self.gossip.own();
+        if request
+            .cluster
+            .zip(own.cluster)
+            .is_some_and(|(theirs, ours)| theirs != ours)
+        {
+            return Err(refused("the node is a member of another cluster"));
+        }
+        let (admitted, basis) = self.verify(server, request, challenge).await?;
+        let has_token = admitted.method != Method::AutoEncrypt
+            && server.authorize(&Caller::default())?.is_enforced();
+        let now_ms = self.host.now_ms();
+        let admission = Admission {
+            is_name_in_use: self.is_name_in_use(request, &admitted.method, now_ms),
+            token: has_token.then(|| node_token(request, own.datacenter.as_str(), now_ms)),
+            basis,
+            record: Record {
+                name: request.name.clone(),
+                public_key: request.public_key.clone(),
+                method: admitted.method,
+                instance: admitted.instance,
+                proofs: admitted.proof.into_iter().collect(),
+                accessor: None,
+                renewed_ms: now_ms,
+                is_revoked: false,
+            },
+        };
+        // A stranger must not be able to fill the log with refusals.
+        let state = self.raft.shared_state();
+        state.enrolment().check(&admission).map_err(refused)?;
+        if self.is_server(request.name.as_str()) {
+            return Err(refused("a server has this name"));
+        }
+        let ca = self.active_ca(server).await?;
+        let is_new = state.enrolment().record(request.name.as_str()).is_none();
+        if let Applied::Refused(reason) = self.change(server, Change::Admit(admission)).await? {
+            return Err(refused(reason));
+        }
+        if is_new {
+            info!(target: "agent.server", member = %request.name, "node enrolled");
+        }
+        self.grant(request, &ca)
+    }
+
+    async fn verify(
+        &self,
+        server: &impl Server,
+        request: &Request,
+        challenge: &[u8; 32],
+    ) -> Result<(Admitted, Basis), Denial> {
+        let name = request.name.as_str();
+        let plain = |method| Admitted {
+            method,
+            instance: String::new(),
+            proof: None,
+        };
+        let admitted = match &request.proof {
+            Proof::AclToken(token) if self.settings.auto_encrypt.allow_tls => {
+                let rights = server.authorize(&Caller::with_token(token))?;
+                let verdict = rights.require(Resource::Node, Level::Write, name);
+                verdict.map_err(|denial| refused(denial.to_string()))?;
+                plain(Method::AutoEncrypt)
+            }
+            Proof::AclToken(_) => return Err(refused("auto_encrypt.allow_tls is not set")),
+            Proof::Platform {
+                name: platform,
+                bearer,
+            } => {
+                let proof = (Platform::parse(platform).map_err(refused)?, bearer.as_str());
+                self.rules
+                    .check_platform(proof, &hex(challenge), name)
+                    .await?
+            }
+            _ if let Some(admitted) = self.by_record(request) => {
+                return Ok((admitted, Basis::Record));
+            }
+            Proof::Key => return Err(refused(NO_RECORD)),
+            Proof::JoinToken(secret) if self.settings.secure_join.allow_tokens => {
+                return Ok((plain(Method::JoinToken), Basis::JoinToken(sha256(secret))));
+            }
+            Proof::JoinToken(_) => return Err(refused("secure_join.allow_tokens is not set")),
+            Proof::IntroToken(jwt) => self.rules.check_intro(jwt, name).await?,
+        };
+        Ok((admitted, Basis::Verified))
+    }
+
+    /// Admits a node whose proof works only once by the key in its record.
+    fn by_record(&self, request: &Request) -> Option<Admitted> {
+        let state = self.raft.shared_state();
+        let record = state.enrolment().record(request.name.as_str())?;
+        let is_enabled = match record.method {
+            Method::JoinToken => self.settings.secure_join.allow_tokens,
+            Method::AutoConfig => self.settings.auto_config.authorization.is_some(),
+            Method::AutoEncrypt | Method::Platform(_) => false,
+        };
+        (is_enabled && record.public_key == request.public_key).then(|| Admitted {
+            method: record.method.clone(),
+            instance: record.instance.clone(),
+            proof: None,
+        })
+    }
+
+    fn is_server(&self, name: &str) -> bool {
+        let peers = self.raft.status().peers;
+        peers
+            .iter()
+            .any(|it| it.peer.name.eq_ignore_ascii_case(name))
+    }
+
+    fn is_name_in_use(&self, request: &Request, method: &Method, now_ms: u64) -> bool {
+        let members = self.gossip.members();
+        let mut named = members
+            .iter()
+            .filter(|it| it.says.name.is_same(&request.name))
+            .peekable();
+        // With `auto_encrypt` the joiner has the gossip key, and may be a member already.
+        let is_member = *method == Method::AutoEncrypt;
+        if named.peek().is_none() && !is_member {
+            let state = self.raft.shared_state();
+            let record = state.enrolment().record(request.name.as_str());
+            // Without a record, it may be an external node, which has no agent.
+            return record.map_or_else(
+                || state.has_node(request.name.as_str()),
+                |it| now_ms.saturating_sub(it.renewed_ms) < JOINING_MS,
+            );
+        }
+        named.any(|it| {
+            it.status == MemberStatus::Alive && !(is_member && it.says.node_id == request.node_id)
+        })
+    }
+
+    fn grant(&self, request: &Request, ca: &NodeCa) -> Result<Grant, Denial> {
+        let state = self.raft.shared_state();
+        let record = state.enrolment().record(request.name.as_str());
+        let record = record.filter(|it| it.public_key == request.public_key && !it.is_revoked);
+        let record = record.ok_or_else(|| refused("the record was changed meanwhile"))?;
+        let lifetime = self.settings.secure_join.certificate_ttl();
+        let certificate = NodeCertificate {
+            name: request.name.as_str(),
+            public_key: &request.public_key,
+            dns_names: &request.dns_names,
+            addresses: &request.addresses,
+            now_ms: self.host.now_ms(),
+            lifetime,
+        };
+        let certificate = certificate.sign(&ca.certificate, &ca.key);
+        let token = record
+            .accessor
+            .as_ref()
+            .and_then(|id| state.acls().get(Kind::Token, id));
+        let members = self.gossip.members();
+        let servers = members.iter().filter(|it| it.status == MemberStatus::Alive);
+        let servers = servers.filter(|it| it.says.server().is_some());
+        // Without ACLs that deny, `auto_encrypt` admits anyone.
+        let gets_secrets = record.method != Method::AutoEncrypt;
+        Ok(Grant {
+            certificate: certificate.map_err(|error| refused(error.to_string()))?,
+            lifetime_ms: lifetime.as_millis().try_into().unwrap_or_default(),
+            server_cas: self.tls.server_cas(),
+            servers: servers.map(|it| it.says.gossip_addr).collect(),
+            gossip_keys: self.gossip.keys().filter(|_| gets_secrets),
+            token: token
+                .and_then(Object::token)
+                .map(|it| it.secret.expose().to_owned()),
+        })
+    }
+
+    /// The trusted node CAs, the active one first.
+    pub(super) fn cas(&self) -> Vec<NodeCa> {
+        let state = self.raft.shared_state();
+        state.enrolment().cas(self.host.now_ms()).cloned().collect()
+    }
+
+    /// Returns the CA that signs. Creates one at the first use, and when half its life is over.
+    pub(super) async fn active_ca(&self, server: &impl Server) -> Result<NodeCa, NodeError> {
+        let age =
+            |ca: &NodeCa| Duration::from_millis(self.host.now_ms().saturating_sub(ca.created_ms));
+        match self.cas().into_iter().next() {
+            Some(ca) if age(&ca) < tls::CA_LIFETIME / 2 => return Ok(ca),
+            old => self.add_ca(server, old.is_none()).await?,
+        };
+        self.cas().into_iter().next().ok_or(NodeError::NoLeader)
+    }
+
+    pub(super) async fn add_ca(
+        &self,
+        server: &impl Server,
+        is_first: bool,
+    ) -> Result<Applied, NodeError> {
+        let created_ms = self.host.now_ms();
+        let created = tls::create_ca(created_ms);
+        let (certificate, key) = created.map_err(|error| NodeError::Failed(error.to_string()))?;
+        let ca = NodeCa {
+            certificate,
+            key,
+            created_ms,
+        };
+        self.change(server, Change::AddCa { ca, is_first }).await
+    }
+
+    pub(super) async fn change(
+        &self,
+        server: &impl Server,
+        change: Change,
+    ) -> Result<Applied, NodeError> {
+        let (now_ms, change) = (self.host.now_ms(), Box::new(change));
+        server
+            .commit(Command::Enrolment(EnrolmentCommand { now_ms, change }))
+            .await
+    }
+}
+
+/// Checks what needs no state: the signature, and the characters of the names.
+pub(super) fn check_form(request: &Request, challenge: &[u8; 32]) -> Result<(), &'static str> {
+    let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, &request.public_key);
+    key.verify(&message::signed_text(challenge), &request.signature)
+        .map_err(|_wrong| "the request is not signed by its key")?;
+    let is_plain = |name: &str| {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+        name.len() < 254 && name.bytes().all(is_allowed)
+    };
+    // The name becomes part of claim assertions, which quotes could alter.
+    if !matches!(request.proof, Proof::AclToken(_)) && !is_plain(request.name.as_str()) {
+        return Err("the node name may have only letters, digits, -, _ and .");
+    }
+    let is_unfit = |name: &String| !is_plain(name) || name.to_lowercase().starts_with("server.");
+    if request.dns_names.iter().any(is_unfit) {
+        return Err("a DNS name of the certificate is invalid, a wildcard, or that of a server");
+    }
+    if request.dns_names.len() + request.addresses.len() > SANS_MAX {
+        return Err("a certificate has at most 64 DNS names and addresses");
+    }
+    Ok(())
+}
+
+fn node_token(request: &Request, datacenter: &str, now_ms: u64) -> Object {
+    let uuid = || NodeId::random(rand::random()).to_string();
+    let identity = acl::Identity {
+        template: "builtin/node".to_owned(),
+        name: request.name.to_string(),
+        datacenters: vec![datacenter.to_owned()],
+    };
+    let token = acl::Token {
+        secret: uuid().as_str().into(),
+        links: acl::Links {
+            nodes: vec![identity],
+            ..acl::Links::default()
+        },
+        is_local: true,
+        created: now_ms.saturating_mul(1_000_000),
+        ..acl::Token::default()
+    };
+    let description = format!("Agent token of the enrolled node {}", request.name);
+    Object::new(&uuid(), &description, Body::Token(token))
+}

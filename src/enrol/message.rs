@@ -1,0 +1,82 @@
+//! The request of an enrolment, and the framing of both messages: a length of four bytes and then
+//! postcard.
+//!
+//! A request comes from anyone who can reach the server port. `tests/fuzz` includes this file.
+//! The types have no `Debug`, because they hold secrets.
+
+use std::io;
+use std::net::IpAddr;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+
+use crate::types::{ClusterId, NodeId, NodeName};
+
+/// Maximum size of a message, in bytes: twice the largest proof.
+const BYTES_MAX: u32 = 64 << 10;
+
+/// What a joiner sends after it has authenticated the server.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Request {
+    pub(crate) name: NodeName,
+    pub(crate) node_id: NodeId,
+    /// The cluster that it is in already.
+    pub(crate) cluster: Option<ClusterId>,
+    /// An uncompressed point on the curve P-256.
+    pub(crate) public_key: Vec<u8>,
+    /// The signature of [`signed_text`] by that key.
+    pub(crate) signature: Vec<u8>,
+    pub(crate) dns_names: Vec<String>,
+    pub(crate) addresses: Vec<IpAddr>,
+    pub(crate) proof: Proof,
+}
+
+/// Why a joiner should be admitted.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Proof {
+    /// None but the key, which a record may have.
+    Key,
+    /// For `auto_encrypt`. May be empty.
+    AclToken(String),
+    JoinToken([u8; 32]),
+    /// For `auto_config`.
+    IntroToken(String),
+    Platform {
+        name: String,
+        bearer: String,
+    },
+}
+
+/// What a joiner signs to show that it has the key, and that it is on this connection.
+pub(crate) fn signed_text(challenge: &[u8; 32]) -> Vec<u8> {
+    [b"quorate enrolment\0".as_slice(), challenge].concat()
+}
+
+pub(crate) async fn send(
+    to: &mut (impl AsyncWrite + Unpin),
+    message: &impl Serialize,
+) -> io::Result<()> {
+    let body = postcard::to_stdvec(message).map_err(io::Error::other)?;
+    let length = u32::try_from(body.len()).ok().filter(|it| *it <= BYTES_MAX);
+    let length = length.ok_or_else(too_large)?;
+    to.write_all(&[&length.to_be_bytes(), &*body].concat())
+        .await?;
+    to.flush().await
+}
+
+pub(crate) async fn receive<T: DeserializeOwned>(
+    from: &mut (impl AsyncRead + Unpin),
+) -> io::Result<T> {
+    let length = from.read_u32().await?;
+    if length > BYTES_MAX {
+        return Err(too_large());
+    }
+    let mut body = Vec::new();
+    from.take(length.into()).read_to_end(&mut body).await?;
+    postcard::from_bytes(&body).map_err(io::Error::other)
+}
+
+fn too_large() -> io::Error {
+    io::Error::other("the message is larger than 64 KiB")
+}

@@ -1,0 +1,26 @@
+//! Enrolment: a client proves who it is, and gets a certificate, the gossip keys and a token
+//! (ADR 30).
+//!
+//! ```text
+//!  Joiner --TLS, verifies the server--> Issuer on the leader --> rules --> login::Verifier
+//!    | proof from the platform             | one raft command: record and token
+//!    +<------------- Grant ----------------+
+//! ```
+//!
+//! A proof or a key never appears in a log or an error.
+
+mod admin;
+mod exchange;
+mod issuer;
+mod joiner;
+mod message;
+pub(crate) mod proof;
+mod response;
+mod rules;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use exchange::{AgentToken, Client, JoinFailure};
+pub(crate) use issuer::{Issuer, Server};
+pub(crate) use joiner::Joiner;
+pub(crate) use rules::Rules;

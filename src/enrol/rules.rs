@@ -1,0 +1,328 @@
+//! Verifies a proof, and matches its claims and the requested name with the servers' rules.
+
+use serde_json::{Value, json};
+
+use super::proof::AUDIENCE;
+use crate::config::{Authorization, EnrolmentConfig, JoinRule, Platform};
+use crate::login::{Claims, Failure, Verifier};
+use crate::state::enrolment::{Digest, Method};
+use crate::tls::sha256;
+
+/// Where a pod finds the credentials of its service account.
+const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+
+/// A joiner that a rule admits.
+pub(super) struct Admitted {
+    pub(super) method: Method,
+    pub(super) instance: String,
+    /// The digest of a proof that holds no challenge.
+    pub(super) proof: Option<Digest>,
+}
+
+/// Why a joiner is not admitted.
+#[derive(Debug)]
+pub(super) struct Denial {
+    /// What the joiner learns.
+    pub(super) failure: Failure,
+    /// What only the log shows: the content of the rules.
+    pub(super) detail: String,
+}
+
+impl From<Failure> for Denial {
+    fn from(failure: Failure) -> Self {
+        let detail = String::new();
+        Self { failure, detail }
+    }
+}
+
+pub(super) fn refused(reason: impl Into<String>) -> Denial {
+    Failure::Refused(reason.into()).into()
+}
+
+#[derive(Debug)]
+pub(crate) struct Rules {
+    /// Rules with equal settings share a verifier, so that a proof is verified once.
+    groups: Vec<Group>,
+    intro: Option<(Verifier, Authorization)>,
+}
+
+#[derive(Debug)]
+struct Group {
+    platform: Platform,
+    config: Value,
+    verifier: Verifier,
+    rules: Vec<JoinRule>,
+}
+
+impl Rules {
+    /// # Errors
+    /// A rule of `secure_join` cannot be used.
+    pub(crate) fn new(settings: &EnrolmentConfig) -> Result<Self, String> {
+        let mut groups: Vec<Group> = Vec::new();
+        for rule in &settings.secure_join.rules {
+            let invalid = |reason| format!("secure_join.rules: {}: {reason}", rule.describe());
+            let (kind, config) = verifier_config(rule).map_err(invalid)?;
+            let verifier = Verifier::for_enrolment(kind, &config).map_err(invalid)?;
+            let mut blank = verifier.blank_claims();
+            blank.set("instance_name", "");
+            let template = rule.get("name").unwrap_or_default();
+            blank.interpolate(template).map_err(invalid)?;
+            match groups.iter_mut().find(|group| group.config == config) {
+                Some(group) => group.rules.push(rule.clone()),
+                None => groups.push(Group {
+                    platform: rule.platform,
+                    config,
+                    verifier,
+                    rules: vec![rule.clone()],
+                }),
+            }
+        }
+        let intro = settings.auto_config.authorization.clone().and_then(|it| {
+            // Earlier versions ignored the block, so it must not keep a server from starting.
+            let verifier = Verifier::new("jwt", &it.jwt).inspect_err(|error| {
+                tracing::error!(
+                    error,
+                    "auto_config.authorization is invalid and admits nobody"
+                );
+            });
+            Some((verifier.ok()?, it))
+        });
+        Ok(Self { groups, intro })
+    }
+
+    /// Checks the JWT of `auto_config`. `name` must have no characters that end a quoted string.
+    pub(super) async fn check_intro(&self, jwt: &str, name: &str) -> Result<Admitted, Denial> {
+        let rule = self.intro.as_ref();
+        let (verifier, rule) = rule.ok_or_else(|| refused("auto_config is not enabled"))?;
+        let claims = verifier.verify(jwt, None).await?;
+        for assertion in &rule.assertions {
+            let selector = assertion.replace("${segment}", "");
+            let selector = selector
+                .replace("${partition}", "default")
+                .replace("${node}", name);
+            let verdict = claims.matches(&selector);
+            if verdict != Ok(true) {
+                return Err(Denial {
+                    detail: format!(
+                        "{selector}: {}",
+                        verdict.err().as_deref().unwrap_or("false")
+                    ),
+                    ..refused("the JWT fails a claim assertion")
+                });
+            }
+        }
+        let proof = (!rule.allow_reuse).then(|| digest_of(jwt));
+        let instance = proof.map(|digest| format!("jwt {}", crate::login::hex(&digest)));
+        Ok(Admitted {
+            method: Method::AutoConfig,
+            instance: instance.unwrap_or_default(),
+            proof,
+        })
+    }
+
+    /// Checks the proof of a platform. The first rule that matches admits.
+    pub(super) async fn check_platform(
+        &self,
+        (platform, bearer): (Platform, &str),
+        challenge: &str,
+        name: &str,
+    ) -> Result<Admitted, Denial> {
+        let challenge = matches!(platform, Platform::Aws | Platform::Gce).then_some(challenge);
+        let mut denial = refused(format!("no rule is for {}", platform.as_str()));
+        let (mut unavailable, mut mismatches) = (None, Vec::new());
+        for group in self.groups.iter().filter(|it| it.platform == platform) {
+            let claims = group.verifier.verify(bearer, challenge).await;
+            let identity = match claims.and_then(|claims| Identity::new(platform, claims)) {
+                Ok(identity) => identity,
+                Err(failure) => {
+                    if matches!(failure, Failure::Unavailable(_)) {
+                        unavailable = Some(failure.into());
+                    } else if mismatches.is_empty() {
+                        denial = failure.into();
+                    }
+                    continue;
+                }
+            };
+            for rule in &group.rules {
+                let Some(mismatch) = identity.mismatch(rule, name) else {
+                    let is_single = !identity.instance.is_empty();
+                    return Ok(Admitted {
+                        method: Method::Platform(rule.describe()),
+                        instance: identity.instance,
+                        proof: (challenge.is_none() && is_single).then(|| digest_of(bearer)),
+                    });
+                };
+                mismatches.push(format!("{}: {mismatch}", rule.describe()));
+            }
+            denial = refused(format!("no rule admits {} as {name}", identity.describe()));
+        }
+        denial.detail = mismatches.join("; ");
+        Err(unavailable.unwrap_or(denial))
+    }
+}
+
+/// Leaves out the signature, of which some algorithms allow several forms.
+fn digest_of(jwt: &str) -> Digest {
+    let (signed, _) = jwt.trim().rsplit_once('.').unwrap_or_default();
+    sha256(signed.as_bytes())
+}
+
+/// The type and configuration of the auth method that verifies proofs for a rule.
+fn verifier_config(rule: &JoinRule) -> Result<(&'static str, Value), String> {
+    let audience = rule.get("audience").unwrap_or(AUDIENCE);
+    let jwt = |issuer: &str, mappings: Value| {
+        json!({
+            "OIDCDiscoveryURL": rule.get("issuer").unwrap_or(issuer),
+            "BoundAudiences": [audience],
+            "ClaimMappings": mappings,
+        })
+    };
+    Ok(match rule.platform {
+        Platform::Aws => (
+            "aws-iam",
+            json!({ "STSEndpoint": rule.get("sts_endpoint") }),
+        ),
+        Platform::Azure => {
+            let issuer = format!(
+                "https://sts.windows.net/{}/",
+                rule.get("tenant").unwrap_or("")
+            );
+            let mappings = json!({ "tid": "tenant", "xms_az_rid": "vm", "xms_mirid": "identity" });
+            ("jwt", jwt(&issuer.to_lowercase(), mappings))
+        }
+        Platform::Gce => {
+            let mappings = json!({
+                "email": "service_account",
+                "/google/compute_engine/project_id": "project",
+                "/google/compute_engine/instance_id": "id",
+                "/google/compute_engine/instance_name": "name",
+            });
+            ("jwt", jwt("https://accounts.google.com", mappings))
+        }
+        Platform::Kubernetes => {
+            let path = |name, file| {
+                let own = rule.get(name);
+                own.map_or_else(|| format!("{SERVICE_ACCOUNT}/{file}"), str::to_owned)
+            };
+            let ca_file = path("ca_file", "ca.crt");
+            let ca = std::fs::read_to_string(&ca_file);
+            let config = json!({
+                "Host": rule.get("host").unwrap_or("https://kubernetes.default.svc"),
+                "CACert": ca.map_err(|error| format!("read {ca_file}: {error}"))?,
+                "TokenFile": path("token_file", "token"),
+                "Audience": audience,
+            });
+            ("kubernetes", config)
+        }
+    })
+}
+
+/// Verified claims, in the terms of the rules.
+struct Identity {
+    platform: Platform,
+    /// Also has the claims that a rule names, and `instance_name`.
+    claims: Claims,
+    /// Empty for the identity that all machines of an Azure scale set share.
+    instance: String,
+}
+
+impl Identity {
+    fn new(platform: Platform, mut claims: Claims) -> Result<Self, Failure> {
+        let [vm, identity] = ["value.vm", "value.identity"].map(|name| claims.get(name));
+        let resource = if vm.is_empty() { identity } else { vm }.to_lowercase();
+        let get = |names: [&str; 4]| names.map(|name| claims.get(name).to_owned()).to_vec();
+        // The claims of the platform's rules, then the machine's id and its name.
+        let values = match platform {
+            Platform::Aws => get(["account_id", "entity_name", "session_name", "session_name"]),
+            Platform::Gce => get([
+                "value.project",
+                "value.service_account",
+                "value.id",
+                "value.name",
+            ]),
+            Platform::Kubernetes => get([
+                "serviceaccount.namespace",
+                "serviceaccount.name",
+                "pod.uid",
+                "pod.name",
+            ]),
+            Platform::Azure => azure(claims.get("value.tenant"), &resource).unwrap_or_default(),
+        };
+        let ([.., id, name], false) = (&values[..], values.iter().any(String::is_empty)) else {
+            let reason = "the proof names no instance, VM or pod";
+            return Err(Failure::Refused(reason.to_owned()));
+        };
+        for (claim, value) in platform.claims().iter().zip(&values) {
+            claims.set(claim, value);
+        }
+        claims.set("instance_name", name);
+        let set = id
+            .split_once("/virtualmachinescalesets/")
+            .map(|(_, rest)| rest);
+        let is_shared = set.is_some_and(|rest| !rest.contains('/'));
+        claims.set(
+            "scale_set",
+            set.and_then(|rest| rest.split('/').next())
+                .unwrap_or_default(),
+        );
+        let scope = values.first().map_or("", String::as_str);
+        let instance = (!is_shared).then(|| format!("{} {scope} {id}", platform.as_str()));
+        Ok(Self {
+            platform,
+            claims,
+            instance: instance.unwrap_or_default(),
+        })
+    }
+
+    fn describe(&self) -> String {
+        let names = self.platform.claims().iter().chain(&["instance_name"]);
+        let claim = |text, name: &&str| format!("{text} {name}={}", self.claims.get(name));
+        names.fold(self.platform.as_str().to_owned(), claim)
+    }
+
+    /// Says what keeps `rule` from admitting this identity as the node `name`.
+    fn mismatch(&self, rule: &JoinRule, name: &str) -> Option<String> {
+        let differs = |claim: &str, wanted: Option<&str>| {
+            let (own, wanted) = (self.claims.get(claim), wanted.unwrap_or_default());
+            let is_azure = self.platform == Platform::Azure;
+            let is_equal = own == wanted || is_azure && own.eq_ignore_ascii_case(wanted);
+            (!is_equal).then(|| format!("the claim {claim} is {own:?}"))
+        };
+        let mut claims = self.platform.claims().iter();
+        let claim = claims.find_map(|claim| differs(claim, rule.get(claim)));
+        let other = match self.platform {
+            Platform::Aws => differs("partition", rule.get("partition").or(Some("aws"))),
+            _ if self.instance.is_empty() || rule.get("scale_set").is_some() => {
+                differs("scale_set", rule.get("scale_set"))
+            }
+            _ => None,
+        };
+        let is_allowed = if let Some(template) = rule.get("name") {
+            let wanted = self.claims.interpolate(template);
+            wanted.is_ok_and(|wanted| wanted.eq_ignore_ascii_case(name))
+        } else {
+            let prefix = rule.get("name_prefix").unwrap_or_default();
+            name.to_lowercase().starts_with(&prefix.to_lowercase())
+        };
+        let name = (!is_allowed).then(|| "the node name is outside the rule".to_owned());
+        claim.or(other).or(name)
+    }
+}
+
+/// Splits the id of a VM or scale set, in lower case.
+fn azure(tenant: &str, id: &str) -> Option<Vec<String>> {
+    let (scope, machine) = id.split_once("/providers/microsoft.compute/")?;
+    let (subscription, group) = scope
+        .strip_prefix("/subscriptions/")?
+        .split_once("/resourcegroups/")?;
+    let name = match machine.split('/').collect::<Vec<_>>()[..] {
+        ["virtualmachines" | "virtualmachinescalesets", name] => name.to_owned(),
+        ["virtualmachinescalesets", set, "virtualmachines", number] => format!("{set}_{number}"),
+        _ => return None,
+    };
+    Some(
+        [tenant, subscription, group, id, &name]
+            .map(str::to_owned)
+            .into(),
+    )
+}

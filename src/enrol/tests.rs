@@ -1,0 +1,257 @@
+//! What a node certificate and an enrolment connection cannot do. Whole enrolments are tested with
+//! real agents in `tests/formation/enrol`.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use rcgen::{KeyPair, SigningKey as _};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::issuer::check_form;
+use super::message::{self, Proof, Request};
+use super::response::Response;
+use crate::host::{Host as _, Real};
+use crate::rpc::{Caller, Identity, Limits, Listener, Pool, Refusal, Service};
+use crate::tls::make::{Ca, Wish};
+use crate::tls::{Issued, NodeCertificate, Registry, Settings, Tls, create_ca, sha256};
+use crate::types::NodeId;
+
+const SERVER: &str = "server.dc1.consul";
+
+/// An operator's CA and a node CA that has enrolled the node `web`.
+#[derive(Debug)]
+struct Pki {
+    dir: tempfile::TempDir,
+    node_ca: (Vec<u8>, Vec<u8>),
+    node_key: KeyPair,
+}
+
+impl Registry for Pki {
+    fn cas(&self) -> Vec<Vec<u8>> {
+        vec![self.node_ca.0.clone()]
+    }
+
+    fn is_enrolled(&self, name: &str, public_key: &[u8]) -> bool {
+        name == "web" && public_key == self.node_key.public_key_raw()
+    }
+}
+
+impl Pki {
+    fn new() -> Arc<Self> {
+        let ca = Ca {
+            common_name: "operator".to_owned(),
+            days: 1,
+            domains: Vec::new(),
+        };
+        let (dir, ca) = (tempfile::tempdir().unwrap(), ca.make().unwrap());
+        std::fs::write(dir.path().join("ca"), ca.certificate).unwrap();
+        std::fs::write(dir.path().join("ca-key"), ca.key).unwrap();
+        Arc::new(Self {
+            dir,
+            node_ca: create_ca(Real.now_ms()).unwrap(),
+            node_key: KeyPair::generate().unwrap(),
+        })
+    }
+
+    fn settings(&self) -> Settings {
+        Settings {
+            ca_file: Some(self.dir.path().join("ca")),
+            verify_outgoing: true,
+            server_name: SERVER.to_owned(),
+            ..Settings::default()
+        }
+    }
+
+    /// An agent with the operator's certificate for `name`. It checks no names, which is the
+    /// weakest setting that verifies clients.
+    fn agent(self: &Arc<Self>, name: &str) -> Tls {
+        let wish = Wish {
+            name: name.to_owned(),
+            days: 1,
+            dns_names: Vec::new(),
+            addresses: Vec::new(),
+        };
+        let path = |name| self.dir.path().join(name);
+        let made = wish.make(&path("ca"), &path("ca-key")).unwrap();
+        std::fs::write(path("own"), made.certificate + &made.key).unwrap();
+        let tls = Tls::load(&Settings {
+            cert_file: Some(path("own")),
+            key_file: Some(path("own")),
+            verify_incoming: true,
+            ..self.settings()
+        });
+        let (tls, registry) = (tls.unwrap(), Arc::clone(self));
+        tls.admit_nodes(registry).unwrap();
+        tls
+    }
+
+    /// A node whose certificate even has the name of a server, which no issuer would sign.
+    fn node(&self) -> Tls {
+        let certificate = NodeCertificate {
+            name: "web",
+            public_key: self.node_key.public_key_raw(),
+            dns_names: &[SERVER.to_owned()],
+            addresses: &[],
+            now_ms: Real.now_ms(),
+            lifetime: Duration::from_hours(1),
+        };
+        let tls = Tls::load(&self.settings()).unwrap();
+        let issued = Issued {
+            certificate: certificate.sign(&self.node_ca.0, &self.node_ca.1).unwrap(),
+            key: self.node_key.serialize_der(),
+            server_cas: Vec::new(),
+        };
+        tls.set_issued(issued).unwrap();
+        tls
+    }
+}
+
+/// Responds with whether the caller may send raft messages.
+struct Role;
+
+impl Service for Role {
+    fn call(&self, caller: Caller, _payload: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+        std::future::ready(Ok(caller.may_be_server.to_string().into())).boxed()
+    }
+}
+
+fn identity(name: &str, tls: Tls) -> Identity {
+    let cluster = tokio::sync::watch::channel(None).1;
+    Identity::new(
+        NodeId::new(1),
+        name.parse().unwrap(),
+        "dc1".parse().unwrap(),
+        cluster,
+    )
+    .proven_by(tls)
+}
+
+fn listen(tls: Tls) -> SocketAddr {
+    let listener = Listener::bind(&Real, ([127, 0, 0, 1], 0).into(), identity("s", tls)).unwrap();
+    let addr = listener.addr();
+    tokio::spawn(listener.serve(Arc::new(Role), std::future::pending()));
+    addr
+}
+
+async fn call(name: &str, tls: Tls, to: SocketAddr) -> Result<Bytes, String> {
+    let pool = Pool::on(Arc::new(Real), identity(name, tls), Limits::default());
+    let response = pool.call(to, Bytes::new(), Duration::from_secs(30)).await;
+    response.map_err(|error| format!("{error:?}"))
+}
+
+#[tokio::test]
+async fn node_certificate_never_acts_as_a_server_or_as_another_node() {
+    let pki = Pki::new();
+    let server = listen(pki.agent(SERVER));
+    assert_eq!(call("s2", pki.agent(SERVER), server).await.unwrap(), "true");
+    assert_eq!(call("web", pki.node(), server).await.unwrap(), "false");
+    let error = call("db", pki.node(), server).await.unwrap_err();
+    assert!(error.contains("not enrolled"), "{error}");
+    let error = call("web", Pki::new().node(), server).await.unwrap_err();
+    assert!(error.contains("Tls"), "{error}");
+    let error = call("s", pki.agent(SERVER), listen(pki.node()))
+        .await
+        .unwrap_err();
+    assert!(error.contains("Theirs"), "{error}");
+}
+
+#[tokio::test]
+async fn joiner_opens_a_channel_only_to_a_server_of_its_ca() {
+    let pki = Pki::new();
+    let pin = sha256(&pki.agent(SERVER).server_cas()[0]);
+    let by_pin = Tls::load(&Settings {
+        server_name: SERVER.to_owned(),
+        ..Settings::default()
+    });
+    for joiner in [by_pin.unwrap(), Tls::load(&pki.settings()).unwrap()] {
+        for (server, is_trusted) in [
+            (pki.agent(SERVER), true),
+            (pki.agent("client.dc1.consul"), false),
+            (pki.agent("server.dc2.consul"), false),
+            (Pki::new().agent(SERVER), false),
+            (pki.node(), false),
+            (Tls::default(), false),
+        ] {
+            let stream = Real.connect(listen(server)).await.unwrap();
+            let channel = joiner.dial_enrolment(stream, Some(pin)).await;
+            assert_eq!(channel.is_ok(), is_trusted, "{channel:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn enrolment_connection_serves_no_rpc() {
+    let pki = Pki::new();
+    let stream = Real.connect(listen(pki.agent(SERVER))).await.unwrap();
+    let joiner = Tls::load(&pki.settings()).unwrap();
+    let mut stream = joiner.dial_enrolment(stream, None).await.unwrap().stream;
+    // On the path of RPC, even a hello of an unknown version gets a reply.
+    let hello = b"qrte\xff\xff\0\0";
+    let _may_be_closed = stream.write_all(hello).await;
+    stream.read_u8().await.unwrap_err();
+    let error = message::receive::<Request>(&mut hello.as_slice())
+        .await
+        .err();
+    assert!(error.unwrap().to_string().contains("larger"));
+}
+
+#[test]
+fn request_needs_the_signature_of_its_key_and_plain_names() {
+    let (key, challenge) = (KeyPair::generate().unwrap(), [1; 32]);
+    let request = |dns_name: &str| Request {
+        name: "web".parse().unwrap(),
+        node_id: NodeId::new(1),
+        cluster: None,
+        public_key: key.public_key_raw().to_vec(),
+        signature: key.sign(&message::signed_text(&challenge)).unwrap(),
+        dns_names: vec![dns_name.to_owned()],
+        addresses: Vec::new(),
+        proof: Proof::Key,
+    };
+    check_form(&request("web.example"), &challenge).unwrap();
+    check_form(&request("web.example"), &[2; 32]).unwrap_err();
+    let mut bytes = postcard::to_stdvec(&request("web.example")).unwrap();
+    assert!(postcard::from_bytes::<Request>(&bytes).is_ok());
+    // The second letter of the node name.
+    bytes[2] = b'"';
+    assert!(postcard::from_bytes::<Request>(&bytes).is_err());
+    let foreign = Request {
+        public_key: KeyPair::generate().unwrap().public_key_raw().to_vec(),
+        ..request("web.example")
+    };
+    for request in [
+        foreign,
+        request("*.dc1.consul"),
+        request("Server.dc1.consul"),
+    ] {
+        check_form(&request, &challenge).unwrap_err();
+    }
+}
+
+#[test]
+fn bytes_of_an_enrolment_are_pinned() {
+    crate::formats::pin::<Request>("enrolment-request");
+    // The sampler cannot make a key of a valid length.
+    let key = crate::gossip::Key::new(&[5; 16]).unwrap();
+    let grant = super::response::Grant {
+        certificate: vec![1],
+        lifetime_ms: 2,
+        server_cas: vec![vec![3]],
+        servers: vec![([4; 4], 4).into()],
+        gossip_keys: Some(crate::gossip::Keys::new(key, Vec::new())),
+        token: Some("6".to_owned()),
+    };
+    let responses = [
+        Response::Granted(Box::new(grant)),
+        Response::Redirect(([7; 4], 7).into()),
+        Response::NoLeader,
+        Response::Unavailable("8".to_owned()),
+        Response::Refused("9".to_owned()),
+    ];
+    let lines = responses.map(|it| crate::login::hex(&postcard::to_stdvec(&it).unwrap()) + "\n");
+    crate::formats::pin_lines("enrolment-response", &lines.concat());
+}

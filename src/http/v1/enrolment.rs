@@ -1,0 +1,90 @@
+//! `/v1/secure-join/*`: join tokens and enrolled nodes. Also the node CAs.
+
+use std::time::Duration;
+
+use axum::http::Method;
+use serde_json::Value;
+
+use crate::api::enrolment::Operation;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
+use crate::types::{Loose, LooseError};
+
+/// How long a join token is valid by default: enough to boot a machine.
+const TOKEN_TTL: Duration = Duration::from_mins(15);
+/// How often a blocking query for the CAs looks for a rotation.
+const ROOTS_INTERVAL: Duration = Duration::from_secs(30);
+
+async fn run(context: &Context, request: &ApiRequest, operation: Operation) -> HandlerResult {
+    Reply::json(&request.params, &context.reader.enrolment(operation).await?)
+}
+
+/// Lists the node CAs. Clients of Consul's service mesh do not start until there is one.
+pub(in crate::http) async fn roots(context: Context, request: ApiRequest) -> HandlerResult {
+    let known = request.params.number("index")?;
+    let deadline = tokio::time::Instant::now() + request.params.wait(request.random)?;
+    loop {
+        let shown = context.reader.enrolment(Operation::Roots).await?;
+        let index = shown
+            .pointer("/Roots/0/ModifyIndex")
+            .and_then(Value::as_u64);
+        let (index, now) = (index.unwrap_or(1), tokio::time::Instant::now());
+        if known != Some(index) || now >= deadline {
+            return Ok(Reply::json(&request.params, &shown)?.with_index(index));
+        }
+        let pause = tokio::time::sleep_until(deadline.min(now + ROOTS_INTERVAL));
+        context.unless_stopping(pause).await?;
+    }
+}
+
+pub(in crate::http) async fn rotate_ca(context: Context, request: ApiRequest) -> HandlerResult {
+    run(&context, &request, Operation::RotateCa).await
+}
+
+pub(in crate::http) async fn nodes(context: Context, request: ApiRequest) -> HandlerResult {
+    run(&context, &request, Operation::Nodes).await
+}
+
+pub(in crate::http) async fn revoke(context: Context, request: ApiRequest) -> HandlerResult {
+    let name = request.require_rest("node name")?.to_owned();
+    run(&context, &request, Operation::Revoke(name)).await
+}
+
+pub(in crate::http) async fn forget(context: Context, request: ApiRequest) -> HandlerResult {
+    let name = request.require_rest("node name")?.to_owned();
+    run(&context, &request, Operation::Forget(name)).await
+}
+
+pub(in crate::http) async fn delete_token(context: Context, request: ApiRequest) -> HandlerResult {
+    let id = request.require_rest("token ID")?.to_owned();
+    run(&context, &request, Operation::DeleteToken(id)).await
+}
+
+/// Lists the join tokens, or creates one.
+pub(in crate::http) async fn tokens(context: Context, request: ApiRequest) -> HandlerResult {
+    if request.method == Method::GET {
+        return run(&context, &request, Operation::Tokens).await;
+    }
+    let params = request.params.clone();
+    let mut body = request.into_object().await?;
+    let has_both = body.has("Node") && body.has("NodePrefix");
+    let operation = new_token(&mut body).map_err(|error| Refusal::decode(&error))?;
+    // A misspelt limit would make a token that admits more than was meant.
+    if has_both || body.left().next().is_some() {
+        return Err(Refusal::bad(
+            "the fields are TTL, Uses, and either Node or NodePrefix",
+        ));
+    }
+    Reply::json(&params, &context.reader.enrolment(operation).await?)
+}
+
+fn new_token(body: &mut Loose) -> Result<Operation, LooseError> {
+    let (name, prefix) = (body.text("Node")?, body.text("NodePrefix")?);
+    Ok(Operation::CreateToken {
+        ttl: body.duration("TTL")?.unwrap_or(TOKEN_TTL),
+        uses: body.number("Uses")?.unwrap_or(1),
+        is_prefix: name.is_empty(),
+        name: if name.is_empty() { prefix } else { name },
+    })
+}

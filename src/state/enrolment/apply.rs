@@ -1,0 +1,137 @@
+//! Applies changes of enrolment. A node's ACL token is created and deleted together with its record.
+
+use super::{
+    Admission, Basis, CAS_MAX, Change, Decision, Enrolment, EnrolmentCommand, JoinToken,
+    PROOFS_MAX, Record, TOKENS_MAX,
+};
+use crate::acl::Kind;
+use crate::state::{Applied, Changes, State, acl};
+
+impl State {
+    pub(crate) const fn enrolment(&self) -> &Enrolment {
+        &self.enrolment
+    }
+
+    pub(in crate::state) fn apply_enrolment(
+        &mut self,
+        index: u64,
+        command: &EnrolmentCommand,
+        changes: &mut Changes,
+    ) -> Applied {
+        let before = self.enrolment.records.clone();
+        let decision = match &*command.change {
+            Change::Admit(admission) => self.admit(index, admission, changes),
+            change => self.enrolment.change(change),
+        };
+        self.prune_enrolment(command.now_ms);
+        self.delete_node_tokens(index, before.values(), changes);
+        decision.map_or_else(
+            |reason| Applied::Refused(reason.to_owned()),
+            |()| Applied::Done,
+        )
+    }
+
+    fn admit(&mut self, index: u64, admission: &Admission, changes: &mut Changes) -> Decision {
+        self.enrolment.check(admission)?;
+        let (it, mut record) = (&mut self.enrolment, admission.record.clone());
+        let name = record.name.as_str().to_lowercase();
+        let old = it.records.get(&name);
+        if !old.is_some_and(|old| old.is_renewed_by(&record))
+            && let Basis::JoinToken(digest) = admission.basis
+            && let Some(token) = it.tokens.remove(&digest)
+            && token.uses > 1
+        {
+            let uses = token.uses - 1;
+            it.tokens.insert(digest, JoinToken { uses, ..token });
+        }
+        let earlier = old.iter().flat_map(|old| &old.proofs);
+        let earlier = earlier.filter(|proof| !admission.record.proofs.contains(proof));
+        record.proofs.extend(earlier.take(PROOFS_MAX - 1));
+        let own = old.filter(|old| old.public_key == record.public_key);
+        let accessor = own.and_then(|old| old.accessor.clone());
+        record.accessor = accessor.filter(|id| self.acls.get(Kind::Token, id).is_some());
+        if let (None, Some(token)) = (&record.accessor, &admission.token) {
+            let create = acl::Change::Create(token.clone());
+            let is_created = self.acls.apply(index, &create, changes) == Applied::Done;
+            record.accessor = is_created.then(|| token.id.clone());
+        }
+        it.records.insert(name, record);
+        Ok(())
+    }
+
+    /// Deletes the tokens of those `former` records that are now gone, replaced or revoked.
+    fn delete_node_tokens<'a>(
+        &mut self,
+        index: u64,
+        former: impl Iterator<Item = &'a Record>,
+        changes: &mut Changes,
+    ) {
+        let is_ended = |old: &&Record| {
+            let now = self.enrolment.record(old.name.as_str());
+            now.is_none_or(|now| now.is_revoked || now.accessor != old.accessor)
+        };
+        let ended = former.filter(|old| old.accessor.is_some()).filter(is_ended);
+        let ids = ended.filter_map(|old| old.accessor.clone());
+        let ids: Vec<String> = ids
+            .filter(|id| self.acls.get(Kind::Token, id).is_some())
+            .collect();
+        if !ids.is_empty() {
+            self.acls
+                .apply(index, &acl::Change::Delete(Kind::Token, ids), changes);
+        }
+    }
+
+    /// Deletes what has expired. Every living node renews, so this runs often enough without a
+    /// timer. A node in the catalog stays, so that a jump of the leader's clock locks nobody out.
+    fn prune_enrolment(&mut self, now_ms: u64) {
+        let records = self.enrolment.records.iter();
+        let stale = records.filter(|(name, it)| it.is_stale(now_ms) && !self.has_node(name));
+        for name in stale.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.enrolment.records.remove(&name);
+        }
+        let it = &mut self.enrolment;
+        let expired = it.tokens.iter().filter(|(_, it)| it.expires_ms <= now_ms);
+        for digest in expired.map(|(digest, _)| *digest).collect::<Vec<_>>() {
+            it.tokens.remove(&digest);
+        }
+        let untrusted = it.cas.len() - it.cas(now_ms).count();
+        it.cas.drain(..untrusted);
+    }
+
+    /// Lets what `current` knows win over a backup: a restore must not undo a revocation, revive a
+    /// spent token, or lock out a node that enrolled later.
+    pub(in crate::state) fn keep_enrolment(&mut self, index: u64, current: &Enrolment) {
+        let (restored, it) = (self.enrolment.records.clone(), &mut self.enrolment);
+        it.tokens = current.tokens.clone();
+        it.records.extend(current.records.clone());
+        if !current.cas.is_empty() {
+            it.cas.clone_from(&current.cas);
+        }
+        self.delete_node_tokens(index, restored.values(), &mut Changes::default());
+    }
+}
+
+impl Enrolment {
+    fn change(&mut self, change: &Change) -> Decision {
+        const UNKNOWN: &str = "no node with this name is enrolled";
+        match change {
+            Change::AddCa { is_first: true, .. } if !self.cas.is_empty() => {}
+            Change::AddCa { .. } if self.cas.len() >= CAS_MAX => {
+                return Err("the CA was rotated too often in three days");
+            }
+            Change::AddCa { ca, .. } => self.cas.push(ca.clone()),
+            Change::AddToken(..) if self.tokens.len() >= TOKENS_MAX => {
+                return Err("there are too many join tokens");
+            }
+            Change::AddToken(digest, token) => drop(self.tokens.insert(*digest, token.clone())),
+            Change::DeleteToken(digest) => drop(self.tokens.remove(digest)),
+            Change::Revoke(name) => {
+                let record = self.records.get_mut(&name.to_lowercase());
+                record.ok_or(UNKNOWN)?.is_revoked = true;
+            }
+            Change::Forget(name) => drop(self.records.remove(&name.to_lowercase()).ok_or(UNKNOWN)?),
+            Change::Admit(_) => return Err("an admission also changes the ACL tokens"),
+        }
+        Ok(())
+    }
+}

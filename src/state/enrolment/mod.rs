@@ -1,0 +1,260 @@
+//! The node CAs, the records of enrolled nodes, and join tokens.
+//!
+//! The leader verifies a proof before it writes a command. The rules that two joiners could race
+//! for are decided here: who gets a name, and who spends a token.
+
+mod apply;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+
+use crate::acl::Object;
+use crate::types::NodeName;
+
+const DAY_MS: u64 = 86_400_000;
+/// How long a replaced CA is still trusted: the longest life of a certificate.
+const CA_OVERLAP_MS: u64 = 3 * DAY_MS;
+/// How long a record outlasts its last renewal, if its node can enrol again with a new proof.
+const RECORD_MS: u64 = 4 * DAY_MS;
+/// The same if the record is all that lets the node back in.
+const RECORD_BY_KEY_MS: u64 = 30 * DAY_MS;
+/// Maximum number of records, ten times the largest cluster that was tested.
+const RECORDS_MAX: usize = 50_000;
+/// Maximum number of join tokens that have not expired.
+const TOKENS_MAX: usize = 10_000;
+/// Maximum number of CAs. Each one is tried in a handshake.
+const CAS_MAX: usize = 8;
+/// How many proofs a record remembers. A node renews every two days, and proofs last one at most.
+const PROOFS_MAX: usize = 8;
+
+/// The refusal of a node that has only its key, and no record.
+pub(crate) const NO_RECORD: &str = "this node is not enrolled, and has no token to enrol with";
+
+/// A SHA-256 digest.
+pub(crate) type Digest = [u8; 32];
+
+/// A CA that signs the certificates of nodes.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NodeCa {
+    /// In DER.
+    pub(crate) certificate: Vec<u8>,
+    /// In PKCS 8; a secret.
+    pub(crate) key: Vec<u8>,
+    pub(crate) created_ms: u64,
+}
+
+impl fmt::Debug for NodeCa {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeCa").finish_non_exhaustive()
+    }
+}
+
+/// How a node was admitted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Method {
+    AutoEncrypt,
+    JoinToken,
+    AutoConfig,
+    /// By the identity that a platform gave it. Holds the description of the rule.
+    Platform(String),
+}
+
+impl Method {
+    /// Whether the proof works only once, so that the node renews with its key alone.
+    pub(crate) const fn renews_by_key(&self) -> bool {
+        matches!(self, Self::JoinToken | Self::AutoConfig)
+    }
+}
+
+/// An enrolled node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub(crate) name: NodeName,
+    pub(crate) public_key: Vec<u8>,
+    pub(crate) method: Method,
+    /// What the proof identifies, such as a VM. Empty if that is no single machine.
+    pub(crate) instance: String,
+    /// The digests of its latest proofs that could be replayed.
+    pub(crate) proofs: Vec<Digest>,
+    /// The accessor of its ACL token.
+    pub(crate) accessor: Option<String>,
+    pub(crate) renewed_ms: u64,
+    pub(crate) is_revoked: bool,
+}
+
+/// A join token, without its secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct JoinToken {
+    pub(crate) expires_ms: u64,
+    pub(crate) uses: u32,
+    /// The node name that it admits, or the beginning of that name. In lower case.
+    pub(crate) name: String,
+    pub(crate) is_prefix: bool,
+}
+
+/// What entitles a node to its record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Basis {
+    /// A proof that the leader has verified.
+    Verified,
+    /// The join token with this digest, of which a use is spent.
+    JoinToken(Digest),
+    /// The record itself, which has the node's key.
+    Record,
+}
+
+/// A request to write a record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Admission {
+    pub(crate) record: Record,
+    pub(crate) basis: Basis,
+    /// The ACL token to create if the node has none.
+    pub(crate) token: Option<Object>,
+    /// Whether the leader saw a running agent or an external node with this name.
+    pub(crate) is_name_in_use: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Change {
+    /// Makes a CA the active one. With `is_first`, only if there is none.
+    AddCa {
+        ca: NodeCa,
+        is_first: bool,
+    },
+    Admit(Admission),
+    AddToken(Digest, JoinToken),
+    DeleteToken(Digest),
+    Revoke(String),
+    Forget(String),
+}
+
+/// A change to the nodes that are enrolled. Only the leader creates one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EnrolmentCommand {
+    pub(crate) now_ms: u64,
+    pub(crate) change: Box<Change>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Enrolment {
+    /// The last one signs.
+    cas: Vec<NodeCa>,
+    /// By node name in lower case.
+    #[serde(with = "super::map")]
+    records: OrdMap<String, Record>,
+    /// By the digest of the secret.
+    #[serde(with = "super::map")]
+    tokens: OrdMap<Digest, JoinToken>,
+}
+
+type Decision = Result<(), &'static str>;
+
+impl Enrolment {
+    /// The CAs that are trusted, the active one first.
+    pub(crate) fn cas(&self, now_ms: u64) -> impl Iterator<Item = &NodeCa> {
+        let mut replaced_ms = u64::MAX;
+        self.cas.iter().rev().take_while(move |ca| {
+            let replaced_ms = std::mem::replace(&mut replaced_ms, ca.created_ms);
+            now_ms < replaced_ms.saturating_add(CA_OVERLAP_MS)
+        })
+    }
+
+    pub(crate) fn record(&self, name: &str) -> Option<&Record> {
+        self.records.get(&name.to_lowercase())
+    }
+
+    pub(crate) fn records(&self) -> impl Iterator<Item = &Record> {
+        self.records.values()
+    }
+
+    pub(crate) fn tokens(&self, now_ms: u64) -> impl Iterator<Item = (&Digest, &JoinToken)> {
+        let tokens = self.tokens.iter();
+        tokens.filter(move |(_, token)| now_ms < token.expires_ms)
+    }
+
+    /// Decides whether a record may be written.
+    ///
+    /// # Errors
+    /// The reason, which the joiner may see.
+    pub(crate) fn check(&self, admission: &Admission) -> Decision {
+        let new = &admission.record;
+        let old = self.record(new.name.as_str());
+        let is_renewal = old.is_some_and(|old| old.is_renewed_by(new));
+        // First, so that a caller without a valid token learns nothing about names.
+        match admission.basis {
+            Basis::JoinToken(digest) if !is_renewal => self.check_token(&digest, new)?,
+            Basis::Record if !is_renewal => return Err(NO_RECORD),
+            Basis::Verified | Basis::JoinToken(_) | Basis::Record => {}
+        }
+        let shares_identity = |it: &&Record| {
+            it.public_key == new.public_key
+                || !new.instance.is_empty() && it.instance == new.instance
+        };
+        let same = || self.records().filter(shares_identity);
+        if same().chain(old).any(|it| it.is_revoked) {
+            return Err("the node is revoked");
+        }
+        if same().any(|it| !it.name.is_same(&new.name)) {
+            return Err("this machine is enrolled under another name");
+        }
+        let Some(old) = old else {
+            if self.records.len() >= RECORDS_MAX {
+                return Err("too many nodes are enrolled");
+            }
+            return admission.check_name_is_free();
+        };
+        let has_same_key = old.public_key == new.public_key;
+        let is_weaker = new.method == Method::AutoEncrypt && old.method != Method::AutoEncrypt;
+        let is_foreign = old.method != new.method && old.method != Method::AutoEncrypt;
+        if is_weaker || is_foreign && !has_same_key {
+            return Err("the name was enrolled by another method or rule");
+        }
+        if has_same_key {
+            return Ok(());
+        }
+        if new.proofs.iter().any(|proof| old.proofs.contains(proof)) {
+            return Err("the proof was already used with another key");
+        }
+        admission.check_name_is_free()
+    }
+
+    fn check_token(&self, digest: &Digest, record: &Record) -> Decision {
+        let token = self.tokens.get(digest);
+        let token = token.filter(|token| record.renewed_ms < token.expires_ms);
+        let token = token.ok_or("the join token is unknown, expired or spent")?;
+        match record
+            .name
+            .as_str()
+            .to_lowercase()
+            .strip_prefix(&token.name)
+        {
+            Some(rest) if token.is_prefix || rest.is_empty() => Ok(()),
+            _ => Err("the join token is for another node name"),
+        }
+    }
+}
+
+impl Record {
+    fn is_renewed_by(&self, new: &Self) -> bool {
+        self.public_key == new.public_key && self.method == new.method
+    }
+
+    fn is_stale(&self, now_ms: u64) -> bool {
+        let by_key = self.method.renews_by_key();
+        let kept_ms = if by_key { RECORD_BY_KEY_MS } else { RECORD_MS };
+        !self.is_revoked && now_ms.saturating_sub(self.renewed_ms) > kept_ms
+    }
+}
+
+impl Admission {
+    const fn check_name_is_free(&self) -> Decision {
+        if self.is_name_in_use {
+            return Err("another node has this name");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,187 @@
+//! Who gets a record, and what ends with it.
+
+use super::*;
+use crate::acl::{Body, Kind, Token};
+use crate::state::{Applied, Command, State};
+
+fn apply(state: &mut State, now_ms: u64, change: Change) -> Result<(), String> {
+    let change = Box::new(change);
+    let command = Command::Enrolment(EnrolmentCommand { now_ms, change });
+    match state.apply(state.last_index() + 1, &command) {
+        Applied::Refused(reason) => Err(reason),
+        _ => Ok(()),
+    }
+}
+
+/// The machine `vm-KEY`, with the ACL token `token-KEY`.
+fn admission(name: &str, key: u8) -> Admission {
+    let token = Token {
+        secret: format!("secret-{key}").as_str().into(),
+        ..Token::default()
+    };
+    Admission {
+        record: Record {
+            name: name.parse().unwrap(),
+            public_key: vec![key],
+            method: Method::Platform("rule".to_owned()),
+            instance: format!("vm-{key}"),
+            proofs: vec![[key; 32]],
+            accessor: None,
+            renewed_ms: 0,
+            is_revoked: false,
+        },
+        basis: Basis::Verified,
+        token: Some(Object::new(&format!("token-{key}"), "", Body::Token(token))),
+        is_name_in_use: false,
+    }
+}
+
+fn admit(
+    state: &mut State,
+    name: &str,
+    key: u8,
+    edit: impl FnOnce(&mut Admission),
+) -> Result<(), String> {
+    let mut admission = admission(name, key);
+    edit(&mut admission);
+    apply(state, admission.record.renewed_ms, Change::Admit(admission))
+}
+
+fn has_token(state: &State, key: u8) -> bool {
+    state
+        .acls()
+        .get(Kind::Token, &format!("token-{key}"))
+        .is_some()
+}
+
+fn by_token(it: &mut Admission) {
+    (it.basis, it.record.method) = (Basis::JoinToken([7; 32]), Method::JoinToken);
+}
+
+#[test]
+fn join_token_is_spent_once_and_a_lost_response_can_be_repeated() {
+    let mut state = State::default();
+    let token = JoinToken {
+        expires_ms: 10,
+        uses: 1,
+        name: String::new(),
+        is_prefix: true,
+    };
+    apply(&mut state, 0, Change::AddToken([7; 32], token)).unwrap();
+    let late = |it: &mut Admission| {
+        by_token(it);
+        it.record.renewed_ms = 10;
+    };
+    assert!(
+        admit(&mut state.clone(), "a", 1, late)
+            .unwrap_err()
+            .contains("expired")
+    );
+    admit(&mut state, "a", 1, by_token).unwrap();
+    assert!(
+        admit(&mut state, "b", 2, by_token)
+            .unwrap_err()
+            .contains("spent")
+    );
+    let before = state.clone();
+    admit(&mut state, "a", 1, by_token).unwrap();
+    assert_eq!(state, before);
+}
+
+#[test]
+fn new_key_takes_a_name_only_from_a_dead_node_of_the_same_rule() {
+    type Edit = fn(&mut Admission);
+    let mut state = State::default();
+    admit(&mut state, "web", 1, |_| {}).unwrap();
+    let refusals: [(&str, Edit, &str); 6] = [
+        ("WEB", |it| it.is_name_in_use = true, "another node"),
+        ("web", |it| it.record.proofs = vec![[1; 32]], "already used"),
+        (
+            "web",
+            |it| it.record.method = Method::AutoEncrypt,
+            "another method",
+        ),
+        (
+            "web",
+            |it| it.record.method = Method::Platform("other".to_owned()),
+            "another method",
+        ),
+        ("web", |it| it.basis = Basis::Record, "not enrolled"),
+        (
+            "db",
+            |it| it.record.instance = "vm-1".to_owned(),
+            "another name",
+        ),
+    ];
+    for (name, edit, words) in refusals {
+        let error = admit(&mut state, name, 2, edit).unwrap_err();
+        assert!(error.contains(words), "{error}");
+    }
+    admit(&mut state, "web", 2, |_| {}).unwrap();
+    assert_eq!([1, 2].map(|key| has_token(&state, key)), [false, true]);
+}
+
+#[test]
+fn revocation_outlasts_a_restore_and_ends_when_the_node_is_forgotten() {
+    let mut state = State::default();
+    admit(&mut state, "web", 1, |_| {}).unwrap();
+    let mut restored = state.clone();
+    apply(&mut state, 0, Change::Revoke("Web".to_owned())).unwrap();
+    restored.keep_enrolment(9, state.enrolment());
+    for mut state in [state, restored] {
+        assert!(!has_token(&state, 1));
+        for (name, key) in [("web", 1), ("web", 2), ("other", 1)] {
+            let renew = |it: &mut Admission| it.record.renewed_ms = 99 * DAY_MS;
+            assert!(
+                admit(&mut state, name, key, renew)
+                    .unwrap_err()
+                    .contains("revoked")
+            );
+        }
+        apply(&mut state, 0, Change::Forget("web".to_owned())).unwrap();
+        admit(&mut state, "web", 1, |_| {}).unwrap();
+    }
+}
+
+#[test]
+fn record_and_token_of_a_machine_that_is_gone_are_deleted() {
+    let mut state = State::default();
+    admit(&mut state, "cloud", 1, |_| {}).unwrap();
+    admit(&mut state, "jwt", 2, |it| {
+        it.record.method = Method::AutoConfig
+    })
+    .unwrap();
+    for (days, kept) in [(4, [true, true]), (5, [false, true]), (31, [false, false])] {
+        admit(&mut state, "other", 3, |it| {
+            it.record.renewed_ms = days * DAY_MS
+        })
+        .unwrap();
+        assert_eq!(
+            ["cloud", "jwt"].map(|it| state.enrolment().record(it).is_some()),
+            kept
+        );
+        assert_eq!([1, 2].map(|key| has_token(&state, key)), kept);
+    }
+}
+
+#[test]
+fn replaced_ca_is_trusted_for_three_days() {
+    let mut state = State::default();
+    for (created_ms, is_first) in [(0, true), (1, true), (DAY_MS, false)] {
+        let ca = NodeCa {
+            certificate: Vec::new(),
+            key: Vec::new(),
+            created_ms,
+        };
+        apply(&mut state, created_ms, Change::AddCa { ca, is_first }).unwrap();
+    }
+    let trusted = |now_ms| {
+        state
+            .enrolment()
+            .cas(now_ms)
+            .map(|ca| ca.created_ms)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(trusted(4 * DAY_MS - 1), [DAY_MS, 0]);
+    assert_eq!(trusted(4 * DAY_MS), [DAY_MS]);
+}

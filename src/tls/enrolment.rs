@@ -1,0 +1,90 @@
+//! The TLS connection on which a client enrols: the server is authenticated, the client is not.
+
+use std::sync::Arc;
+
+use ring::digest::{SHA256, digest};
+use rustls::client::Resumption;
+use rustls::{ClientConfig, ConnectionCommon, version};
+use tokio_rustls::TlsConnector;
+
+use super::verify::Verifier;
+use super::{Fault, Tls};
+use crate::host::Stream;
+
+/// The ALPN name that selects enrolment on the server port.
+pub(super) const PROTOCOL: &[u8] = b"quorate-enrol/1";
+
+/// An encrypted connection for one enrolment.
+#[derive(Debug)]
+pub(crate) struct Channel {
+    pub(crate) stream: Stream,
+    /// A value that both ends derive from this connection, and that no other connection has.
+    pub(crate) challenge: [u8; 32],
+}
+
+/// The channel binding of RFC 9266.
+pub(super) fn challenge<T>(session: &ConnectionCommon<T>) -> Result<[u8; 32], Fault> {
+    let exported = session.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", Some(&[]));
+    exported.map_err(|error| Fault::Handshake(error.to_string()))
+}
+
+/// The SHA-256 digest, which is also how a CA's certificate is pinned.
+pub(crate) fn sha256(bytes: &[u8]) -> [u8; 32] {
+    let mut out = [0; 32];
+    out.copy_from_slice(digest(&SHA256, bytes).as_ref());
+    out
+}
+
+impl Tls {
+    /// Starts TLS for an enrolment. The server needs a certificate for its role from a CA that this
+    /// agent trusts. If it trusts none, the server must present the CA that has the digest `pin`.
+    ///
+    /// # Errors
+    /// The server is not authenticated, or does not enrol nodes.
+    pub(crate) async fn dial_enrolment(
+        &self,
+        stream: Stream,
+        pin: Option<[u8; 32]>,
+    ) -> Result<Channel, Fault> {
+        let material = self.material.load_full();
+        let failed = |reason: &str| Fault::Handshake(reason.to_owned());
+        let ring = Arc::new(rustls::crypto::ring::default_provider());
+        let builder = ClientConfig::builder_with_provider(ring)
+            .with_protocol_versions(&[&version::TLS13])
+            .map_err(|error| failed(&error.to_string()))?;
+        let builder = match (&material.roots, pin) {
+            (Some(roots), _) => builder.with_root_certificates(Arc::clone(roots)),
+            (None, Some(pin)) => builder
+                .dangerous()
+                .with_custom_certificate_verifier(Arc::new(Verifier::Pinned(pin))),
+            (None, None) => return Err(failed("this agent has no ca_file")),
+        };
+        let mut config = builder.with_no_client_auth();
+        config.resumption = Resumption::disabled();
+        config.alpn_protocols = vec![PROTOCOL.to_vec()];
+        let name = material.server_name.clone();
+        let name = name.ok_or_else(|| failed("the datacenter and domain make no host name"))?;
+        let stream = TlsConnector::from(Arc::new(config))
+            .connect(name, stream)
+            .await;
+        let stream = stream.map_err(|error| Fault::of_handshake(&error))?;
+        let (_, session) = stream.get_ref();
+        if session.alpn_protocol() != Some(PROTOCOL) {
+            return Err(failed(
+                "it enrols no nodes; configure auto_encrypt, auto_config or secure_join on all \
+                 servers",
+            ));
+        }
+        Ok(Channel {
+            challenge: challenge(session)?,
+            stream: Box::new(stream),
+        })
+    }
+
+    /// The operator's CA certificates that a joiner gets, in DER. The first one has signed this
+    /// server's certificate.
+    pub(crate) fn server_cas(&self) -> Vec<Vec<u8>> {
+        let material = self.material.load();
+        material.server_cas.iter().map(|ca| ca.to_vec()).collect()
+    }
+}

@@ -1,0 +1,189 @@
+//! The certificates that the cluster itself issues to client agents (ADR 30).
+//!
+//! A node CA is trusted for one thing: to identify a client that connects to the server port. It is
+//! in no root store that verifies a server.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType, SerialNumber, SignatureAlgorithm,
+};
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use x509_parser::prelude::{FromDer as _, X509Certificate};
+
+use super::verify::verify_chain;
+
+/// How far a certificate's validity is backdated, to allow for clock skew.
+const BACKDATED: Duration = Duration::from_mins(5);
+/// How long a node CA is valid: ten years, as in Consul.
+pub(crate) const CA_LIFETIME: Duration = Duration::from_hours(24 * 3_650);
+
+/// What a server knows about enrolled nodes.
+pub(crate) trait Registry: fmt::Debug + Send + Sync {
+    /// The certificates of the node CAs that are trusted now, in DER.
+    fn cas(&self) -> Vec<Vec<u8>>;
+
+    /// Whether the node `name` has this public key and is not revoked.
+    fn is_enrolled(&self, name: &str, public_key: &[u8]) -> bool;
+}
+
+/// A peer that has shown a node certificate.
+#[derive(Debug, Clone)]
+pub(crate) struct NodePeer {
+    registry: Arc<dyn Registry>,
+    public_key: Vec<u8>,
+}
+
+impl NodePeer {
+    pub(super) fn new(registry: Arc<dyn Registry>, certificate: &[u8]) -> Self {
+        let parsed = X509Certificate::from_der(certificate).ok();
+        let key = parsed.map(|(_, it)| it.public_key().subject_public_key.data.to_vec());
+        Self {
+            registry,
+            public_key: key.unwrap_or_default(),
+        }
+    }
+
+    /// Whether it is, at this moment, the enrolled node `name`.
+    pub(crate) fn is(&self, name: &str) -> bool {
+        self.registry.is_enrolled(name, &self.public_key)
+    }
+}
+
+/// Accepts a client certificate from the operator's CA or from a node CA.
+#[derive(Debug)]
+pub(super) struct OperatorOrNode {
+    pub(super) operator: Arc<dyn ClientCertVerifier>,
+    pub(super) registry: Arc<dyn Registry>,
+}
+
+impl ClientCertVerifier for OperatorOrNode {
+    fn root_hint_subjects(&self) -> &[rustls::DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        let verdict = self
+            .operator
+            .verify_client_cert(end_entity, intermediates, now);
+        verdict.or_else(|error| {
+            let mut roots = RootCertStore::empty();
+            roots.add_parsable_certificates(self.registry.cas().into_iter().map(Into::into));
+            let verdict = verify_chain(end_entity, &[], &roots, now);
+            verdict.map_or(Err(error), |()| Ok(ClientCertVerified::assertion()))
+        })
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.operator.verify_tls12_signature(message, cert, dss)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.operator.verify_tls13_signature(message, cert, dss)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.operator.supported_verify_schemes()
+    }
+}
+
+/// Creates a node CA. Returns its certificate and its key, in DER.
+pub(crate) fn create_ca(now_ms: u64) -> Result<(Vec<u8>, Vec<u8>), rcgen::Error> {
+    let mut params = params(&format!("Quorate node CA {now_ms}"), now_ms, CA_LIFETIME);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    let key = KeyPair::generate()?;
+    Ok((
+        params.self_signed(&key)?.der().to_vec(),
+        key.serialize_der(),
+    ))
+}
+
+/// The content of a node's certificate. Nothing else in it comes from the node.
+#[derive(Debug)]
+pub(crate) struct NodeCertificate<'a> {
+    pub(crate) name: &'a str,
+    /// An uncompressed point on the curve P-256.
+    pub(crate) public_key: &'a [u8],
+    pub(crate) dns_names: &'a [String],
+    pub(crate) addresses: &'a [IpAddr],
+    pub(crate) now_ms: u64,
+    pub(crate) lifetime: Duration,
+}
+
+impl NodeCertificate<'_> {
+    /// Returns the certificate in DER. It is also valid for the node's HTTPS port on loopback.
+    pub(crate) fn sign(&self, ca: &[u8], ca_key: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
+        let mut params = params(self.name, self.now_ms, self.lifetime);
+        for name in self
+            .dns_names
+            .iter()
+            .map(String::as_str)
+            .chain(["localhost"])
+        {
+            params
+                .subject_alt_names
+                .push(SanType::DnsName(name.try_into()?));
+        }
+        let loopback = [[127, 0, 0, 1].into(), std::net::Ipv6Addr::LOCALHOST.into()];
+        let addresses = self.addresses.iter().copied().chain(loopback);
+        params
+            .subject_alt_names
+            .extend(addresses.map(SanType::IpAddress));
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ServerAuth,
+            ExtendedKeyUsagePurpose::ClientAuth,
+        ];
+        params.use_authority_key_identifier_extension = true;
+        let issuer = Issuer::from_ca_cert_der(&ca.into(), KeyPair::try_from(ca_key)?)?;
+        Ok(params.signed_by(self, &issuer)?.der().to_vec())
+    }
+}
+
+impl PublicKeyData for NodeCertificate<'_> {
+    fn der_bytes(&self) -> &[u8] {
+        self.public_key
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        &rcgen::PKCS_ECDSA_P256_SHA256
+    }
+}
+
+fn params(common_name: &str, now_ms: u64, lifetime: Duration) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params
+        .distinguished_name
+        .push(DnType::CommonName, common_name);
+    let now = Duration::from_millis(now_ms);
+    params.not_before = (UNIX_EPOCH + now.saturating_sub(BACKDATED)).into();
+    params.not_after = (UNIX_EPOCH + now + lifetime).into();
+    // The default is derived from the key, which a node keeps when it renews.
+    params.serial_number = Some(SerialNumber::from(rand::random::<u64>() >> 1));
+    params
+}

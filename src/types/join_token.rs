@@ -1,0 +1,46 @@
+//! The text of a join token: a secret, and the pin of the CA that signs the servers.
+
+use std::fmt;
+use std::str::FromStr;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+
+/// Lets scanners for secrets recognise a token, and leaves room for another format.
+const PREFIX: &str = "quorate-join-1.";
+
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct JoinTokenText {
+    pub(crate) secret: [u8; 32],
+    /// The SHA-256 digest of the CA's certificate.
+    pub(crate) pin: [u8; 32],
+}
+
+impl JoinTokenText {
+    pub(crate) fn reveal(&self) -> String {
+        let [secret, pin] = [self.secret, self.pin].map(|part| BASE64.encode(part));
+        format!("{PREFIX}{secret}.{pin}")
+    }
+}
+
+impl FromStr for JoinTokenText {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let decode = |part: &str| BASE64.decode(part).ok()?.try_into().ok();
+        let parse = || {
+            let (secret, pin) = text.trim().strip_prefix(PREFIX)?.split_once('.')?;
+            Some(Self {
+                secret: decode(secret)?,
+                pin: decode(pin)?,
+            })
+        };
+        parse().ok_or("is not a join token; create one with `quorate secure-join token create`")
+    }
+}
+
+impl fmt::Debug for JoinTokenText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("JoinToken(hidden)")
+    }
+}

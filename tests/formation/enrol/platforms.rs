@@ -1,0 +1,144 @@
+//! Google Cloud and Azure, against mock issuers and metadata services.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::*;
+
+/// An issuer with `OpenID` discovery.
+struct Issuer {
+    url: String,
+    signer: Arc<Signer>,
+    is_up: Arc<AtomicBool>,
+}
+
+impl Issuer {
+    async fn start() -> Self {
+        let (signer, is_up) = (Arc::new(Signer::new()), Arc::new(AtomicBool::new(true)));
+        let (keys, flag) = (signer.jwks(), Arc::clone(&is_up));
+        let addr = mock(move |own, path, _| {
+            let (issuer, uri) = (format!("http://{own}"), format!("http://{own}/keys"));
+            let discovery = json!({"issuer": issuer, "jwks_uri": uri});
+            let body = if path == "/keys" { &keys } else { &discovery };
+            flag.load(Ordering::SeqCst).then(|| body.to_string())
+        });
+        let url = format!("http://{}", addr.await);
+        Self { url, signer, is_up }
+    }
+
+    /// Starts a metadata service that issues tokens with these claims, for the requested audience
+    /// unless the claims have one. Returns the variables that lead to it.
+    async fn machine(&self, claims: Value) -> Env {
+        let (signer, url) = (Arc::clone(&self.signer), self.url.clone());
+        let addr = mock(move |_, path, query| {
+            let mut claims = claims.clone();
+            let audience =
+                [&claims["aud"], &query["audience"], &query["resource"]].map(Value::clone);
+            claims["aud"] = audience.into_iter().find(Value::is_string)?;
+            claims["iss"] = url.clone().into();
+            let token = signer.sign(claims);
+            match path {
+                "/metadata/identity/oauth2/token" => {
+                    Some(json!({"access_token": token}).to_string())
+                }
+                _ => (query["format"] == "full").then_some(token),
+            }
+        })
+        .await;
+        let azure = env(
+            "AZURE_POD_IDENTITY_AUTHORITY_HOST",
+            &format!("http://{addr}"),
+        );
+        [env("GCE_METADATA_HOST", &addr), azure].concat()
+    }
+}
+
+#[tokio::test]
+async fn google_instance_joins_once_the_issuer_answers() {
+    let issuer = Issuer::start().await;
+    let rule = format!(
+        "secure_join {{ rules {{ platform = \"gce\" project = \"shop\" service_account = \"a@shop\" \
+         name = \"${{instance_name}}\" issuer = \"{}\" }} }}",
+        issuer.url
+    );
+    let cluster = Secured::start(World::new(), 1, &rule).await;
+    let claims = |project: &str, id: &str, name: &str| {
+        let engine = json!({"project_id": project, "instance_id": id, "instance_name": name});
+        json!({"email": "a@shop", "google": {"compute_engine": engine}})
+    };
+    let flags = [
+        &cluster.trust(),
+        "-secure-join",
+        "-hcl=secure_join { platform = \"gce\" }",
+    ];
+    issuer.is_up.store(false, Ordering::SeqCst);
+    let client = cluster.client(2, &flags, issuer.machine(claims("shop", "2", "n2")).await);
+    says(&client, "discovery-failed", "status 503").await;
+    assert_eq!(cluster.records().await.len(), 0);
+    issuer.is_up.store(true, Ordering::SeqCst);
+    cluster.admits(&client, "n2").await;
+
+    let mut replayed = claims("shop", "6", "n6");
+    replayed["aud"] = "quorate/another-connection".into();
+    let refusals = [
+        (
+            claims("other", "3", "n3"),
+            "no rule admits gce project=other",
+        ),
+        (claims("shop", "4", "web"), "instance_name=web as n4"),
+        (claims("shop", "2", "n5"), "enrolled under another name"),
+        (replayed, "aud matches no bound audience"),
+        (json!({"email": "a@shop"}), "names no instance"),
+    ];
+    for (n, (claims, words)) in (3..).zip(refusals) {
+        says(
+            &cluster.client(n, &flags, issuer.machine(claims).await),
+            "credentials",
+            words,
+        )
+        .await;
+    }
+    cluster.servers[0].logged("the claim project is").await;
+}
+
+#[tokio::test]
+async fn azure_vm_joins_and_a_scale_set_only_by_its_own_rule() {
+    let issuer = Issuer::start().await;
+    let common = format!(
+        "platform = \"azure\" tenant = \"T\" subscription = \"S\" resource_group = \"Shop\" \
+         audience = \"api://quorate\" issuer = \"{}\"",
+        issuer.url
+    );
+    let rules = format!(
+        "secure_join {{ rules {{ {common} }} rules {{ {common} scale_set = \"web\" name_prefix = \"n\" }} }}"
+    );
+    let cluster = Secured::start(World::new(), 1, &rules).await;
+    let settings =
+        "-hcl=secure_join { enabled = true platform = \"azure\" audience = \"api://quorate\" }";
+    let start = async |n, tenant: &str, machine: &str| {
+        let id =
+            format!("/subscriptions/s/resourceGroups/SHOP/providers/Microsoft.Compute/{machine}");
+        let env = issuer
+            .machine(json!({"tid": tenant, "xms_mirid": id}))
+            .await;
+        cluster.client(n, &[&cluster.trust(), settings], env)
+    };
+    cluster
+        .admits(&start(2, "t", "virtualMachines/vm").await, "n2")
+        .await;
+    cluster
+        .admits(&start(3, "t", "virtualMachineScaleSets/web").await, "n3")
+        .await;
+    says(
+        &start(4, "t", "virtualMachineScaleSets/db").await,
+        "credentials",
+        "no rule admits",
+    )
+    .await;
+    says(
+        &start(5, "u", "virtualMachines/other").await,
+        "credentials",
+        "tenant=u",
+    )
+    .await;
+}

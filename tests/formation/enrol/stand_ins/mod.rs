@@ -1,0 +1,56 @@
+//! Login and enrolment against moto and a real Kubernetes API server. `just stand-ins` installs
+//! them and runs these tests.
+
+mod aws;
+mod kubernetes;
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use tokio::process::{Child, Command};
+
+use super::*;
+
+/// These programs take long to start on a busy machine.
+const START_TIMEOUT: Duration = Duration::from_mins(3);
+
+fn program(name: &str) -> PathBuf {
+    let folder = std::env::var_os("QUORATE_STAND_INS");
+    PathBuf::from(folder.expect("run `just stand-ins`")).join(name)
+}
+
+fn spawn(name: &str, words: &str, env: Env) -> Child {
+    let mut command = Command::new(program(name));
+    command
+        .args(words.split_whitespace())
+        .envs(env)
+        .kill_on_drop(true);
+    command
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap()
+}
+
+/// Waits until a program answers at `url`, and returns a client for it.
+async fn reach(url: &str) -> reqwest::Client {
+    let tls = quorate::tls::Caller {
+        skips_verify: true,
+        ..Default::default()
+    };
+    let client = reqwest::Client::builder().tls_backend_preconfigured(tls.config().unwrap());
+    let client = client.no_proxy().build().unwrap();
+    let mut tick = tokio::time::interval(Duration::from_millis(200));
+    let ready = async {
+        while !client
+            .get(url)
+            .send()
+            .await
+            .is_ok_and(|it| it.status() == 200)
+        {
+            tick.tick().await;
+        }
+    };
+    tokio::time::timeout(START_TIMEOUT, ready).await.expect(url);
+    client
+}

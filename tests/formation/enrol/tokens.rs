@@ -1,0 +1,179 @@
+//! Join tokens, and the life of an enrolled node.
+
+use std::os::unix::fs::PermissionsExt as _;
+
+use super::*;
+
+const TOKENS: &str = "secure_join { allow_tokens = true }";
+
+async fn token(cluster: &Secured, more: &[&str]) -> String {
+    let words = [&["secure-join", "token", "create"], more].concat();
+    format!("-join-token={}", cluster.run(&words).await)
+}
+
+#[tokio::test]
+async fn join_token_admits_one_client_until_it_is_revoked() {
+    let cluster = Secured::start(World::new(), 1, TOKENS).await;
+    let (server, token) = (&cluster.servers[0], token(&cluster, &[]).await);
+    assert_eq!(server.put("/v1/secure-join/tokens", "{}").await.0, 403);
+    let client = cluster.client(2, &[&token], Env::new());
+    cluster.admits(&client, "n2").await;
+    let stored = std::fs::metadata(cluster.world.path("data-2/enrolment.record")).unwrap();
+    assert_eq!(stored.permissions().mode() & 0o077, 0);
+    let second = cluster.client(3, &[&token], Env::new());
+    says(&second, "credentials", "unknown, expired or spent").await;
+
+    let accessor = cluster.records().await[0]["AccessorID"].clone();
+    let path = format!("/v1/acl/token/{}", accessor.as_str().unwrap());
+    let secret = cluster.get(&path).await["SecretID"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    let register = format!("/v1/catalog/register?token={secret}");
+    let other = r#"{"Node": "other", "Address": "127.0.0.1"}"#;
+    assert_eq!(client.put(&register, other).await.0, 403);
+
+    let read = format!("/v1/catalog/nodes?token={ROOT}");
+    assert_eq!(client.get(&read).await.0, 200);
+    cluster.run(&["secure-join", "revoke", "N2"]).await;
+    assert_eq!(client.get(&read).await.0, 500);
+    assert_eq!(server.get(&format!("{path}?token={ROOT}")).await.0, 403);
+    client.logged("refused: the node is revoked").await;
+    assert!(
+        cluster
+            .run(&["secure-join", "list"])
+            .await
+            .ends_with("true")
+    );
+
+    let logs = [server, &client, &second].map(Agent::log_text).concat();
+    for secret in [token.split('.').nth(1).unwrap(), &secret, GOSSIP_KEY] {
+        assert!(!logs.contains(secret));
+    }
+}
+
+#[tokio::test]
+async fn join_token_is_bound_to_its_ca_datacenter_and_name() {
+    let cluster = Secured::start(World::new(), 1, TOKENS).await;
+    let token = token(&cluster, &["-node-prefix=n", "-uses=5"]).await;
+    let other_pin = format!("{}.{}", token.rsplit_once('.').unwrap().0, "A".repeat(43));
+    let refusals = [
+        (
+            vec![&*other_pin],
+            "tls-mismatch",
+            "certificate was rejected",
+        ),
+        (
+            vec![&token, "-datacenter=dc2"],
+            "tls-mismatch",
+            "certificate was rejected",
+        ),
+        (
+            vec![&token, "-node=web"],
+            "credentials",
+            "for another node name",
+        ),
+        (
+            vec![&token, "-node=N1"],
+            "credentials",
+            "another node has this name",
+        ),
+    ];
+    for (n, (flags, code, words)) in (2..).zip(refusals) {
+        says(&cluster.client(n, &flags, Env::new()), code, words).await;
+    }
+    assert_eq!(cluster.records().await, [Value::Null; 0]);
+    let listed = cluster.get("/v1/secure-join/tokens").await;
+    assert_eq!(listed[0]["Uses"], 5);
+    let id = listed[0]["ID"].as_str().unwrap();
+    cluster.run(&["secure-join", "token", "delete", id]).await;
+    says(
+        &cluster.client(9, &[&token], Env::new()),
+        "credentials",
+        "unknown",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn stopped_client_returns_after_the_gossip_key_and_the_ca_were_rotated() {
+    let cluster = Secured::start(World::new(), 1, TOKENS).await;
+    let token = cluster.run(&["secure-join", "token", "create"]).await;
+    let file = cluster.world.write("token", &token);
+    let flags = [
+        &*format!("-join-token-file={}", file.display()),
+        "-hcl=leave_on_terminate=true",
+    ];
+    let mut client = cluster.client(2, &flags, Env::new());
+    cluster.admits(&client, "n2").await;
+    std::fs::remove_file(file).unwrap();
+    client.signal("TERM").await;
+    client.ended().await;
+
+    let next = "ZmVkY2JhOTg3NjU0MzIxMA==";
+    for (flag, key) in [("-install", next), ("-use", next), ("-remove", GOSSIP_KEY)] {
+        cluster.run(&["keyring", flag, key]).await;
+    }
+    cluster.run(&["secure-join", "rotate-ca"]).await;
+    let roots = cluster.servers[0]
+        .get_json("/v1/agent/connect/ca/roots")
+        .await;
+    assert_eq!(roots["Roots"].as_array().unwrap().len(), 2);
+    client.restart();
+    cluster.admits(&client, "n2").await;
+    assert_eq!(cluster.records().await.len(), 1);
+}
+
+#[tokio::test]
+#[ignore = "waits for certificates to expire"]
+async fn certificate_is_renewed_while_running_and_after_its_expiry() {
+    let settings = format!("{TOKENS}\nsecure_join {{ certificate_ttl = \"4s\" }}");
+    let mut cluster = Secured::start(World::new(), 1, &settings).await;
+    let mut client = cluster.client(2, &[&token(&cluster, &[]).await], Env::new());
+    client.logged("certificate renewed").await;
+    client.kill().await;
+    cluster.servers[0].kill().await;
+    // Without a server it starts with what it has stored.
+    client.restart();
+    client.logged("Starting server").await;
+    let expiry = || async {
+        let (_, metrics) = client
+            .try_get("/v1/agent/metrics?format=prometheus")
+            .await?;
+        let is_over = |line: &str| line.contains("agent_tls_cert_expiry") && line.ends_with(" 0");
+        metrics.lines().any(is_over).then_some(())
+    };
+    eventually("the certificate has expired", expiry).await;
+    cluster.servers[0].restart();
+    client.logged("certificate renewed").await;
+    cluster.admits(&client, "n2").await;
+}
+
+#[tokio::test]
+#[ignore = "waits for an election"]
+async fn clients_get_one_record_each_although_the_leader_is_killed() {
+    let mut cluster = Secured::start(World::new(), 3, TOKENS).await;
+    eventually("all servers vote", || async {
+        let configuration = cluster.get("/v1/operator/raft/configuration").await;
+        let servers = configuration["Servers"].as_array()?.iter();
+        (servers.filter(|it| it["Voter"] == true).count() == 3).then_some(())
+    })
+    .await;
+    let token = token(&cluster, &["-uses=8"]).await;
+    let leader = cluster.servers[0].led().await;
+    let at = cluster
+        .servers
+        .iter()
+        .position(|it| leader.starts_with(&format!("{}:", it.addr())));
+    let clients: Vec<Agent> = (11..19)
+        .map(|n| cluster.client(n, &[&token], Env::new()))
+        .collect();
+    let mut leader = cluster.servers.remove(at.unwrap());
+    leader.logged("node enrolled").await;
+    leader.kill().await;
+    for (n, client) in (11..).zip(&clients) {
+        cluster.admits(client, &format!("n{n}")).await;
+    }
+    assert_eq!(cluster.records().await.len(), 8);
+    assert_eq!(cluster.get("/v1/secure-join/tokens").await, json!([]));
+}
