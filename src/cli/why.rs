@@ -8,7 +8,8 @@ pub(super) const INDENT: usize = 11;
 /// Formats the report on why an agent is not ready. After a summary line, the report explains the
 /// problem, what is missing and what to do. It ends with the status of each source of join
 /// addresses. A `retry_join` entry is one such source.
-pub(super) fn lines(WarnedWhyJson { why, warnings }: &WarnedWhyJson) -> Vec<String> {
+pub(super) fn lines(report: &WarnedWhyJson) -> Vec<String> {
+    let (why, warnings) = (&report.why, &report.warnings);
     let held = seconds(why.since_seconds);
     let mut lines = vec![headline(why)];
     let mut row = |name: &str, text: &str| {
@@ -21,6 +22,7 @@ pub(super) fn lines(WarnedWhyJson { why, warnings }: &WarnedWhyJson) -> Vec<Stri
     if why.meaning != why.line {
         row("meaning", &why.meaning);
     }
+    row("cause", &report.cause);
     row("missing", &why.missing.join(", "));
     if !why.ready || warnings.is_empty() {
         row("to do", &why.advice);

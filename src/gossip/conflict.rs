@@ -224,12 +224,12 @@ impl fmt::Display for Conflict {
             ConflictKind::NodeId => self.fmt_node_ids(f),
             ConflictKind::NodeName => self.fmt_names(f),
             ConflictKind::Datacenter => {
-                let datacenter = self.theirs.datacenter.as_ref();
-                let datacenter = datacenter.map_or("", Datacenter::as_str);
+                let [ours, theirs] = [&self.ours, &self.theirs]
+                    .map(|party| party.datacenter.as_ref().map_or("", Datacenter::as_str));
                 write!(
                     f,
-                    "Member {} part of wrong datacenter '{datacenter}'",
-                    self.theirs
+                    "Member {} part of wrong datacenter '{theirs}'; {} is in '{ours}'",
+                    self.theirs, self.ours
                 )
             }
         }

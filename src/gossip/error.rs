@@ -91,14 +91,17 @@ pub enum GossipError {
     },
     /// The other agent requires encryption, and this one does not encrypt.
     #[error(
-        "{addr} accepts encrypted gossip only; set its key as `encrypt`, and leave `encrypt_verify_outgoing` on"
+        "{addr} accepts encrypted gossip only; set its key as `encrypt` and restart this agent, and \
+         leave `encrypt_verify_outgoing` on"
     )]
     KeyMissing {
         /// The address.
         addr: SocketAddr,
     },
     /// This agent requires encryption, but the other agent does not encrypt.
-    #[error("{addr} does not encrypt gossip, but this agent requires it; set `encrypt` there")]
+    #[error(
+        "{addr} does not encrypt gossip, but this agent requires it; set `encrypt` there and restart it"
+    )]
     KeyAbsentThere {
         /// The address.
         addr: SocketAddr,

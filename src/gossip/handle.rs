@@ -282,6 +282,17 @@ impl Gossip {
         self.driver.step(|machine, _| machine.shown_keys())
     }
 
+    /// Whether anything but this agent itself has ever connected to the gossip port.
+    pub(crate) fn was_called(&self) -> bool {
+        self.driver.step(|machine, _| machine.report.was_called)
+    }
+
+    /// The last agent that advertised this agent's address when the two spoke, and the time. A mere
+    /// entry in the member list may be a former owner of the address.
+    pub(crate) fn same_address(&self) -> Option<(NodeId, Instant)> {
+        self.driver.step(|machine, _| machine.report.same_address)
+    }
+
     /// Counters and gauges.
     pub fn counters(&self) -> Counters {
         self.driver.step(|machine, _| machine.counters())

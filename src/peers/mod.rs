@@ -8,6 +8,7 @@
 //! started.
 
 mod client;
+mod progress;
 mod server;
 
 use std::mem;
@@ -100,6 +101,7 @@ pub struct Table {
     /// Counts how long this leader has gone without a request from another server, in probe rounds
     /// (one per second). A high count suggests that the leader's port is blocked.
     unprobed_rounds: u32,
+    progress: progress::Progress,
 }
 
 /// One server of the member list.
@@ -286,6 +288,12 @@ impl Table {
             }) => Ok(said.clone()),
             _ => Err("the server has not answered yet".to_owned()),
         }
+    }
+
+    /// The error of the latest probe of `server`, if it failed.
+    pub(crate) fn failure(&self, server: RaftId) -> Option<String> {
+        let (failure, _) = self.row(server)?.history.failure.as_ref()?;
+        Some(failure.error.clone())
     }
 
     fn alive(&self) -> impl Iterator<Item = &Row> {

@@ -143,8 +143,8 @@ reasons! {
          join at, not 8300 or 8500.";
     KeyMismatch, Refused, "gossip-key-mismatch",
         "the others use another gossip key",
-        "Set the same `encrypt` on every agent and reload; the fingerprint identifies this \
-         agent's key.";
+        "Set the same `encrypt` on every agent. A reload changes the key, but an agent that had \
+         none must be restarted. The fingerprint identifies this agent's key.";
     TlsMismatch, Refused, "tls-mismatch",
         "this agent and a server do not agree about TLS on the server port",
         "Give every agent a certificate from the same CA (for `server.<datacenter>.consul` on \
@@ -173,12 +173,12 @@ reasons! {
         "Start the missing servers, and join each to one of the listed servers.";
     WaitingUnknownPeers, Founding, "waiting-unknown-peers",
         "some known or listed servers do not answer, and could already be in a cluster",
-        "Start them, open their port 8300, or take addresses that are gone for good off the list.";
+        "Start them, open their ports 8301 and 8300, or take addresses that are gone for good off \
+         the list.";
     PortUnreached, Founding, "server-port-unreached",
-        "gossip works, but the others cannot reach this server's port, or this server cannot \
-         reach the leader's",
+        "gossip works, but requests or log entries do not get through between the servers' ports",
         "Open port 8300 of the named server in every firewall on the way, or correct its \
-         `advertise_addr`. Before the bootstrap the others wait for this server; in a cluster \
+         `advertise_addr`; if only log entries are held up, check the MTU. Before the bootstrap the others wait for this server; in a cluster \
          only this server is affected. A leader that no server can reach transfers leadership \
          after ten seconds.";
     ExpectMismatch, Founding, "expect-mismatch",
@@ -189,8 +189,8 @@ reasons! {
         "Start the cluster's servers, or set `bootstrap_expect` on every server of a new one.";
     FoundingBlocked, Founding, "founding-blocked",
         "a bootstrap can be neither completed nor abandoned, because some of its servers do not \
-         answer",
-        "Bring them back; if they are lost for good, run `quorate operator bootstrap abandon`.";
+         answer or cannot write",
+        "Bring them back or repair their disks; if they are lost for good, run `quorate operator bootstrap abandon`.";
     LedgerLost, Founding, "ledger-lost",
         "the data directory holds raft data but no record of its cluster",
         "Restore the complete directory; or, if other servers have the data, move it aside.";

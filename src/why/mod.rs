@@ -36,7 +36,10 @@
 //! 10. **What the bootstrap is waiting for.**
 //! 11. **On a client** (7 and 8 apply only while it knows no server): the reason that a server
 //!     reports, or that no server answers or is known.
+//!
+//! Several mistakes share one reason. A second step, `explain`, looks for the one that was observed.
 
+mod cause;
 mod decide;
 mod report;
 #[cfg(test)]
@@ -46,6 +49,7 @@ mod tests;
 mod warning;
 mod words;
 
+pub(crate) use cause::{Cause, Signs, Stall, explain};
 pub use decide::decide;
 pub use report::{Details, Report};
 pub(crate) use warning::{Warning, WarningCode};

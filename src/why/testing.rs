@@ -59,6 +59,7 @@ pub(crate) fn details() -> Details {
             proposer: None,
             cluster: None,
         }),
+        cause: None,
         warnings: [(
             WarningCode::UdpBlocked,
             Warning::new("no UDP packet arrives", "Open the port."),

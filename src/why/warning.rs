@@ -1,6 +1,6 @@
 //! Warnings: trouble that an agent knows of, whether or not it is ready.
 //!
-//! The codes are stable, like reason codes, and are listed on the same page of the manual.
+//! A code also names the [cause](super::Cause) of a reason. The codes are stable, like reason codes, and are listed on the same page of the manual.
 
 macro_rules! codes {
     ($($name:ident, $code:literal;)*) => {
@@ -22,7 +22,20 @@ macro_rules! codes {
 }
 
 codes! {
+    ReplicationStalled, "replication-stalled";
+    LargePacketsLost, "large-packets-lost";
+    SameAddress, "same-advertised-address";
+    AddressUnreachable, "address-unreachable";
+    MemberUnreachable, "member-unreachable";
     UdpBlocked, "udp-blocked";
+    OtherCluster, "other-cluster";
+    SeveralBootstrap, "several-bootstrap";
+    DiskWriteFailed, "disk-write-failed";
+    ServerPortClosed, "server-port-closed";
+    GossipPortClosed, "gossip-port-closed";
+    NotQuorate, "not-a-quorate-agent";
+    ListedClient, "listed-agent-is-client";
+    ClusterGone, "cluster-gone";
     DiskNearlyFull, "disk-nearly-full";
     Unencrypted, "unencrypted-connections";
     AclSyncDenied, "acl-sync-denied";

@@ -99,7 +99,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::WrongDatacenter,
-        "wrong-datacenter: Member 'n1' part of wrong datacenter 'dc1'",
+        "wrong-datacenter: Member 'n1' part of wrong datacenter 'dc1'; 'n3' is in 'dc2'",
     ),
     (
         Reason::WaitingForServers,

@@ -192,6 +192,51 @@ impl Net {
         }
     }
 
+    /// Drops the packets that these hosts send to a port of those hosts. Replies from that port pass,
+    /// as they do in a stateful firewall.
+    pub(crate) fn drop_port(&self, from: &[u8], to: &[u8], protocol: &str, port: u16) {
+        for (from, to) in pairs(from, to) {
+            let rule = format!("to {} ipproto {protocol} dport {port}", Self::addr(to));
+            self.ip_on(from, &format!("rule add {rule} lookup {TABLE}"));
+        }
+    }
+
+    /// Makes the switch silently drop packets of more than 1,400 bytes from and to the n-th host.
+    pub(crate) fn drop_large(&self, n: u8) {
+        let port = format!("h{n}");
+        self.ip(&[
+            "-n",
+            &self.namespace("sw"),
+            "link",
+            "set",
+            &port,
+            "mtu",
+            "1400",
+        ]);
+    }
+
+    /// Runs `ip` on the n-th host.
+    pub(crate) fn ip_on(&self, n: u8, words: &str) {
+        let host = self.host(n);
+        let words: Vec<&str> = ["-n", &host].into_iter().chain(words.split(' ')).collect();
+        self.ip(&words);
+    }
+
+    /// Undoes `drop_port` and `drop_large` for the n-th host.
+    pub(crate) fn reset(&self, n: u8) {
+        self.ip_on(n, &format!("rule flush table {TABLE}"));
+        let port = format!("h{n}");
+        self.ip(&[
+            "-n",
+            &self.namespace("sw"),
+            "link",
+            "set",
+            &port,
+            "mtu",
+            "1500",
+        ]);
+    }
+
     /// Ends all cuts.
     pub(crate) fn heal(&self) {
         for n in 1..=self.hosts {

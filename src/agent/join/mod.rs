@@ -93,6 +93,8 @@ struct Detail {
     hosts: Option<HostList>,
     /// Addresses that accepted no connection.
     silent: Option<Vec<SocketAddr>>,
+    /// Addresses that accepted a connection, but did not speak the gossip protocol.
+    foreign: Option<Vec<SocketAddr>>,
 }
 
 /// Joins other agents, and looks for them again whenever needed, until the agent stops.

@@ -25,6 +25,8 @@ pub(crate) struct SourceStatus {
     next_at: Option<Instant>,
     listing: Option<(Listing, Instant)>,
     auto_query: Option<String>,
+    /// Addresses that accepted a connection, but did not speak the gossip protocol.
+    pub(crate) foreign: Vec<SocketAddr>,
 }
 
 impl SourceStatus {
@@ -47,6 +49,7 @@ impl SourceStatus {
             next_at: None,
             listing: None,
             auto_query: None,
+            foreign: Vec::new(),
         }
     }
 
@@ -83,6 +86,7 @@ struct History {
     error: String,
     refused: Vec<Refused>,
     silent: Vec<SocketAddr>,
+    foreign: Vec<SocketAddr>,
     /// The last successful lookup and when it finished.
     listing: Option<(Listing, Instant)>,
     auto_query: Option<String>,
@@ -111,6 +115,9 @@ impl StatusTracker {
         }
         if let Some(silent) = detail.silent {
             history.silent = silent;
+        }
+        if let Some(foreign) = detail.foreign {
+            history.foreign = foreign;
         }
     }
 
@@ -166,6 +173,7 @@ impl StatusTracker {
                 },
                 listing: history.listing.clone(),
                 auto_query: history.auto_query.clone(),
+                foreign: history.foreign.clone(),
                 busy_at: history.busy_at.filter(|_| doing.is_busy()),
                 failed_at: failure.and(history.failed_at),
                 next_at: history.next_at.filter(|_| doing == Doing::Waiting),

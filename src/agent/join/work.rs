@@ -72,6 +72,7 @@ pub(super) async fn resolve(
                 error: Some(unresolved.reason.clone()),
                 refused: Some(Vec::new()),
                 silent: Some(Vec::new()),
+                foreign: Some(Vec::new()),
                 ..Detail::default()
             };
             (Err(failure(&unresolved)), detail)
@@ -143,7 +144,13 @@ pub(super) async fn join(
     let detail = Detail {
         error: (!report.failed.is_empty()).then(|| failures(&report)),
         refused: Some(refused(&report)),
-        silent: Some(silent(&report)),
+        silent: Some(failed_with(&report, GossipError::is_unanswered)),
+        foreign: Some(failed_with(&report, |error| {
+            matches!(
+                error,
+                GossipError::Malformed { .. } | GossipError::Stream { .. }
+            )
+        })),
         ..Detail::default()
     };
     let event = match refusal(&report).filter(|_| skipped.is_empty()) {
@@ -233,10 +240,10 @@ fn refused(report: &JoinReport) -> Vec<Refused> {
         .collect()
 }
 
-/// The addresses that accepted no connection.
-fn silent(report: &JoinReport) -> Vec<SocketAddr> {
+/// The addresses whose join failed with a certain kind of error.
+fn failed_with(report: &JoinReport, is_kind: fn(&GossipError) -> bool) -> Vec<SocketAddr> {
     let all = report.failed.iter();
-    all.filter(|(_, error)| error.is_unanswered())
+    all.filter(|(_, error)| is_kind(error))
         .map(|(addr, _)| *addr)
         .collect()
 }

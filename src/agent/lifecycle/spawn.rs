@@ -160,9 +160,16 @@ pub(super) fn prober(parts: &Parts, tasks: &Tasks, prober: Prober) {
 }
 
 /// Starts the task that determines whether the agent is ready, and if not, why.
-pub(super) fn why(parts: &Parts, tasks: &Tasks, publisher: Publisher) {
+pub(super) fn why(
+    parts: &Parts,
+    tasks: &Tasks,
+    publisher: Publisher,
+    evidence: watch::Receiver<Evidence>,
+) {
     let inputs = why::Inputs {
         why: parts.why.clone(),
+        pool: parts.pool.clone(),
+        evidence,
         gossip: parts.gossip.clone(),
         raft: parts.raft.clone(),
         raft_view: parts.raft_view.clone(),

@@ -145,6 +145,7 @@ pub(crate) async fn start(
         why,
         peers,
         raft_view,
+        pool: base.pool,
         host: base.host,
         tls,
         config,
@@ -158,7 +159,7 @@ pub(crate) async fn start(
     }
     spawn::common(&parts, &tasks, evidence.subscribe());
     spawn::prober(&parts, &tasks, prober);
-    spawn::why(&parts, &tasks, publisher);
+    spawn::why(&parts, &tasks, publisher, evidence.subscribe());
     let sources = sources.with_remembered(base.remembered);
     spawn::join(&parts, &tasks, sources, evidence, source_statuses);
     Ok(Agent {

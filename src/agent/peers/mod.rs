@@ -18,7 +18,7 @@ use crate::rpc::Pool;
 use crate::state::RemovalEntry;
 use crate::types::{Member, NodeId, RaftId};
 use crate::why::Told;
-pub(crate) use prober::Prober;
+pub(crate) use prober::{Prober, loses_large};
 
 /// Maximum number of queued probe batches, and also of batches in flight. Further callers wait.
 const BATCHES_MAX: usize = 256;

@@ -16,6 +16,7 @@ use super::{BATCHES_MAX, Batch, Peers};
 use crate::acl::Caller;
 use crate::agent::common::{chain, publish};
 use crate::agent::protocol::call::{self, CallError};
+use crate::agent::protocol::{Envelope, Request, encode};
 use crate::bootstrap::Message;
 use crate::http::{NodeError, RaftPeer};
 use crate::peers::{Answer, Failure, Leader, Position, Probe, Question, Round, UNPROBED_ROUNDS};
@@ -27,9 +28,16 @@ use crate::why::Said;
 /// Timeout for one probe. This is enough for a hundred round trips within a datacenter, and for a
 /// server whose disk is busy.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// More than a jumbo frame holds.
+const LARGE_BYTES: usize = 10_000;
+/// Enough for a large request at 256 kbit/s, and for a lost packet.
+const LARGE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Interval at which a server probes the other servers. The timeouts in `crate::peers` assume this
 /// value.
 const SERVER_EVERY: Duration = Duration::from_secs(1);
+/// A server counts as answering this long after its last response. Heartbeats pause while a
+/// connection that is blocked by a lost packet is replaced.
+const ANSWERING: Duration = Duration::from_secs(3);
 /// Interval at which a client asks a server whether the cluster is still ready. A client thus
 /// notices a lost leader within seconds, yet a hundred clients do not burden a server.
 const CLIENT_EVERY: Duration = Duration::from_secs(2);
@@ -106,11 +114,26 @@ async fn server_rounds(peers: &Peers, raft: Raft, cluster: watch::Receiver<Optio
     loop {
         tick.tick().await;
         let (status, cluster) = (raft.status(), *cluster.borrow());
+        peers.table(|table, _| table.note_progress(behind(&status)));
         match peers.table(|table, _| table.round(status.id, cluster, position(&status))) {
             Round::Probe(probes) => peers.probe(probes).await,
             Round::HandOver => hand_over(&raft, &status).await,
         }
     }
+}
+
+/// On a leader with a quorum, the answering servers that lack entries. A server that needs a
+/// snapshot is left out, because its index stands still until the transfer ends.
+fn behind(status: &Status) -> impl Iterator<Item = (RaftId, Option<u64>)> {
+    let leads = status.is_leader() && status.leader.is_some();
+    let [last, snapshot] = [status.last_log, status.snapshot].map(|at| at.map(|(index, _)| index));
+    let others = status.peers.iter().filter(move |peer| {
+        let answers = peer.last_answer.is_some_and(|ago| ago <= ANSWERING);
+        peer.id != status.id && answers && peer.matched >= snapshot
+    });
+    let reached = others.map(|peer| (peer.id, peer.matched));
+    let all = reached.chain([(status.id, status.commit)]);
+    all.filter(move |(_, index)| leads && *index < last)
 }
 
 fn position(status: &Status) -> Position {
@@ -238,6 +261,27 @@ async fn ask(peers: &Peers, pool: &Pool, probe: Probe) -> Result<Answer, CallErr
             Answer::Alive
         }
     })
+}
+
+/// Whether the server answers a small request but not a large one.
+///
+/// Uses a connection of its own, because a lost packet blocks everything behind it.
+pub(crate) async fn loses_large(pool: &Pool, addr: SocketAddr) -> bool {
+    let pool = pool.sibling();
+    let (is_last_hop, request) = (true, Request::Why);
+    // Servers of every version ignore bytes after a request.
+    let padded = encode(&(
+        Envelope {
+            is_last_hop,
+            request,
+        },
+        vec![0_u8; LARGE_BYTES],
+    ));
+    let (Ok(_), Ok(padded)) = (call::why().send(&pool, addr, LARGE_TIMEOUT).await, padded) else {
+        return false;
+    };
+    let sent = pool.call(addr, padded, LARGE_TIMEOUT).await;
+    matches!(sent, Err(RpcError::Deadline { .. }))
 }
 
 /// Finds the leader in `peers`, a raft configuration that another server reported. Returns `None`

@@ -167,7 +167,7 @@ pub(crate) fn server_runs(version: Version, addr: SocketAddr, members: &[Member]
 }
 
 /// Whether an agent announces at least the version `wanted`.
-fn runs(wanted: Version, says: &Announcement) -> bool {
+pub(crate) fn runs(wanted: Version, says: &Announcement) -> bool {
     version(&says.build).is_some_and(|version| version >= wanted)
 }
 

@@ -11,12 +11,14 @@ use super::peers::{leader_unreached, port_unreached};
 use crate::agent::common::members::{alive_servers, is_alone, other_servers};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::conflicts;
+use crate::agent::membership::evidence::Evidence;
 use crate::agent::peers::Peers;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::raft::view::RaftView;
 use crate::raft::{Raft, Status};
+use crate::rpc::Pool;
 use crate::tls::Tls;
 use crate::types::{Member, MemberStatus, NodeId};
 use crate::why::{Facts, Said, Voter};
@@ -35,6 +37,8 @@ pub(crate) struct Inputs {
     pub(crate) membership: Arc<Membership>,
     pub(crate) bootstrap: Option<Arc<BootstrapDriver>>,
     pub(crate) peers: Arc<Peers>,
+    pub(crate) pool: Pool,
+    pub(crate) evidence: watch::Receiver<Evidence>,
     pub(crate) tls: Tls,
     pub(crate) registered: watch::Receiver<bool>,
     pub(crate) bootstrap_expect: Option<u32>,

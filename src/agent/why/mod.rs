@@ -8,10 +8,12 @@
 mod facts;
 pub(crate) mod monitor;
 mod peers;
+mod signs;
 
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -19,12 +21,15 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
+use crate::agent::common::publish;
 use crate::agent::common::warnings::Warnings;
 use crate::agent::join::SourceStatus;
 use crate::agent::peers::ServerReason;
 use crate::raft::view::RaftView;
 use crate::types::{Reason, Stage};
-use crate::why::{Listing, Report, Said, Source, decide, with_auto_query};
+use crate::why::{
+    Cause, Listing, Report, Said, Source, WarningCode, decide, explain, with_auto_query,
+};
 use facts::Gatherer;
 
 use crate::host::lock;
@@ -68,6 +73,10 @@ pub(crate) struct Why {
     /// Set if this server was removed from its cluster.
     removed: Arc<watch::Sender<Option<Said>>>,
     pub(crate) warnings: Warnings,
+    /// The observed cause of the current reason.
+    cause: watch::Sender<Option<Cause>>,
+    /// What other servers have just reported about themselves, by name.
+    reported: watch::Sender<BTreeMap<String, Said>>,
 }
 
 /// The sending side of [`Why`], owned by the readiness loop.
@@ -99,6 +108,8 @@ impl Why {
             leaving: Arc::new(watch::Sender::new(None)),
             removed: Arc::new(watch::Sender::new(None)),
             warnings: Warnings::default(),
+            cause: watch::Sender::default(),
+            reported: watch::Sender::default(),
         };
         let logged = Mutex::new(None);
         let publisher = Publisher {
@@ -180,15 +191,20 @@ impl Why {
         let (mut shown, mut source_statuses) = (self.shown.clone(), self.source_statuses.clone());
         shown.mark_unchanged();
         source_statuses.mark_unchanged();
-        let mut warnings = self.warnings.watch();
+        let (mut warnings, mut cause) = (self.warnings.watch(), self.cause.subscribe());
         async move {
             tokio::select! {
                 Ok(()) = warnings.changed() => {}
+                Ok(()) = cause.changed() => {}
                 Ok(()) = shown.changed() => {}
                 Ok(()) = source_statuses.changed() => {}
                 else => std::future::pending().await,
             }
         }
+    }
+
+    pub(crate) fn cause(&self) -> Option<Cause> {
+        self.cause.borrow().clone()
     }
 
     /// The current reason code and its explanation.
@@ -221,7 +237,15 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
     let mut events = Events::new(&inputs);
     loop {
         let facts = gatherer.facts(&inputs);
-        let said = inputs.why.with_auto_queries(decide(&facts));
+        let signs = signs::gather(&inputs);
+        let (said, cause) = explain(decide(&facts), &facts, &signs);
+        let said = inputs.why.with_auto_queries(said);
+        let stall = signs.stall.map(|stall| stall.warning(&signs.name));
+        inputs
+            .why
+            .warnings
+            .set(WarningCode::ReplicationStalled, stall);
+        publish(&inputs.why.cause, cause);
         let pause = if said.reason == Reason::Ready {
             POLL_INTERVAL_READY
         } else {

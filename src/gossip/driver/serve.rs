@@ -46,6 +46,7 @@ pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: Socket
         })?
     };
     let Err(error) = serving.await else { return };
+    driver.step(|machine, _| machine.report.was_called = true);
     debug!(%addr, %error, "failed to serve a gossip connection");
     if let StreamError::Malformed(_) = error {
         driver.step(|machine, _| machine.report.counters.turned_malformed += 1);
@@ -84,6 +85,7 @@ async fn answer(
         }
         _ => return Err(malformed("request")),
     };
+    driver.step(|machine, _| machine.report.was_called |= answer != Message::Own);
     write(driver, stream, (&encryption, Side::Listener), &answer).await
 }
 

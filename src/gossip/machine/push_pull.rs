@@ -101,6 +101,10 @@ impl PushPull<'_> {
     }
 
     fn merge(&mut self, list: MemberList) -> Result<(), Box<Conflict>> {
+        let (own, theirs) = (self.table.list.own(), &list.from.says);
+        if theirs.gossip_addr == own.gossip_addr && theirs.node_id != own.node_id {
+            self.report.same_address = Some((theirs.node_id, self.now));
+        }
         let merged = self.admission.merge(self.now, self.table, list);
         self.report.counters.exchanges += u64::from(merged.is_ok());
         merged.inspect_err(|conflict| self.report.refused(self.now, conflict))

@@ -48,6 +48,10 @@ pub(crate) struct Report {
     /// The list of recent member conflicts, if it has changed since `Driver` last sent it to
     /// subscribers.
     pub(super) unpublished: Option<Arc<[SeenConflict]>>,
+    /// Whether anything but this agent itself has ever connected to the gossip port.
+    pub(crate) was_called: bool,
+    /// The last agent that advertised this agent's address when the two spoke, and the time.
+    pub(crate) same_address: Option<(NodeId, Instant)>,
     tcp_only: VecDeque<(NodeId, Instant)>,
     log: LogLimiter<LogKey>,
 }

@@ -169,7 +169,7 @@ async fn another_datacenter_is_refused_on_both_sides() {
     let seen = until_conflict(&here, ConflictKind::Datacenter).await;
     assert_eq!(
         seen.conflict.to_string(),
-        "Member 's2' part of wrong datacenter 'dc2'"
+        "Member 's2' part of wrong datacenter 'dc2'; 's1' is in 'dc1'"
     );
 }
 

@@ -56,6 +56,9 @@ pub(crate) struct DetailedWhyJson {
     /// agent. Also null once the cluster exists.
     #[serde(default)]
     founding: Option<FoundingJson>,
+    /// The code of the observed cause, from which `advice` then follows; empty if none is known.
+    #[serde(default)]
+    cause: String,
     #[serde(default)]
     warnings: Vec<WarningJson>,
 }
@@ -66,6 +69,8 @@ pub(crate) struct DetailedWhyJson {
 pub(crate) struct WarnedWhyJson {
     #[serde(flatten)]
     pub(crate) why: WhyJson,
+    #[serde(default)]
+    pub(crate) cause: String,
     #[serde(default)]
     pub(crate) warnings: Vec<WarningJson>,
 }
@@ -204,8 +209,15 @@ pub struct ServerWhyJson {
 }
 
 impl DetailedWhyJson {
-    pub(in crate::http) fn new(report: Report, details: Details) -> Self {
-        let why = WhyJson::from(report);
+    pub(in crate::http) fn new(report: Report, mut details: Details) -> Self {
+        // The reason may have changed between the two reads.
+        let cause = details.cause.filter(|it| it.reason == report.said.reason);
+        let mut why = WhyJson::from(report);
+        let cause = cause.map(|cause| {
+            details.warnings.remove(&cause.code);
+            why.advice = cause.advice;
+            cause.code.as_str().to_owned()
+        });
         let mut listings = details.listings.into_iter();
         let sources = why.sources.into_iter().map(|status| DetailedSourceJson {
             status,
@@ -217,6 +229,7 @@ impl DetailedWhyJson {
             advice: it.advice,
         });
         Self {
+            cause: cause.unwrap_or_default(),
             warnings: warnings.collect(),
             code: why.code,
             line: why.line,

@@ -55,6 +55,7 @@ async fn the_reason_comes_with_who_is_missing_since_when_and_how_each_source_doe
             "Proposer": null,
             "Cluster": null,
         },
+        "Cause": "",
         "Warnings": [{
             "Code": "udp-blocked",
             "Line": "no UDP packet arrives",

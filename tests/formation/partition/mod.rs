@@ -6,6 +6,7 @@ mod cuts;
 mod half;
 mod hosts;
 mod leaderless;
+mod mistakes;
 mod removed;
 mod staleness;
 mod watch;

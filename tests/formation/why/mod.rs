@@ -235,7 +235,8 @@ async fn a_server_whose_port_is_silent_is_named_and_knows_that_nobody_gets_throu
     let code = "waiting-unknown-peers";
     all_miss(fault, code, Some(&["n3"]), &[&first, &second]).await;
     let code = "server-port-unreached";
-    all_miss(fault, code, Some(&["n1", "n2"]), &[&third]).await;
+    let said = all_miss(fault, code, Some(&["n3"]), &[&third]).await;
+    assert!(said[0]["Line"].as_str().unwrap().ends_with("n1, n2"));
     let cured = Instant::now();
     gate.set(Door::Open);
     for agent in [&first, &second, &third] {

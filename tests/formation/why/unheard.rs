@@ -44,8 +44,9 @@ async fn a_voter_whose_port_is_shut_names_the_leader_that_does_not_get_through()
         let fault = Instant::now();
         gate.set(door);
         let code = "server-port-unreached";
-        let said = all_miss(fault, code, Some(&[leader]), &[&third]).await;
+        let said = all_miss(fault, code, Some(&["n3"]), &[&third]).await;
         let line = said[0]["Line"].as_str().unwrap();
+        assert!(line.contains(&format!("the leader {leader}")), "{line}");
         assert!(line.contains(&third_leads), "{line}");
         assert_eq!(probes(&third).await, [200, 503, 200]);
         for agent in [&first, &second, &client] {
@@ -67,7 +68,8 @@ async fn a_newcomer_whose_port_is_shut_says_so_once_it_is_taken_in() {
     gate.set(Door::Refusing);
     let fault = listening(&[&second]).await;
     let code = "server-port-unreached";
-    all_miss(fault, code, Some(&["n1"]), &[&second]).await;
+    let said = all_miss(fault, code, Some(&["n2"]), &[&second]).await;
+    assert!(said[0]["Line"].as_str().unwrap().contains("the leader n1"));
     assert_eq!(why(&first).await["Code"], "ready");
     gate.set(Door::Open);
     ready(&second).await;
@@ -99,7 +101,7 @@ async fn a_leader_whose_port_is_shut_is_named_by_the_others_and_hands_leadership
     }
     eventually("the old leader names the new one", || async {
         let said = why(&third).await;
-        (said["Code"] == code && said["Missing"][0] != "n3").then_some(())
+        (said["Code"] == code && said["Line"].as_str()?.contains("have the leader")).then_some(())
     })
     .await;
     gate.set(Door::Open);

@@ -21,7 +21,16 @@ const OVERDUE: Duration = Duration::from_secs(4);
 /// which the answer was recorded. The answer is `None` if the server did not respond.
 pub(super) type Fates = BTreeMap<RaftId, (Option<Fate>, Instant)>;
 
+/// How long a failed write is reported. A proposer tries again within 7 s.
+const WRITE_FAILURE_TTL: Duration = Duration::from_secs(15);
+
 impl BootstrapDriver {
+    /// The error of a recent write of the bootstrap record, unless a later one succeeded.
+    pub(crate) fn disk_error(&self) -> Option<String> {
+        let (error, at) = self.write_failure.borrow().clone()?;
+        (at.elapsed() < WRITE_FAILURE_TTL).then_some(error)
+    }
+
     /// Records how a bootstrap attempt ended according to `server`. `answer` is `None` if the
     /// server did not respond. An answer from any other raft id is treated as `None`.
     pub(super) fn note_fate(&self, server: RaftId, answer: Option<Answer>) {

@@ -1,9 +1,11 @@
 //! Persists the [`Ledger`]: this server's record of the bootstrap proposals that it has made or
 //! accepted.
 
+use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::agent::common::chain;
 use crate::bootstrap::{Ledger, Seat, Speech};
 use crate::datadir::{DataDir, DataDirError};
 
@@ -24,7 +26,11 @@ pub(crate) struct LedgerStore {
     /// restart, this is the start time of the process.
     bound_since: Instant,
     speech: watch::Sender<Option<Speech>>,
+    failure: watch::Sender<WriteFailure>,
 }
+
+/// The error of the last write and its time; `None` if that write succeeded.
+pub(super) type WriteFailure = Option<(String, Instant)>;
 
 impl LedgerStore {
     /// Loads the bootstrap state from disk. If this server stopped while it was collecting support
@@ -40,6 +46,7 @@ impl LedgerStore {
             ledger,
             bound_since: Instant::now(),
             speech,
+            failure: watch::Sender::new(None),
         };
         if let Some(next) = ledger_store.ledger.restarted() {
             ledger_store.write(next).await?;
@@ -75,7 +82,24 @@ impl LedgerStore {
     /// # Errors
     /// If the disk write fails.
     pub(super) async fn create_empty_log_marker(&self) -> Result<(), DataDirError> {
-        self.dir.work(|dir| dir.store(EMPTY_LOG_MARKER, &())).await
+        self.store(EMPTY_LOG_MARKER, ()).await
+    }
+
+    /// Subscribes to the outcome of the last write.
+    pub(super) fn failure(&self) -> watch::Receiver<WriteFailure> {
+        self.failure.subscribe()
+    }
+
+    async fn store(
+        &self,
+        name: &'static str,
+        value: impl Serialize + Send + 'static,
+    ) -> Result<(), DataDirError> {
+        let stored = self.dir.work(move |dir| dir.store(name, &value)).await;
+        let error = stored.as_ref().err();
+        self.failure
+            .send_replace(error.map(|error| (chain(error), Instant::now())));
+        stored
     }
 
     /// Returns whether a marker file says that raft has not written anything yet. If so, an empty
@@ -105,8 +129,7 @@ impl LedgerStore {
     /// # Errors
     /// If the disk write fails; the old ledger stays valid.
     pub(crate) async fn write(&mut self, next: Ledger) -> Result<(), DataDirError> {
-        let record = next.clone();
-        self.dir.work(move |dir| dir.store(RECORD, &record)).await?;
+        self.store(RECORD, next.clone()).await?;
         if next.bound() != self.ledger.bound() {
             self.bound_since = Instant::now();
         }

@@ -56,6 +56,7 @@ pub(crate) struct BootstrapDriver {
     deps: Dependencies,
     ledger_store: Mutex<LedgerStore>,
     speech: watch::Receiver<Option<Speech>>,
+    write_failure: watch::Receiver<ledger::WriteFailure>,
     fates: std::sync::Mutex<Fates>,
     /// Whether the first round of join attempts has finished or timed out.
     sources_tried: watch::Sender<bool>,
@@ -76,6 +77,7 @@ impl BootstrapDriver {
             settings,
             deps,
             speech: ledger_store.speech(),
+            write_failure: ledger_store.failure(),
             ledger_store: Mutex::new(ledger_store),
             fates: std::sync::Mutex::default(),
             sources_tried: watch::Sender::new(false),

@@ -168,6 +168,13 @@ impl Reconciler {
             config: config.clone(),
             heartbeat: self.raft.heartbeat(),
         };
+        // A stalled server is not healthy, however few entries it lacks.
+        let stalled = self.peers.table(|table, _| table.stalled());
+        for peer in &mut view.peers {
+            if peer.raft_id != status.id && stalled.contains(&peer.raft_id) {
+                peer.matched = 0;
+            }
+        }
         view.stable = self.health.observe(&view, stability);
         self.health.publish(&view, &status, &members, stability);
         Some(view)

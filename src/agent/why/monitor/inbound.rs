@@ -1,0 +1,123 @@
+//! Warns if nothing arrives from other members, for example because of a wrong `advertise_addr`.
+//! This agent can still connect to them, so it appears alive and may even be ready.
+
+use std::time::Duration;
+
+use super::every;
+use crate::agent::common::members::other_servers;
+use crate::agent::common::warnings::Warnings;
+use crate::agent::protocol::upgrade;
+use crate::gossip::{Counters, Gossip};
+use crate::types::Announcement;
+use crate::why::{Warning, WarningCode};
+
+/// Interval at which the agent checks whether UDP packets still arrive. Gossip pings a member every
+/// second, so each interval should see replies.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The agent warns once this many consecutive checks find that nothing has arrived. Several
+/// checks are required so that brief packet loss causes no warning.
+const WARN_AFTER_CHECKS: u32 = 4;
+
+/// Runs until the agent stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(super) async fn run(gossip: &Gossip, warnings: &Warnings) {
+    let mut tick = every(POLL_INTERVAL);
+    let (mut before, mut deaf, mut uncalled) = (Counters::default(), 0_u32, 0_u32);
+    let count = |checks: u32, failed| if failed { checks.saturating_add(1) } else { 0 };
+    loop {
+        tick.tick().await;
+        let (now, own) = (gossip.counters(), gossip.own());
+        deaf = count(deaf, received_nothing(&before, &now));
+        // Once a call is due it stays due, because the others may declare this agent failed.
+        let is_due = uncalled > 0 || expects_call(gossip, &own);
+        uncalled = count(uncalled, is_due && !gossip.was_called());
+        let is_uncalled = uncalled >= WARN_AFTER_CHECKS;
+        let warning = is_uncalled.then(|| unreachable(&own, deaf > 1));
+        warnings.set(WarningCode::AddressUnreachable, warning);
+        let warning = (deaf >= WARN_AFTER_CHECKS && !is_uncalled).then(|| udp_blocked(&own));
+        warnings.set(WarningCode::UdpBlocked, warning);
+        before = now;
+    }
+}
+
+/// Whether a server is known that connects to every new member, as `members` does.
+fn expects_call(gossip: &Gossip, own: &Announcement) -> bool {
+    let members = gossip.members();
+    let mut servers = other_servers(&members, own.node_id);
+    servers.any(|server| upgrade::runs(upgrade::V0_3, &server.says))
+}
+
+fn unreachable(own: &Announcement, is_deaf: bool) -> Warning {
+    let (name, addr) = (&own.name, own.gossip_addr);
+    let udp = if is_deaf {
+        ", and no UDP packets received from other members"
+    } else {
+        ""
+    };
+    let advice = if addr.ip().is_loopback() {
+        format!(
+            "Other machines cannot reach a loopback address. Set `bind_addr` and `advertise_addr` \
+             of {name} to an address that they reach, and restart it."
+        )
+    } else {
+        format!(
+            "Set `advertise_addr` of {name} to an address that the others reach, and restart it; \
+             or allow incoming TCP and UDP to {addr} in every firewall on the way."
+        )
+    };
+    let line = format!("no member has connected to {name} at its advertised address {addr}{udp}");
+    Warning::new(line, advice)
+}
+
+fn udp_blocked(own: &Announcement) -> Warning {
+    let (name, addr) = (&own.name, own.gossip_addr);
+    Warning::new(
+        format!("no UDP packets received from other members at {addr}"),
+        format!(
+            "Allow UDP to and from port {} of {name} in every firewall on the way, or correct its \
+             `advertise_addr`.",
+            addr.port()
+        ),
+    )
+}
+
+/// Whether this agent sent datagrams to live members and received none.
+fn received_nothing(before: &Counters, now: &Counters) -> bool {
+    let gone = now.failed.saturating_add(now.left);
+    let has_peers = now.members.saturating_sub(gone) > 1;
+    has_peers
+        && now.datagrams_sent > before.datagrams_sent
+        && now.datagrams_received == before.datagrams_received
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_agent_is_deaf_if_it_speaks_to_living_members_and_hears_nothing() {
+        let before = Counters {
+            members: 3,
+            failed: 1,
+            datagrams_sent: 10,
+            datagrams_received: 5,
+            ..Counters::default()
+        };
+        let now = |sent, received, failed| Counters {
+            datagrams_sent: sent,
+            datagrams_received: received,
+            failed,
+            ..before
+        };
+        assert!(received_nothing(&before, &now(20, 5, 1)));
+        assert!(!received_nothing(&before, &now(20, 6, 1)));
+        assert!(
+            !received_nothing(&before, &now(10, 5, 1)),
+            "it said nothing itself"
+        );
+        assert!(
+            !received_nothing(&before, &now(20, 5, 2)),
+            "nobody is there"
+        );
+    }
+}

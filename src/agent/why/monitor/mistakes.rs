@@ -1,0 +1,125 @@
+//! Warns of mistakes in the settings that show in the member list or in refused joins.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::{Inputs, every};
+use crate::agent::common::members::{alive, alive_servers};
+use crate::agent::membership::conflicts::FRESH;
+use crate::gossip::{ConflictKind, SeenConflict};
+use crate::types::{Announcement, Member, Reason, short_list};
+use crate::why::{Warning, WarningCode};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until the agent stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(super) async fn run(inputs: &Inputs) {
+    let mut tick = every(POLL_INTERVAL);
+    loop {
+        tick.tick().await;
+        let (own, members) = (inputs.gossip.own(), inputs.gossip.members());
+        for (code, warning) in [
+            (
+                WarningCode::SameAddress,
+                same_address(inputs, &own, &members),
+            ),
+            (
+                WarningCode::OtherCluster,
+                other_cluster(inputs, &own, &members),
+            ),
+            (WarningCode::SeveralBootstrap, several_bootstrap(&members)),
+            (WarningCode::Unencrypted, unencrypted(inputs, &own)),
+        ] {
+            inputs.why.warnings.set(code, warning);
+        }
+    }
+}
+
+fn same_address(inputs: &Inputs, own: &Announcement, members: &[Member]) -> Option<Warning> {
+    let (node_id, at) = inputs.gossip.same_address()?;
+    let other = &members.iter().find(|it| it.says.node_id == node_id)?.says;
+    let (name, addr) = (&own.name, own.gossip_addr);
+    (at.elapsed() < FRESH && other.gossip_addr == addr).then(|| {
+        let other = &other.name;
+        Warning::new(
+            format!("{other} advertises {addr}, which is also the address of {name}"),
+            format!(
+                "Set `advertise_addr` of {name} and of {other} to the address at which the others \
+                 reach each of them, and restart them."
+            ),
+        )
+    })
+}
+
+/// An agent of another cluster that was met recently, or that a join source still leads to.
+fn other_cluster(inputs: &Inputs, own: &Announcement, members: &[Member]) -> Option<Warning> {
+    let (ours, sources) = (own.cluster?, inputs.why.sources());
+    let is_listed = |addr: SocketAddr| {
+        let mut refused = sources.iter().flat_map(|source| &source.refused);
+        refused.any(|it| it.reason == Reason::ClusterConflict && it.address == addr.to_string())
+    };
+    let is_current = |seen: &&SeenConflict| {
+        let addr = seen.conflict.theirs.addr;
+        seen.conflict.kind == ConflictKind::Cluster
+            && seen.conflict.theirs.cluster.is_some_and(|it| it != ours)
+            && (seen.last_seen.elapsed() < FRESH || is_listed(addr))
+            && alive(members).all(|member| member.says.gossip_addr != addr)
+    };
+    let seen = inputs.gossip.conflicts().borrow().clone();
+    // The oldest, so that the line stays the same while several agents retry.
+    let other = &seen
+        .iter()
+        .filter(is_current)
+        .min_by_key(|it| it.first_seen)?
+        .conflict
+        .theirs;
+    let theirs = other.cluster?;
+    let command = "quorate operator raft replace-cluster";
+    let mut advice = match own.server() {
+        Some(_) => format!(
+            "If this cluster replaces that one, run `{command} {theirs}` here: its clients then \
+             follow, and its servers need their data directories moved aside."
+        ),
+        None => format!("If that cluster replaces this one, run `{command} {ours}` on its server."),
+    };
+    advice.push_str(if own.server().is_some_and(|role| role.bootstrap) {
+        " If both should be one cluster: each server with `-bootstrap` creates its own, so give it \
+         to one server only, and move the data directories of the others aside."
+    } else {
+        " Otherwise correct the join addresses."
+    });
+    let line = format!(
+        "{other} at {} belongs to another cluster, {theirs}",
+        other.addr
+    );
+    Some(Warning::new(line, advice))
+}
+
+fn several_bootstrap(members: &[Member]) -> Option<Warning> {
+    let alone = alive_servers(members).filter(|(_, role)| role.bootstrap);
+    let names: Vec<_> = alone.map(|(member, _)| &member.says.name).collect();
+    (names.len() > 1).then(|| {
+        Warning::new(
+            format!(
+                "more than one server may create a cluster alone: {}",
+                short_list(names)
+            ),
+            "On these servers, replace `-bootstrap` or `bootstrap_expect = 1` with \
+             `bootstrap_expect` and the number of servers.",
+        )
+    })
+}
+
+/// TLS that is introduced only halfway.
+fn unencrypted(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
+    let name = &own.name;
+    (inputs.tls.takes_tls() && !inputs.tls.dials_tls()).then(|| {
+        Warning::new(
+            format!("{name} has a certificate, but connects to servers without TLS"),
+            format!(
+                "Once all servers have certificates, set `verify_outgoing` on {name} and reload."
+            ),
+        )
+    })
+}

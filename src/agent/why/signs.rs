@@ -1,0 +1,83 @@
+//! Collects the observed errors from which the cause of a reason is found.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use super::Inputs;
+use crate::agent::common::members::{alive, alive_servers, other_servers};
+use crate::raft::Status;
+use crate::types::{ClusterId, Member};
+use crate::why::{Signs, Stall};
+
+pub(super) fn gather(inputs: &Inputs) -> Signs {
+    let (own, members) = (inputs.gossip.own(), inputs.gossip.members());
+    let status = inputs.raft.as_ref().map(crate::raft::Raft::status);
+    let servers = other_servers(&members, own.node_id).filter_map(|member| {
+        let role = member.says.server()?;
+        let error = inputs.peers.table(|table, _| table.failure(role.raft_id));
+        Some((member.says.name.to_string(), (role.rpc_addr, error)))
+    });
+    let mut signs = Signs {
+        name: own.name.to_string(),
+        rpc_addr: own.server().map(|role| role.rpc_addr),
+        servers: servers.collect(),
+        reported: inputs.why.reported.borrow().clone(),
+        disk_error: inputs.bootstrap.as_ref().and_then(|it| it.disk_error()),
+        stall: status.as_ref().and_then(|status| stall(inputs, status)),
+        foreign: foreign(inputs, &members),
+        warnings: inputs.why.warnings.now(),
+        ..Signs::default()
+    };
+    if let Some(status) = status {
+        if let Some((_, leader)) = &status.leader {
+            // The leader may have changed since the others were asked.
+            signs.reported.retain(|name, _| *name == leader.name);
+        } else if own.cluster.is_none() {
+            signs.listed_clients = listed_clients(inputs, &members);
+            signs.gone = gone(&members);
+        }
+    }
+    signs
+}
+
+fn stall(inputs: &Inputs, status: &Status) -> Option<Stall> {
+    let stalled = inputs.peers.table(|table, _| table.stalled());
+    let others = status.peers.iter().filter(|peer| peer.id != status.id);
+    let behind = others.filter(|peer| stalled.contains(&peer.id));
+    let mut behind: Vec<String> = behind.map(|peer| peer.peer.name.clone()).collect();
+    behind.sort();
+    (status.is_leader() && !stalled.is_empty()).then(|| Stall {
+        behind,
+        stops_writes: stalled.contains(&status.id),
+    })
+}
+
+/// The join addresses of other programs. An agent that was stopping looks the same, so members are
+/// left out.
+fn foreign(inputs: &Inputs, members: &[Member]) -> Vec<SocketAddr> {
+    let statuses = inputs.why.source_statuses.borrow();
+    let all = statuses.iter().flat_map(|status| &status.foreign);
+    let is_member = |addr| members.iter().any(|it| it.says.gossip_addr == addr);
+    all.copied().filter(|addr| !is_member(*addr)).collect()
+}
+
+fn listed_clients(inputs: &Inputs, members: &[Member]) -> Vec<String> {
+    let listed = &inputs.evidence.borrow().listed;
+    let clients = alive(members).filter(|member| member.says.server().is_none());
+    let clients = clients.filter(|member| listed.contains(&member.says.gossip_addr));
+    clients.map(|member| member.says.name.to_string()).collect()
+}
+
+/// The cluster of the other members, if none of its servers is alive, and its live clients.
+fn gone(members: &[Member]) -> Option<(ClusterId, Vec<String>)> {
+    let served: BTreeSet<_> = alive_servers(members)
+        .map(|(it, _)| it.says.cluster)
+        .collect();
+    let mut clusters = members.iter().filter_map(|member| member.says.cluster);
+    let cluster = clusters.find(|cluster| !served.contains(&Some(*cluster)))?;
+    let clients = alive(members).filter(|member| member.says.cluster == Some(cluster));
+    Some((
+        cluster,
+        clients.map(|it| it.says.name.to_string()).collect(),
+    ))
+}

@@ -1,0 +1,322 @@
+//! Finds the observed cause behind a reason, and advice that names the machine to fix.
+//!
+//! A reason says at which stage the agent is held up, and several mistakes lead to each. The rules
+//! here are tried in order. If none applies, the reason keeps its general advice.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use super::{Facts, Said, Warning, WarningCode};
+use crate::types::{ClusterId, Reason, short_list};
+
+/// The observed cause of a reason.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Cause {
+    /// The reason that it explains.
+    pub(crate) reason: Reason,
+    pub(crate) code: WarningCode,
+    /// Replaces the general advice of the reason.
+    pub(crate) advice: String,
+}
+
+/// The errors that the agent has observed, beyond the [`Facts`].
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Signs {
+    /// This agent's name.
+    pub(crate) name: String,
+    /// This server's advertised server address.
+    pub(crate) rpc_addr: Option<SocketAddr>,
+    /// The server address of each other live server, and the error of its last probe.
+    pub(crate) servers: BTreeMap<String, (SocketAddr, Option<String>)>,
+    /// What other servers have just reported: the leader, or all while there is no cluster.
+    pub(crate) reported: BTreeMap<String, Said>,
+    /// Why this server could not write its bootstrap record.
+    pub(crate) disk_error: Option<String>,
+    /// Set on a leader whose log entries do not get through.
+    pub(crate) stall: Option<Stall>,
+    /// Join addresses that accept connections, but do not speak the gossip protocol.
+    pub(crate) foreign: Vec<SocketAddr>,
+    /// The names of the clients among the join addresses.
+    pub(crate) listed_clients: Vec<String>,
+    /// A cluster that has no live server, and the clients that still belong to it.
+    pub(crate) gone: Option<(ClusterId, Vec<String>)>,
+    pub(crate) warnings: BTreeMap<WarningCode, Warning>,
+}
+
+/// Log entries that have waited for seconds, although heartbeats are answered.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Stall {
+    /// The servers that do not acknowledge them.
+    pub(crate) behind: Vec<String>,
+    /// Whether no entry is committed any more.
+    pub(crate) stops_writes: bool,
+}
+
+/// A rule's result: the status to report, the cause and the advice.
+type Explained = Option<(Said, WarningCode, String)>;
+
+const STALL_ADVICE: &str = "Large packets may be lost: compare the MTU of the named servers and of \
+    the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link or disk.";
+
+/// Returns the status to report instead of `said`, and its cause if one was observed.
+pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
+    let rules: [fn(&Said, &Facts, &Signs) -> Explained; 9] = [
+        disk,
+        stalled,
+        own_address,
+        port_unreached,
+        silent_servers,
+        foreign,
+        listed_client,
+        silent_addresses,
+        cluster_gone,
+    ];
+    let Some((said, code, advice)) = rules.iter().find_map(|rule| rule(&said, facts, signs)) else {
+        return (name_stalled(said, signs), None);
+    };
+    let reason = said.reason;
+    (
+        said,
+        Some(Cause {
+            reason,
+            code,
+            advice,
+        }),
+    )
+}
+
+impl Stall {
+    /// Describes the stall of the leader `name`.
+    pub(crate) fn warning(&self, name: &str) -> Warning {
+        let line = match self.behind.as_slice() {
+            [] => format!("the leader {name} cannot commit its log entries"),
+            behind => not_reaching(name, &short_list(behind)),
+        };
+        Warning::new(line, STALL_ADVICE)
+    }
+}
+
+fn not_reaching(leader: &str, behind: &str) -> String {
+    format!(
+        "heartbeats are answered, but log entries of the leader {leader} do not reach {behind}; \
+         is the MTU wrong?"
+    )
+}
+
+/// A leader that still serves lists the stalled servers as missing, and they learn it from that.
+fn name_stalled(mut said: Said, signs: &Signs) -> Said {
+    if let Some(stall) = signs
+        .stall
+        .as_ref()
+        .filter(|_| said.reason == Reason::Ready)
+    {
+        said.missing.clone_from(&stall.behind);
+    }
+    said
+}
+
+fn with_line(said: &Said, more: &str) -> Said {
+    Said {
+        line: format!("{}; {more}", said.line),
+        ..said.clone()
+    }
+}
+
+/// Whether the reason means that the agent found too few others, or waits for them.
+const fn lacks_peers(reason: Reason) -> bool {
+    matches!(
+        reason,
+        Reason::OnlySelf
+            | Reason::PeersUnreachable
+            | Reason::WaitingForServers
+            | Reason::WaitingUnknownPeers
+            | Reason::NoServers
+    )
+}
+
+/// A server that cannot write names itself as missing, and the others repeat its status.
+fn disk(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
+    if facts.cluster.is_some() || matches!(said.reason, Reason::Leaving | Reason::Removed) {
+        return None;
+    }
+    let own = signs.disk_error.as_ref().map(|error| Said {
+        reason: Reason::FoundingBlocked,
+        line: format!("{} cannot write to its disk: {error}", signs.name),
+        missing: vec![signs.name.clone()],
+    });
+    let mut others = signs.reported.iter().filter(|(name, other)| {
+        let names_itself = other.missing == std::slice::from_ref(*name);
+        other.reason == Reason::FoundingBlocked && names_itself && said.reason != Reason::Joining
+    });
+    let blocked = own.or_else(|| Some(others.next()?.1.clone()))?;
+    let advice = format!(
+        "Free space on the disk of {}, or repair it. The bootstrap then continues without a restart.",
+        short_list(&blocked.missing)
+    );
+    Some((blocked, WarningCode::DiskWriteFailed, advice))
+}
+
+fn stalled(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
+    if !facts.is_led || !matches!(said.reason, Reason::Ready | Reason::Formed) {
+        return None;
+    }
+    let (line, missing) = match (&signs.stall, signs.reported.first_key_value()) {
+        (Some(stall), _) if stall.stops_writes => {
+            (stall.warning(&signs.name).line, stall.behind.clone())
+        }
+        // This is the only cause for which a leader reports this reason.
+        (None, Some((_, leader))) if leader.reason == Reason::PortUnreached => {
+            (leader.line.clone(), leader.missing.clone())
+        }
+        (None, Some((name, leader)))
+            if leader.reason == Reason::Ready && leader.missing.contains(&signs.name) =>
+        {
+            (not_reaching(name, &signs.name), vec![signs.name.clone()])
+        }
+        _ => return None,
+    };
+    let reason = Reason::PortUnreached;
+    let said = Said {
+        reason,
+        line,
+        missing,
+    };
+    Some((said, WarningCode::ReplicationStalled, STALL_ADVICE.into()))
+}
+
+/// An agent whose advertised address is wrong sees the others as the ones at fault.
+fn own_address(said: &Said, _facts: &Facts, signs: &Signs) -> Explained {
+    let waits = matches!(
+        said.reason,
+        Reason::PortUnreached | Reason::WaitingForProposer
+    );
+    let codes = [WarningCode::SameAddress, WarningCode::AddressUnreachable];
+    let raised = |code| Some((code, signs.warnings.get(&code)?));
+    let (code, warning) = codes.into_iter().find_map(raised)?;
+    (waits || lacks_peers(said.reason)).then(|| {
+        let said = Said {
+            reason: said.reason,
+            line: format!("{}; {}", warning.line, said.line),
+            missing: vec![signs.name.clone()],
+        };
+        (said, code, warning.advice.clone())
+    })
+}
+
+fn port_unreached(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
+    let own = signs
+        .rpc_addr
+        .filter(|_| said.reason == Reason::PortUnreached)?;
+    let (name, others) = (&signs.name, short_list(&said.missing));
+    let mut said = said.clone();
+    let advice = if facts.is_led {
+        format!(
+            "Allow TCP from {name} to the server port of {others} in every firewall on the way, or \
+             correct `advertise_addr` of {others}."
+        )
+    } else if facts.cut_off.is_some() || facts.not_calling.len() >= facts.servers.len() {
+        said.line = format!("{name} is not reached at {own}: {}", said.line);
+        said.missing = vec![name.clone()];
+        format!(
+            "Allow TCP to {own} on {name} and in every firewall on the way, or correct \
+             `advertise_addr` of {name}."
+        )
+    } else {
+        format!("Other servers reach {name}, so allow TCP from {others} to {own}.")
+    };
+    Some((said, WarningCode::ServerPortClosed, advice))
+}
+
+fn silent_servers(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
+    if !facts.is_server || said.reason != Reason::WaitingUnknownPeers {
+        return None;
+    }
+    let known = |name| signs.servers.get_key_value(name);
+    let silent: Vec<_> = said.missing.iter().filter_map(known).collect();
+    let (first, (_, error)) = silent.first()?;
+    let error = error.as_ref().map(|error| format!(": {error}"));
+    let line = format!(
+        "{first} is alive in gossip, but its server port does not answer{}",
+        error.unwrap_or_default()
+    );
+    let advice = format!(
+        "Allow TCP from {} to {} in every firewall on the way, or correct `advertise_addr` there.",
+        signs.name,
+        short_list(
+            silent
+                .iter()
+                .map(|(name, (addr, _))| format!("{name} at {addr}"))
+        )
+    );
+    Some((
+        with_line(said, &line),
+        WarningCode::ServerPortClosed,
+        advice,
+    ))
+}
+
+fn foreign(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
+    let is_relayed = !facts.is_server && !facts.servers.is_empty();
+    let addr = signs
+        .foreign
+        .first()
+        .filter(|_| lacks_peers(said.reason) && !is_relayed)?;
+    let (line, advice) = if matches!(addr.port(), 8300 | 8500 | 8501 | 8600) {
+        let right = SocketAddr::new(addr.ip(), 8301);
+        (
+            format!("{addr} is not a gossip port; join at {right}"),
+            format!("Correct `retry_join` of {}, and restart it.", signs.name),
+        )
+    } else {
+        (
+            format!("the program at {addr} is not a Quorate agent; it may be Consul"),
+            "Quorate and Consul cannot be in one cluster. Correct `retry_join`, or move all agents \
+             at once, as the manual's page on migration describes."
+                .to_owned(),
+        )
+    };
+    Some((with_line(said, &line), WarningCode::NotQuorate, advice))
+}
+
+fn listed_client(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
+    let waits = facts.is_server && said.reason == Reason::WaitingForServers;
+    (waits && !signs.listed_clients.is_empty()).then(|| {
+        let names = short_list(&signs.listed_clients);
+        let line = format!("listed for joining, but running as a client: {names}");
+        let advice = format!(
+            "If {names} should be a server, set `server = true` (`-server`) there and restart it. \
+             Otherwise start the missing servers."
+        );
+        (with_line(said, &line), WarningCode::ListedClient, advice)
+    })
+}
+
+fn silent_addresses(said: &Said, _facts: &Facts, _signs: &Signs) -> Explained {
+    let is_address = |text: &&String| text.parse::<SocketAddr>().is_ok();
+    let addresses = short_list(said.missing.iter().filter(is_address));
+    (said.reason == Reason::WaitingUnknownPeers && !addresses.is_empty()).then(|| {
+        let advice = format!(
+            "Start the agents at {addresses} and open that gossip port for TCP and UDP, or take \
+             addresses that are gone for good off the list."
+        );
+        (said.clone(), WarningCode::GossipPortClosed, advice)
+    })
+}
+
+fn cluster_gone(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
+    let waits = facts.is_server && said.reason == Reason::Joining;
+    let (cluster, clients) = signs.gone.as_ref().filter(|_| waits)?;
+    let said = match clients.as_slice() {
+        [] => said.clone(),
+        _ => with_line(
+            said,
+            &format!("clients that belong to it: {}", short_list(clients)),
+        ),
+    };
+    let advice = format!(
+        "Start a server that has the cluster's data. If all are lost for good, run `quorate \
+         operator raft replace-cluster {cluster}` on this server; add `-hold-clients` if you will \
+         restore a backup."
+    );
+    Some((said, WarningCode::ClusterGone, advice))
+}

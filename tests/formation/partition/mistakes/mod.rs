@@ -1,0 +1,201 @@
+//! Thirty ordinary mistakes of an operator, each with the cause that `info -why` must name.
+
+mod table;
+
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+
+use crate::support::{Agent, Net, STEADY, World, eventually};
+
+/// How soon the cause must be named, from the fault or from the start of the agents.
+const BOUND: Duration = Duration::from_secs(15);
+/// This many mistakes are tried at a time, each on four hosts of its own.
+const LANES: u8 = 6;
+/// The servers n1 to n3, and the client n4.
+const ALL: [u8; 4] = [1, 2, 3, 4];
+
+/// One row of the table.
+struct Mistake {
+    name: &'static str,
+    /// Changes the settings or the network before the agents start.
+    before: fn(&mut Lane<'_>),
+    /// Changes the network once all agents are ready. It gets the number of a follower.
+    after: Option<fn(&Lane<'_>, u8)>,
+    /// Texts that the report of an agent must contain, or its output if it does not start. Agent 0
+    /// is that follower, and `@n` is the address of the n-th agent.
+    expected: &'static [(u8, &'static [&'static str])],
+}
+
+/// Three servers and a client before their start.
+struct Lane<'a> {
+    net: &'a Net,
+    /// The hosts of this lane follow this one.
+    offset: u8,
+    world: World,
+    flags: [Vec<String>; 4],
+    env: [Vec<(String, String)>; 4],
+    /// Whether the leader is asked to write a value of 5 kB after the fault.
+    writes_large: bool,
+}
+
+impl<'a> Lane<'a> {
+    fn new(net: &'a Net, offset: u8) -> Self {
+        let mut lane = Self {
+            net,
+            offset,
+            world: World::new(),
+            flags: Default::default(),
+            env: Default::default(),
+            writes_large: false,
+        };
+        for n in ALL {
+            net.reset(offset + n);
+            let data = lane.world.path(&format!("data-{n}"));
+            lane.add(
+                &[n],
+                &format!(
+                    "agent -node=n{n} -bind=@{n} -client={}",
+                    Net::api(offset + n)
+                ),
+            );
+            lane.add(&[n], "-retry-join=@1 -retry-join=@2 -retry-join=@3");
+            let flags = &mut lane.flags[usize::from(n) - 1];
+            flags.extend([format!("-data-dir={}", data.display()), STEADY.to_owned()]);
+        }
+        lane.add(&[1, 2, 3], "-server -bootstrap-expect=3");
+        lane
+    }
+
+    fn with_addresses(&self, text: &str) -> String {
+        ALL.iter().fold(text.to_owned(), |text, n| {
+            text.replace(&format!("@{n}"), &Net::addr(self.offset + n).to_string())
+        })
+    }
+
+    fn add(&mut self, agents: &[u8], flags: &str) {
+        let flags = self.with_addresses(flags);
+        for n in agents {
+            self.flags[usize::from(*n) - 1].extend(flags.split(' ').map(str::to_owned));
+        }
+    }
+
+    /// Replaces the flags that begin with `prefix`.
+    fn set(&mut self, agents: &[u8], prefix: &str, flags: &str) {
+        for n in agents {
+            self.flags[usize::from(*n) - 1].retain(|flag| !flag.starts_with(prefix));
+        }
+        if !flags.is_empty() {
+            self.add(agents, flags);
+        }
+    }
+
+    fn drop_port(&self, from: &[u8], to: &[u8], protocol: &str, port: u16) {
+        let hosts = |agents: &[u8]| agents.iter().map(|n| self.offset + n).collect::<Vec<_>>();
+        self.net.drop_port(&hosts(from), &hosts(to), protocol, port);
+    }
+
+    fn start(&self, n: u8) -> Agent {
+        let at = usize::from(n) - 1;
+        let mut through = self.net.through(self.offset + n);
+        through.push("/usr/bin/env".to_owned());
+        through.extend(
+            self.env[at]
+                .iter()
+                .map(|(key, value)| format!("{key}={value}")),
+        );
+        Agent::start_through(through, Net::api(self.offset + n), self.flags[at].clone())
+    }
+}
+
+/// The agent's report without its join sources, or its output if it has failed to start.
+async fn report(agent: &Agent) -> String {
+    let Some((200, body)) = agent.try_get("/v1/agent/why").await else {
+        return agent.log_text();
+    };
+    let mut report: serde_json::Value = serde_json::from_str(&body).unwrap();
+    report["Sources"].take();
+    report.to_string()
+}
+
+/// Makes a mistake. Returns what is wrong with the reports after the time limit, if anything.
+async fn try_out(mistake: &Mistake, mut lane: Lane<'_>) -> Option<String> {
+    (mistake.before)(&mut lane);
+    let agents = ALL.map(|n| lane.start(n));
+    let mut follower = 0;
+    let mut writer = None;
+    if let Some(after) = mistake.after {
+        for agent in &agents {
+            let is_ready = || async {
+                agent
+                    .try_get("/v1/status/ready")
+                    .await
+                    .filter(|it| it.0 == 200)
+            };
+            eventually(mistake.name, is_ready).await;
+        }
+        let leader = agents[0].led().await;
+        let leads = |n: &u8| leader == lane.with_addresses(&format!("@{n}:8300"));
+        let leader = ALL.into_iter().find(leads).unwrap();
+        follower = leader % 3 + 1;
+        writer = Some(&agents[usize::from(leader) - 1]).filter(|_| lane.writes_large);
+        after(&lane, follower);
+    }
+    let fault = Instant::now();
+    let writing = async {
+        if let Some(leader) = writer {
+            leader.try_put("/v1/kv/large", &"x".repeat(5_000)).await;
+        }
+        std::future::pending().await
+    };
+    let naming = async {
+        let mut tick = tokio::time::interval(Duration::from_millis(250));
+        for (n, texts) in mistake.expected {
+            let n = if *n == 0 { follower } else { *n };
+            loop {
+                tick.tick().await;
+                let report = report(&agents[usize::from(n) - 1]).await;
+                let lacks = |text: &&&str| !report.contains(&lane.with_addresses(text));
+                let Some(text) = texts.iter().find(lacks) else {
+                    break;
+                };
+                if fault.elapsed() > BOUND {
+                    return Some(format!("{}: n{n} lacks `{text}`: {report}", mistake.name));
+                }
+            }
+        }
+        println!("{:>6.1?} {}", fault.elapsed(), mistake.name);
+        None
+    };
+    tokio::select! {
+        wrong = naming => wrong,
+        never = writing => never,
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs root and `ip`: just netns"]
+async fn every_mistake_gets_its_cause_within_fifteen_seconds() {
+    let name = "every_mistake_gets_its_cause_within_fifteen_seconds";
+    let Some(net) = Net::enter(module_path!(), name, LANES * 4) else {
+        return;
+    };
+    for n in 1..=LANES * 4 {
+        // Otherwise the kernel passes large segments through the switch unsplit.
+        net.ip_on(n, "link set eth0 gso_max_segs 1");
+        // Like Docker's bridge, which has this address on every machine.
+        net.ip_on(n, "addr add 172.17.0.1/32 dev lo");
+    }
+    let (net, left) = (&net, &Mutex::new(table::MISTAKES.iter()));
+    let lanes = (0..LANES).map(|lane| async move {
+        let mut wrong = Vec::new();
+        let next = || left.lock().unwrap().next();
+        while let Some(mistake) = next() {
+            wrong.extend(try_out(mistake, Lane::new(net, lane * 4)).await);
+        }
+        wrong
+    });
+    let wrong = join_all(lanes).await.concat();
+    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+}
