@@ -85,7 +85,11 @@ simulate SEED:
 simulate-cold SEED:
     cargo run --release -p quorate-simulation -- --cold {{SEED}}
 
-# Run many simulations of both kinds, each in its own process, and print what failed: just simulate-many 2000 [FIRST]
+# Run one simulated replacement of a cluster, and print it line by line: just simulate-succession 7
+simulate-succession SEED:
+    cargo run --release -p quorate-simulation -- --succession {{SEED}}
+
+# Run many simulations of all kinds, each in its own process, and print what failed: just simulate-many 2000 [FIRST]
 simulate-many N="200" FIRST="0":
     cargo run --release -p quorate-simulation -- --many {{N}} {{FIRST}}
 

@@ -342,6 +342,16 @@ pub trait Node: Send + Sync + 'static {
     /// The host's clock in milliseconds since 1970.
     fn now_ms(&self) -> u64;
 
+    /// Names this server's cluster as the successor of the lost cluster `old`. Unless
+    /// `clients_follow` is set, the clients of `old` wait for another call.
+    fn replace_cluster(
+        &self,
+        _old: ClusterId,
+        _clients_follow: bool,
+    ) -> BoxFuture<'_, Result<(), NodeError>> {
+        Box::pin(async { Err(NodeError::Invalid("this agent is not a server".to_owned())) })
+    }
+
     /// Withdraws this server from a stuck attempt to bootstrap a cluster.
     fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>>;
 }

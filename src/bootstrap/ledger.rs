@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{ClusterId, RaftId};
 
-use super::{Ballot, Proposal, Server, Standing};
+use super::{Ballot, Predecessors, Proposal, Server, Standing};
 
 /// Maximum number of discovered clusters that a server remembers. The limit can be small, because a
 /// server joins no cluster at all once it knows of two.
@@ -208,6 +208,14 @@ impl Ledger {
         let mut next = self.clone();
         next.heard.insert(cluster);
         Some(next)
+    }
+
+    /// Forgets the clusters that an operator has declared lost, so that they no longer prevent a
+    /// bootstrap. Returns `None` if none of them is recorded.
+    pub(crate) fn without(&self, lost: &Predecessors) -> Option<Self> {
+        let mut next = self.clone();
+        next.heard.retain(|cluster| !lost.contains(*cluster));
+        (next != *self).then_some(next)
     }
 
     /// Starts a bootstrap proposal by this server, with the next round number (rule 6 of

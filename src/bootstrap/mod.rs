@@ -107,6 +107,7 @@ mod decide;
 mod ledger;
 mod message;
 mod proposal;
+mod succession;
 mod tally;
 #[cfg(test)]
 mod testing;
@@ -121,6 +122,7 @@ pub use decide::{Change, Decision, Draft, Question, decide};
 pub use ledger::{Ledger, Seat};
 pub use message::{Answer, Fate, Message, No, Says, Standing};
 pub use proposal::{Ballot, MEMBERS_MAX, Proposal, Server};
+pub(crate) use succession::{Follower, Offer, Predecessors, Succession, consider};
 pub use tally::{Aborted, Tally, Verdict};
 pub use view::{Contact, Expectation, Own, Peer, Raft, Safety, View};
 pub use waiting::Waiting;

@@ -29,6 +29,7 @@ pages! {
     dns: "dns.md",
     web_page: "web-page.md",
     storage: "storage.md",
+    recovery: "recovery.md",
     limits: "limits.md",
     upgrades: "upgrades.md",
     benchmarks: "benchmarks.md",

@@ -48,6 +48,8 @@ pub(crate) struct Options {
     pub(crate) disable_coordinates: bool,
     /// The keyring that [`GossipConfig::keys`] came from.
     pub(crate) keyring: Keyring,
+    /// The clusters that this agent's cluster replaces.
+    pub(crate) predecessors: crate::bootstrap::Predecessors,
 }
 
 /// The intervals and timeouts of the protocol. The defaults are for a local network.

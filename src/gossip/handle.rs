@@ -19,13 +19,15 @@ use super::conflict_log::SeenConflict;
 use super::counters::Counters;
 use super::driver::keyring::{self, MemberKeys};
 use super::driver::{
-    CALLS_MAX, Driver, Sockets, bind, exchange, join, run_calls, run_datagrams, run_listener,
+    CALLS_MAX, Driver, Sockets, bind, exchange, join, lineage, run_calls, run_datagrams,
+    run_listener,
 };
 use super::error::GossipError;
 use super::keyring::Keyring;
 use super::keys::{KeyChange, Keys, ShownKeys};
 use super::machine::{LeavePlan, Machine};
-use super::wire::{Encryption, is_reachable};
+use super::wire::{Encryption, Lineage, is_reachable};
+use crate::bootstrap::Predecessors;
 use crate::host::{Host, lock};
 use crate::types::{Announcement, ClusterId, Coordinate, Member, NodeId};
 
@@ -107,6 +109,7 @@ impl Gossip {
             .take_if(|_| options.disable_coordinates);
         machine.with_table(Instant::now(), |it| {
             it.claims.remember_old_addresses(&config.homes);
+            it.list.predecessors = options.predecessors;
         });
         if config.is_reserved {
             machine.admission.start_deferring();
@@ -280,6 +283,17 @@ impl Gossip {
     /// its secondary keys have decrypted. Returns `None` if this agent has no key.
     pub fn shown_keys(&self) -> Option<ShownKeys> {
         self.driver.step(|machine, _| machine.shown_keys())
+    }
+
+    /// Sets the clusters that this agent's cluster replaces.
+    pub(crate) fn set_predecessors(&self, predecessors: Predecessors) {
+        self.driver
+            .with_table(|it| it.list.predecessors = predecessors);
+    }
+
+    /// Asks the agent at `addr`, which may be in another cluster, which clusters its own replaces.
+    pub(crate) async fn lineage(&self, addr: SocketAddr) -> Option<Lineage> {
+        lineage(&self.driver, addr).await
     }
 
     /// Whether anything but this agent itself has ever connected to the gossip port.

@@ -139,6 +139,14 @@ impl Identity {
         self
     }
 
+    /// The same agent with the same certificates, but in no cluster.
+    pub(super) fn without_cluster(&self) -> Self {
+        Self {
+            cluster: watch::channel(None).1,
+            ..self.clone()
+        }
+    }
+
     /// The current TLS configuration.
     pub(super) const fn tls(&self) -> &Tls {
         &self.tls

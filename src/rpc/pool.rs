@@ -67,6 +67,14 @@ impl Pool {
         )
     }
 
+    /// Creates an empty pool that names no cluster, so that servers of any cluster answer. It must
+    /// carry no request of a user.
+    pub(crate) fn without_cluster(&self) -> Self {
+        let shared = &self.shared;
+        let identity = shared.identity.without_cluster();
+        Self::on(Arc::clone(&shared.host), identity, shared.limits)
+    }
+
     /// Sends a request to the agent at `addr` and waits for the response. `deadline` limits the
     /// total time, including connecting. A request that may have run is never retried.
     ///

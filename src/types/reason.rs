@@ -98,8 +98,8 @@ reasons! {
         "Nothing; if the proposing server is lost, the others abandon its proposal by themselves.";
     Joining, Well, "joining",
         "a cluster exists, and this agent is waiting to be added to it",
-        "Nothing while the cluster has a leader; otherwise bring its servers back. If it is gone \
-         for good, move this agent's data directory aside and restart the agent.";
+        "Nothing while the cluster has a leader; otherwise bring its servers back. If all are \
+         lost for good, run `quorate operator raft replace-cluster` with its id on a new server.";
     Formed, Well, "formed",
         "the agent is in a cluster with a leader and is catching up",
         "Nothing; it is ready once it has applied what was committed and its node is in the \
@@ -152,8 +152,9 @@ reasons! {
          a reload applies them.";
     ClusterConflict, Refused, "cluster-conflict",
         "the others belong to another cluster",
-        "Correct the addresses; or, to move this agent to their cluster, move its data directory \
-         aside and restart it.";
+        "Correct the addresses. If their cluster replaces this agent's, run `quorate operator raft \
+         replace-cluster` with this agent's cluster id on one of their servers: a client then \
+         follows, and a server joins once its data directory is moved aside.";
     AmbiguousCluster, Refused, "ambiguous-cluster",
         "the others belong to more than one cluster",
         "Make the sources list one cluster only, move this agent's data directory aside, and \

@@ -122,6 +122,11 @@ fn with_line(said: &Said, more: &str) -> Said {
     }
 }
 
+/// Whether this is a client that passes on what a server reports.
+const fn is_relayed(facts: &Facts) -> bool {
+    !facts.is_server && !facts.servers.is_empty()
+}
+
 /// Whether the reason means that the agent found too few others, or waits for them.
 const fn lacks_peers(reason: Reason) -> bool {
     matches!(
@@ -185,15 +190,15 @@ fn stalled(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
 }
 
 /// An agent whose advertised address is wrong sees the others as the ones at fault.
-fn own_address(said: &Said, _facts: &Facts, signs: &Signs) -> Explained {
+fn own_address(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
     let waits = matches!(
         said.reason,
         Reason::PortUnreached | Reason::WaitingForProposer
     );
     let codes = [WarningCode::SameAddress, WarningCode::AddressUnreachable];
-    let raised = |code| Some((code, signs.warnings.get(&code)?));
+    let raised = |code: WarningCode| Some((code, signs.warnings.get(&code)?));
     let (code, warning) = codes.into_iter().find_map(raised)?;
-    (waits || lacks_peers(said.reason)).then(|| {
+    (!is_relayed(facts) && (waits || lacks_peers(said.reason))).then(|| {
         let said = Said {
             reason: said.reason,
             line: format!("{}; {}", warning.line, said.line),
@@ -231,7 +236,7 @@ fn silent_servers(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
     if !facts.is_server || said.reason != Reason::WaitingUnknownPeers {
         return None;
     }
-    let known = |name| signs.servers.get_key_value(name);
+    let known = |name: &String| signs.servers.get_key_value(name);
     let silent: Vec<_> = said.missing.iter().filter_map(known).collect();
     let (first, (_, error)) = silent.first()?;
     let error = error.as_ref().map(|error| format!(": {error}"));
@@ -256,11 +261,10 @@ fn silent_servers(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
 }
 
 fn foreign(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
-    let is_relayed = !facts.is_server && !facts.servers.is_empty();
     let addr = signs
         .foreign
         .first()
-        .filter(|_| lacks_peers(said.reason) && !is_relayed)?;
+        .filter(|_| lacks_peers(said.reason) && !is_relayed(facts))?;
     let (line, advice) = if matches!(addr.port(), 8300 | 8500 | 8501 | 8600) {
         let right = SocketAddr::new(addr.ip(), 8301);
         (

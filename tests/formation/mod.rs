@@ -47,6 +47,7 @@ mod snapshots;
 mod sources;
 mod stopping;
 mod storage;
+mod succession;
 mod telemetry;
 mod tls;
 mod watching;

@@ -239,8 +239,7 @@ async fn a_recovery_cut_off_after_any_step_is_finished_by_doing_it_again_or_by_s
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_client_of_the_lost_cluster_is_refused_until_it_forgets_it_and_so_is_the_other_survivor()
-{
+async fn client_follows_a_recovery_and_the_other_survivor_is_refused() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;
     let join = format!("-retry-join={}", world.addr(1));
@@ -256,21 +255,12 @@ async fn a_client_of_the_lost_cluster_is_refused_until_it_forgets_it_and_so_is_t
     // Start the other survivor with its data, beside the client that ran all the time.
     servers[1].restart();
     servers[1].logged("cluster-conflict").await;
-    client.logged("cluster-conflict").await;
-    assert_eq!(servers[0].members(1).await, ["n1"]);
-
-    // Stop the old cluster's server first, or a client without a cluster id would find two
-    // clusters.
-    servers[1].kill().await;
-    let line = client.logged("client does not join this cluster").await;
-    let new = servers[0].stat("quorate", "cluster_id").await;
-    for part in ["cluster-conflict", &old, &new, "cluster.record"] {
-        assert!(line.contains(part), "{part}: {line}");
-    }
-    client.kill().await;
-    std::fs::remove_file(data(&world, 9).join("cluster.record")).unwrap();
-    client.restart();
+    // The other survivor has no leader, so it does not keep the client.
+    client.logged("following the successor").await;
     client.led().await;
+    assert_eq!(servers[0].members(1).await, ["n1", "n9"]);
+    keeps_to_itself(&servers[1], &old).await;
+    servers[1].kill().await;
     has_data(&client).await;
     assert_eq!(client.read("by/client").await.0, 200);
     std::fs::remove_dir_all(data(&world, 2)).unwrap();

@@ -321,6 +321,14 @@ impl Node for AgentNode {
         self.parts.host.now_ms()
     }
 
+    fn replace_cluster(
+        &self,
+        old: crate::types::ClusterId,
+        clients_follow: bool,
+    ) -> BoxFuture<'_, Result<(), NodeError>> {
+        self.parts.replace_cluster(old, clients_follow).boxed()
+    }
+
     fn abandon_founding(&self) -> BoxFuture<'_, Result<Abandoned, NodeError>> {
         async {
             match &self.parts.bootstrap {

@@ -8,13 +8,14 @@ use futures_util::future::{BoxFuture, ready};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::agent::common::{chain, runtime};
+use crate::agent::membership::cluster_id::Membership;
 use crate::agent::peers::Peers;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::protocol::{self, RaftAnswer, RaftMessage, Request, Response};
 use crate::agent::route::Router;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
-use crate::bootstrap::Speech;
+use crate::bootstrap::{Offer, Speech};
 use crate::gossip::Gossip;
 use crate::host::propagate_panic;
 use crate::http::{Consistency, NodeError};
@@ -35,6 +36,7 @@ pub(crate) struct ServerPort {
     pub(crate) bootstrap: Arc<BootstrapDriver>,
     pub(crate) generations: Generations,
     pub(crate) peers: Arc<Peers>,
+    pub(crate) membership: Arc<Membership>,
     pub(crate) why: Why,
     pub(crate) tls: Tls,
 }
@@ -87,6 +89,11 @@ impl ServerPort {
                 }
                 reply(ready(Ok(Response::Why(said.into()))))
             }
+            Request::Predecessors => reply(ready(Ok(Response::Predecessors(Offer {
+                cluster: self.membership.cluster(),
+                has_leader: self.raft.status().leader.is_some(),
+                predecessors: self.membership.predecessors(),
+            })))),
             request => {
                 if envelope.is_last_hop {
                     self.peers.table(|table, _| table.note_request());

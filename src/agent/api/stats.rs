@@ -108,6 +108,10 @@ fn quorate(parts: &Parts) -> Group {
         ("cluster_id", cluster),
         ("founding", parts.bootstrap_state()),
     ]);
+    let replaces = parts.membership.predecessors().to_string();
+    if !replaces.is_empty() {
+        own.insert("replaces".to_owned(), replaces);
+    }
     if let Some(server) = parts.gossip.own().server() {
         own.insert("raft_id".to_owned(), server.raft_id.to_string());
     }

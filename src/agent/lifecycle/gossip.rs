@@ -35,6 +35,7 @@ pub(crate) async fn start(
         sends_unencrypted: !config.encrypt_verify_outgoing,
         disable_coordinates: config.disable_coordinates,
         keyring,
+        predecessors: base.membership.predecessors(),
     };
     let settings = GossipConfig {
         host: Arc::clone(&base.host),

@@ -126,6 +126,10 @@ async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
         }
         (None, None) => {}
     }
+    let lost = base.membership.predecessors();
+    if let Some(next) = ledger_store.ledger().without(&lost) {
+        ledger_store.write(next).await?;
+    }
     Ok(ledger_store)
 }
 

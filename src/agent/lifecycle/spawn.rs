@@ -17,7 +17,7 @@ use crate::agent::peers::Prober;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::route::session_timers;
 use crate::agent::running::register::AgentCatalogue;
-use crate::agent::running::{Parts, acl_warnings, register, removal};
+use crate::agent::running::{Parts, acl_warnings, register, removal, succession};
 use crate::agent::server::leader::Reconciler;
 use crate::agent::server::leader::health::Health;
 use crate::agent::server::{addresses, rejoin_age};
@@ -44,6 +44,10 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
         cluster_id::announce(membership.watch(), gossip.clone()),
     );
     tasks.spawn("open", conflicts::open(gossip.clone(), evidence.clone()));
+    tasks.spawn(
+        "succession",
+        succession::run(Arc::clone(parts), evidence.clone()),
+    );
     let end = parts.end.clone();
     let is_id_configured = parts.config.node_id.is_some();
     tasks.spawn(
@@ -53,7 +57,7 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
     if parts.raft.is_none() {
         let adoption = adopt::run(gossip.clone(), Arc::clone(membership), evidence);
         tasks.spawn("adopt", adoption);
-        let warning = lost_cluster::run(gossip.clone(), Arc::clone(membership), parts.dir.clone());
+        let warning = lost_cluster::run(gossip.clone(), Arc::clone(membership));
         tasks.spawn("lost-cluster", warning);
     }
 }
@@ -123,6 +127,7 @@ pub(super) fn server(
         router: Arc::clone(&parts.router),
         bootstrap: Arc::clone(bootstrap),
         generations,
+        membership: Arc::clone(&parts.membership),
         peers: Arc::clone(&parts.peers),
         why: parts.why.clone(),
         tls: parts.tls.clone(),
@@ -168,7 +173,7 @@ pub(super) fn why(
 ) {
     let inputs = why::Inputs {
         why: parts.why.clone(),
-        pool: parts.pool.clone(),
+        pool: parts.router.pool().clone(),
         evidence,
         gossip: parts.gossip.clone(),
         raft: parts.raft.clone(),

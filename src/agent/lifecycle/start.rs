@@ -30,6 +30,7 @@ use crate::agent::running::tokens::Tokens;
 use crate::agent::server::bootstrap::{BootstrapDriver, Dependencies};
 use crate::agent::why::Why;
 use crate::api::Reader;
+use crate::bootstrap::Predecessors;
 use crate::config::{AgentConfig, Config, Mode};
 use crate::datadir::{DataDir, Home};
 use crate::enrol::{Client, Issuer, Joiner, Rules};
@@ -145,7 +146,6 @@ pub(crate) async fn start(
         why,
         peers,
         raft_view,
-        pool: base.pool,
         host: base.host,
         tls,
         config,
@@ -238,6 +238,7 @@ async fn open_base(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Bas
     // opens its on-disk bootstrap state.
     let cluster = former.filter(|_| config.mode == Mode::Client);
     let membership = Arc::new(Membership::new(dir.clone(), cluster));
+    membership.add_predecessors(Predecessors::default()).await?;
     let (name, datacenter) = (config.node_name.clone(), config.datacenter.clone());
     let identity = Identity::new(node_id, name, datacenter, membership.watch())
         .in_life(generation)

@@ -5,19 +5,37 @@ use tracing::{error, info};
 
 use crate::agent::common::chain;
 use crate::agent::common::members::alive_servers;
+use crate::bootstrap::Predecessors;
 use crate::datadir::{DataDir, DataDirError};
 use crate::gossip::Gossip;
 use crate::types::{ClusterId, Member};
 
 /// Name of the record that stores the cluster id in the data directory.
 pub(crate) const RECORD: &str = "cluster";
+/// Name of the record of the clusters that this agent's cluster replaces.
+const PREDECESSORS: &str = "predecessors";
 
-/// Holds the id of the cluster that this agent belongs to. Once set, the id never changes.
+/// Adds to the stored predecessors, and returns all of them. Does blocking I/O.
+pub(crate) fn store_predecessors(
+    dir: &DataDir,
+    more: &Predecessors,
+) -> Result<Predecessors, DataDirError> {
+    let stored: Predecessors = dir.load(PREDECESSORS)?.unwrap_or_default();
+    let all = stored.merged(more);
+    if all != stored {
+        dir.store(PREDECESSORS, &all)?;
+    }
+    Ok(all)
+}
+
+/// Holds the id of the cluster that this agent belongs to. Once set, the id does not change
+/// while the agent runs.
 #[derive(Debug)]
 pub(crate) struct Membership {
     dir: DataDir,
     cluster: watch::Sender<Option<ClusterId>>,
-    /// Serialises updates of the cluster id, so that the values on disk and in memory agree.
+    predecessors: watch::Sender<Predecessors>,
+    /// Serialises updates, so that the values on disk and in memory agree.
     writing: Mutex<()>,
 }
 
@@ -27,6 +45,7 @@ impl Membership {
         Self {
             dir,
             cluster: watch::Sender::new(cluster),
+            predecessors: watch::Sender::default(),
             writing: Mutex::new(()),
         }
     }
@@ -42,6 +61,19 @@ impl Membership {
     /// The cluster, if there is one yet.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
         *self.cluster.borrow()
+    }
+
+    /// The clusters that this agent's cluster replaces.
+    pub(crate) fn predecessors(&self) -> Predecessors {
+        self.predecessors.borrow().clone()
+    }
+
+    /// Adds to the predecessors on disk, and then loads all of them.
+    pub(crate) async fn add_predecessors(&self, more: Predecessors) -> Result<(), DataDirError> {
+        let _one_writer = self.writing.lock().await;
+        let all = self.dir.work(move |dir| store_predecessors(dir, &more));
+        self.predecessors.send_replace(all.await?);
+        Ok(())
     }
 
     /// Subscribes to the cluster id, which changes when this agent joins a cluster.

@@ -1,26 +1,22 @@
 //! Warns when a client's cluster seems to have been replaced: its servers are gone, and a different
 //! cluster responds at their addresses.
 //!
-//! This happens after a recovery, which gives the cluster a new id while clients keep the old id. A
-//! client does not switch automatically, because an unrelated cluster could have taken over the
-//! addresses. To move a client to the new cluster, an operator deletes the client's stored cluster
-//! id.
+//! The client follows only if an operator has named that cluster as the successor, because an
+//! unrelated cluster could have taken over the addresses.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use tracing::warn;
 
-use super::cluster_id::{Membership, RECORD};
+use super::cluster_id::Membership;
 use super::conflicts::FRESH;
 use crate::agent::common::members::alive_servers;
-use crate::datadir::DataDir;
 use crate::gossip::{Conflict, ConflictKind, Gossip};
 use crate::types::{ClusterId, Member};
 
 /// Logs a warning if this client encounters an agent of a different cluster while all of the
 /// client's own servers are down. Warns once per foreign cluster. Runs until gossip shuts down.
-pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDir) {
+pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>) {
     let (mut conflicts, mut members) = (gossip.conflicts(), gossip.watch());
     let mut warned_about = None;
     loop {
@@ -33,9 +29,9 @@ pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>, dir: DataDi
         });
         if let Some((own, other, conflict)) = found.filter(|found| warned_about != Some(found.1)) {
             warned_about = Some(other);
-            let detail = explain(&dir, own, other, conflict);
+            let detail = explain(own, other, conflict);
             warn!(target: "agent", reason = conflict.kind.code(), detail = %detail,
-                "client does not join this cluster");
+                "client has met another cluster");
         }
         tokio::select! {
             Ok(()) = conflicts.changed() => {}
@@ -56,17 +52,12 @@ fn other(own: ClusterId, members: &[Member], conflict: &Conflict) -> Option<Clus
         .filter(|other| is_it && *other != own)
 }
 
-fn explain(dir: &DataDir, own: ClusterId, other: ClusterId, conflict: &Conflict) -> String {
-    let dir = dir.path().map(PathBuf::from).unwrap_or_default();
-    let file = dir.join(format!("{RECORD}.record"));
+fn explain(own: ClusterId, other: ClusterId, conflict: &Conflict) -> String {
     format!(
         "this client belongs to cluster {own}, but none of its servers is alive; {} at {} belongs \
-         to cluster {other}; if that cluster replaced the old one, as after a recovery, stop the \
-         rest of the old cluster, then stop this agent, remove {} and start it again; a client \
-         stores no other cluster state",
-        conflict.theirs,
-        conflict.theirs.addr,
-        file.display()
+         to cluster {other}; if that cluster replaces the old one, run `quorate operator raft \
+         replace-cluster {own}` on one of its servers, unless a recovery has done so",
+        conflict.theirs, conflict.theirs.addr
     )
 }
 

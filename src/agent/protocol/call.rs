@@ -140,6 +140,9 @@ calls! {
     why() -> Said {
         Request::Why, Response::Why(reason) => reason.into()
     }
+    predecessors() -> bootstrap::Offer {
+        Request::Predecessors, Response::Predecessors(offer) => offer
+    }
     autopilot() -> AutopilotReport {
         Request::Autopilot, Response::Autopilot(report) => report
     }

@@ -92,6 +92,8 @@ pub(crate) enum Request {
     Acl(Edit),
     /// Reads or changes join tokens, enrolled nodes and the node CAs.
     Enrolment(crate::api::enrolment::Operation),
+    /// Asks which clusters the receiver's cluster replaces.
+    Predecessors,
 }
 
 /// A raft message, and the cluster that it belongs to.
@@ -223,6 +225,8 @@ pub(crate) enum Response {
     Acl(Option<Box<Object>>),
     /// The response to `Enrolment`, in JSON. It may hold a join token.
     Enrolment(crate::acl::Secret),
+    /// The response to `Predecessors`.
+    Predecessors(bootstrap::Offer),
 }
 
 /// The result of a `Select`.

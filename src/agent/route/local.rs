@@ -206,7 +206,11 @@ impl Local {
             Request::TransferLeader(to) => {
                 Box::pin(voters::transfer(&self.raft, to.as_deref())).await
             }
-            Request::Raft(_) | Request::Founding(_) | Request::Why | Request::From(_) => {
+            Request::Raft(_)
+            | Request::Founding(_)
+            | Request::Why
+            | Request::Predecessors
+            | Request::From(_) => {
                 Response::Failed(NodeError::Invalid("unexpected request type".to_owned()))
             }
         }

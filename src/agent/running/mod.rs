@@ -8,6 +8,7 @@ pub(crate) mod register;
 pub(crate) mod reload;
 pub(crate) mod removal;
 pub(crate) mod service_store;
+pub(crate) mod succession;
 pub(crate) mod tokens;
 
 use std::sync::Arc;
@@ -32,7 +33,6 @@ use crate::host::Host;
 use crate::http::{NodeError, OWN_ADDRESS};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
-use crate::rpc::Pool;
 use crate::services::Services;
 use crate::tls::Tls;
 use crate::types::{Address, Reason};
@@ -66,8 +66,6 @@ pub(crate) struct Parts {
     pub(crate) why: Why,
     /// What is known about the other servers.
     pub(crate) peers: Arc<Peers>,
-    /// The connections to the servers.
-    pub(crate) pool: Pool,
     /// The current certificates.
     pub(crate) tls: Tls,
     /// The machine's wall clock, for timestamps that users see.

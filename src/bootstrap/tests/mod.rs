@@ -6,5 +6,6 @@ mod bound;
 mod consent;
 mod decide;
 mod ledger;
+mod succession;
 mod tally;
 mod waiting;

@@ -167,7 +167,7 @@ fn actions(plan: &Plan) -> Vec<String> {
             "  back up the raft data and the record files in {}",
             plan.backup.display()
         ),
-        "  give the cluster a new id, so that agents of the old one are rejected".to_owned(),
+        "  give the cluster a new id, so that servers of the old one are rejected".to_owned(),
         format!(
             "  make {} its only voter, keeping all of its data",
             plan.own.peer.name
@@ -183,8 +183,8 @@ fn advice() -> Vec<String> {
         "If more than one server is left, run --plan on each. Choose the one whose last entry has \
          the highest term, and among those the highest index. Run --apply only on that server.",
         "After: move the data directory of every other server aside and let it join. A server \
-         that still has its old data keeps it, but is rejected. On each client, delete \
-         cluster.record from the data directory and restart the agent.",
+         that still has its old data keeps it, but is rejected. Clients follow by \
+         themselves.",
     ]
     .map(str::to_owned)
     .to_vec()

@@ -32,6 +32,10 @@ const TESTS: &[(&str, &[&str])] = &[
             "operator raft list-peers",
         ],
     ),
+    (
+        "tests/formation/succession.rs",
+        &["operator raft replace-cluster"],
+    ),
     ("src/cli/tests/operator.rs", &["operator"]),
     ("src/cli/tests/shells.rs", &["completion", "man"]),
     ("src/cli/tests/usage.rs", &["keygen", "validate", "version"]),

@@ -112,13 +112,15 @@ impl Admission {
         if self.is_deferring(&table.list) {
             clusters.extend(self.deferred.iter().flat_map(Deferred::clusters));
         }
+        clusters.retain(|cluster| !table.list.disregards(Some(*cluster)));
         clusters
     }
 
     /// Records the cluster of `partner`, the peer in a member list exchange. This lets a new agent
     /// notice that it has reached two different clusters. Peers in other datacenters are ignored.
     pub(crate) fn meet(&mut self, now: Instant, list: &List, partner: &Record) {
-        if list.own().cluster.is_none() && partner.says.datacenter == list.own().datacenter {
+        let is_local = partner.says.datacenter == list.own().datacenter;
+        if list.own().cluster.is_none() && is_local && !list.disregards(partner.says.cluster) {
             self.met.add(now, partner);
         }
     }

@@ -13,8 +13,8 @@ use crate::gossip::error::{GossipError, Step};
 use crate::gossip::key::Fingerprint;
 use crate::gossip::machine::Machine;
 use crate::gossip::wire::{
-    Encryption, Header, Malformed, Message, Mismatch, Side, StreamError, malformed, read_body,
-    read_header, write_message,
+    Encryption, Header, Lineage, Malformed, Message, Mismatch, Side, StreamError, malformed,
+    read_body, read_header, write_message,
 };
 use crate::host::Stream;
 use crate::types::NodeId;
@@ -43,6 +43,15 @@ pub(crate) async fn exchange(
     finish(driver, addr, |machine, now| {
         machine.push_pull(now, |it| it.handle_or_defer(addr, answer?))
     })
+}
+
+/// Asks the agent at `addr` which clusters its own replaces.
+pub(crate) async fn lineage(driver: &Driver, addr: SocketAddr) -> Option<Lineage> {
+    let limit = driver.tuning.confirmation;
+    match request(driver, addr, limit, |_| Some(Message::AskPredecessors)).await {
+        Ok(Message::Predecessors(lineage)) => Some(lineage),
+        _ => None,
+    }
 }
 
 fn finish(

@@ -28,7 +28,7 @@ use crate::host::{Datagrams, Host, lock};
 use crate::types::Member;
 pub(crate) use bind::{Sockets, bind};
 pub(crate) use datagrams::run_datagrams;
-pub(crate) use exchange::{exchange, join};
+pub(crate) use exchange::{exchange, join, lineage};
 pub(crate) use streams::{run_calls, run_listener};
 
 /// Maximum number of outgoing member list exchanges that can be queued. If the queue is full, a

@@ -14,8 +14,9 @@ use super::slots::Slot;
 use super::{Driver, keyring};
 use crate::gossip::call::Partner;
 use crate::gossip::error::GossipError;
+use crate::gossip::table::Table;
 use crate::gossip::wire::{
-    Header, Message, Mismatch, Side, StreamError, malformed, read_header, write_mismatch,
+    Header, Lineage, Message, Mismatch, Side, StreamError, malformed, read_header, write_mismatch,
 };
 use crate::host::Stream;
 use crate::types::Announcement;
@@ -32,6 +33,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// would miss the error response.
 const DRAIN_DEADLINE: Duration = Duration::from_secs(1);
 const DRAIN_BYTES_MAX: u64 = 1_024 * 1_024;
+
+/// How many servers a [`Lineage`] names: all voters of a usual cluster.
+const SERVERS_NAMED: usize = 5;
 
 /// Serves one accepted connection.
 pub(super) async fn serve(driver: &Arc<Driver>, mut stream: Stream, addr: SocketAddr, slot: Slot) {
@@ -76,6 +80,7 @@ async fn answer(
     let answer = match read(driver, (stream, addr), header, (&encryption, Side::Caller)).await? {
         (Message::ListFor(id, _) | Message::Keyring(id, _), _) if id != own => Message::WrongNode,
         (Message::Keyring(_, request), _) => Message::Keys(keyring::answer(driver, request).await),
+        (Message::AskPredecessors, _) => Message::Predecessors(driver.with_table(lineage)),
         (Message::List(list), Some(_)) if !has_our_key(driver, &list.from.says).await => {
             return Err(StreamError::Unreadable(Mismatch::WrongKey));
         }
@@ -87,6 +92,16 @@ async fn answer(
     };
     driver.step(|machine, _| machine.report.was_called |= answer != Message::Own);
     write(driver, stream, (&encryption, Side::Listener), &answer).await
+}
+
+fn lineage(table: &mut Table) -> Lineage {
+    let alive = table.list.iter().filter(|entry| !entry.is_down());
+    let servers = alive.filter_map(|entry| {
+        let says = &entry.says;
+        Some((says.node_id, says.gossip_addr, says.server()?.rpc_addr))
+    });
+    let servers = servers.take(SERVERS_NAMED).collect();
+    (table.list.predecessors.clone(), servers)
 }
 
 /// Connects back to a joining peer to check that the peer can decrypt this agent's messages.

@@ -61,6 +61,10 @@ impl PushPull<'_> {
         let refused = |conflict| GossipError::Refused { addr, conflict };
         match answer {
             Message::List(_) if self.phase == Phase::Left => Err(GossipError::Stopped),
+            // The address is no unknown server that the bootstrap would have to wait for.
+            Message::List(list) if self.table.list.disregards(list.from.says.cluster) => {
+                Ok(Partner::Other(list.from.says.node_id))
+            }
             Message::List(list) => {
                 let partner = Partner::Other(list.from.says.node_id);
                 self.admission.meet(self.now, &self.table.list, &list.from);

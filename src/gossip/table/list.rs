@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Entry;
+use crate::bootstrap::Predecessors;
 use crate::gossip::identity::Identity;
 use crate::types::{Announcement, ClusterId, Member, MemberStatus, NodeId, NodeName};
 
@@ -17,6 +18,8 @@ pub(crate) struct List {
     names: BTreeSet<(String, NodeId)>,
     cluster: Option<ClusterId>,
     is_changed: bool,
+    /// The clusters that this agent's cluster replaces.
+    pub(crate) predecessors: Predecessors,
 }
 
 impl List {
@@ -28,6 +31,7 @@ impl List {
             names: BTreeSet::new(),
             cluster: None,
             is_changed: true,
+            predecessors: Predecessors::default(),
         };
         list.insert(own);
         list
@@ -43,6 +47,11 @@ impl List {
     /// used.
     pub(crate) const fn cluster(&self) -> Option<ClusterId> {
         self.cluster
+    }
+
+    /// Whether this agent has no cluster yet, and must disregard `cluster` because it was replaced.
+    pub(crate) fn disregards(&self, cluster: Option<ClusterId>) -> bool {
+        self.own.cluster.is_none() && cluster.is_some_and(|it| self.predecessors.contains(it))
     }
 
     pub(crate) fn get(&self, node_id: NodeId) -> Option<&Entry> {

@@ -90,6 +90,9 @@ pub(super) fn admit_own(list: &List, says: &Announcement) -> Verdict {
 
 /// Refuses an announcement whose cluster id differs from that of the members already in the list.
 fn admit_cluster(list: &List, says: &Announcement) -> Verdict {
+    if list.disregards(says.cluster) {
+        return refuse(list, ConflictKind::Cluster, list.own(), says);
+    }
     let ours = list.cluster();
     if says.cluster.is_none() || ours.is_none() || says.cluster == ours {
         return Ok(());

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use super::Malformed;
 use super::record::{Record, encode_record, take_record};
+use crate::bootstrap::Predecessors;
 use crate::gossip::conflict::Conflict;
 use crate::gossip::error::GossipError;
 use crate::gossip::keys::{KeyChange, Keys};
@@ -17,6 +18,9 @@ const RECORDS_MAX: usize = 20_000;
 /// for nine keys, or for an error message with a file name.
 const KEYS_BYTES_MAX: usize = 8 * 1_024;
 
+/// Maximum size in bytes of a [`Lineage`]. A full record and five servers take less than half of it.
+const LINEAGE_BYTES_MAX: usize = 4 * 1_024;
+
 const KIND_LIST: u8 = 1;
 const KIND_OWN: u8 = 2;
 const KIND_REFUSED: u8 = 3;
@@ -26,6 +30,8 @@ const KIND_WRONG_NODE: u8 = 6;
 const KIND_DEFERRED: u8 = 7;
 const KIND_KEYRING: u8 = 8;
 const KIND_KEYS: u8 = 9;
+const KIND_ASK_PREDECESSORS: u8 = 10;
+const KIND_PREDECESSORS: u8 = 11;
 
 /// Identifies a version of a member's keyring, as (process start time, number of key changes since
 /// the start). A request to change the keyring must include the current version. This stops an
@@ -38,6 +44,10 @@ pub(crate) type KeyringRequest = Option<(KeyChange, KeyringVersion)>;
 /// A member's response to a keyring request: its resulting keys and their version, or an error
 /// message.
 pub(crate) type KeyringResponse = Result<(Keys, KeyringVersion), String>;
+
+/// The clusters that an agent's cluster replaces, and the node id, gossip address and server address
+/// of some of its servers. Only such a server can confirm the claim.
+pub(crate) type Lineage = (Predecessors, Vec<(NodeId, SocketAddr, SocketAddr)>);
 
 /// An agent's complete member list. Two agents synchronise by exchanging these lists over TCP.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,6 +95,10 @@ pub(crate) enum Message {
     Keyring(NodeId, KeyringRequest),
     /// The response to `Keyring`.
     Keys(KeyringResponse),
+    /// Asks which clusters the receiver's cluster replaces. Added in Quorate 0.3.
+    AskPredecessors,
+    /// The response to `AskPredecessors`.
+    Predecessors(Lineage),
 }
 
 impl Message {
@@ -139,6 +153,8 @@ impl Message {
             Self::Refused(conflict) => put(&mut out, KIND_REFUSED, conflict),
             Self::Keyring(node_id, request) => put(&mut out, KIND_KEYRING, &(node_id, request)),
             Self::Keys(answer) => put(&mut out, KIND_KEYS, answer),
+            Self::AskPredecessors => out.push(KIND_ASK_PREDECESSORS),
+            Self::Predecessors(lineage) => put(&mut out, KIND_PREDECESSORS, lineage),
             Self::Leaving => out.push(KIND_LEAVING),
             Self::Deferred => out.push(KIND_DEFERRED),
         }
@@ -163,6 +179,10 @@ impl Message {
             (KIND_REFUSED, _) => whole(body).map(Self::Refused),
             (KIND_KEYRING, _) => whole(body).map(|(id, request)| Self::Keyring(id, request)),
             (KIND_KEYS, _) if body.len() <= KEYS_BYTES_MAX => whole(body).map(Self::Keys),
+            (KIND_ASK_PREDECESSORS, true) => Ok(Self::AskPredecessors),
+            (KIND_PREDECESSORS, _) if body.len() <= LINEAGE_BYTES_MAX => {
+                whole(body).map(Self::Predecessors)
+            }
             (_, _) => Err(malformed),
         }
     }
@@ -236,6 +256,8 @@ mod tests {
             Message::Own,
             Message::Leaving,
             Message::Deferred,
+            Message::AskPredecessors,
+            Message::Predecessors((Predecessors::of(ClusterId::new(1), true), Vec::new())),
             Message::Refused(Box::new(conflict)),
         ] {
             assert_eq!(Message::parse(&message.encode()), Ok(message));

@@ -5,6 +5,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use serde::{Deserialize, Serialize};
 
 use crate::telemetry::rfc3339;
+use crate::types::Reason;
 use crate::why::{Details, Founding, Gap, Listing, Refused, Report, ServerWord, Source};
 
 /// Whether the agent is ready to serve, and if not, why.
@@ -252,6 +253,9 @@ impl DetailedWhyJson {
         self.missing.clear();
         self.sources.clear();
         self.founding = None;
+        if let Ok(reason) = self.code.parse::<Reason>() {
+            reason.advice().clone_into(&mut self.advice);
+        }
         for warning in &mut self.warnings {
             "details need a token with agent:read".clone_into(&mut warning.line);
             "Use -token-file with agent-recovery-token of the data directory."

@@ -314,6 +314,12 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         &operator::abandon_founding,
     ),
     local(
+        "/v1/operator/raft/replace-cluster",
+        PUT,
+        AGENT_WRITE,
+        &operator::replace_cluster,
+    ),
+    local(
         "/v1/agent/services",
         GET,
         HANDLER,

@@ -56,3 +56,19 @@ pub(in crate::http) async fn abandon_founding(
     let abandoned = context.node.abandon_founding().await?;
     Reply::json(&request.params, &AbandonedJson::from(abandoned))
 }
+
+/// Names this server's cluster as the successor of the cluster in `?id`. With `?hold-clients`, the
+/// clients of that cluster do not follow yet.
+pub(in crate::http) async fn replace_cluster(
+    context: Context,
+    request: ApiRequest,
+) -> HandlerResult {
+    let old = request
+        .params
+        .non_empty("id")
+        .and_then(|id| id.parse().ok());
+    let old = old.ok_or_else(|| Refusal::bad("Must specify ?id with the lost cluster's ID"))?;
+    let clients_follow = !request.params.has("hold-clients");
+    context.node.replace_cluster(old, clients_follow).await?;
+    Reply::json(&request.params, &SuccessJson { success: true })
+}

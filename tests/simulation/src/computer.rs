@@ -50,6 +50,8 @@ pub struct Computer {
     pub disk: Disk,
     /// It runs on a copy of another computer's disk, and must be kept out of the cluster.
     pub is_copy: bool,
+    /// Whether clients write and read through its agent.
+    pub has_workload: bool,
     life: Option<Life>,
     paused: bool,
 }
@@ -96,6 +98,7 @@ impl Computer {
             ip,
             disk,
             is_copy: false,
+            has_workload: true,
             life: None,
             paused: false,
         }
@@ -151,7 +154,7 @@ impl Computer {
             configure(&self.role, self.ip),
             process.clone(),
         ));
-        if !self.is_copy {
+        if self.has_workload && !self.is_copy {
             for writer in 0..WRITERS {
                 let name = format!("{}@{}/{writer}", self.role.name, net.now());
                 let (net, process, history) = (net.clone(), process.clone(), history.clone());

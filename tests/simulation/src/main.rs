@@ -1,6 +1,7 @@
 //! Simulates whole agents. `simulate SEED` runs one *season* (a run with random faults) and prints
-//! its trace. `simulate --cold SEED` runs one cold start without faults. A leading `--quiet` prints
-//! only the result. `simulate --many N [FIRST]` runs both for many seeds, each in its own process,
+//! its trace. `simulate --cold SEED` runs one cold start without faults, and `--succession SEED`
+//! replaces a cluster. A leading `--quiet` prints only the result.
+//! `simulate --many N [FIRST]` runs all three for many seeds, each in its own process,
 //! because the seed is global to the process.
 //!
 //! Exits with 0 if all checks pass. Otherwise prints a command that reproduces the failure and
@@ -18,6 +19,7 @@ mod net;
 mod oracle;
 mod season;
 mod story;
+mod succession;
 mod world;
 
 use std::process::{Command, ExitCode, Output};
@@ -33,6 +35,7 @@ use season::Season;
 enum Run {
     Season,
     Cold,
+    Succession,
 }
 
 /// The output label of a cold start's time to a leader.
@@ -60,9 +63,14 @@ fn main() -> ExitCode {
         ["--cold", seed] if number(seed).is_some() => {
             one(Run::Cold, number(seed).unwrap_or(0), is_told)
         }
+        ["--succession", seed] if number(seed).is_some() => {
+            one(Run::Succession, number(seed).unwrap_or(0), is_told)
+        }
         [seed] if number(seed).is_some() => one(Run::Season, number(seed).unwrap_or(0), is_told),
         _ => {
-            println!("usage: simulate [--quiet] [--cold] SEED | --many COUNT [FIRST]");
+            println!(
+                "usage: simulate [--quiet] [--cold | --succession] SEED | --many COUNT [FIRST]"
+            );
             ExitCode::from(2)
         }
     }
@@ -78,6 +86,10 @@ fn one(run: Run, seed: u64, is_told: bool) -> ExitCode {
             None
         }
         Run::Cold => Cold::new(seed).run(),
+        Run::Succession => {
+            succession::run(seed);
+            None
+        }
     };
     let failures = story::failures();
     let sum = story::sum();
@@ -95,10 +107,16 @@ fn one(run: Run, seed: u64, is_told: bool) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Runs the random-fault simulation for each seed, then the cold starts.
+/// Runs the random-fault simulation for each seed, then the cold starts. Successions vary less, so
+/// they get a tenth of the seeds.
 fn many(count: u64, first: u64) -> ExitCode {
     let longest = Longest::default();
-    let held = [Run::Season, Run::Cold].map(|run| all(run, count, first, &longest));
+    let runs = [
+        (Run::Season, count),
+        (Run::Cold, count),
+        (Run::Succession, count.div_ceil(10)),
+    ];
+    let held = runs.map(|(run, count)| all(run, count, first, &longest));
     let (led, joined) = (longest.led.into_inner(), longest.joined.into_inner());
     println!("cold starts: {LED} at most {led} ms after enough, {JOINED} {joined} ms after all");
     ExitCode::from(u8::from(held.contains(&false)))
@@ -127,6 +145,7 @@ fn all(run: Run, count: u64, first: u64, longest: &Longest) -> bool {
     let kind = match run {
         Run::Season => "seasons",
         Run::Cold => "cold starts",
+        Run::Succession => "successions",
     };
     println!(
         "{} {kind} held, {broken} did not, in {took} s",
@@ -151,6 +170,7 @@ fn report(run: Run, seed: u64, output: &Output) -> bool {
     let recipe = match run {
         Run::Season => "simulate",
         Run::Cold => "simulate-cold",
+        Run::Succession => "simulate-succession",
     };
     println!("    its story: just {recipe} {seed}");
     false
@@ -159,9 +179,11 @@ fn report(run: Run, seed: u64, output: &Output) -> bool {
 fn child(run: Run, seed: u64) -> Output {
     let mut child = Command::new(std::env::current_exe().unwrap());
     child.arg("--quiet");
-    if run == Run::Cold {
-        child.arg("--cold");
-    }
+    child.args(match run {
+        Run::Season => None,
+        Run::Cold => Some("--cold"),
+        Run::Succession => Some("--succession"),
+    });
     child.arg(seed.to_string()).output().unwrap()
 }
 

@@ -19,9 +19,9 @@ use crate::tls::TlsError;
 pub enum End {
     /// The agent left the cluster, as an operator asked.
     Left,
-    /// The agent must be restarted with the same configuration, because this server took part in a
-    /// failed cluster bootstrap. On restart, the agent deletes the leftover raft state, and then
-    /// belongs to no cluster.
+    /// The agent must be restarted with the same configuration. Either this server took part in a
+    /// failed cluster bootstrap, and deletes the leftover raft state when it starts. Or the cluster
+    /// that this agent knew was replaced, and it starts without any memory of that cluster.
     Restart,
     /// A part of the agent failed; the text says which part and why.
     Failed(String),

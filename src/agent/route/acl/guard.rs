@@ -305,6 +305,7 @@ impl Guard {
             | Request::SnapshotChunk(_)
             | Request::Raft(_)
             | Request::Founding(_)
+            | Request::Predecessors
             | Request::From(_) => it.require(Acl, Write, ""),
         }
     }

@@ -7,10 +7,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{BootstrapDriver, LedgerStore};
-use crate::bootstrap::{Answer, Expectation, Fate, Own, Peer, Raft, Says, Server, View};
+use crate::bootstrap::{Answer, Expectation, Fate, Own, Peer, Raft, Says, Server, Standing, View};
 use crate::host::lock;
 use crate::peers::FRESH;
-use crate::types::{Member, RaftId, ServerRole};
+use crate::types::{ClusterId, Member, RaftId, ServerRole};
 
 /// How long a server waits for the outcome of a bootstrap attempt before it asks the other
 /// participants. The attempt's own timeout is much shorter, so asking cannot disturb an attempt
@@ -25,6 +25,12 @@ pub(super) type Fates = BTreeMap<RaftId, (Option<Fate>, Instant)>;
 const WRITE_FAILURE_TTL: Duration = Duration::from_secs(15);
 
 impl BootstrapDriver {
+    /// The clusters that keep this server from bootstrapping.
+    pub(crate) async fn clusters(&self) -> Vec<ClusterId> {
+        let view = self.view(&*self.ledger_store.lock().await);
+        view.clusters().into_keys().collect()
+    }
+
     /// The error of a recent write of the bootstrap record, unless a later one succeeded.
     pub(crate) fn disk_error(&self) -> Option<String> {
         let (error, at) = self.write_failure.borrow().clone()?;
@@ -101,6 +107,10 @@ impl BootstrapDriver {
         }
         let peers = &self.deps.peers;
         let (contact, last_said) = peers.table(|table, now| table.standing(role.raft_id, now));
+        // A server that still waits for a replaced cluster is about to learn of that. Ask it again.
+        let lost = self.deps.membership.predecessors();
+        let last_said =
+            last_said.filter(|said| !matches!(said, Standing::Heard(it) if lost.contains(*it)));
         Some(Peer {
             server: Server {
                 node_id: member.says.node_id,

@@ -10,7 +10,8 @@ use super::{
 };
 use crate::agent::membership::cluster_id;
 use crate::agent::server::{bootstrap, removed};
-use crate::datadir::DataDir;
+use crate::bootstrap::Predecessors;
+use crate::datadir::{DataDir, DataDirError};
 use crate::raft::offline::{self, StoredPeer, Upto};
 use crate::types::{ClusterId, RaftId};
 
@@ -26,7 +27,8 @@ pub enum Step {
     /// Store the new cluster id in the server's bootstrap state. If the id changed, the server now
     /// rejects raft messages from the old cluster.
     Ledger,
-    /// Write the new cluster id into the file `cluster.record`.
+    /// Write the new cluster id into the file `cluster.record`, and the old one into
+    /// `predecessors.record`.
     Cluster,
     /// Write a snapshot with the new raft configuration.
     Snapshot,
@@ -171,10 +173,7 @@ impl Recovery {
         match step {
             Step::Backup => backup::make(path, &intent.backup),
             Step::Ledger => self.write_ledger(),
-            Step::Cluster => self
-                .dir
-                .store(cluster_id::RECORD, &intent.to)
-                .map_err(RecoverError::DataDir),
+            Step::Cluster => self.write_cluster().map_err(RecoverError::DataDir),
             Step::Snapshot => {
                 offline::write_snapshot(path, self.raft_id, &intent.peers, intent.upto)
                     .map_err(RecoverError::Raft)
@@ -238,6 +237,14 @@ impl Recovery {
 
     fn is_ledger_old(&self) -> bool {
         load_ledger(&self.dir).is_ok_and(|ledger| ledger.raft_cluster() == Some(self.intent.from))
+    }
+
+    fn write_cluster(&self) -> Result<(), DataDirError> {
+        let Intent { from, to, .. } = self.intent;
+        if from != to {
+            cluster_id::store_predecessors(&self.dir, &Predecessors::of(from, true))?;
+        }
+        self.dir.store(cluster_id::RECORD, &to)
     }
 
     fn write_ledger(&self) -> Result<(), RecoverError> {

@@ -1,0 +1,154 @@
+//! A cluster is replaced while the servers and clients of the old one still run, or after all its
+//! servers are lost. The oracle checks throughout that no member list or raft configuration mixes
+//! the two.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use quorate::types::ClusterId;
+use rand::RngExt as _;
+
+use crate::computer::{Computer, Role};
+use crate::story;
+use crate::world::World;
+
+/// The indexes of the computers.
+const OLD: Range<usize> = 0..3;
+const CLIENTS: Range<usize> = 3..6;
+const NEW: Range<usize> = 6..9;
+/// The time allowed for each stage, in milliseconds. It covers a client's longest pause between
+/// joins, twice.
+const STAGE_MS: u64 = 90_000;
+/// How long clients that must not follow are watched, in milliseconds.
+const WATCH_MS: u64 = 15_000;
+
+/// Runs the scenario of a seed.
+pub fn run(seed: u64) {
+    let mut world = World::new();
+    for at in 0..NEW.end {
+        let family = if NEW.contains(&at) { 'y' } else { 'x' };
+        let role = Role {
+            name: format!("{family}-{at}"),
+            family,
+            expect: (!CLIENTS.contains(&at)).then_some(3),
+            reconnect: Duration::from_hours(72),
+            words: vec!["--retry-join=servers.example".to_owned()],
+        };
+        let ip = world.new_ip();
+        world.add(role, ip);
+        // The history of a family's writes does not carry over to another cluster.
+        world.computers[at].has_workload = !CLIENTS.contains(&at);
+    }
+    world.update_views();
+    (0..CLIENTS.end).for_each(|at| world.start(at));
+    until(&mut world, "the old cluster serves", |it| {
+        are_ready(it, 0..CLIENTS.end)
+    });
+    let Some(old) = cluster(&world.computers[0]) else {
+        return;
+    };
+    if seed.is_multiple_of(2) {
+        beside_a_live_cluster(&mut world, old);
+    } else {
+        after_a_total_loss(&mut world, old);
+    }
+    until(&mut world, "the clients follow", |world| {
+        let new = cluster(&world.computers[NEW.start]);
+        let follows = |at: usize| cluster(&world.computers[at]) == new;
+        new != Some(old) && are_ready(world, CLIENTS.start..NEW.end) && CLIENTS.clone().all(follows)
+    });
+}
+
+/// The operator is mistaken: the old cluster lives. Only later does it lose its quorum.
+fn beside_a_live_cluster(world: &mut World, old: ClusterId) {
+    NEW.for_each(|at| world.start(at));
+    until(world, "the new cluster serves", |it| are_ready(it, NEW));
+    replace(world, old, true);
+    introduce(world);
+    stay(world, 0..CLIENTS.end, old);
+    let survivor = world.rng.random_range(OLD);
+    for at in OLD.filter(|at| *at != survivor) {
+        world.computers[at].cut_power(&world.net);
+    }
+    stay(world, survivor..survivor + 1, old);
+}
+
+fn after_a_total_loss(world: &mut World, old: ClusterId) {
+    for at in OLD {
+        world.computers[at].cut_power(&world.net);
+    }
+    world.run_until(world.now + 30_000);
+    // The new servers know only a client at first, so they learn of the old cluster.
+    for at in NEW {
+        let client = world.computers[world.rng.random_range(CLIENTS)].ip;
+        world.net.set_view(world.computers[at].ip, vec![client]);
+        world.start(at);
+    }
+    world.run_until(world.now + WATCH_MS);
+    if NEW
+        .clone()
+        .any(|at| cluster(&world.computers[at]).is_some())
+    {
+        story::fail("I3: a cluster was bootstrapped before the old one was given up");
+    }
+    world.update_views();
+    replace(world, old, false);
+    until(world, "the new cluster serves", |it| are_ready(it, NEW));
+    introduce(world);
+    stay(world, CLIENTS, old);
+    replace(world, old, true);
+}
+
+/// The operator's command, on any new server.
+fn replace(world: &mut World, old: ClusterId, clients_follow: bool) {
+    let server = &world.computers[world.rng.random_range(NEW)];
+    let Some(node) = server.node() else {
+        return story::fail("a new server does not run");
+    };
+    server.spawn(async move {
+        if let Err(error) = node.replace_cluster(old, clients_follow).await {
+            story::fail(&format!("replace-cluster: {error}"));
+        }
+    });
+}
+
+/// Makes every agent of the old cluster that runs meet a new server.
+fn introduce(world: &World) {
+    let new = world.computers[NEW.start].ip.to_string();
+    for computer in &world.computers[..CLIENTS.end] {
+        if let Some(node) = computer.node() {
+            let new = new.clone();
+            computer.spawn(async move { drop(node.join(&new).await) });
+        }
+    }
+}
+
+/// Checks that these agents are still in the old cluster after a while.
+fn stay(world: &mut World, agents: Range<usize>, old: ClusterId) {
+    world.run_until(world.now + WATCH_MS);
+    for computer in &world.computers[agents] {
+        if cluster(computer) != Some(old) {
+            story::fail(&format!("I9: {} left its cluster", computer.role.name));
+        }
+    }
+}
+
+fn until(world: &mut World, what: &str, is_so: impl Fn(&World) -> bool) {
+    let end = world.now + STAGE_MS;
+    while story::failures().is_empty() && !is_so(world) {
+        if world.now >= end {
+            return world.explain('y', &format!("did not happen: {what}"));
+        }
+        world.run_until(world.now + 500);
+    }
+    world.tell(what);
+}
+
+fn are_ready(world: &World, agents: Range<usize>) -> bool {
+    let is_ready = |it: &Computer| it.with(|node| node.why().is_ready()) == Some(true);
+    world.computers[agents].iter().all(is_ready)
+}
+
+fn cluster(computer: &Computer) -> Option<ClusterId> {
+    computer.with(|node| node.own().says.cluster)?
+}
