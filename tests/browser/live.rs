@@ -34,11 +34,10 @@ async fn one_of_three_servers_says_why_it_waits_and_becomes_ready_without_a_relo
     assert!(shown_ms < 5_000.0, "{shown_ms}");
     let (_, body) = first.ask("GET /v1/agent/why", b"").await;
     let why: Value = serde_json::from_slice(&body).unwrap();
-    for name in ["Code", "Line"] {
-        tab.shows(why[name].as_str().unwrap()).await;
+    for name in ["Code", "Line", "Advice"] {
+        tab.shows(&why[name].as_str().unwrap().replace('`', ""))
+            .await;
     }
-    tab.shows(&why["Advice"].as_str().unwrap().replace('`', ""))
-        .await;
     for missing in why["Missing"].as_array().unwrap() {
         tab.shows(missing.as_str().unwrap()).await;
     }

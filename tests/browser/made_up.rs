@@ -12,6 +12,8 @@ pub(crate) struct Asked {
     /// The path after `/v1/`, as it was sent.
     pub(crate) path: String,
     pub(crate) query: String,
+    /// The header `X-Consul-Token`; empty if there is none.
+    pub(crate) token: String,
 }
 
 /// A simulated answer.
@@ -29,7 +31,9 @@ impl Asked {
         let url = request["url"].as_str().unwrap();
         let (_, below) = url.split_once("/v1/").unwrap();
         let (path, query) = below.split_once('?').unwrap_or((below, ""));
+        let token = request["headers"]["X-Consul-Token"].as_str();
         Self {
+            token: token.unwrap_or_default().to_owned(),
             path: path.to_owned(),
             query: query.to_owned(),
         }
@@ -124,7 +128,7 @@ pub(crate) fn cluster(asked: &Asked, word: &str) -> Option<Made> {
         "internal/ui/services" => {
             json!([{"Name": word, "Tags": [word], "InstanceCount": 1, "ChecksPassing": 0, "ChecksWarning": 0, "ChecksCritical": 1}])
         }
-        "health/state/critical" => json!([check]),
+        "health/state/critical" | "health/state/any" => json!([check]),
         "health/state/warning" => json!([]),
         path if path.starts_with("internal/ui/node/") => node,
         path if path.starts_with("health/service/") => {

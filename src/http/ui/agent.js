@@ -4,8 +4,10 @@
 pages.agent = () => ({
   title: "This agent",
   body: why.value?.Ready
-    ? [verdict(), serversPanel(), sources()]
-    : [verdict(), founding(why.value?.Founding), sources(), serversPanel()],
+    ? [verdict(), warnings(), healthPanel(), serversPanel("Servers", false), sources()]
+    : isOutage()
+      ? [verdict(), warnings(), serversPanel("Servers", true), sources()]
+      : [verdict(), warnings(), why.value?.Line !== "" && founding(why.value?.Founding), sources(), serversPanel("Servers", Boolean(why.value))],
 });
 
 function verdict() {
@@ -14,13 +16,39 @@ function verdict() {
     return h("section", { key: "verdict", class: "verdict idle" },
       h("p", { class: "line" }, lost ? "The agent is not responding. This page retries automatically." : "Asking the agent."));
   }
-  const kind = told.Ready ? "good" : PASSES.has(told.Code) ? "idle" : "warn";
+  const kind = severity();
+  // Without the right to read this agent, the line is empty.
+  const line = told.Line || told.Meaning;
   return h("section", { key: "verdict", class: `verdict ${kind}` },
     h("p", { key: "code", class: "code" }, state(kind, told.Code), h("span", { class: "faint" }, "for ", age(told.SinceSeconds, why.at))),
-    h("p", { key: "line", class: "line" }, told.Line),
-    !told.Ready && told.Meaning !== told.Line && h("p", { key: "meaning", class: "faint" }, prose(told.Meaning)),
-    told.Missing.length > 0 && h("dl", { key: "missing", class: "pairs" }, h("dt", {}, "Missing"), h("dd", {}, names(told.Missing))),
+    h("p", { key: "line", class: "line" }, prose(line)),
+    !told.Ready && told.Meaning !== line && h("p", { key: "meaning", class: "faint" }, prose(told.Meaning)),
+    told.Missing?.length > 0 && h("dl", { key: "missing", class: "pairs" }, h("dt", {}, "Missing"), h("dd", {}, names(told.Missing))),
     !told.Ready && h("dl", { key: "advice", class: "pairs" }, h("dt", {}, "What to do"), h("dd", {}, prose(told.Advice))));
+}
+
+/** What does not stop the agent from serving, but needs attention. */
+const warnings = () => (why.value?.Warnings ?? []).map((warning, at) =>
+  h("section", { key: `warning ${at}`, class: "verdict warn" },
+    h("p", {}, state("warn", warning.Code), warning.Line && [": ", prose(warning.Line)]),
+    h("p", { class: "faint" }, prose(warning.Advice))));
+
+/** How much is failing in the cluster. */
+function healthPanel() {
+  const answer = askFailing();
+  const all = answer.value ?? [];
+  const distinct = (field, keep) => new Set(all.filter(keep).map((check) => check[field])).size;
+  const critical = all.filter((check) => check.Status === "critical").length;
+  const counts = [
+    ["bad", distinct("Node", (check) => check.CheckID === "serfHealth"), "failed node", `${links.page("nodes")}?status=failed`],
+    ["bad", critical, "critical check", links.page("checks")],
+    ["warn", all.length - critical, "check with a warning", links.page("checks"), "checks with a warning"],
+    [critical ? "bad" : "warn", distinct("ServiceName", (check) => check.ServiceName), "service with a failing check", links.page("services"), "services with a failing check"],
+  ].filter(([, number]) => number > 0);
+  return panel("Health", FAILING, trouble(answer),
+    answer.value && h("p", { key: "counts", class: "tools" }, counts.length
+      ? counts.map(([kind, number, one, href, many]) => h("a", { href }, state(kind, count(number, one, many))))
+      : state("good", answer.isFiltered ? "Every visible check passes." : "Every check passes.")));
 }
 
 /** The agent's own sentences, which put names of settings and commands between backticks. */
@@ -84,10 +112,13 @@ function found(answer) {
 
 const failure = (source) => {
   if (!source.Code && !source.Refused.length) return "";
+  // An error of the past, or the agent's own address in its list, is no cause for alarm.
+  const isPast = isLed() || (source.Code === "only-self" && why.value.Code !== "only-self");
+  const look = isPast ? "error faint" : "error";
   return [
-    source.Code && h("p", { key: "code" }, state("warn", source.Code), source.FailedSecondsAgo !== null && [" ", age(source.FailedSecondsAgo, why.at), " ago"]),
-    source.Error && h("p", { key: "error", class: "error" }, source.Error),
-    source.Refused.map((refused) => h("p", { key: refused.Address, class: "error" },
+    source.Code && h("p", { key: "code" }, state(isPast ? "idle" : "warn", source.Code), source.FailedSecondsAgo !== null && [" ", age(source.FailedSecondsAgo, why.at), " ago"]),
+    source.Error && h("p", { key: "error", class: look }, source.Error),
+    source.Refused.map((refused) => h("p", { key: refused.Address, class: look },
       h("b", {}, refused.Address), " refused: ", refused.Code, !source.Error.includes(refused.Error) && `, ${refused.Error}`)),
   ];
 };

@@ -25,28 +25,31 @@ function ask(path, { read = JSON.parse, every = CALM, isState = false } = {}) {
 /** As `ask`, of what the servers keep. Without a leader any server's own data is better than none. */
 const askState = (path, read) => ask(path, { read, isState: true });
 
-/** Has all that is shown asked for again at once. */
+/** Has all that is shown asked for again at once. A request that waits for a lost leader is overtaken. */
 function renew() {
-  for (const answer of answers.values()) answer.until = 0;
+  for (const [path, answer] of answers) answers.set(path, { ...answer, until: 0, isBusy: false });
   loadNeeded();
 }
 
 class Refused extends Error {}
 
 /** Sends a request; gives the text and the headers. A refusal is an error with the agent's words. */
-async function send(path, { method = "GET", body, signal, patience = PATIENCE } = {}) {
+async function send(path, { method = "GET", body, signal, patience = PATIENCE, secret = token } = {}) {
   const late = AbortSignal.timeout(patience);
   const response = await fetch(api(path), {
     method,
     body,
     cache: "no-store",
-    // Says that this is the agent's own page, also behind a proxy that changes the host.
-    headers: method === "GET" ? {} : { "X-Requested-With": "quorate" },
+    headers: {
+      // Says that this is the agent's own page, also behind a proxy that changes the host.
+      ...(method !== "GET" && { "X-Requested-With": "quorate" }),
+      ...(secret && { "X-Consul-Token": secret }),
+    },
     signal: signal ? AbortSignal.any([signal, late]) : late,
   });
   const text = await response.text();
   if (response.status === 404 && text === "") return { text: "null", headers: response.headers };
-  if (!response.ok) throw new Refused(text || `The agent answers with status ${response.status}.`);
+  if (!response.ok) throw new Refused(text || `The agent answers with status ${response.status}.`, { cause: response.status });
   return { text, headers: response.headers };
 }
 
@@ -55,14 +58,20 @@ async function load(path, { read, every, isState }) {
   answers.set(path, answer);
   answer.isBusy = true;
   try {
-    const { text } = await send(isState && !isLed() ? `${path}${path.includes("?") ? "&" : "?"}stale` : path);
+    const { text, headers } = await send(isState && !isLed() ? `${path}${path.includes("?") ? "&" : "?"}stale` : path);
     answer.value = read(text);
     answer.error = "";
+    answer.isDenied = false;
+    answer.isState = isState;
+    answer.isFiltered = headers.get("x-consul-results-filtered-by-acls") === "true";
     answer.until = now() + Math.max(every, text.length / BYTES_PER_MS);
   } catch (error) {
     answer.error = error instanceof Refused ? error.message : "the agent is not responding";
-    answer.until = now() + RETRY;
+    answer.isDenied = error.cause === 403 && /Permission denied|ACL not found/.test(error.message);
+    if (answer.isDenied) answer.value = undefined;
+    answer.until = now() + (answer.isDenied ? every : RETRY);
   }
+  if (answers.get(path) === answer) isRestricted ||= answer.isDenied || answer.isFiltered;
   answer.at = now();
   answer.isBusy = false;
   draw();
@@ -89,7 +98,8 @@ let why = { ...NONE, hash: "" };
 let lost = 0;
 let held = new AbortController();
 
-const isLed = () => !why.value || why.value.Ready;
+/** False until the agent has said so, because a read that needs a leader would wait for one. */
+const isLed = () => Boolean(why.value?.Ready);
 
 /** How long the agent holds the question when nothing changes. Short, so that many open pages do not use up a browser's connections. */
 const HOLD = "5s";
@@ -109,16 +119,19 @@ async function follow() {
     held = new AbortController();
     try {
       const question = why.hash ? `agent/why?hash=${part(why.hash)}&wait=${HOLD}` : "agent/why";
-      const { text, headers } = await send(question, { signal: held.signal, patience: 8_000 });
+      const how = { signal: held.signal, patience: 8_000 };
+      // A wrong token must not hide the reason, part of which everybody may read.
+      const { text, headers } = await send(question, how)
+        .catch((error) => (token && error instanceof Refused ? send(question, { ...how, secret: "" }) : Promise.reject(error)));
       hear(JSON.parse(text), headers.get("x-consul-contenthash") ?? "");
     } catch {
-      if (document.hidden) continue;
+      if (held.signal.aborted) continue;
       why.hash = "";
       lost ||= now();
       draw();
     }
     await pause(why.hash || lost ? PAUSE : 4 * PAUSE);
-    while (!settings.live && !lost) await pause(PAUSE);
+    while (!settings.live && !lost && why.value) await pause(PAUSE);
   }
 }
 

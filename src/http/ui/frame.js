@@ -90,9 +90,21 @@ const MENU = [
 function agentState() {
   if (lost) return state("bad", "no answer");
   if (!why.value) return state("idle", "asking");
-  if (why.value.Ready) return state("good", "ready");
-  return state(PASSES.has(why.value.Code) ? "idle" : "warn", why.value.Code);
+  const warnings = why.value.Warnings?.length;
+  return state(severity(), why.value.Ready && warnings ? `ready, ${count(warnings, "warning")}` : why.value.Code);
 }
+
+/** Red is for a cluster that has stopped serving, amber for one that has not started to. */
+function severity() {
+  const { Ready: isReady, Formed: isFormed, Code: code } = why.value;
+  if (isReady) return "good";
+  if (PASSES.has(code)) return "idle";
+  return isFormed || OUTAGES.has(code) ? "bad" : "warn";
+}
+
+const isOutage = () => Boolean(why.value) && severity() === "bad";
+
+const OUTAGES = new Set(["no-leader", "no-servers", "quorum-lost", "servers-silent"]);
 
 /** Codes of waits that pass by themselves. */
 const PASSES = new Set(["starting", "looking", "waiting-for-proposer", "founding-in-progress", "joining", "formed", "leaving"]);
@@ -128,7 +140,7 @@ function identity() {
       h("span", {}, cluster ? ["cluster ", short(cluster)] : "in no cluster"),
       h("span", {}, "version ", self.Member.Tags.build?.split(":").pop() ?? self.Config.Version),
     ],
-    h("span", { class: "open", title: "There is no access control: whoever reaches this address may read and change keys." }, "no token needed"),
+    h("span", {}, token ? "with token" : isRestricted ? "without token" : "no token needed"),
     h("a", { class: "end", href: links.settings(), "aria-current": here.page === "settings" ? "page" : null }, "Settings"));
 }
 
@@ -170,6 +182,7 @@ function paint() {
     h("main", { key: "main", id: "main" },
       h("h1", { key: `h1 ${location.pathname}`, tabindex: "-1", once: (node) => { if (!isFirst) node.focus(); } }, title),
       done && h("p", { key: "done", class: "done", role: "status" }, done),
+      tokenPrompt(),
       h("div", { key: `page ${location.pathname}` }, body)),
     question && dialog(),
     h("p", { key: "spoken", class: "unseen", role: "status" }, spoken()),
@@ -200,5 +213,7 @@ pages.settings = () => ({
         h("option", { value: "system" }, "System default"), h("option", { value: "light" }, "Light"), h("option", { value: "dark" }, "Dark"))),
     h("label", { class: "tick" },
       h("input", { type: "checkbox", once: (node) => { node.checked = settings.live; }, onchange: (event) => set("live", event.target.checked) }),
-      "Update automatically")),
+      "Update automatically"),
+    h("p", { class: "faint apart" }, "A token is kept until this tab is closed."),
+    tokenForm()),
 });

@@ -32,6 +32,7 @@ const SCRIPT: &[&str] = &[
     include_str!("view.js"),
     include_str!("words.js"),
     include_str!("answers.js"),
+    include_str!("token.js"),
     include_str!("frame.js"),
     include_str!("agent.js"),
     include_str!("servers.js"),

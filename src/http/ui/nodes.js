@@ -12,6 +12,8 @@ const NODE_RANKS = {
 pages.nodes = () => {
   const members = ask("agent/members");
   const entries = askState("catalog/nodes");
+  const failing = askFailing();
+  const checks = failing.value && Map.groupBy(failing.value, (check) => check.Node);
   const all = nodesOf(members.value ?? [], entries.value);
   const text = query("filter").toLowerCase();
   const wanted = query("status");
@@ -22,23 +24,31 @@ pages.nodes = () => {
     body: panel("All nodes", "agent/members",
       h("div", { key: "tools", class: "tools" }, search("Filter"),
         choice("State", "status", [["", "any"], ["alive", "alive"], ["failed", "failed"], ["left", "left"], ["not in gossip", "not in gossip"]]),
-        h("span", { class: "faint" }, kept.length === all.length ? count(all.length, "node") : `${kept.length.toLocaleString("en")} of ${count(all.length, "node")}`)),
+        (members.value || entries.value) && h("span", { class: "faint" }, kept.length === all.length ? count(all.length, "node") : `${kept.length.toLocaleString("en")} of ${count(all.length, "node")}`)),
       trouble(members, entries),
       table("Nodes", [
-        { name: "Name", sort: "name" }, { name: "State", sort: "state" }, { name: "Role", sort: "role" }, "Address", { name: "Version", sort: "version" }, "Catalogue",
-      ], cut(kept, NODES_MOST, 6, nodeRow))),
+        { name: "Name", sort: "name" }, { name: "State", sort: "state" }, { name: "Role", sort: "role" }, "Address", { name: "Version", sort: "version" }, "Catalogue", "Checks",
+      ], cut(kept, NODES_MOST, 7, (node) => nodeRow(node, checks)))),
   };
 };
 
 const STATE_KINDS = { alive: "good", failed: "bad" };
 
-const nodeRow = (node) => h("tr", { key: node.id },
+const nodeRow = (node, checks) => h("tr", { key: node.id },
   h("th", { scope: "row" }, h("a", { href: links.page("nodes", node.name) }, node.name)),
   h("td", {}, state(STATE_KINDS[node.state] ?? "idle", node.state)),
   h("td", {}, node.role),
   h("td", {}, node.address),
   h("td", {}, node.build),
-  h("td", {}, node.listed));
+  h("td", {}, node.listed),
+  h("td", {}, checks && node.listed === "listed" && failures(checks.get(node.name) ?? [])));
+
+/** The worst status among the checks of a node that do not pass, and how many have it. */
+function failures(checks) {
+  const critical = checks.filter((check) => check.Status === "critical").length;
+  if (critical) return state("bad", `${critical} critical`);
+  return checks.length ? state("warn", `${checks.length} warning`) : "none failing";
+}
 
 /** Every node that gossip or the catalogue knows. */
 function nodesOf(members, entries) {

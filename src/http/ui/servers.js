@@ -1,16 +1,17 @@
 // The servers, as gossip sees them and as raft counts them, side by side: what one of the two does not
 // know is mostly what is wrong.
 
-pages.servers = () => ({ title: "Servers", body: serversPanel("Gossip and Raft") });
+pages.servers = () => ({ title: "Servers", body: serversPanel("Gossip and Raft", true) });
 
 const ALIVE = 1;
 const GOSSIP = { 1: "alive", 2: "leaving", 3: "left", 4: "failed" };
 
-function serversPanel(title = "Servers") {
+function serversPanel(title, hasReasons) {
   const members = ask(`agent/members?filter=${part("Tags.role == consul")}`);
   const peers = ask("operator/raft/configuration?stale");
-  const health = ask("operator/autopilot/state");
-  const words = ask("operator/why");
+  // Only a leader knows the servers' health. What it said before an outage is no longer true.
+  const health = isOutage() ? NONE : ask("operator/autopilot/state");
+  const words = hasReasons ? ask("operator/why") : NONE;
   const rows = joined(members.value ?? [], peers.value?.Servers ?? [], Object.values(health.value?.Servers ?? {}), words.value ?? []);
   const last = Math.max(0, ...rows.map((row) => row.health?.LastIndex ?? 0));
   return panel(title, "operator/autopilot/state",
@@ -37,13 +38,17 @@ function summary(rows, peers, health) {
   if (!peers.value || !voters.length) return null;
   const alive = voters.filter((row) => row.member?.Status === ALIVE).length;
   const majority = Math.floor(voters.length / 2) + 1;
-  const spare = health.value && !health.error ? Math.min(health.value.FailureTolerance, Math.max(0, alive - majority)) : alive - majority;
+  const spare = health.value && !health.error ? Math.min(health.value.FailureTolerance, alive - majority) : alive - majority;
   const missing = voters.length - alive;
   const here = missing ? `${alive} of ${voters.length} voters are here.` : `${count(voters.length, "voter")}, all here.`;
+  // Gossip may list voters that the others cannot use.
+  if (isOutage() && spare >= 0) return h("p", { key: "summary", class: "summary" }, state("bad", here), " Still, this agent cannot serve.");
   const text = spare > 0
     ? `${spare} more may fail, and the cluster still serves.`
     : spare === 0 ? "No other may fail: the cluster would stop serving." : `${count(-spare, "more voter")} must come back before the cluster serves again.`;
-  return h("p", { key: "summary", class: "summary" }, state(spare > 0 && !missing ? "good" : spare < 0 ? "bad" : "warn", here), " ", text);
+  return h("p", { key: "summary", class: "summary" }, spare < 0
+    ? h("span", { class: "state bad" }, state("bad", here), " ", text)
+    : [state(spare > 0 && !missing ? "good" : "warn", here), " ", text]);
 }
 
 function serverRow(row, last, isKnown) {
@@ -59,7 +64,9 @@ function serverRow(row, last, isKnown) {
     h("td", {}, gossip),
     h("td", { class: "wide" }, state(said.kind, said.text),
       said.more && h("p", { key: "more", class: "error" }, said.more),
-      word?.Code && word.Code !== "ready" && h("p", { key: "word", class: "error" }, h("b", {}, word.Code), ": ", word.Line),
+      word?.Code && word.Code !== "ready" && h("p", { key: "word", class: "error" }, h("b", {}, word.Code),
+        // The first page has this agent's reason as its headline already.
+        word.Line && !(here.page === "agent" && word.Code === why.value?.Code) && [": ", prose(word.Line)]),
       word?.Error && member?.Status === ALIVE && h("p", { key: "silent", class: "error" }, "No status from it: ", word.Error),
       said.command && command(said.command)),
     h("td", { class: "number" }, peer?.Leader ? "–" : health ? rounded(health.LastContact) : "not known"),

@@ -9,6 +9,9 @@ const SERVICE_RANKS = {
   instances: (service) => service.InstanceCount,
 };
 
+const FAILING = `health/state/any?filter=${part("Status != passing")}`;
+const askFailing = () => askState(FAILING);
+
 const worst = (service) => (service.ChecksCritical ? "critical" : service.ChecksWarning ? "warning" : "passing");
 
 pages.services = () => {
@@ -25,9 +28,9 @@ pages.services = () => {
       h("p", { key: "checks" }, failing ? [state("bad", `${count(failing, "unhealthy service")}.`), " "] : null, h("a", { href: links.page("checks") }, "Failing checks")),
       h("div", { key: "tools", class: "tools" }, search("Filter"),
         choice("Health", "status", [["", "any"], ["critical", "critical"], ["warning", "warning"], ["passing", "passing"]]),
-        h("span", { class: "faint" }, count(kept.length, "service"))),
+        answer.value && h("span", { class: "faint" }, count(kept.length, "service"))),
       trouble(answer),
-      answer.value && !all.length && h("p", { key: "none", class: "faint" }, "No service is registered."),
+      answer.value && !all.length && !answer.isFiltered && h("p", { key: "none", class: "faint" }, "No service is registered."),
       all.length > 0 && table("Services", [{ name: "Name", sort: "name" }, "Health", { name: "Instances", sort: "instances" }, "Checks", "Tags"],
         cut(kept, SERVICES_MOST, 5, serviceRow))),
   };
@@ -50,7 +53,7 @@ pages.service = ({ name, instance }) => {
     body: [
       panel("Instances", `health/service/${part(name)}`,
         trouble(answer),
-        answer.value && !all.length && h("p", { key: "none" }, "No instance of this service is registered."),
+        answer.value && !all.length && !answer.isFiltered && h("p", { key: "none" }, "No instance of this service is registered."),
         all.length > 0 && table("Instances", ["Instance", "Health", "Node", "Address", "Tags", "Metadata"], cut(all, SERVICES_MOST, 6, (one) =>
           h("tr", { key: `${one.Node.Node} ${one.Service.ID}`, "aria-current": one.Service.ID === instance ? "true" : null },
             h("th", { scope: "row" }, one.Service.ID),
@@ -70,7 +73,7 @@ pages.checks = () => {
   return {
     title: "Failing checks",
     body: panel("Checks that do not pass", "health/state/critical", trouble(critical, warning),
-      checksTable(all, critical.value && warning.value ? "Every check passes." : "")),
+      checksTable(all, critical.value && warning.value && !critical.isFiltered && !warning.isFiltered ? "Every check passes." : "")),
   };
 };
 
@@ -85,5 +88,12 @@ function checksTable(checks, none) {
     h("td", {}, state(CHECK_KINDS[check.Status] ?? "idle", check.Status)),
     h("td", {}, h("a", { href: links.page("nodes", check.Node) }, check.Node)),
     h("td", {}, check.ServiceName && h("a", { href: links.page("services", check.ServiceName) }, check.ServiceName)),
-    h("td", { class: "output" }, check.Output || check.Notes))));
+    h("td", { class: "output" }, folded(check.Output), check.Notes && h("p", { class: "faint" }, "Notes: ", check.Notes)))));
+}
+
+/** A long text shows its beginning until it is opened. */
+function folded(text) {
+  const whole = text.trimEnd();
+  const start = whole.split("\n", 3).join("\n").slice(0, 200);
+  return start === whole ? whole : h("details", {}, h("summary", {}, `${start.split("\n")[0]} …`), whole);
 }

@@ -66,26 +66,41 @@ const panel = (title, path, ...inside) =>
   h("section", { key: title, class: "panel" },
     h("div", { class: "head" },
       h("h2", {}, title),
-      path && h("a", { class: "json", href: api(`${path}${path.includes("?") ? "&" : "?"}pretty`), "aria-label": `${title} as JSON` }, "JSON")),
+      // A link cannot carry the token.
+      path && !token && h("a", { class: "json", href: api(`${path}${path.includes("?") ? "&" : "?"}pretty`), "aria-label": `${title} as JSON` }, "JSON")),
     inside);
 
 /** Why a panel has nothing to show, or shows something old. */
 function trouble(...answers) {
   const failed = answers.find((answer) => answer.error);
   if (failed) {
-    return h("p", { key: "trouble", class: "trouble" }, state("warn", "Unavailable"), ": ", failed.error,
+    return h("p", { key: "trouble", class: "trouble" }, state("warn", failed.isDenied ? "Not allowed" : "Unavailable"), ": ", failed.error,
       failed.value !== undefined && " The last known data is shown.");
   }
   const waits = answers.find((answer) => answer.value === undefined);
-  return waits && h("p", { key: "trouble", class: "faint" }, "Waiting for the answer.");
+  if (waits) return h("p", { key: "trouble", class: "faint" }, "Waiting for the answer.");
+  return [
+    why.value && !isLed() && answers.some((answer) => answer.isState)
+      && h("p", { key: "stale", class: "trouble" }, state("warn", "May be out of date"), ": the agent is not ready, so this is one server's own copy."),
+    answers.some((answer) => answer.isFiltered)
+      && h("p", { key: "filtered", class: "trouble" }, state("idle", "Some entries are hidden"), " by ACLs. ", h("a", { href: links.settings() }, "Use another token")),
+  ];
 }
 
-/** A table that scrolls by itself where it is too wide. */
+/** A table that scrolls by itself where it is too wide. On a phone its rows are stacked. */
 const table = (name, columns, rows) =>
   h("div", { key: `table ${name}`, class: "scroll", tabindex: "0", role: "region", "aria-label": name },
     h("table", {},
       h("thead", {}, h("tr", {}, columns.map((column) => heading(column)))),
-      h("tbody", {}, rows)));
+      h("tbody", {}, rows.map((row) => labelled(row, columns)))));
+
+/** Gives each cell the name of its column, for a stacked row. */
+function labelled(row, columns) {
+  row.inside.forEach((cell, at) => {
+    if (at > 0) cell.props["data-label"] = columns[at].name ?? columns[at];
+  });
+  return row;
+}
 
 function heading(column) {
   if (!column.sort) return h("th", { scope: "col" }, column.name ?? column);

@@ -1,0 +1,54 @@
+// The ACL token. It is kept for this tab only, and is sent in a header: never in an address.
+
+let token = "";
+try {
+  token = sessionStorage.getItem("quorate-token") ?? "";
+} catch {
+  // Then it lasts as long as the page.
+}
+
+/** Whether the agent has refused or hidden something since the token was set. */
+let isRestricted = false;
+
+function setToken(text) {
+  token = text;
+  try {
+    sessionStorage.setItem("quorate-token", text);
+  } catch {
+    // As above.
+  }
+  // Nothing that was read with the old token stays on the page.
+  isRestricted = false;
+  answers.clear();
+  listed = { prefix: "", names: [] };
+  why = { ...NONE, hash: "" };
+  held.abort();
+  draw();
+}
+
+/** The field has no name, so that no submission can put the token into an address. */
+const tokenForm = () =>
+  h("form", { key: "token", class: "tools", onsubmit: (event) => {
+    event.preventDefault();
+    const field = event.target.querySelector("input");
+    setToken(field.value.trim());
+    field.value = "";
+  } },
+  h("label", { class: "search" }, h("span", {}, "ACL token"),
+    h("input", { type: "password", autocomplete: "off", required: true, pattern: " *[!-~]+ *" })),
+  h("button", { type: "submit" }, "Use token"),
+  token && h("button", { type: "button", onclick: () => setToken("") }, "Forget token"));
+
+/** Asks for a token above the page, once for all panels that were refused. */
+function tokenPrompt() {
+  const refusals = [...needed.keys()].filter((path) => path !== "agent/self")
+    .map((path) => answers.get(path)).filter((answer) => answer?.isDenied);
+  const isPartial = here.page === "agent" && why.value?.Line === "";
+  if (!refusals.length && !isPartial) return null;
+  const isUnknown = refusals.some((answer) => answer.error.includes("ACL not found"));
+  return h("section", { key: "prompt", class: "panel" },
+    h("p", {}, isUnknown
+      ? [state("bad", "Unknown token"), ": it is mistyped, has expired or was deleted."]
+      : [state("warn", token ? "Another token is needed" : "A token is needed"), " to see all of this page."]),
+    tokenForm());
+}
