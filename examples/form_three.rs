@@ -1,9 +1,9 @@
-//! Three servers and a client form a cluster on loopback, in one process, and print what happens.
+//! Three servers and a client form a cluster on 127.0.0.1, in one process, and print what happens.
 //!
 //! The servers have a list of addresses, and the client knows one server. With the `aws` feature,
-//! the first server finds the others through a simulated EC2 API instead. Each line is a change that
+//! the first server finds the second through a simulated EC2 API instead. Each line is a change that
 //! an agent noticed. With `--ui`, the agents keep running and serve their web pages until Ctrl-C.
-//! With `--secure`, a client joins a secured cluster with only a join token.
+//! With `--secure`, a client joins a secured cluster with only a join token; that needs Linux.
 
 #![expect(clippy::print_stdout, reason = "an example talks to a person")]
 
@@ -37,6 +37,8 @@ type Agents = BTreeMap<String, Agent>;
 const QUERY_TIMEOUT: Duration = Duration::from_millis(20);
 /// Timeout for the cluster to form; far longer than it normally takes.
 const FORMATION_TIMEOUT: Duration = Duration::from_secs(30);
+/// The only loopback address that every operating system has.
+const IP: Ipv4Addr = Ipv4Addr::LOCALHOST;
 const HAS_AWS: bool = cfg!(feature = "aws");
 
 #[tokio::main]
@@ -51,20 +53,23 @@ async fn main() -> Result<ExitCode, Failure> {
     if std::env::args().any(|word| word == "--secure") {
         secure::run(ip, dir.path()).await?;
     } else {
-        form(ip, dir.path()).await?;
+        form(dir.path()).await?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn form(ip: impl Fn(u8) -> Ipv4Addr + Copy, dir: &Path) -> Result<(), Failure> {
-    let instance = |n| ec2::Instance::running(&format!("i-{n}"), ip(n)).tag("role", "server");
+async fn form(dir: &Path) -> Result<(), Failure> {
+    // Each agent has three ports from here on. They are below those of outgoing connections.
+    let first = 20_000 + 20 * u16::try_from(std::process::id() % 500)?;
+    let port = move |n: u16| first + 3 * n;
+    let instance = ec2::Instance::running("i-1", IP).tag("role", "server");
     let has_page = std::env::args().any(|word| word == "--ui");
-    let cloud = ec2::StandIn::start((1..=3).map(instance).collect()).await?;
+    let cloud = ec2::StandIn::start(vec![instance]).await?;
     if HAS_AWS {
         log(
             None,
             &format!(
-                "an EC2 API with three instances tagged role=server: {}",
+                "an EC2 API with this machine, tagged role=server: {}",
                 cloud.url()
             ),
         );
@@ -73,9 +78,12 @@ async fn form(ip: impl Fn(u8) -> Ipv4Addr + Copy, dir: &Path) -> Result<(), Fail
     let started = Instant::now();
     let mut agents = Agents::new();
     for n in 1..=4 {
-        let (name, mut flags) = describe(n, ip, &cloud.url(), dir);
+        let (name, mut flags) = describe(n, port, &cloud.url(), dir);
         flags.extend(has_page.then(|| "--ui".to_owned()));
-        log(Some(started), &format!("starting {name} at {}", ip(n)));
+        log(
+            Some(started),
+            &format!("starting {name} at {IP}:{}", port(n)),
+        );
         agents.insert(name, Agent::start(configure(flags)?).await?);
     }
     watch_it_form(&agents, started).await?;
@@ -104,7 +112,10 @@ async fn form(ip: impl Fn(u8) -> Ipv4Addr + Copy, dir: &Path) -> Result<(), Fail
     if has_page {
         log(
             None,
-            &format!("their page: http://{}:8500/ui/ (Ctrl-C ends them)", ip(1)),
+            &format!(
+                "their page: http://{IP}:{}/ui/ (Ctrl-C ends them)",
+                port(1) + 2
+            ),
         );
         tokio::signal::ctrl_c().await?;
     }
@@ -115,7 +126,7 @@ async fn form(ip: impl Fn(u8) -> Ipv4Addr + Copy, dir: &Path) -> Result<(), Fail
 }
 
 /// Name and flags of the n-th agent: three servers, then a client.
-fn describe(n: u8, ip: impl Fn(u8) -> Ipv4Addr, ec2: &str, dir: &Path) -> (String, Vec<String>) {
+fn describe(n: u16, port: impl Fn(u16) -> u16, ec2: &str, dir: &Path) -> (String, Vec<String>) {
     let name = if n == 4 {
         "client".to_owned()
     } else {
@@ -123,17 +134,21 @@ fn describe(n: u8, ip: impl Fn(u8) -> Ipv4Addr, ec2: &str, dir: &Path) -> (Strin
     };
     let mut flags = vec![
         format!("--node={name}"),
-        format!("--bind={}", ip(n)),
-        format!("--client={}", ip(n)),
+        format!("--bind={IP}"),
+        format!("--serf-lan-port={}", port(n)),
+        format!("--server-port={}", port(n) + 1),
+        format!("--http-port={}", port(n) + 2),
+        "--dns-port=-1".to_owned(),
         format!("--data-dir={}", dir.join(&name).display()),
     ];
     match n {
         1 if HAS_AWS => flags.push(format!(
             "--retry-join=provider=aws region=eu-west-1 tag_key=role tag_value=server \
-             endpoint={ec2} access_key_id=example secret_access_key=example"
+             endpoint={ec2} access_key_id=example secret_access_key=example port={}",
+            port(2)
         )),
-        4 => flags.push(format!("--retry-join={}", ip(2))),
-        _ => flags.extend((1..=3).map(|other| format!("--retry-join={}", ip(other)))),
+        4 => flags.push(format!("--retry-join={IP}:{}", port(2))),
+        _ => flags.extend((1..=3).map(|other| format!("--retry-join={IP}:{}", port(other)))),
     }
     if n < 4 {
         flags.extend(["--server".to_owned(), "--bootstrap-expect=3".to_owned()]);

@@ -27,14 +27,12 @@ pub(super) struct Machine {
 impl Machine {
     /// This machine.
     pub(super) fn here() -> Self {
-        let read = |path| fs::read_to_string(path).unwrap_or_default();
-        let host_name = read("/proc/sys/kernel/hostname").trim().to_owned();
-        let routes = read("/proc/net/route");
+        let routes = fs::read_to_string("/proc/net/route").unwrap_or_default();
         let default = default_interface(&routes);
         let flags = flags();
         let found = get_if_addrs().into_iter().flatten();
         Self {
-            host_name: (!host_name.is_empty()).then_some(host_name),
+            host_name: crate::host::host_name(),
             interfaces: found.map(|one| interface(one, default, &flags)).collect(),
             is_placeholder: false,
         }

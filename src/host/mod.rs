@@ -30,6 +30,7 @@ pub use descriptors::{Refused, descriptor_share, raise_descriptor_limit};
 pub(crate) use log_limit::{LogLimiter, Refusal};
 pub(crate) use panics::{lock, propagate_panic};
 pub use real::Real;
+pub(crate) use real::host_name;
 pub use regular::open_regular;
 pub use store::{Storage, Store};
 pub(crate) use stream::{Counter, Hashed, chunked};

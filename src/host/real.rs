@@ -112,3 +112,12 @@ impl Datagrams for RealDatagrams {
         self.receiving.recv_from(buffer).boxed()
     }
 }
+
+/// This machine's host name, if it has one.
+pub(crate) fn host_name() -> Option<String> {
+    let name = rustix::system::uname()
+        .nodename()
+        .to_string_lossy()
+        .into_owned();
+    Some(name).filter(|name| !name.is_empty())
+}

@@ -96,6 +96,7 @@ async fn a_unit_is_started_while_its_servers_are_missing_and_its_status_says_whi
     }
 }
 
+#[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_server_notifies_at_an_abstract_address() {
     let world = World::new();

@@ -1,7 +1,5 @@
 //! A simulated service manager: a socket that receives an agent's messages.
 
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
@@ -26,8 +24,10 @@ impl Manager {
     }
 
     /// Listens at a name in the abstract namespace.
+    #[cfg(target_os = "linux")]
     pub(crate) fn at_name(name: &str) -> Self {
-        let addr = SocketAddr::from_abstract_name(name).unwrap();
+        use std::os::linux::net::SocketAddrExt as _;
+        let addr = std::os::unix::net::SocketAddr::from_abstract_name(name).unwrap();
         let socket = std::os::unix::net::UnixDatagram::bind_addr(&addr).unwrap();
         socket.set_nonblocking(true).unwrap();
         Self::listen(format!("@{name}"), UnixDatagram::from_std(socket).unwrap())

@@ -44,8 +44,7 @@ impl Metrics {
     /// Reads the metrics of an agent.
     pub(crate) fn of(node: &dyn Node) -> Self {
         let (config, own) = (node.telemetry(), node.own());
-        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
-        let host = host.filter(|_| !config.disable_hostname);
+        let host = crate::host::host_name().filter(|_| !config.disable_hostname);
         let mut gauges = own_gauges(&node.why(), &own.stats);
         gauges.extend(warning_gauges(&node.why_details()));
         gauges.extend(consul::gauges(node, &own).into_iter().map(|gauge| {
