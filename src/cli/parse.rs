@@ -11,6 +11,8 @@ use super::{AGENT, DONE, FAILED, NO_COMMAND, World, absent, agent};
 /// Flags that print the version. They are used without a subcommand, as in `quorate -v`.
 const VERSION: [&str; 4] = ["-v", "--v", "-version", "--version"];
 
+const HELP: [&str; 3] = ["-h", "-help", "--help"];
+
 /// In Consul, this flag adds tab completion to the user's shell start-up files. Quorate accepts it
 /// so that installation scripts keep working, but only prints setup instructions.
 const AUTOCOMPLETE: [&str; 2] = ["-autocomplete-install", "--autocomplete-install"];
@@ -56,6 +58,17 @@ pub(super) fn parse(
     {
         let text = "No file was changed; `quorate completion -h` shows how to set up completion.";
         return Err(EarlyExit::new(text.to_owned(), DONE));
+    }
+    // `consul --help members` shows the help of `members`. The entrypoint of Consul's image relies
+    // on it to tell commands from other programs.
+    if let [_, help, rest @ ..] = words.as_slice()
+        && HELP.iter().any(|name| help == name)
+        && rest
+            .first()
+            .is_some_and(|it| command.find_subcommand(it).is_some())
+    {
+        let help = words.remove(1);
+        words.push(help);
     }
     if let Some(text) = absent::explain(&words) {
         return Err(EarlyExit::new(text, NO_COMMAND));

@@ -28,6 +28,7 @@ async fn help_is_no_mistake_and_an_unknown_command_is() {
             true,
             "Usage: quorate join [OPTIONS] [ADDRESS]...",
         ),
+        (&["--help", "members"], 0, true, "Usage: quorate members"),
         (&["kv", "get", "-h"], 0, true, "--recurse"),
         (&["agent", "-h"], 0, true, "--bootstrap-expect"),
         (&[], 127, false, "force-leave"),
