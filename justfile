@@ -101,6 +101,11 @@ dist *ARGS:
 package *ARGS: (dist ARGS)
     config/debian/build "${CARGO_TARGET_DIR:-target}/dist/quorate" "${CARGO_TARGET_DIR:-target}/debian"
 
+# Test the entrypoint and the Kubernetes manifest without a container engine; needs root and `just stand-ins`.
+containers:
+    cargo build {{small}} --bin quorate
+    tests/containers.sh "${CARGO_TARGET_DIR:-target}/debug/quorate"
+
 # Measure how long forming and recovery take: medians of 20 runs with real processes: just bench 5 --beside PROGRAM
 bench *ARGS:
     cargo bench {{small}} --bench formation -- {{ARGS}}
@@ -129,7 +134,7 @@ cure *ARGS:
 model:
     QUORATE_MODEL=large cargo test --release {{small}} --test main model
 
-# Parse random bytes as config strings (`query`) or enrolment requests (`enrolment`); needs a nightly toolchain and `cargo install cargo-fuzz`: just fuzz 300
+# Parse random bytes as config strings (`query`), enrolment requests (`enrolment`) or Consul's records (`consul_snapshot`); needs a nightly toolchain and `cargo install cargo-fuzz`: just fuzz 300
 fuzz SECONDS="60" TARGET="query":
     mkdir -p "${CARGO_TARGET_DIR:-target}/fuzz-corpus/{{TARGET}}"
     cargo +nightly fuzz run --fuzz-dir tests/fuzz --sanitizer none {{TARGET}} "${CARGO_TARGET_DIR:-target}/fuzz-corpus/{{TARGET}}" tests/fuzz/corpus/{{TARGET}} -- -max_total_time={{SECONDS}}

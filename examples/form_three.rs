@@ -80,10 +80,8 @@ async fn form(dir: &Path) -> Result<(), Failure> {
     for n in 1..=4 {
         let (name, mut flags) = describe(n, port, &cloud.url(), dir);
         flags.extend(has_page.then(|| "--ui".to_owned()));
-        log(
-            Some(started),
-            &format!("starting {name} at {IP}:{}", port(n)),
-        );
+        let line = format!("starting {name} at {IP}:{}", port(n));
+        log(Some(started), &line);
         agents.insert(name, Agent::start(configure(flags)?).await?);
     }
     watch_it_form(&agents, started).await?;
@@ -110,13 +108,8 @@ async fn form(dir: &Path) -> Result<(), Failure> {
         );
     }
     if has_page {
-        log(
-            None,
-            &format!(
-                "their page: http://{IP}:{}/ui/ (Ctrl-C ends them)",
-                port(1) + 2
-            ),
-        );
+        let url = format!("http://{IP}:{}/ui/", port(1) + 2);
+        log(None, &format!("their page: {url} (Ctrl-C ends them)"));
         tokio::signal::ctrl_c().await?;
     }
     for agent in agents.into_values() {

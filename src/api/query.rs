@@ -9,7 +9,8 @@ use crate::acl::Object;
 use crate::state::acl::Lookup;
 use crate::state::{
     AclObjects, Answer, Applied, AutopilotEntry, CatalogNode, CheckEntry, ChecksOf, Instance,
-    LockedEntry, NodeItems, Query, ServiceSummary, SessionEntry, SessionsOf, TxnOp, UserEvent,
+    LockedEntry, NodeItems, PreparedAnswer, PreparedRead, PreparedRequest, Query, ServiceSummary,
+    SessionEntry, SessionsOf, TxnOp, UserEvent,
 };
 use crate::types::Coordinate;
 
@@ -110,6 +111,9 @@ queries! {
     }
     coordinates(node: Option<String>) -> Vec<(String, Coordinate)> {
         Query::Coordinates { node }, Data::Answer(Answer::Coordinates(it)) => it
+    }
+    prepared(read: PreparedRead) -> PreparedAnswer {
+        Query::Prepared(PreparedRequest(read)), Data::Answer(Answer::Prepared(it)) => it
     }
     events() -> Vec<(u64, UserEvent)> {
         Query::Events, Data::Answer(Answer::Events(it)) => it

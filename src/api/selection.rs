@@ -12,7 +12,10 @@ use super::filter::{self, fields};
 use super::{NodeError, Selected};
 use crate::acl::{Authorizer, Denial, Level, Resource};
 use crate::state::acl::View;
-use crate::state::{Answer, CatalogNode, CheckEntry, ChecksOf, Instance, Query, State};
+use crate::state::{
+    Answer, CatalogNode, CheckEntry, ChecksOf, Instance, PreparedRead, PreparedRequest, Query,
+    State,
+};
 use crate::types::{Coordinate, Health, Service};
 
 /// How many names a reverse lookup returns of each kind. DNS uses the first that is a valid name.
@@ -135,6 +138,17 @@ impl Selection {
                 _ => self.query().is_filtered_for(it),
             };
         is_filtered.then_some(it)
+    }
+
+    /// The name or id of the prepared query that this runs.
+    pub(crate) fn executes(&self) -> Option<&str> {
+        let (Subject::Query(query) | Subject::Plain(query)) = &self.subject else {
+            return None;
+        };
+        match query {
+            Query::Prepared(PreparedRequest(PreparedRead::Execute { name, .. })) => Some(name),
+            _ => None,
+        }
     }
 
     /// Whether this reads ACL objects.

@@ -36,6 +36,8 @@ pub trait Catalog: Send + Sync + 'static {
 #[derive(Clone)]
 pub(crate) struct Backend {
     pub(crate) reader: Reader,
+    /// The agent's node name, for prepared queries that sort by distance from it.
+    pub(crate) node: String,
     /// The wall clock, in milliseconds since the Unix epoch.
     pub(crate) now_ms: Arc<dyn Fn() -> u64 + Send + Sync>,
 }
@@ -48,6 +50,7 @@ impl From<Arc<dyn Catalog>> for Backend {
         };
         Self {
             reader: Reader::new(Arc::new(source)),
+            node: String::new(),
             now_ms: Arc::new(move || catalog.now_ms()),
         }
     }

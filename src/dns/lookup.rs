@@ -16,7 +16,8 @@ use super::responder::Responder;
 use super::target::{self, Target};
 use crate::api::query::{self, Typed};
 use crate::api::{Consistency, Options, Response};
-use crate::state::Instance;
+use crate::state::{Instance, PreparedAnswer, PreparedRead};
+use crate::types::duration;
 
 /// The service name under which the cluster's servers are registered in the catalogue.
 const SERVERS: &str = "consul";
@@ -83,25 +84,48 @@ impl Responder {
             Target::Service { name, tag } => {
                 let answer = self.find(query::instances(name.clone())).await?;
                 let instances = self.served(&answer, tag.as_deref());
-                if instances.is_empty() {
-                    return Err(ResponseCode::NXDomain);
-                }
-                let ttl = seconds(records::ttl(&self.settings.service_ttl, &name));
-                let limit = self.settings.a_record_limit;
-                let is_limited = limit > 0 && !is_srv;
-                let max_answers = if is_limited {
-                    question.max_answers.min(limit)
-                } else {
-                    question.max_answers
+                let ttl = records::ttl(&self.settings.service_ttl, &name);
+                self.of_instances(&instances, ttl, question)
+            }
+            Target::Query(name) => {
+                let (near, agent) = (None, self.backend.node.clone());
+                let read = PreparedRead::Execute { name, near, agent };
+                let answer = self.find(query::prepared(read)).await?;
+                let Ok(PreparedAnswer(Ok(found))) = answer.value() else {
+                    return Err(ResponseCode::ServFail);
                 };
-                let question = Question {
-                    ttl,
-                    max_answers,
-                    ..*question
-                };
-                Ok(records::of_service(&instances, &question))
+                let query = found.queries.first().ok_or(ResponseCode::NXDomain)?;
+                let ttl = duration::parse(&query.dns.ttl).unwrap_or_else(|| {
+                    records::ttl(&self.settings.service_ttl, &query.service.service)
+                });
+                let instances = found.ordered(|all| all.shuffle(&mut rand::rng()));
+                self.of_instances(&instances, ttl, question)
             }
         }
+    }
+
+    /// The records of service instances, in their order.
+    fn of_instances(
+        &self,
+        instances: &[&Instance],
+        ttl: Duration,
+        question: &Question<'_>,
+    ) -> Result<Records, ResponseCode> {
+        if instances.is_empty() {
+            return Err(ResponseCode::NXDomain);
+        }
+        let limit = self.settings.a_record_limit;
+        let max_answers = if limit > 0 && question.kind != RecordType::SRV {
+            question.max_answers.min(limit)
+        } else {
+            question.max_answers
+        };
+        let question = Question {
+            ttl: seconds(ttl),
+            max_answers,
+            ..*question
+        };
+        Ok(records::of_service(instances, &question))
     }
 
     /// Selects the service instances for a DNS response: those that are healthy and match `tag`.

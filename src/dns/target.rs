@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The labels that select the kind of lookup, such as `node` in `web1.node.dc1.consul`.
 ///
-/// Quorate does not support all of Consul's kinds, for example `query`. The unsupported kinds are
+/// Quorate does not support all of Consul's kinds, for example `connect`. The unsupported kinds are
 /// listed anyway, so that such names get NXDOMAIN instead of being misparsed.
 const KINDS: &[&str] = &[
     "service", "node", "addr", "query", "connect", "virtual", "ingress",
@@ -22,6 +22,8 @@ pub(super) enum Target {
         /// Only instances with this tag.
         tag: Option<String>,
     },
+    /// The instances that the prepared query with this name or id finds.
+    Query(String),
     /// An IP address encoded in the name, as in `7f000001.addr.consul`.
     Address(IpAddr),
     /// A name that doesn't exist.
@@ -51,6 +53,7 @@ pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Target 
     match kind {
         "addr" => address(parts),
         "service" if is_in(place, datacenter) => service(parts),
+        "query" if is_in(place, datacenter) => query(parts),
         "node" if is_in(place, datacenter) && !parts.is_empty() => Target::Node(parts.join(".")),
         _ => Target::Nothing,
     }
@@ -87,6 +90,19 @@ fn service(parts: &[String]) -> Target {
             tag: Some(tag.join(".")).filter(|tag| !tag.is_empty()),
         },
     }
+}
+
+fn query(parts: &[String]) -> Target {
+    let name = match parts {
+        [] => return Target::Nothing,
+        // The form of RFC 2782, as in `_db._tcp`. The protocol is ignored.
+        [first, .., last] if first.starts_with('_') && last.starts_with('_') => {
+            let name = parts.get(..parts.len() - 1).unwrap_or_default();
+            name.join(".").split_off(1)
+        }
+        _ => parts.join("."),
+    };
+    Target::Query(name)
 }
 
 fn address(parts: &[String]) -> Target {
@@ -154,6 +170,13 @@ mod tests {
     }
 
     #[test]
+    fn name_of_a_query_may_have_dots_or_the_form_of_rfc_2782() {
+        for name in ["a.db.query", "a.db.query.dc1", "_a.db._tcp.query"] {
+            assert_eq!(read(name, true), Target::Query("a.db".to_owned()), "{name}");
+        }
+    }
+
+    #[test]
     fn a_node_may_have_dots_in_its_name() {
         assert_eq!(read("s1.node", false), Target::Node("s1".to_owned()));
         assert_eq!(read("a.b.node.dc1", false), Target::Node("a.b".to_owned()));
@@ -179,7 +202,8 @@ mod tests {
             "s1.node.dc2",
             "service",
             "node",
-            "web.query",
+            "query",
+            "web.query.dc2",
             "web.connect",
             "web.virtual",
             "web.ingress",

@@ -37,6 +37,8 @@ pub(crate) enum Topic {
     Acls,
     /// The rights of any existing token.
     Rights,
+    /// Any prepared query.
+    PreparedQueries,
 }
 
 /// What a query waits for.

@@ -99,6 +99,8 @@ pub enum Command {
     Acl(AclCommand),
     /// Changes which nodes are enrolled.
     Enrolment(super::EnrolmentCommand),
+    /// Creates, replaces or deletes a prepared query.
+    Prepared(super::PreparedCommand),
 }
 
 impl Command {

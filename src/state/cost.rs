@@ -47,6 +47,7 @@ impl State {
             | Query::ServiceNames
             | Query::Instances { service: None } => catalog.len() + self.nodes.len(),
             Query::Sessions(_) => self.tables.sessions.len(),
+            Query::Prepared(read) => self.rows_of_prepared(&read.0, limit),
             Query::Txn(ops) => self.rows_of_txn(ops, limit),
             Query::Acl(query) if matches!(*query.0, Lookup::List(..)) => self.acls.len(),
             Query::Acl(_) => 4,

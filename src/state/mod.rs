@@ -13,9 +13,11 @@ mod command;
 mod cost;
 pub(crate) mod enrolment;
 mod events;
+mod import;
 mod key;
 mod kv;
 mod map;
+mod prepared;
 #[cfg(test)]
 mod properties;
 mod query;
@@ -35,6 +37,9 @@ pub(crate) use changes::{Changes, Interest, Topic};
 pub use command::{Applied, Command, Deregistration, NodeInfo, NodeRecord, Registration};
 pub use enrolment::EnrolmentCommand;
 pub use events::UserEvent;
+pub(crate) use import::{Import, RowIndexes};
+pub use prepared::{PreparedAnswer, PreparedCommand, PreparedRequest};
+pub(crate) use prepared::{PreparedFound, PreparedQuery, PreparedRead, PreparedWrite};
 pub use query::{
     Answer, CatalogNode, CheckEntry, ChecksOf, Instance, KvEntry, LockedEntry, NodeEntry,
     NodeItems, Query, ServiceEntry, ServiceSummary, SessionEntry, SessionsOf,
@@ -74,6 +79,8 @@ pub struct State {
     acls: Acls,
     #[serde(skip)]
     enrolment: enrolment::Enrolment,
+    #[serde(skip)]
+    prepared: prepared::Queries,
 }
 
 impl State {
@@ -125,6 +132,7 @@ impl State {
             Command::Restore { id, step } => return self.restore(index, *id, step, changes),
             Command::Acl(change) => return self.acls.apply(index, &change.0, changes),
             Command::Enrolment(it) => return self.apply_enrolment(index, it, changes),
+            Command::Prepared(write) => return self.write_prepared(index, &write.0, changes),
             Command::FireEvent(event) => {
                 self.tables.events.add(index, event);
                 changes.note(Topic::Events);
@@ -300,6 +308,7 @@ impl State {
                 true,
                 &mut Changes::default(),
             )),
+            Query::Prepared(read) => Answer::Prepared(PreparedAnswer(self.read_prepared(&read.0))),
             Query::Events => Answer::Events(self.tables.events.all()),
             Query::Acl(query) => Answer::Acl(AclObjects(self.acls.look_up(&query.0))),
         }
@@ -338,6 +347,7 @@ impl State {
             Query::Coordinates { .. } => self.tables.coordinates.index(),
             Query::ServiceNames => self.tables.catalog.services_index(),
             Query::Txn(_) => self.last_index(),
+            Query::Prepared(read) => self.index_of_prepared(&read.0),
             Query::Events => self.tables.events.index(),
             Query::Acl(_) => self.acls.index(),
         };
@@ -379,6 +389,7 @@ impl State {
             Query::ServiceNames => one(Topic::Services),
             // Transactions do not block.
             Query::Txn(_) => Interest::Topics(Vec::new()),
+            Query::Prepared(read) => Interest::Topics(read.0.topics()),
             Query::Events => one(Topic::Events),
             Query::Acl(query) if *query.0 == Lookup::Rights => one(Topic::Rights),
             Query::Acl(_) => one(Topic::Acls),

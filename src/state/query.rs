@@ -87,6 +87,8 @@ pub enum Query {
     Txn(Vec<TxnOp>),
     /// ACL objects.
     Acl(AclQuery),
+    /// Reads or runs prepared queries.
+    Prepared(super::PreparedRequest),
 }
 
 /// Selects the checks that a query returns.
@@ -151,6 +153,8 @@ pub enum Answer {
     Txn(Applied),
     /// The result of `Acl`.
     Acl(AclObjects),
+    /// The result of `Prepared`.
+    Prepared(super::PreparedAnswer),
 }
 
 /// A key with its lock.

@@ -110,10 +110,15 @@ impl State {
             _ => None,
         };
         let state = layout.ok_or(DecodeError::Foreign)?.read(from)?;
-        if state.last_index() > INDEX_MAX {
-            return Err(DecodeError::Invalid("an index is too high".to_owned()));
-        }
+        state.check_index().map_err(DecodeError::Invalid)?;
         Ok(state)
+    }
+
+    pub(super) fn check_index(&self) -> Result<(), String> {
+        if self.last_index() > INDEX_MAX {
+            return Err("an index is too high".to_owned());
+        }
+        Ok(())
     }
 
     /// Returns the index of the most recent write. Considers only the data that would be replaced
@@ -126,7 +131,8 @@ impl State {
             Query::Autopilot,
         ];
         let indexes = tables.iter().map(|query| self.index_of(query));
-        indexes.fold(self.kv.index().max(self.acls.index()), u64::max)
+        let others = [self.acls.index(), self.prepared.index()];
+        indexes.chain(others).fold(self.kv.index(), u64::max)
     }
 
     /// Converts a raft index to the index that API clients see. The two are normally equal.

@@ -243,7 +243,7 @@ async fn client_follows_a_recovery_and_the_other_survivor_is_refused() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;
     let join = format!("-retry-join={}", world.addr(1));
-    let mut client = world.agent(9, &[&join]);
+    let client = world.agent(9, &[&join]);
     client.write("by/client", "1").await;
     let old = client.stat("quorate", "cluster_id").await;
     for server in &mut servers {

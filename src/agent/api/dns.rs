@@ -43,6 +43,7 @@ pub(crate) fn serve(
     let host = Arc::clone(&parts.host);
     let backend = Backend {
         reader: reader.for_caller(Caller::of(TokenSetting::Dns)),
+        node: parts.config.node_name.to_string(),
         now_ms: Arc::new(move || host.now_ms()),
     };
     let reloads = futures_util::stream::unfold(parts.settings.watch(), |mut settings| async {

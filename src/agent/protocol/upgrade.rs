@@ -39,7 +39,8 @@ const fn command_since(command: &Command) -> Version {
             ..
         }
         | Command::Enrolment(_)
-        | Command::Acl(_) => V0_3,
+        | Command::Acl(_)
+        | Command::Prepared(_) => V0_3,
         Command::KvSet { .. }
         | Command::KvDelete { .. }
         | Command::KvDeleteTree { .. }
@@ -80,7 +81,7 @@ const fn query_since(query: &Query) -> Version {
         | Query::Events
         | Query::ServiceNames
         | Query::Txn(_) => V0_2,
-        Query::Acl(_) => V0_3,
+        Query::Acl(_) | Query::Prepared(_) => V0_3,
     }
 }
 

@@ -131,6 +131,12 @@ impl Reads {
             return Box::pin(self.block(select.consistency, changed)).await;
         }
         let (selection, authorizer) = (&select.selection, admitted.1);
+        if authorizer.is_enforced() && selection.executes().is_some() {
+            // The query may have a token of its own. `next` checks afterwards that it still has.
+            let authorizer = self.readmit(admitted.0, selection).map_err(failed)?;
+            let found = Box::pin(self.next((admitted.0, authorizer), select, 0)).await;
+            return found.map_err(failed);
+        }
         let (index, data) = self.current(selection, &authorizer).await.map_err(failed)?;
         let index = index_for(selection, index, &authorizer);
         Ok((
@@ -139,7 +145,8 @@ impl Reads {
         ))
     }
 
-    /// Checks a caller again after a wait.
+    /// Checks a caller again after a wait. Returns its rights, or those of the prepared query that it
+    /// runs.
     fn readmit(
         &self,
         caller: &Caller,
@@ -148,7 +155,11 @@ impl Reads {
         let authorizer = self.guard.authorizer(caller)?;
         let permitted = self.guard.permit_read(selection, &authorizer);
         permitted.map_err(|denial| NodeError::Failed(denial.to_string()))?;
-        Ok(authorizer)
+        let query = selection.executes().filter(|_| authorizer.is_enforced());
+        match query.and_then(|name| self.raft.shared_state().token_of_query(name)) {
+            Some(token) => self.guard.authorizer(&Caller::with_token(token.expose())),
+            None => Ok(authorizer),
+        }
     }
 
     /// The slot of all callers that see the same of a selection.

@@ -6,13 +6,16 @@ use std::path::PathBuf;
 use serde::Serialize;
 use serde_json::json;
 
+use crate::acl::Kind;
 use crate::cli::format::Format;
 use crate::cli::table::columns;
 use crate::cli::{Failure, World};
 use crate::http::Archive;
-use crate::state::{Answer, ChecksOf, Query, SessionsOf, State};
+use crate::state::{Answer, ChecksOf, PreparedRead, Query, SessionsOf, State};
 
 /// Verify a snapshot, and show how many entries of each type it has
+///
+/// For a snapshot of Consul, also shows what a restore imports and what it leaves out.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate snapshot inspect -kvdetails backup.snap")]
 pub(in crate::cli) struct Inspect {
@@ -45,13 +48,17 @@ impl Inspect {
         let compressed = super::open(super::only(&self.files)?)?;
         let invalid = |error| Failure::new(format!("Error reading snapshot: {error}"));
         let Archive { meta, state } = Archive::load(compressed).map_err(invalid)?;
+        let (state, report) = state;
         let (types, keys) = (by_type(&state), self.by_prefix(&state));
         if self.format.is_json() {
-            let shown = json!({
+            let mut shown = json!({
                 "Meta": meta, "Stats": types.json(), "TotalSize": types.total(),
                 "StatsKV": keys.as_ref().map(Tally::json),
                 "TotalSizeKV": keys.as_ref().map_or(0, Tally::total),
             });
+            if let (Some(fields), Some(report)) = (shown.as_object_mut(), report) {
+                fields.insert("Import".to_owned(), json!(report));
+            }
             world.out.line(format!("{shown:#}"));
             return Ok(());
         }
@@ -69,6 +76,9 @@ impl Inspect {
         tables.extend(keys.map(|keys| keys.table("Key Name")));
         let tables = tables.iter().map(|lines| format!(" {}", lines.join("\n ")));
         world.out.line(tables.collect::<Vec<_>>().join("\n\n"));
+        if let Some(report) = report {
+            world.out.line(format!("\n{}", report.text().trim_end()));
+        }
         Ok(())
     }
 
@@ -114,6 +124,21 @@ fn by_type(state: &State) -> Tally {
             _ => {}
         }
     }
+    for (kind, name) in [
+        (Kind::Token, "ACLToken"),
+        (Kind::Policy, "ACLPolicy"),
+        (Kind::Role, "ACLRole"),
+        (Kind::AuthMethod, "ACLAuthMethod"),
+        (Kind::BindingRule, "ACLBindingRule"),
+    ] {
+        // Built-in objects that were never stored have the index 1.
+        tally.add(
+            name,
+            state.acls().all(kind).filter(|it| it.modify_index > 1),
+        );
+    }
+    let prepared = state.read_prepared(&PreparedRead::List);
+    tally.add("PreparedQuery", prepared.unwrap_or_default().queries);
     tally
 }
 

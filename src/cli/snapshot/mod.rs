@@ -4,14 +4,21 @@ mod inspect;
 mod save;
 
 use std::fs::File;
-use std::io::{BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader, Seek as _};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
 
 use super::connect::{AgentOptions, ServerOptions};
 use super::{Failure, World};
 
 /// How much of a file is read, and uploaded, at a time. Large enough to make system calls cheap.
 const BUFFER_BYTES: usize = 256 * 1024;
+
+/// How often a restore reports its progress. Most restores end before the first report.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Snapshot {
@@ -32,7 +39,8 @@ impl Snapshot {
 
 /// Replace the state of the cluster with a snapshot
 ///
-/// Everything that was written after the snapshot is lost.
+/// Everything that was written after the snapshot is lost. The snapshot may also be one that Consul
+/// saved; the command then shows what was imported and what was not.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate snapshot restore backup.snap")]
 pub(super) struct Restore {
@@ -50,12 +58,43 @@ impl Restore {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
         let compressed = open(only(&self.files)?)?;
         let (client, params) = (self.agent.client(&world.env)?, self.server.params());
-        let sent = client.stream("/v1/snapshot", &params, Some(compressed));
-        sent.await
-            .map_err(Failure::context("Error restoring snapshot"))?;
+        // A duplicate shares the position in the file, and so shows how much was uploaded.
+        let file = compressed.get_ref().try_clone().ok();
+        let mut sent = pin!(client.stream("/v1/snapshot", &params, Some(compressed)));
+        let started = Instant::now();
+        let answer = loop {
+            match timeout(PROGRESS_INTERVAL, &mut sent).await {
+                Ok(answer) => break answer,
+                Err(_elapsed) => world
+                    .out
+                    .problem(progress(file.as_ref(), started.elapsed())),
+            }
+        };
+        let mut answer = answer.map_err(Failure::context("Error restoring snapshot"))?;
+        let mut report = Vec::new();
+        // The restore has succeeded, even if the report is cut off.
+        while let Ok(Some(chunk)) = answer.next().await {
+            report.extend(chunk);
+        }
+        for line in String::from_utf8_lossy(&report).lines() {
+            world.out.line(line);
+        }
         world.out.line("Restored snapshot");
         Ok(())
     }
+}
+
+/// Says how far a restore has come. The position in a pipe is unknown.
+fn progress(file: Option<&File>, elapsed: Duration) -> String {
+    let position = |mut file: &File| Some((file.stream_position().ok()?, file.metadata().ok()?));
+    let stage = match file.and_then(position) {
+        Some((sent, all)) if sent < all.len() => {
+            format!("uploaded {} of {} MiB", sent >> 20, all.len() >> 20)
+        }
+        Some(_) => "uploaded; the agent verifies the snapshot and sends it to the servers".into(),
+        None => "uploading and restoring".into(),
+    };
+    format!("Restoring for {} s: {stage}", elapsed.as_secs())
 }
 
 /// The FILE argument. Fails unless exactly one was given.

@@ -353,3 +353,33 @@ proptest! {
         }
     }
 }
+
+#[tokio::test]
+async fn prepared_query_answers_with_its_instances_and_its_ttl() {
+    use crate::state::{PreparedCommand, PreparedQuery, PreparedWrite};
+    let mut fake = three();
+    for (name, service, ttl) in [("db", "web", "7s"), ("plain", "web", ""), ("no", "x", "")] {
+        let lookup = serde_json::json!({"Service": service, "OnlyPassing": true});
+        let body = serde_json::json!({
+            "ID": format!("id-{name}"), "Name": name, "Service": lookup, "DNS": {"TTL": ttl},
+        });
+        let query = PreparedQuery::parse(&mut crate::types::Loose::new(body).unwrap()).unwrap();
+        let create = PreparedCommand(PreparedWrite::Create(query.into()));
+        fake.state.apply(50, &Command::Prepared(create));
+    }
+    let responder = fake.responder(r#"dns_config { service_ttl { "*" = "30s" } }"#);
+    for (name, kind, record) in [
+        ("db.query.consul.", RecordType::A, "7 A 10.0.0.1"),
+        ("plain.query.dc1.consul.", RecordType::A, "30 A 10.0.0.1"),
+        (
+            "_db._tcp.query.consul.",
+            RecordType::SRV,
+            "7 SRV 1 1 80 n1.node.dc1.consul.",
+        ),
+    ] {
+        let expected = [format!("{name} {record}")];
+        assert_eq!(responder.answers(name, kind).await, expected);
+    }
+    let empty = responder.outcome("no.query.consul.", RecordType::A).await;
+    assert_eq!(empty, NOTHING_THERE);
+}

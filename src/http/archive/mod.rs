@@ -1,9 +1,16 @@
 //! The snapshot format of `/v1/snapshot`: a gzipped tar archive of `meta.json`, `state.bin` and
 //! `SHA256SUMS`.
 //!
-//! The archive has the same layout as Consul's, so that backup tools can verify it. However,
-//! `state.bin` uses Quorate's own encoding. All functions here stream and block, and take longer
-//! for larger snapshots.
+//! The archive has the same layout as Consul's, so that backup tools can verify it. Quorate writes
+//! `state.bin` in its own encoding, and reads Consul's too. All functions here stream and block, and
+//! take longer for larger snapshots.
+
+mod acl;
+mod consul;
+mod records;
+mod report;
+#[cfg(test)]
+mod tests_of_consul;
 
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Write};
 
@@ -16,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::host::{Counter, Hashed};
 use crate::state::State;
 use crate::state::codec::DecodeError;
+use report::Report;
 
 const META: &str = "meta.json";
 const STATE: &str = "state.bin";
@@ -46,6 +54,9 @@ pub(crate) struct Archive<T = ()> {
     pub(crate) meta: ArchiveMeta,
     pub(crate) state: T,
 }
+
+/// A decoded state, with a report if it was converted from Consul's format.
+type Loaded = (State, Option<Report>);
 
 impl Archive {
     /// Writes a state as an archive.
@@ -141,7 +152,7 @@ impl Archive {
     }
 
     /// Like [`Self::unpack`], and decodes the state.
-    pub(crate) fn load(packed: impl Read) -> io::Result<Archive<State>> {
+    pub(crate) fn load(packed: impl Read) -> io::Result<Archive<Loaded>> {
         let Archive { meta, state } = Self::unpack(packed, decode)?;
         let state = state.map_err(io::Error::other)?;
         Ok(Archive { meta, state })
@@ -170,10 +181,17 @@ impl Archive {
 
 /// Decodes `state.bin`. An invalid state is the inner error, which is reported only after the
 /// checksums are verified, because a wrong checksum is the better explanation.
-fn decode(content: &mut dyn Read) -> io::Result<Result<State, DecodeError>> {
+fn decode(content: &mut dyn Read) -> io::Result<Result<Loaded, DecodeError>> {
     let mut content = BufReader::new(content);
+    if content.fill_buf()?.first() == Some(&consul::FIRST_BYTE) {
+        return match consul::read(&mut content) {
+            Ok((state, report)) => Ok(Ok((state, Some(report)))),
+            Err(error) if error.kind() != io::ErrorKind::InvalidData => Err(error),
+            Err(error) => Ok(Err(DecodeError::Unconvertible(error.to_string()))),
+        };
+    }
     match State::import(&mut content) {
-        Ok(state) if content.fill_buf()?.is_empty() => Ok(Ok(state)),
+        Ok(state) if content.fill_buf()?.is_empty() => Ok(Ok((state, None))),
         Ok(_) => Ok(Err(DecodeError::Invalid("data follows it".to_owned()))),
         Err(error @ DecodeError::Invalid(_)) => Ok(Err(error)),
         Err(DecodeError::Io(error)) => Err(error),
@@ -231,6 +249,6 @@ mod tests {
         let error = |head: &[u8]| Archive::check_start(head).unwrap_err().to_string();
         assert_eq!(error(b"not an archive at all"), "invalid gzip header");
         let foreign = changed(0);
-        assert!(error(&foreign[..foreign.len() - 20]).contains("saved by Consul"));
+        assert!(error(&foreign[..foreign.len() - 20]).contains("format is unknown"));
     }
 }

@@ -13,7 +13,7 @@ use crate::http::server::reply::HandlerResult;
 use crate::http::server::request::ApiRequest;
 use crate::http::v1::{
     acl, agent, autopilot, catalog, coordinate, enrolment, event, health, host, internal, keyring,
-    kv, mesh, operator, profile, session, snapshot, status, telemetry, txn, usage, why,
+    kv, mesh, operator, profile, query, session, snapshot, status, telemetry, txn, usage, why,
 };
 use crate::http::v1::{agent_checks, agent_services};
 
@@ -204,7 +204,23 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         Local(Resource::Peering, Read),
         &mesh::empty_list,
     ),
-    cluster("/v1/query", GET, HANDLER, &mesh::empty_list),
+    cluster(
+        "/v1/query",
+        &[Method::GET, Method::POST],
+        Servers,
+        &query::all,
+    ),
+    cluster(
+        "/v1/query/",
+        &[Method::GET, Method::PUT, Method::DELETE],
+        Servers,
+        &query::one,
+    )
+    .refusing(&[unsupported(
+        "connect",
+        &["", "false"],
+        "there is no service mesh",
+    )]),
     cluster(
         "/v1/acl/",
         &[Method::GET, Method::PUT, Method::POST, Method::DELETE],

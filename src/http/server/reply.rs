@@ -59,6 +59,11 @@ impl Refusal {
         Self::bad(format!("Request decode failed: {error}"))
     }
 
+    /// The message.
+    pub(in crate::http) fn into_text(self) -> String {
+        self.text
+    }
+
     /// Prepends `what` to the message.
     pub(in crate::http) fn with_prefix(self, what: &str) -> Self {
         Self {

@@ -377,3 +377,41 @@ async fn a_warning_weight_of_zero_is_kept_unless_the_passing_weight_is_zero_too(
         );
     }
 }
+
+#[tokio::test]
+async fn prepared_query_is_created_run_replaced_and_deleted() {
+    let served = serve_fake().await;
+    served.node.applies_writes();
+    let call = async |request: &str, body: &str| {
+        let seen = send(&served, request, body).await;
+        let body: Value = serde_json::from_str(&seen.body).unwrap_or_default();
+        (seen.status, body)
+    };
+    for node in ["a", "b"] {
+        let body = format!(r#"{{"Node":"{node}","Address":"h","Service":{{"Service":"db"}}}}"#);
+        call("PUT /v1/catalog/register", &body).await;
+    }
+    assert_eq!(call("POST /v1/query", r#"{"Name":"q"}"#).await.0, 500);
+    let (_, made) = call(
+        "POST /v1/query",
+        r#"{"name":"q","service":{"service":"db"}}"#,
+    )
+    .await;
+    let path = format!("/v1/query/{}", made["ID"].as_str().unwrap());
+    assert_eq!(call(&format!("GET {path}"), "").await.1[0]["Name"], "q");
+    let (_, run) = call("GET /v1/query/q/execute?near=b&limit=1&index=99", "").await;
+    assert_eq!(run["Nodes"].as_array().unwrap().len(), 1);
+    assert_eq!(run["Nodes"][0]["Node"]["Node"], "b");
+
+    let template = r#"{"Template":{"Type":"name_prefix_match"},
+        "Service":{"Service":"${name.full}"}}"#;
+    assert_eq!(call(&format!("PUT {path}"), template).await.0, 200);
+    let (_, explained) = call("GET /v1/query/web/explain", "").await;
+    assert_eq!(explained["Query"]["Service"]["Service"], "web");
+    assert_eq!(call("GET /v1/query", "").await.1[0]["ID"], made["ID"]);
+
+    assert_eq!(call(&format!("DELETE {path}/execute"), "").await.0, 405);
+    assert_eq!(call(&format!("DELETE {path}"), "").await.0, 200);
+    assert_eq!(call("GET /v1/query/web/execute", "").await.0, 404);
+    assert_eq!(call(&format!("PUT {path}"), template).await.0, 500);
+}

@@ -268,7 +268,7 @@ async fn lists_of_absent_features_are_empty_and_block() {
     let one = get(&served, "/v1/config/service-defaults/web").await;
     assert_eq!(one.status, 404);
     let started = std::time::Instant::now();
-    assert_eq!(read(&served, "query?index=1&wait=50ms").await, json!([]));
+    assert_eq!(read(&served, "peerings?index=1&wait=50ms").await, json!([]));
     assert!(started.elapsed() >= Duration::from_millis(50));
     let servers = read(&served, "agent/members?wan=1").await;
     let servers = servers.as_array().unwrap().iter();

@@ -18,6 +18,7 @@ pub(super) mod kv;
 pub(super) mod mesh;
 pub(super) mod operator;
 pub(super) mod profile;
+pub(super) mod query;
 pub(super) mod session;
 pub(super) mod snapshot;
 pub(super) mod status;

@@ -1,7 +1,7 @@
 //! `/v1/snapshot`: saves the state of the cluster, and restores it.
 
 use std::fs::File;
-use std::io::{self, Seek as _};
+use std::io::{self, Seek as _, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use tracing::info;
 
 use super::catalog::write;
 use crate::acl::{Level, Resource};
-use crate::host::chunked;
+use crate::host::{Counter, chunked};
 use crate::http::archive::Archive;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
@@ -26,6 +26,9 @@ use crate::state::{Command, RestoreStep};
 /// A restore writes the snapshot to the raft log in chunks of this many bytes. A chunk is small
 /// enough not to delay heartbeats. Its size equals the default limit for a KV value.
 const CHUNK_BYTES: usize = 512 * 1024;
+
+/// A restore logs its progress after this many bytes, which take a few seconds to replicate.
+const PROGRESS_BYTES: usize = 64 << 20;
 
 /// How long a snapshot upload may go without sending data. The total upload time is unlimited,
 /// because snapshots can be large.
@@ -68,18 +71,49 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
     let restoring = tokio::spawn(async move {
         let _guard = guard;
         // Decode the whole archive first, so that a corrupt snapshot never reaches the raft log.
-        let (meta, file) = blocking(move || {
-            (&file).rewind()?;
-            Ok((Archive::load(&file)?.meta, file))
-        })
-        .await
-        .map_err(|error| unreadable(&error))?;
-        replicate(&context, file, meta.size).await?;
-        info!(target: "agent", index = meta.index, "restored snapshot");
-        Ok(Reply::empty())
+        let verified = blocking(move || verify(file)).await;
+        let verified = verified.map_err(|error| unreadable(&error))?;
+        replicate(&context, verified.export, verified.len).await?;
+        info!(target: "agent", index = verified.index, "restored snapshot");
+        Ok(verified.report.map_or_else(Reply::empty, Reply::text))
     });
     let ended = restoring.await;
     ended.map_err(|error| Refusal::failed(format!("the restore was interrupted: {error}")))?
+}
+
+/// Writes a state in Quorate's format.
+type Export = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+
+/// An upload that can be restored.
+struct Verified {
+    index: u64,
+    export: Export,
+    /// The number of bytes that `export` writes.
+    len: usize,
+    /// For a snapshot of Consul, what is imported and what is not.
+    report: Option<String>,
+}
+
+/// Decodes an upload. Consul's state is converted here, so that the log has only one format.
+fn verify(mut file: File) -> io::Result<Verified> {
+    file.rewind()?;
+    let archive = Archive::load(&file)?;
+    let (state, report) = archive.state;
+    let (export, len): (Export, _) = if report.is_some() {
+        let mut len = Counter::default();
+        state.export(&mut len)?;
+        (Box::new(move |mut to| state.export(&mut to)), len.0)
+    } else {
+        file.rewind()?;
+        let copy = |to: &mut dyn Write| Archive::unpack(file, |it| io::copy(it, to)).map(drop);
+        (Box::new(copy), archive.meta.size)
+    };
+    Ok(Verified {
+        index: archive.meta.index,
+        export,
+        len,
+        report: report.map(|report| report.text()),
+    })
 }
 
 /// Copies the upload to a temporary file. Refuses it early if it does not fit on the disk, or does
@@ -138,21 +172,23 @@ fn unreadable(error: &io::Error) -> Refusal {
     Refusal::failed(format!("failed to read snapshot file: {error}"))
 }
 
-/// Writes the state in the archive `file` to the raft log. `len` is its uncompressed size.
-async fn replicate(context: &Context, mut file: File, len: usize) -> Result<(), Refusal> {
+/// Writes a state of `len` bytes to the raft log.
+async fn replicate(context: &Context, export: Export, len: usize) -> Result<(), Refusal> {
     let id = rand::random();
     let step = |step| write(context, Command::Restore { id, step });
     step(RestoreStep::Begin).await?;
-    let mut chunks = chunked(CHUNK_BYTES, move |to| {
-        file.rewind()?;
-        Archive::unpack(file, |state| io::copy(state, to)).map(drop)
-    });
+    let mut chunks = chunked(CHUNK_BYTES, export);
     let uploading = async move {
-        let mut carry = None;
+        let (mut carry, mut written) = (None, 0_usize);
         while let Some(chunk) = chunks.next().await {
             let chunk = chunk.map_err(|error| unreadable(&error))?;
             let carry = *carry.get_or_insert_with(|| RestoreStep::for_export(&chunk, len));
+            written += chunk.len();
             step(carry(chunk)).await?;
+            if written % PROGRESS_BYTES < CHUNK_BYTES && written >= PROGRESS_BYTES {
+                let progress = format!("{} of {} MiB", written >> 20, len >> 20);
+                info!(target: "agent", %progress, "restoring snapshot");
+            }
         }
         Ok::<(), Refusal>(())
     };

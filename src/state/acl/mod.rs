@@ -158,6 +158,10 @@ impl Acls {
         self.bootstrap_index
     }
 
+    pub(super) fn close_bootstrap(&mut self, index: u64) {
+        self.bootstrap_index = self.bootstrap_index.max(index).max(1);
+    }
+
     pub(crate) const fn index(&self) -> u64 {
         self.index
     }

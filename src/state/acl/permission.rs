@@ -41,6 +41,7 @@ impl State {
                 let first = self.denials(ops, it).into_iter().next();
                 first.map_or(Ok(()), |(_, denial)| Err(denial))
             }
+            Command::Prepared(write) => self.permit_prepared(&write.0, it),
             Command::FireEvent(event) => it.require(Resource::Event, Write, &event.name),
             Command::SetAutopilot { .. } | Command::RemoveServer(_) => {
                 it.require(Resource::Operator, Write, "")

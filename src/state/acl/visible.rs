@@ -45,7 +45,8 @@ impl Query {
             | Self::Key { .. }
             | Self::Autopilot
             | Self::Txn(_)
-            | Self::Acl(_) => [None, None],
+            | Self::Acl(_)
+            | Self::Prepared(_) => [None, None],
             Self::KvList { .. } | Self::KvKeys { .. } | Self::Tree { .. } => [any(Key), None],
             Self::Nodes | Self::CatalogNodes | Self::Coordinates { .. } => [any(Node), None],
             Self::Node { name } => [Some((Node, Some(name))), None],
@@ -70,6 +71,7 @@ impl Query {
     pub(crate) fn is_filtered_for(&self, it: &Authorizer) -> bool {
         match self {
             Self::Txn(_) => it.is_enforced(),
+            Self::Prepared(read) => read.0.is_filtered_for(it),
             Self::Acl(query) => {
                 !matches!(*query.0, Lookup::Secret(_)) && !it.allows(Acl, Write, "")
             }
@@ -176,7 +178,7 @@ impl<'a> View<'a> {
                 }
             }
             // `State::answer_for` builds these from visible entries, and the last has none.
-            Answer::Keys(_) | Answer::Services(_) | Answer::Autopilot(_) => {}
+            Answer::Keys(_) | Answer::Services(_) | Answer::Prepared(_) | Answer::Autopilot(_) => {}
         }
     }
 }
@@ -198,6 +200,7 @@ impl State {
                 Answer::Keys(names.into_iter().map(str::to_owned).collect())
             }
             Query::Services { node_meta } => Answer::Services(self.services(node_meta, view)),
+            Query::Prepared(read) => Answer::Prepared(self.read_prepared_for(&read.0, view)),
             Query::ServiceNames => Answer::Services(self.services(&[], view)),
             Query::Txn(ops) => {
                 // A hidden key gives no result, whether it exists or not.

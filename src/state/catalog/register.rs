@@ -3,7 +3,7 @@
 //! Removals cascade: from a node to its services, checks and sessions, from a service to its
 //! checks, and from a check to the sessions that depend on it.
 
-use crate::state::catalog::{NodeDetails, lower};
+use crate::state::catalog::{Catalog, NodeDetails, lower};
 use crate::state::changes::{Changes, Topic};
 use crate::state::key::Key;
 use crate::state::{Applied, NodeInfo, NodeRecord, Registration, State};
@@ -204,6 +204,22 @@ impl State {
     fn end_dependent(&mut self, index: u64, node: &Key, check: &str, changes: &mut Changes) {
         for id in self.tables.sessions.depending_on(node, check) {
             self.end_session(index, id, changes);
+        }
+    }
+}
+
+impl Catalog {
+    /// Sets the create index of an imported service instance.
+    pub(in crate::state) fn backdate_service(&mut self, index: u64, node: &Key, id: &str) {
+        if let Some(row) = self.services.get_mut(&(node.clone(), lower(id))) {
+            row.create_index = index;
+        }
+    }
+
+    /// Sets the create index of an imported check.
+    pub(in crate::state) fn backdate_check(&mut self, index: u64, node: &Key, id: &str) {
+        if let Some(row) = self.checks.get_mut(&(node.clone(), lower(id))) {
+            row.create_index = index;
         }
     }
 }

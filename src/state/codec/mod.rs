@@ -69,6 +69,7 @@ sections! {
     Restores = "restores" => tables.restores,
     Acls = "acls" => acls,
     Enrolment = "enrolment" => enrolment,
+    Prepared = "prepared-queries" => prepared,
 }
 
 /// Why a stored state cannot be read.
@@ -76,15 +77,14 @@ sections! {
 pub(crate) enum DecodeError {
     #[error(transparent)]
     Io(io::Error),
-    #[error(
-        "it was saved by Consul or by a newer version of Quorate; move keys from Consul with `kv \
-         export` and `kv import`"
-    )]
+    #[error("its format is unknown; it may have been saved by a newer version of Quorate")]
     Foreign,
     #[error("it has the unknown section {0:?}; use the version of Quorate that wrote it")]
     UnknownSection(String),
     #[error("its state is invalid: {0}")]
     Invalid(String),
+    #[error("it was saved by Consul, and cannot be imported: {0}")]
+    Unconvertible(String),
 }
 
 /// Which sections a stream holds, and in which order.

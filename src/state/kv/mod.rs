@@ -51,6 +51,22 @@ impl Kv {
         Applied::Done
     }
 
+    /// Stores an entry with its own indexes.
+    pub(super) fn insert(&mut self, entry: &KvEntry) {
+        let content = Content {
+            value: &entry.value,
+            flags: entry.flags,
+            create_index: entry.create_index,
+            modify_index: entry.modify_index,
+        };
+        self.rows.0.insert(Row::new(&entry.key, &content));
+        self.raise_index(entry.modify_index);
+    }
+
+    pub(super) fn raise_index(&mut self, index: u64) {
+        self.index = self.index.max(index);
+    }
+
     /// Deletes a key. If the key does not exist, this succeeds without checking `cas`, as in
     /// Consul.
     pub(super) fn delete(&mut self, index: u64, key: &str, cas: Option<u64>) -> Applied {

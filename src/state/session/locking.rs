@@ -51,6 +51,7 @@ impl State {
         };
         changes.note(Topic::Sessions);
         changes.note(Topic::Session(id));
+        self.prepared.end_session(index, id, changes);
         for key in self.tables.locks.held_by(id) {
             match session.behavior {
                 SessionBehavior::Release => {

@@ -2,6 +2,7 @@
 
 mod agents;
 mod commands;
+mod queries;
 mod reads;
 mod upgrade;
 

@@ -1,0 +1,175 @@
+//! `/v1/query`: manages and runs prepared queries.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::http::Method;
+use rand::seq::SliceRandom as _;
+use serde_json::{Value, json};
+
+use super::catalog::write;
+use crate::api::{Consistency, NodeError, Options, Reading, Response, query};
+use crate::http::json::Style;
+use crate::http::json::catalog::InstanceJson;
+use crate::http::listing;
+use crate::http::server::endpoint::Context;
+use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::request::ApiRequest;
+use crate::state::{
+    Command, PreparedAnswer, PreparedCommand, PreparedFound, PreparedQuery, PreparedRead,
+    PreparedWrite,
+};
+use crate::types::SessionId;
+
+/// GET lists the queries, POST creates one.
+pub(in crate::http) async fn all(context: Context, request: ApiRequest) -> HandlerResult {
+    if request.method == Method::GET {
+        let list = query::prepared(PreparedRead::List);
+        return listing::serve(&context, &request, list, |answer, json| {
+            json.value(&content(answer)?.queries)
+        })
+        .await;
+    }
+    let params = request.params.clone();
+    let mut query = definition(request).await?;
+    if !query.id.is_empty() {
+        let text = "ID must be empty when creating a new prepared query";
+        return Err(Refusal::failed(text));
+    }
+    query.id = SessionId::random(rand::random()).to_string();
+    let reply = Reply::json(&params, &json!({"ID": query.id}));
+    change(&context, PreparedWrite::Create(Arc::new(query))).await?;
+    reply
+}
+
+/// Reads, replaces or deletes a query by its id, or runs or explains it by its id or name.
+pub(in crate::http) async fn one(context: Context, request: ApiRequest) -> HandlerResult {
+    let id = request.require_rest("query ID")?.to_owned();
+    match (&request.method, id.rsplit_once('/')) {
+        (&Method::GET, Some((name, "execute"))) => execute(&context, &request, name).await,
+        (&Method::GET, Some((name, "explain"))) => {
+            let found = read_now(&context, &request, PreparedRead::Explain(name.into())).await?;
+            let consistency = request.params.consistency()?;
+            let shown = body(
+                &found.reading,
+                consistency,
+                [("Query", json!(first(&found)?))],
+            );
+            let reply = Reply::json(&request.params, &shown)?;
+            Ok(reply.with_freshness(&found.reading, consistency))
+        }
+        (&Method::GET, _) => {
+            let query = query::prepared(PreparedRead::Get(id));
+            let found = listing::read(&context, &request, query).await?;
+            let reply = Reply::json(&request.params, &[first(&found)?])?;
+            Ok(reply.with_freshness(&found.reading, request.params.consistency()?))
+        }
+        (_, Some((_, "execute" | "explain"))) => Err(Refusal::not_allowed(format!(
+            "method {} not allowed",
+            request.method
+        ))),
+        (&Method::DELETE, _) => change(&context, PreparedWrite::Delete(id)).await,
+        _ => {
+            let mut query = definition(request).await?;
+            query.id = id.to_ascii_lowercase();
+            change(&context, PreparedWrite::Update(Arc::new(query))).await
+        }
+    }
+}
+
+async fn definition(request: ApiRequest) -> Result<PreparedQuery, Refusal> {
+    let query = PreparedQuery::parse(&mut request.into_object().await?)?;
+    let invalid = |why| Refusal::failed(format!("Invalid prepared query: {why}"));
+    query.validate().map_err(invalid)?;
+    Ok(query)
+}
+
+async fn change(context: &Context, change: PreparedWrite) -> HandlerResult {
+    write(context, Command::Prepared(PreparedCommand(change))).await?;
+    Ok(Reply::empty())
+}
+
+async fn execute(context: &Context, request: &ApiRequest, name: &str) -> HandlerResult {
+    let params = &request.params;
+    let limit = params.number("limit")?.filter(|limit| *limit > 0);
+    let limit = limit.and_then(|limit| usize::try_from(limit).ok());
+    let read = PreparedRead::Execute {
+        name: name.to_owned(),
+        near: params.non_empty("near").map(str::to_owned),
+        agent: context.own.name.to_string(),
+    };
+    let found = read_now(context, request, read).await?;
+    let (query, consistency) = (first(&found)?, params.consistency()?);
+    let fields = [
+        ("Service", json!(query.service.service)),
+        ("DNS", json!(query.dns)),
+        ("Datacenter", json!(context.own.datacenter.as_str())),
+        ("Failovers", json!(0)),
+    ];
+    let mut shown = body(&found.reading, consistency, fields);
+    let is_filtered = found.is_filtered;
+    shown.insert("ResultsFilteredByACLs", json!(is_filtered));
+    let (reading, age) = (found.reading.clone(), found.cache_age);
+    let style = Style::of(params.has("pretty"));
+    // Each response has its own order, so it cannot be shared.
+    let encode = move || {
+        let instances = content(found.value()?)?.ordered(|all| all.shuffle(&mut rand::rng()));
+        let instances = instances.into_iter().take(limit.unwrap_or(usize::MAX));
+        let instances: Vec<_> = instances.map(InstanceJson::from).collect();
+        shown.insert("Nodes", json!(instances));
+        style.value(&shown)
+    };
+    let body = context.reader.workers().encode(reading.data.size(), encode);
+    let reply = Reply::encoded_json(body.await?, false).with_freshness(&reading, consistency);
+    let reply = reply.with_filtered(is_filtered);
+    Ok(if params.has("cached") {
+        reply.with_cache(age.is_some(), age.unwrap_or_default())
+    } else {
+        reply
+    })
+}
+
+/// Adds what Consul has both in the headers and in the body. These reads do not block, so their
+/// index is always 1.
+fn body<const N: usize>(
+    reading: &Reading,
+    consistency: Consistency,
+    fields: [(&'static str, Value); N],
+) -> BTreeMap<&'static str, Value> {
+    let level = match consistency {
+        Consistency::Default => "leader",
+        Consistency::Consistent => "consistent",
+        Consistency::Stale => "stale",
+    };
+    let mut body = BTreeMap::from(fields);
+    body.extend([
+        ("Index", json!(1)),
+        ("KnownLeader", json!(reading.known_leader)),
+        ("ConsistencyLevel", json!(level)),
+    ]);
+    body
+}
+
+/// Reads without blocking, whatever `?index` says.
+async fn read_now(
+    context: &Context,
+    request: &ApiRequest,
+    read: PreparedRead,
+) -> Result<Response<PreparedAnswer>, Refusal> {
+    let options = Options {
+        min_index: None,
+        is_cached: request.params.has("cached") && context.rules.config.use_cache,
+        ..request.params.options(request.random)?
+    };
+    listing::read_with(context, query::prepared(read), options).await
+}
+
+fn content(answer: &PreparedAnswer) -> Result<&PreparedFound, NodeError> {
+    let found = answer.0.as_ref();
+    found.map_err(|text| NodeError::Failed(text.clone()))
+}
+
+fn first(found: &Response<PreparedAnswer>) -> Result<&Arc<PreparedQuery>, Refusal> {
+    let first = content(found.value()?)?.queries.first();
+    first.ok_or_else(|| Refusal::not_found("Query not found"))
+}

@@ -1,0 +1,74 @@
+//! What ACLs allow of prepared queries.
+//!
+//! `query` rules govern definitions by their name; knowing the id of a query without a name is
+//! permission enough. Anyone may run a query, and sees the instances that its token, or else the
+//! caller's, may read.
+
+use std::sync::Arc;
+
+use super::{PreparedAnswer, PreparedQuery, PreparedRead, PreparedWrite};
+use crate::acl::Level::Write;
+use crate::acl::{Authorizer, DENIED, Denial, HIDDEN, Resource, Secret};
+use crate::state::State;
+use crate::state::acl::View;
+
+impl State {
+    /// Requires write access to the new name, and to the name that the query has now.
+    pub(in crate::state) fn permit_prepared(
+        &self,
+        write: &PreparedWrite,
+        it: &Authorizer,
+    ) -> Result<(), Denial> {
+        let (id, new) = write.parts();
+        let queries = new.into_iter().chain(self.prepared_query(id));
+        let mut names = queries.filter_map(|query| query.known_as());
+        names.try_for_each(|name| it.require(Resource::Query, Write, name))
+    }
+
+    /// The token of the query that serves this name, if it has one.
+    pub(crate) fn token_of_query(&self, name: &str) -> Option<Secret> {
+        let token = self.prepared.resolve(name).ok()??.token;
+        (!token.expose().is_empty()).then_some(token)
+    }
+
+    /// Answers a read for a caller who lacks `acl:write`, or for a query that is run.
+    pub(in crate::state) fn read_prepared_for(
+        &self,
+        read: &PreparedRead,
+        view: &View<'_>,
+    ) -> PreparedAnswer {
+        PreparedAnswer(self.read_prepared(read).and_then(|mut found| {
+            let is_visible = |query: &Arc<PreparedQuery>| match query.known_as() {
+                Some(name) => view.shows(Resource::Query, name),
+                None => matches!(read, PreparedRead::Get(_)),
+            };
+            match read {
+                PreparedRead::List => found.queries.retain(is_visible),
+                PreparedRead::Execute { .. } => {
+                    found.instances.retain(|(it, _)| view.shows_instance(it));
+                }
+                // Callers with the same rules share this result, so it names no token.
+                _ if !found.queries.iter().all(is_visible) => return Err(DENIED.to_owned()),
+                PreparedRead::Get(_) | PreparedRead::Explain(_) => {}
+            }
+            for query in &mut found.queries {
+                if !query.token.expose().is_empty() {
+                    Arc::make_mut(query).token = HIDDEN.into();
+                }
+            }
+            Ok(found)
+        }))
+    }
+}
+
+impl PreparedRead {
+    /// Whether the result for `it` can differ from that without ACLs.
+    pub(in crate::state) fn is_filtered_for(&self, it: &Authorizer) -> bool {
+        match self {
+            Self::Execute { .. } => {
+                !it.reads_all(Resource::Service) || !it.reads_all(Resource::Node)
+            }
+            _ => !it.allows(Resource::Acl, Write, ""),
+        }
+    }
+}
