@@ -29,7 +29,7 @@
 //!    only if the vendor has no keys of its own for credentials. Check combinations of keys in
 //!    [`Provider::check`].
 //! 3. Write [`Provider::about`]: what it finds, credentials, permissions, and a link. Help and
-//!    README are generated from this and the tables.
+//!    `keys.md` are generated from this and the tables.
 //! 4. In [`Provider::read`], create one [`Rest`] for the lookup, give it the credentials, and send
 //!    requests with [`Rest::get`] ... [`Call::json`]. Walk through pages with [`Pages`]. These
 //!    handle retries, time limits, proxies, TLS, redirects, sizes and status codes. Map the

@@ -2,7 +2,7 @@
 //! provider's description.
 //!
 //! Run `UPDATE=1 cargo test -p quorate-providers catalog` to update both. If a provider is not
-//! compiled in, its rows are left unchanged.
+//! compiled in, its file is left unchanged.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,7 @@ const BEGIN: &str = "<!-- choice: made from what the providers say of themselves
 const END: &str = "<!-- end of the choice -->\n";
 
 const HEAD: &str =
-    "| machines are in | string to copy | least permission | credentials |\n|---|---|---|---|\n";
+    "| machines are in | string to copy | keys, credentials and permissions |\n|---|---|---|\n";
 
 /// A row of the README's table: the name of a cloud or service, its file in `config/clouds` if it
 /// has one, and its `provider=...` string.
@@ -154,9 +154,15 @@ const ROWS: [Row; 33] = [
     ),
 ];
 
+/// The name of the provider in a `provider=...` string.
+fn provider_name(string: &str) -> &str {
+    let pair = string.split(' ').next().unwrap();
+    pair.strip_prefix("provider=").unwrap()
+}
+
 /// Describes the provider named in a `provider=...` string; `None` if this build lacks it.
 fn about(string: &str) -> Option<&'static About> {
-    let name = string.split(' ').next()?.strip_prefix("provider=")?;
+    let name = provider_name(string);
     find(name, PROVIDERS).map(Provider::about)
 }
 
@@ -164,9 +170,9 @@ fn or_none(text: &str) -> &str {
     if text.is_empty() { "none needed" } else { text }
 }
 
-fn line((place, _, string): Row, about: &About) -> String {
-    let (right, login) = (or_none(about.permissions), or_none(about.credentials));
-    format!("| {place} | `{string}` | {right} | {login} |\n")
+fn line((place, _, string): Row) -> String {
+    let name = provider_name(string);
+    format!("| {place} | `{string}` | [{name}](keys.md#{name}) |\n")
 }
 
 fn file((place, name, string): Row, about: &About) -> String {
@@ -197,14 +203,7 @@ fn the_table_for_those_who_choose_is_that_of_the_providers() {
     let text = std::fs::read_to_string(&path).unwrap();
     let (before, rest) = text.split_once(BEGIN).expect("the README has the table");
     let (found, after) = rest.split_once(END).expect("the table has an end");
-    let known = |row: Row| {
-        let string = format!("| `{}` |", row.2);
-        let mut lines = found.lines();
-        let line = lines.find(|line| line.contains(&string));
-        line.map(|line| format!("{line}\n")).unwrap_or_default()
-    };
-    let lines = ROWS.map(|row| about(row.2).map_or_else(|| known(row), |about| line(row, about)));
-    let wanted = format!("{HEAD}{}", lines.concat());
+    let wanted = format!("{HEAD}{}", ROWS.map(line).concat());
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, format!("{before}{BEGIN}{wanted}{END}{after}")).unwrap();
         return;

@@ -1,6 +1,6 @@
-//! Generates the README's documentation of each provider and its keys.
+//! Generates `keys.md`, the reference of each provider and its keys.
 //!
-//! Run `UPDATE=1 cargo test -p quorate-providers readme` to update it. If a provider is not
+//! Run `UPDATE=1 cargo test -p quorate-providers pages` to update it. If a provider is not
 //! compiled in, its section is left unchanged.
 
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use crate::{ADDRESS_KEYS, HTTP_KEYS, Key, LOGIN_KEYS, Need, PROVIDERS, Provider}
 const BEGIN: &str = "<!-- reference: made from the tables of keys -->\n";
 const END: &str = "<!-- end of the reference -->\n";
 
-/// The groups of options that several providers accept, each with its title in the README.
+/// The groups of options that several providers accept, each with its title on the page.
 const SHARED: [(&str, &[Key]); 3] = [
     ("Addresses", ADDRESS_KEYS),
     ("HTTP", HTTP_KEYS),
@@ -86,7 +86,7 @@ fn section(provider: &dyn Provider) -> String {
 
 /// The sections of a string by title.
 fn sections(text: &str) -> BTreeMap<String, String> {
-    let parts = text.split("\n#### ").skip(1);
+    let parts = text.split("\n## ").skip(1);
     let of = |part: &str| {
         let (title, body) = part.split_once('\n').unwrap();
         (title.to_owned(), format!("{}\n", body.trim()))
@@ -96,9 +96,9 @@ fn sections(text: &str) -> BTreeMap<String, String> {
 
 #[test]
 fn the_reference_of_providers_is_that_of_the_tables() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("keys.md");
     let text = std::fs::read_to_string(&path).unwrap();
-    let (before, rest) = text.split_once(BEGIN).expect("the README has a reference");
+    let (before, rest) = text.split_once(BEGIN).expect("the page has a reference");
     let (found, after) = rest.split_once(END).expect("the reference has an end");
     let known = sections(found);
     let mut wanted = known.clone();
@@ -112,7 +112,7 @@ fn the_reference_of_providers_is_that_of_the_tables() {
     if std::env::var_os("UPDATE").is_some() {
         let all = wanted
             .iter()
-            .map(|(title, body)| format!("\n#### {title}\n\n{body}"));
+            .map(|(title, body)| format!("\n## {title}\n\n{body}"));
         let all: String = all.collect();
         std::fs::write(&path, format!("{before}{BEGIN}{all}\n{END}{after}")).unwrap();
         return;
@@ -121,7 +121,7 @@ fn the_reference_of_providers_is_that_of_the_tables() {
         assert_eq!(
             known.get(title),
             Some(body),
-            "the README's {title} is old: UPDATE=1 cargo test -p quorate-providers readme"
+            "{title} in keys.md is old: UPDATE=1 cargo test -p quorate-providers pages"
         );
     }
 }
