@@ -51,7 +51,7 @@
 //!    [`Seen::fresh_for`]. A provider that reads files lists their directories in
 //!    [`Provider::folders`].
 //! 7. Do not log, start tasks, sleep or retry. Do all input and output through [`Io`].
-//! 8. Test with recorded answers in their real form (`tests/tape`), and check each request. The
+//! 8. Test with recorded answers in their real form (`tests/mock`), and check each request. The
 //!    provider `http` is an example.
 //! 9. Add a line to `common/conformance/samples.rs` with a query and a good answer. The conformance
 //!    suite plays it, and then every kind of bad answer.

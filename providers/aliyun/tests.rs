@@ -1,6 +1,6 @@
 //! Recorded replies in the format of the vendor's examples.
 
-use crate::tests::tape::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Take, Tape, dropped, fate, shown};
 use crate::{Answer, Kind, ResolveError};
 
 const PAGE_1: &str = include_str!("testdata/page_1.json");

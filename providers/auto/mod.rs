@@ -9,9 +9,9 @@
 //! such as an Auto Scaling group. If there is no such group, the error suggests a query to use
 //! instead. The lookup never falls back to all machines of an account.
 
-mod ask;
+mod delegate;
 mod identity;
-mod own;
+mod metadata;
 mod plan;
 mod pod;
 mod task;
@@ -127,7 +127,7 @@ async fn cloud(lookup: Lookup<'_>) -> Result<Cloud, ResolveError> {
     }
     let shown = format!("no cloud was detected on this machine ({})", facts.shown());
     let error = ResolveError::new(Kind::Query, NAME, RECOGNISE).with("cause", &shown);
-    let error = match own::cloud_init_name(lookup).await {
+    let error = match metadata::cloud_init_name(lookup).await {
         Some(name) => error.with("cloud-init reports", &name),
         None => error,
     };
@@ -152,7 +152,7 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
         let error = ResolveError::new(Kind::Query, NAME, "find the group of this machine");
         return Err(error.with("cause", advice));
     }
-    let own = own::read(lookup, cloud, tag).await?;
+    let own = metadata::read(lookup, cloud, tag).await?;
     if !own.label().is_empty() {
         lookup.io.step(&format!("this machine is {}", own.label()));
     }
@@ -161,11 +161,11 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
         (None, identity::Group::ById) => vec![(group::KEY, own.label())],
         (None, identity::Group::Of(pairs)) => pairs.clone(),
         (None, identity::Group::Tagged(key, any)) => {
-            let value = ask::own_tag(lookup, cloud, &own, [key, any]).await?;
+            let value = delegate::own_tag(lookup, cloud, &own, [key, any]).await?;
             plan::with_tag(cloud, [key, &value])
         }
     };
-    let query = ask::query(lookup, cloud, &own, pairs)?;
+    let query = delegate::query(lookup, cloud, &own, pairs)?;
     lookup.io.step(&format!("asks {query}"));
     for (key, place) in &own.place {
         if matches!(*key, "region" | "zone" | "ecs_cluster") {
@@ -174,7 +174,7 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
                 .searched(&format!("{key} {place} only (that of this machine)"));
         }
     }
-    ask::run(lookup, &query, seen).await?;
+    delegate::run(lookup, &query, seen).await?;
     // As a sanity check, require this machine to appear in the result. Skip the check if this
     // machine might lack the queried tag, for example if it is a client searching for
     // `role=server`.

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer};
 
-use crate::common::place;
+use crate::common::host_port;
 use crate::{Address, Instance};
 
 /// One entry of an address list: a plain string, a Prometheus target group, or an object.
@@ -132,7 +132,7 @@ fn texts(labels: BTreeMap<String, Scalar>) -> BTreeMap<String, String> {
 
 /// Parses `host` or `host:port` into an instance with that one address.
 pub(crate) fn instance(text: &str, call: &'static str) -> Result<Instance, String> {
-    let (host, port) = place::parse(text)?;
+    let (host, port) = host_port::parse(text)?;
     let mut instance = Instance::from_call(call).with_address(Address::from_host(host));
     instance.port = port;
     Ok(instance)

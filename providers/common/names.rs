@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
+use crate::common::host_port;
 use crate::common::io::{DnsError, Known, Question, Record, RecordKind};
 use crate::common::keys::Key;
-use crate::common::place;
 use crate::common::provider::{Limits, Lookup};
 use crate::{Answer, Contact, Gap, Host, Io, Kind, ResolveError};
 
@@ -145,7 +145,7 @@ pub(crate) fn too_few(lookup: Lookup<'_>, found: usize) -> Option<ResolveError> 
 
 /// Checks a comma-separated list of host names.
 pub(crate) fn check_names(list: &str) -> Result<(), String> {
-    let is_good = |name: &str| place::is_name(name.strip_suffix('.').unwrap_or(name));
+    let is_good = |name: &str| host_port::is_name(name.strip_suffix('.').unwrap_or(name));
     match list.split(',').map(str::trim).find(|name| !is_good(name)) {
         Some(wrong) => Err(format!("has `{wrong}`, which is not a host name")),
         None => Ok(()),

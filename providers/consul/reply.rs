@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::common::place;
+use crate::common::host_port;
 use crate::{Address, Instance};
 
 pub(super) const HEALTH: &str = "health/service";
@@ -150,12 +150,12 @@ fn with_service(node: Node, service: Service, call: &'static str) -> Result<Inst
 /// Converts a Raft peer address from Consul's `status/peers` to an instance. Drops the port,
 /// because agents cannot join through the Raft port.
 pub(super) fn peer(text: &str) -> Result<Instance, String> {
-    let (host, _port) = place::parse(text)?;
+    let (host, _port) = host_port::parse(text)?;
     Ok(Instance::from_call(PEERS).with_address(Address::from_host(host)))
 }
 
 fn address(text: &str) -> Result<Address, String> {
-    match place::parse(text)? {
+    match host_port::parse(text)? {
         (host, None) => Ok(Address::from_host(host)),
         (_, Some(_port)) => Err(format!("has `{text}`, an address with a port in it")),
     }

@@ -1,6 +1,6 @@
 //! Recorded replies in the format of the vendor's documentation, and bad ones.
 
-use crate::tests::tape::{Hostile, Take, Tape, shown};
+use crate::tests::mock::{Hostile, Take, Tape, shown};
 use crate::{Answer, FakeFiles, Fate, Kind, Query};
 
 const PAGE_1: &str = include_str!("testdata/two_pages_1.json");

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use crate::tests::tape::parts;
+use crate::tests::mock::parts;
 use crate::{
     Environment, FakeDns, Io, Kind, Query, Question, Record, RecordData, RecordKind, resolve,
 };

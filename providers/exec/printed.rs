@@ -3,8 +3,8 @@
 //! This module does no I/O. Errors are sentence fragments such as "is empty", which the caller
 //! prefixes with "the output".
 
+use crate::common::host_port;
 use crate::common::list::{self, Entry};
-use crate::common::place;
 use crate::{Host, Instance};
 
 /// Parses a program's standard output into instances.
@@ -51,7 +51,7 @@ fn address(word: &str, call: &'static str) -> Result<Instance, String> {
             "has `{word}`, which others cannot reach: its zone is this machine's"
         ));
     }
-    match place::parse(word)? {
+    match host_port::parse(word)? {
         (Host::Name(_), None) => Err(format!(
             "has `{word}`, which is neither an address nor a name with a port"
         )),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::argv::split;
 use super::printed;
-use crate::tests::tape::shown;
+use crate::tests::mock::shown;
 use crate::{
     Answer, BoxFuture, Command, Environment, Exec, ExecError, FakeDns, FakeExec, Io, Kind, Output,
     Query, ResolveError, SystemExec, resolve,

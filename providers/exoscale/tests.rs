@@ -1,7 +1,7 @@
 //! Replies in the format of the vendor's client.
 
 use super::sign::Exo2;
-use crate::tests::tape::{Take, Tape, gaps, shown};
+use crate::tests::mock::{Take, Tape, gaps, shown};
 use crate::{Answer, Kind, ResolveError, Secret};
 
 const TAG: &str = "tag_key=role tag_value=server";

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::tests::tape::{gaps, shown};
+use crate::tests::mock::{gaps, shown};
 use crate::{
     Answer, Environment, FakeDns, FakeFiles, Fate, Io, Kind, Limits, Query, ResolveError, folders,
     resolve_within,
@@ -11,7 +11,7 @@ use crate::{
 const LIMITS: Limits = Limits {
     body_bytes: 500,
     pages: 3,
-    ..crate::tests::tape::LIMITS
+    ..crate::tests::mock::LIMITS
 };
 
 async fn ask(files: FakeFiles, keys: &str) -> Result<Answer, ResolveError> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::tests::tape::{Hostile, Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Hostile, Take, Tape, dropped, fate, shown};
 use crate::{Answer, FakeFiles, Kind, Query, Retry};
 
 const SERVERS_1: &str = include_str!("testdata/servers_1.json");

@@ -1,6 +1,6 @@
 //! Lists in all formats, and invalid ones.
 
-use crate::tests::tape::{Hostile, Take, Tape, shown};
+use crate::tests::mock::{Hostile, Take, Tape, shown};
 use crate::{FakeFiles, Kind};
 
 const URL: &str = "provider=http url=\"https://inventory.example/peers?role=server\"";

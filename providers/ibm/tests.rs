@@ -1,6 +1,6 @@
 //! Replies with the fields of the vendor's API that are read.
 
-use crate::tests::tape::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Take, Tape, dropped, fate, shown};
 
 #[tokio::test]
 async fn a_key_gives_a_token_and_the_search_says_which_instances_have_the_tag() {

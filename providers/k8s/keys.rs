@@ -3,8 +3,8 @@
 //! This module does no I/O. go-discover's keys have the same names and meaning here.
 
 use super::NAME;
+use crate::common::host_port;
 use crate::common::keys::go_bool;
-use crate::common::place;
 use crate::{Key, Query, QueryError};
 
 /// The provider's own keys, sorted.
@@ -197,7 +197,7 @@ fn check_bool(text: &str) -> Result<(), String> {
 }
 
 fn check_label(text: &str) -> Result<(), String> {
-    if place::is_name(text) && !text.contains('.') {
+    if host_port::is_name(text) && !text.contains('.') {
         return Ok(());
     }
     Err(format!("must be a Kubernetes object name, not `{text}`"))
@@ -211,7 +211,7 @@ fn check_namespace(text: &str) -> Result<(), String> {
 }
 
 fn check_name(text: &str) -> Result<(), String> {
-    if place::is_name(text) {
+    if host_port::is_name(text) {
         return Ok(());
     }
     Err(format!("must be a DNS name, not `{text}`"))

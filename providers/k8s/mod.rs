@@ -22,8 +22,8 @@ mod tests;
 
 use list::List;
 
+use crate::common::host_port;
 use crate::common::machine::group;
-use crate::common::place;
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Provider,
     Query, QueryError, ResolveError, Seen, escape, judge_status,
@@ -149,5 +149,5 @@ fn path(group: &str, query: &Query, own: &str, kind: &str) -> String {
 /// a dot so that the resolver skips the pod's search domains, which include the node's domains.
 fn name(text: &str) -> Option<Address> {
     let bare = text.strip_suffix('.').unwrap_or(text);
-    place::is_name(bare).then(|| Address::name(&format!("{bare}.")))
+    host_port::is_name(bare).then(|| Address::name(&format!("{bare}.")))
 }

@@ -1,6 +1,6 @@
 //! Recorded replies in the format of the vendor's client.
 
-use crate::tests::tape::{Take, Tape, dropped, fate, gaps, shown};
+use crate::tests::mock::{Take, Tape, dropped, fate, gaps, shown};
 use crate::{Answer, Kind, Query};
 
 const LINODES_1: &str = include_str!("testdata/linodes_1.json");

@@ -10,7 +10,7 @@ use hickory_proto::op::{Message, MessageType, OpCode};
 use hickory_proto::rr::rdata::{A, AAAA, PTR, SRV};
 use hickory_proto::rr::{Name, RData, Record};
 
-use crate::tests::tape::shown;
+use crate::tests::mock::shown;
 use crate::{Answer, BoxFuture, Environment, FakeDns, Io, Multicast, Query, ResolveError, resolve};
 
 const QUERY: &str = "provider=mdns service=_consul._tcp timeout=20s";

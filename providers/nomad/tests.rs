@@ -1,7 +1,7 @@
 //! Recorded replies in the format of Nomad's documentation.
 
 use crate::Kind;
-use crate::tests::tape::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Take, Tape, dropped, fate, shown};
 
 const SERVICE: &str = include_str!("testdata/service.json");
 

@@ -6,7 +6,7 @@ use ring::signature::{RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey};
 
 use super::sign;
 use crate::common::machine::tests::Network;
-use crate::tests::tape::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Take, Tape, dropped, fate, shown};
 use crate::{FakeFiles, Kind, Query, resolve};
 
 const INSTANCES: &str = include_str!("testdata/instances.json");

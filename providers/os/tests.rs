@@ -1,6 +1,6 @@
 //! Recorded replies in the format of `OpenStack`'s API documentation.
 
-use crate::tests::tape::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Take, Tape, dropped, fate, shown};
 use crate::{Answer, Kind, Query, ResolveError};
 
 const TOKEN: &str = include_str!("testdata/token.json");

@@ -1,7 +1,7 @@
 //! Recorded replies in the format of the vendor's API documentation.
 
 use crate::common::machine::tests::Network;
-use crate::tests::tape::{dropped, fate, gaps, shown};
+use crate::tests::mock::{dropped, fate, gaps, shown};
 use crate::{Answer, FakeFiles, Kind, Query, resolve};
 
 const QUERY: &str = "provider=proxmox host=pve tag_name=role-server api_token=\"a@pve!b=hush\"";

@@ -1,7 +1,7 @@
 //! Recorded replies in the format of the vendor's client.
 
 use crate::common::machine::tests::Network;
-use crate::tests::tape::{Take, Tape, dropped, fate, gaps, parts, shown};
+use crate::tests::mock::{Take, Tape, dropped, fate, gaps, parts, shown};
 use crate::{Answer, FakeFiles, Kind, Query, resolve};
 
 const SERVERS: &str = include_str!("testdata/servers.json");

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
 
-use crate::common::{names, place};
+use crate::common::{host_port, names};
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, Cost, Host, Instance, Key, Keys, Kind, Known, Lookup,
     Provider, Query, QueryError, Record, RecordData, RecordKind, ResolveError, Seen,
@@ -197,7 +197,7 @@ async fn known(lookup: Lookup<'_>, host: &str) -> Result<Known, ResolveError> {
 /// skip the DNS search domains. Also accepts an IP address as the target, although RFC 2782
 /// requires a name.
 fn parse_target(lookup: Lookup<'_>, host: &str) -> Result<Host, ResolveError> {
-    match place::parse(host) {
+    match host_port::parse(host) {
         Ok((Host::Ip(ip), None)) => Ok(Host::Ip(ip)),
         Ok((Host::Name(name), None)) => Ok(Host::Name(format!("{name}."))),
         _ => {
@@ -269,14 +269,14 @@ fn is_names(query: &Query) -> bool {
 }
 
 fn check_name(text: &str) -> Result<(), String> {
-    if place::is_name(text.strip_suffix('.').unwrap_or(text)) {
+    if host_port::is_name(text.strip_suffix('.').unwrap_or(text)) {
         return Ok(());
     }
     Err(format!("must be a host name, not `{text}`"))
 }
 
 fn check_label(text: &str) -> Result<(), String> {
-    if place::is_name(text) && !text.contains('.') {
+    if host_port::is_name(text) && !text.contains('.') {
         return Ok(());
     }
     Err(format!("must be a single DNS label, not `{text}`"))

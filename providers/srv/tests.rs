@@ -5,7 +5,7 @@ use std::time::Duration;
 use hickory_proto::rr::RecordType;
 
 use crate::common::io::dns::server::{DnsServer, Response, address, srv as wire};
-use crate::tests::tape::{gaps, shown};
+use crate::tests::mock::{gaps, shown};
 use crate::{
     Answer, Environment, FakeDns, Io, Kind, Query, Question, Record, RecordData, RecordKind,
     ResolveError, SystemDns, resolve,

@@ -1,7 +1,7 @@
 //! Recorded replies in the format of the vendor's examples.
 
 use crate::common::machine::tests::Network;
-use crate::tests::tape::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Take, Tape, dropped, fate, shown};
 use crate::{FakeFiles, Kind, Query, resolve};
 
 const PAGE_1: &str = include_str!("testdata/page_1.json");

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{End, Scripted, parse};
 use crate::common::resolve::run;
-use crate::tests::tape::shown;
+use crate::tests::mock::shown;
 use crate::{
     Answer, BoxFuture, Dns, Environment, FakeDns, Fate, Found, Io, Kind, Limits, Lookup, Question,
     Record, RecordData, RecordKind, ResolveError, lookup,

@@ -1,9 +1,9 @@
 //! Test support for all providers, and tests of the crate's functions with a scripted provider.
 
 mod lookups;
+pub(crate) mod mock;
 mod pages;
 mod queries;
-pub(crate) mod tape;
 
 use crate::{
     About, Address, BoxFuture, Instance, Key, Keys, Kind, Lookup, Provider, Query, QueryError,

@@ -1,6 +1,6 @@
 //! Replies in the format of the vendor's client.
 
-use crate::tests::tape::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Take, Tape, dropped, fate, shown};
 
 #[tokio::test]
 async fn only_servers_of_the_label_or_group_are_asked_for_their_addresses() {

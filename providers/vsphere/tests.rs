@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::common::machine::tests::Network;
-use crate::tests::tape::{Take, Tape, dropped, fate, parts, shown};
+use crate::tests::mock::{Take, Tape, dropped, fate, parts, shown};
 use crate::{FakeFiles, Kind, Query, resolve};
 
 const QUERY: &str =

@@ -1,6 +1,6 @@
 //! Recorded replies in the format of the vendor's documentation.
 
-use crate::tests::tape::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Take, Tape, dropped, fate, shown};
 
 const PAGE_1: &str = include_str!("testdata/page_1.json");
 const PAGE_2: &str = include_str!("testdata/page_2.json");

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{META, ask, machine};
 use crate::common::machine::tests::Network;
-use crate::tests::tape::shown;
+use crate::tests::mock::shown;
 use crate::{FakeFiles, Query, resolve};
 
 /// The query that a machine of this cloud makes, although it has no credentials.

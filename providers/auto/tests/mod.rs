@@ -4,13 +4,12 @@ mod groups;
 mod metadata;
 
 use super::identity::{Group, ThisMachine};
-use super::own;
 use super::plan::group_of_google;
 use super::pod::service;
 use crate::common::machine::Cloud;
 use crate::common::machine::tests::Network;
 use crate::common::provider::Lookup;
-use crate::tests::tape::shown;
+use crate::tests::mock::shown;
 use crate::{
     Answer, Environment, FakeClock, FakeDns, FakeFiles, Io, Kind, Limits, Query, ResolveError,
     resolve,
@@ -222,7 +221,7 @@ async fn told(
         io: &io,
         limits: &limits,
     };
-    own::read(lookup, cloud, tag).await
+    super::metadata::read(lookup, cloud, tag).await
 }
 
 fn pairs(pairs: &[(&'static str, &str)]) -> Vec<(&'static str, String)> {

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use reqwest::header::{DATE, HeaderMap};
 
-use crate::tests::tape::RuntimeClock;
+use crate::tests::mock::RuntimeClock;
 use crate::{
     Answer, BoxFuture, Environment, FakeDns, FakeFiles, Http, HttpError, Io, Kind, Limits, Query,
     Reply, Request, ResolveError, Route, resolve_within,

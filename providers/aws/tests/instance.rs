@@ -16,7 +16,7 @@ use super::cloud::{Cloud, Play, good, refusal};
 use super::process::{ask_in, ask_in_child, signer};
 use super::{THREE, three};
 use crate::aws::chain::Chain;
-use crate::tests::tape::RuntimeClock;
+use crate::tests::mock::RuntimeClock;
 use crate::{Environment, FakeDns, Io, Limits, Lookup, Query, resolve};
 
 /// The credentials of an instance's role, in the format of the metadata service.

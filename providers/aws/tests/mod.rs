@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 use ec2::{Fault, Instance, StandIn};
 
-use crate::tests::tape::shown;
+use crate::tests::mock::shown;
 use crate::{Answer, Environment, FakeClock, FakeDns, Io, Query, RealHttp, ResolveError, resolve};
 
 /// An access key and a region, as environment variables.

@@ -4,7 +4,7 @@ use super::{
     MACHINES, NICS, NONE, SUBSCRIPTION, azure, get, machines, machines_path, nic, nics, nics_path,
     power, query, token,
 };
-use crate::tests::tape::{Hostile, Take, Tape, dropped, fate};
+use crate::tests::mock::{Hostile, Take, Tape, dropped, fate};
 use crate::{Kind, Retry};
 
 /// The same bad reply for every attempt, with the new login that follows a refused token.

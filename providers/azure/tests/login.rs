@@ -1,7 +1,7 @@
 //! Logins: which kind is used, what is sent, and how a token is renewed.
 
 use super::{NONE, SUBSCRIPTION, azure, machines, machines_path, nics, query, token};
-use crate::tests::tape::{Take, Tape};
+use crate::tests::mock::{Take, Tape};
 use crate::{FakeFiles, Kind};
 
 fn bare() -> String {

@@ -5,7 +5,7 @@ mod login;
 mod sets;
 
 use crate::Kind;
-use crate::tests::tape::{Hostile, Take, Tape, gaps, parts, shown};
+use crate::tests::mock::{Hostile, Take, Tape, gaps, parts, shown};
 
 const SUBSCRIPTION: &str = "11111111-1111-1111-1111-111111111111";
 const NICS: &str = include_str!("nics.json");

@@ -2,7 +2,7 @@
 
 use super::{LOGIN, NONE, SUBSCRIPTION, azure, get, parts, shown};
 use crate::Kind;
-use crate::tests::tape::{Hostile, Take, dropped, fate, gaps};
+use crate::tests::mock::{Hostile, Take, dropped, fate, gaps};
 
 fn query(more: &str) -> String {
     format!("provider=azure resource_group=prod vm_scale_set=agents {LOGIN} {more}")

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::server::{Behavior, FakeServer, HOST, LIMITS};
 use super::{Sample, samples::samples};
-use crate::tests::tape::shown;
+use crate::tests::mock::shown;
 use crate::{Answer, BoxFuture, Http, HttpError, PROVIDERS, Query, Reply, Request, ResolveError};
 
 /// Passes requests on, and keeps them as text.

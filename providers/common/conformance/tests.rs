@@ -5,7 +5,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::{Fault, Sample, check, full_text, samples};
-use crate::tests::tape::{Hostile, Tape};
+use crate::tests::mock::{Hostile, Tape};
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,
     PROVIDERS, Pages, Provider, Registry, ResolveError, Rest, Secret, Seen,

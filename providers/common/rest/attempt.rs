@@ -6,8 +6,8 @@ use std::time::Duration;
 use reqwest::{Method, Url};
 
 use super::Call;
+use super::classify::{is_transient, pause};
 use super::pages::is_same_server;
-use super::verdict::{is_transient, pause};
 use crate::common::io::{HttpError, Reply, Request};
 use crate::{Kind, ResolveError};
 

@@ -19,22 +19,22 @@
 
 mod attempt;
 mod call;
+mod classify;
 mod details;
 mod lenient;
 mod pages;
 #[cfg(test)]
 mod tests;
-mod verdict;
 
 pub(crate) use attempt::doubled;
 pub use call::Call;
+#[cfg(any(feature = "aws", feature = "azure"))]
+pub(crate) use classify::code;
+#[cfg(feature = "aws")]
+pub(crate) use classify::element;
+pub use classify::{Judge, judge_status};
 pub(crate) use details::add_details;
 pub use pages::Pages;
-#[cfg(any(feature = "aws", feature = "azure"))]
-pub(crate) use verdict::code;
-#[cfg(feature = "aws")]
-pub(crate) use verdict::element;
-pub use verdict::{Judge, judge_status};
 
 use std::fmt;
 use std::path::{Path, PathBuf};

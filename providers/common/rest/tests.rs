@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::{Pages, Rest, escape};
-use crate::tests::tape::{Hostile, Take, Tape};
+use crate::tests::mock::{Hostile, Take, Tape};
 use crate::{FakeFiles, Kind, Lookup, Query, ResolveError, Retry, Secret};
 
 #[derive(Debug, Deserialize)]

@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use crate::common::place;
+use crate::common::host_port;
 use crate::{Contact, Query};
 
 /// Maximum size of a cache file. A full cache holds 10,000 hosts and takes about 2 MiB.
@@ -122,7 +122,7 @@ fn entry(contact: &Contact) -> Entry {
 }
 
 fn contact(entry: Entry) -> Option<Contact> {
-    let (host, port) = place::parse(&entry.address).ok()?;
+    let (host, port) = host_port::parse(&entry.address).ok()?;
     Some(Contact {
         port,
         instance: entry.instance,

@@ -1,6 +1,6 @@
 //! Which agent is asked, with which token, and which queries are refused.
 
-use crate::tests::tape::{Take, Tape};
+use crate::tests::mock::{Take, Tape};
 use crate::{Answer, FakeDns, FakeFiles, Io, Kind, Query, RealHttp, ResolveError, resolve_within};
 
 /// Resolves a query without `endpoint=`, as users write it.

@@ -3,7 +3,7 @@
 mod keys;
 
 use crate::Kind;
-use crate::tests::tape::{Hostile, Take, Tape, gaps, shown};
+use crate::tests::mock::{Hostile, Take, Tape, gaps, shown};
 
 /// From the API's documentation, shortened. The second service has its own address, and the third
 /// one is failing.

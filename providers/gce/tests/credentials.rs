@@ -9,7 +9,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde_json::Value;
 
 use super::{KEY_FILE, NONE, QUERY, at_home, list, list_of, machine, shown, token};
-use crate::tests::tape::{Take, Tape};
+use crate::tests::mock::{Take, Tape};
 use crate::{BoxFuture, FakeFiles, File, FileError, Files, Kind, Query, resolve_within};
 
 const GCLOUD: &str = "/home/me/.config/gcloud/application_default_credentials.json";

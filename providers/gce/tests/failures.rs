@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{FIELDS, QUERY, at_home, list, machine, metadata, project, shown, token};
-use crate::tests::tape::{Hostile, Take, Tape, dropped, fate};
+use crate::tests::mock::{Hostile, Take, Tape, dropped, fate};
 use crate::{Kind, Retry};
 
 #[tokio::test(start_paused = true)]

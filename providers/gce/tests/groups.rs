@@ -2,7 +2,7 @@
 
 use super::{list_of, machine, parts, shown};
 use crate::Kind;
-use crate::tests::tape::Take;
+use crate::tests::mock::Take;
 
 fn find() -> Take {
     let fields = "kind%2CnextPageToken%2Cunreachables%2Cwarning%2Citems%2F*%2Fwarning%2Citems%2F*%2FinstanceGroupManagers%28name%29";

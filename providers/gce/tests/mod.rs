@@ -6,7 +6,7 @@ mod groups;
 mod projects;
 mod zones;
 
-use crate::tests::tape::{Take, Tape, parts, shown};
+use crate::tests::mock::{Take, Tape, parts, shown};
 
 const TWO_ZONES: &str = include_str!("two_zones.json");
 

@@ -2,7 +2,7 @@
 
 use super::{KEY_FILE, NONE, QUERY, list, list_of, metadata, project, token};
 use crate::FakeFiles;
-use crate::tests::tape::{Take, Tape};
+use crate::tests::mock::{Take, Tape};
 
 /// An empty list of a project, for any credentials.
 fn none_of(project: &str) -> Take {

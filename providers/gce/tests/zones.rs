@@ -2,7 +2,7 @@
 
 use super::{FIELDS, QUERY, TWO_ZONES, list, machine, parts, shown};
 use crate::Kind;
-use crate::tests::tape::{Hostile, Take};
+use crate::tests::mock::{Hostile, Take};
 
 const BELOW: &str = "/compute/v1/projects/my-project-1/zones";
 

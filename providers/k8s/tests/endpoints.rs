@@ -1,7 +1,7 @@
 //! `EndpointSlices`: merging of slices and address families, and conditions.
 
 use super::take;
-use crate::tests::tape::{Tape, dropped, fate, shown};
+use crate::tests::mock::{Tape, dropped, fate, shown};
 use crate::{Answer, Fate};
 
 const SLICES_1: &str = include_str!("../testdata/slices_1.json");

@@ -6,7 +6,7 @@ mod names;
 mod pods;
 mod server_name;
 
-use crate::tests::tape::{Hostile, Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Hostile, Take, Tape, dropped, fate, shown};
 use crate::{Kind, Query};
 
 const PODS_1: &str = include_str!("../testdata/pods_1.json");

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::super::keys::Wanted;
 use super::super::pods::Pod;
 use super::{FIRST, PODS_1, PODS_2, QUERY, SECOND, dropped, fate, shown, take};
-use crate::tests::tape::{Hostile, Tape};
+use crate::tests::mock::{Hostile, Tape};
 use crate::{Answer, Instance, Kind, Query};
 
 const EXPIRED: &str = include_str!("../testdata/expired.json");

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::tests::tape::{Hostile, Take, Tape};
+use crate::tests::mock::{Hostile, Take, Tape};
 use crate::{
     Answer, Environment, FakeDns, Io, Query, Question, Record, RecordData, RecordKind,
     ResolveError, Retry, picture, resolve,

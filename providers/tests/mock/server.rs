@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::hostile::play_hostile;
-use super::take::Play;
+use super::bad::play_hostile;
+use super::exchange::Play;
 use super::{Asked, State};
 
 pub(super) async fn serve(mut stream: TcpStream, addr: SocketAddr, state: Arc<Mutex<State>>) {

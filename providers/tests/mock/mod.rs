@@ -16,18 +16,18 @@
 //! Lookups use a [`FakeClock`], so delays between attempts take no time. With [`Tape::always`],
 //! every request gets the same bad response; each provider must handle all of [`Hostile::ALL`].
 
+mod bad;
 #[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
 mod clock;
-mod hostile;
+mod exchange;
 mod server;
 mod summary;
-mod take;
 
+pub(crate) use bad::Hostile;
 #[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
 pub(crate) use clock::RuntimeClock;
-pub(crate) use hostile::Hostile;
+pub(crate) use exchange::Take;
 pub(crate) use summary::{dropped, fate, gaps, parts, shown};
-pub(crate) use take::Take;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
