@@ -98,7 +98,9 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     // first have to be read from this machine's metadata.
     let rest = Rest::open(lookup, "https://ecs.aliyuncs.com").await?;
     let account = Account::find(&rest, Cloud::Alibaba).await?;
-    let rest = rest.with_judge(reply::judge).knowing(&account.pair.secret);
+    let rest = rest
+        .with_judge(reply::classify)
+        .knowing(&account.pair.secret);
     let tag = ["tag_key", "tag_value"].map(|key| lookup.query.value(key).unwrap_or_default());
     let batches = match (lookup.query.value(group::INSTANCE_ID.name), tag) {
         (Some(id), _) => vec![vec![id.to_owned()]],
@@ -124,8 +126,9 @@ async fn read_pages(first: &Call<'_>, tag: [&str; 2], seen: &mut Seen) -> Result
     let mut pages = Pages::new(first.rest(), OPERATION);
     let mut page: reply::Page = first.json().await?;
     loop {
-        let found = page.instances.instance.into_iter();
-        seen.instances.extend(found.map(|one| one.instance(tag)));
+        let instances = page.instances.instance.into_iter();
+        seen.instances
+            .extend(instances.map(|one| one.instance(tag)));
         let Some(next) = page.next_token.filter(|next| !next.is_empty()) else {
             return Ok(());
         };

@@ -83,7 +83,7 @@ fn code(reply: &Reply) -> String {
 }
 
 /// Classifies a response by the error code in its body, because the HTTP status is too general.
-pub(super) fn judge(reply: &Reply) -> Option<Kind> {
+pub(super) fn classify(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
     let code = code(reply);
     let begins = |known: &&str| code.starts_with(known);
@@ -128,8 +128,8 @@ impl Machine {
         let mut addresses = Vec::new();
         if let Some(vpc) = self.vpc_attributes {
             let ids: Vec<String> = [vpc.id, vpc.v_switch_id].into_iter().flatten().collect();
-            let of = |ip| ids.iter().fold(Address::private(ip), Address::in_network);
-            addresses.extend(ips(vpc.private_ip_address).map(of));
+            let make = |ip| ids.iter().fold(Address::private(ip), Address::in_network);
+            addresses.extend(ips(vpc.private_ip_address).map(make));
         }
         addresses.extend(ips(self.inner_ip_address).map(Address::private));
         addresses.extend(ips(self.public_ip_address).map(Address::public));

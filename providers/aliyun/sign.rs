@@ -125,7 +125,7 @@ mod tests {
     use crate::Secret;
 
     #[test]
-    fn the_example_of_the_vendors_page_has_the_signature_that_stands_there() {
+    fn signature_matches_documented_example() {
         let pair = KeyPair {
             id: "YourAccessKeyId".to_owned(),
             secret: Secret::new("YourAccessKeySecret"),
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn two_requests_never_have_the_same_nonce() {
+    fn nonces_are_unique() {
         assert_ne!(nonce(), nonce());
     }
 }

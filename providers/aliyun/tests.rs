@@ -1,6 +1,6 @@
 //! Recorded replies in the format of the vendor's examples.
 
-use crate::tests::mock::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
 use crate::{Answer, Kind, ResolveError};
 
 const PAGE_1: &str = include_str!("testdata/page_1.json");
@@ -13,7 +13,7 @@ const FIRST: &str = "/?MaxResults=100&RegionId=cn-hangzhou&Tag.1.Key=role&Tag.1.
 #[tokio::test]
 async fn both_pages_are_read_and_each_request_is_signed() {
     let request = |target: &str| {
-        let request = Take::get(target).header("x-acs-action", "DescribeInstances");
+        let request = Exchange::get(target).header("x-acs-action", "DescribeInstances");
         request.header("x-acs-date", "2026-01-01T00:00:00Z")
     };
     let first = "/?MaxResults=100&RegionId=cn-hangzhou&Tag.1.Key=role&Tag.1.Value=server";
@@ -21,38 +21,39 @@ async fn both_pages_are_read_and_each_request_is_signed() {
         "&RegionId",
         "&NextToken=caeba0bbb2be03f84eb48b699f0a4883&RegionId",
     );
-    let tape = Tape::play([request(first).json(PAGE_1), request(&second).json(PAGE_2)]).await;
+    let mock =
+        MockServer::expecting([request(first).json(PAGE_1), request(&second).json(PAGE_2)]).await;
     let query = format!("{QUERY} tag_key=role tag_value=server");
-    let answer = tape.resolve(&query).await.unwrap();
-    assert_eq!(shown(&answer), ["10.80.0.3", "172.17.0.1"]);
+    let answer = mock.resolve(&query).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.80.0.3", "172.17.0.1"]);
     assert_eq!(fate(&answer, "server-off"), dropped("is Stopped"));
-    for asked in tape.asked() {
+    for asked in mock.requests() {
         let pass = &asked.headers["authorization"];
         assert!(
             pass.starts_with("ACS3-HMAC-SHA256 Credential=AKID,SignedHeaders=host;x-acs-"),
             "{pass}"
         );
     }
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_tag_of_the_vendor_is_compared_here() {
+async fn vendor_tag_is_filtered_locally() {
     let all = "/?MaxResults=100&RegionId=cn-hangzhou";
     let only = PAGE_1.replace("caeba0bbb2be03f84eb48b699f0a4883", "");
     let denied = members(1).status(403).json(r#"{"Code":"Forbidden.RAM"}"#);
-    let tape = Tape::play([denied, Take::get(all).json(&only)]).await;
+    let mock = MockServer::expecting([denied, Exchange::get(all).json(&only)]).await;
     let query = format!("{QUERY} tag_key=acs:autoscaling:scalingGroupId tag_value=asg-1");
-    let answer = tape.resolve(&query).await.unwrap();
-    assert_eq!(shown(&answer), ["172.17.0.1"]);
+    let answer = mock.resolve(&query).await.unwrap();
+    assert_eq!(contact_list(&answer), ["172.17.0.1"]);
     assert_eq!(fate(&answer, "server-off"), dropped("lacks the tag"));
-    tape.finish();
+    mock.finish();
 }
 
-fn members(page: u8) -> Take {
+fn members(page: u8) -> Exchange {
     let target =
         format!("/?PageNumber={page}&PageSize=50&RegionId=cn-hangzhou&ScalingGroupId=asg-1");
-    let request = Take::get(&target).header("x-acs-action", "DescribeScalingInstances");
+    let request = Exchange::get(&target).header("x-acs-action", "DescribeScalingInstances");
     request.header("x-acs-version", "2014-08-28")
 }
 
@@ -64,34 +65,37 @@ async fn only_the_members_of_a_scaling_group_are_read() {
         )
     };
     let by_id = "/?InstanceIds=%5B%22i-1%22%2C%22i-2%22%5D&MaxResults=100&RegionId=cn-hangzhou";
-    let tape = Tape::play([
+    let mock = MockServer::expecting([
         members(1).json(&page("i-1")),
         members(2).json(&page("i-2")),
-        Take::get(by_id).json(&PAGE_1.replace("caeba0bbb2be03f84eb48b699f0a4883", "")),
+        Exchange::get(by_id).json(&PAGE_1.replace("caeba0bbb2be03f84eb48b699f0a4883", "")),
     ])
     .await;
     let query = format!("{QUERY} tag_key=acs:autoscaling:scalingGroupId tag_value=asg-1");
-    assert_eq!(shown(&tape.resolve(&query).await.unwrap()), ["172.17.0.1"]);
-    tape.finish();
+    assert_eq!(
+        contact_list(&mock.resolve(&query).await.unwrap()),
+        ["172.17.0.1"]
+    );
+    mock.finish();
 }
 
 /// An empty list, and this reply to the check of the permission.
 async fn empty(status: u16, code: &str) -> Result<Answer, ResolveError> {
     let trial = FIRST.replace("/?", "/?DryRun=true&");
-    let said = format!(r#"{{"Code":"{code}","Message":"so"}}"#);
-    let tape = Tape::play([
-        Take::get(FIRST).json(NONE),
-        Take::get(&trial).status(status).json(&said),
+    let message = format!(r#"{{"Code":"{code}","Message":"so"}}"#);
+    let mock = MockServer::expecting([
+        Exchange::get(FIRST).json(NONE),
+        Exchange::get(&trial).status(status).json(&message),
     ]);
-    let tape = tape.await;
+    let mock = mock.await;
     let query = format!("{QUERY} tag_key=role tag_value=\"a server\"");
-    let outcome = tape.resolve(&query).await;
-    tape.finish();
+    let outcome = mock.resolve(&query).await;
+    mock.finish();
     outcome
 }
 
 #[tokio::test]
-async fn an_empty_list_for_want_of_a_right_is_an_error() {
+async fn empty_list_without_permission_is_denied() {
     let answer = empty(400, "DryRunOperation").await.unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());
     let error = empty(403, "Forbidden.RAM").await.unwrap_err();

@@ -20,7 +20,7 @@ use crate::{
 pub(super) fn query(
     lookup: Lookup<'_>,
     cloud: Cloud,
-    own: &ThisMachine,
+    local: &ThisMachine,
     pairs: Pairs,
 ) -> Result<Query, ResolveError> {
     let has_name = |(key, _): &(&str, String)| *key == "provider";
@@ -42,7 +42,10 @@ pub(super) fn query(
         .any(|key| key.name == ENDPOINT_TYPE.name);
     let kind = lookup.query.value(ENDPOINT_TYPE.name).filter(|_| has_type);
     let given = given.chain(kind.map(|kind| (ENDPOINT_TYPE.name, kind.to_owned())));
-    let all = provider.into_iter().chain(own.place.clone()).chain(pairs);
+    let all = provider
+        .into_iter()
+        .chain(local.location.clone())
+        .chain(pairs);
     let all = all.chain(given);
     let all = all.map(|(key, value)| (key.to_owned(), value)).collect();
     let query = Query::checked(all, &tables(PROVIDERS), PROVIDERS);
@@ -93,20 +96,20 @@ fn explain(error: ResolveError, provider: &dyn Provider) -> ResolveError {
 /// Reads this machine's instance group from the machine's tag `key`.
 ///
 /// Queries only this machine. `any` is the wildcard that matches every tag value.
-pub(super) async fn own_tag(
+pub(super) async fn local_tag(
     lookup: Lookup<'_>,
     cloud: Cloud,
-    own: &ThisMachine,
+    local: &ThisMachine,
     [key, any]: [&'static str; 2],
 ) -> Result<String, ResolveError> {
     let mut pairs = plan::with_tag(cloud, [key, any]);
-    pairs.push((INSTANCE_ID.name, own.label()));
-    let query = query(lookup, cloud, own, pairs)?;
+    pairs.push((INSTANCE_ID.name, local.label()));
+    let query = query(lookup, cloud, local, pairs)?;
     let mut all = Seen::default();
     run(lookup, &query, &mut all).await?;
-    let mut found = all.instances.into_iter();
-    let found = found.find(|instance| own.is(instance));
-    let value = found.and_then(|instance| instance.tags.get(key).cloned());
+    let mut instances = all.instances.into_iter();
+    let instances = instances.find(|instance| local.is(instance));
+    let value = instances.and_then(|instance| instance.tags.get(key).cloned());
     value.ok_or_else(|| {
         if let Some(gap) = all.gaps.into_iter().next() {
             return gap.error;
@@ -114,7 +117,7 @@ pub(super) async fn own_tag(
         let error = ResolveError::new(Kind::Answer, NAME, "find the group of this machine");
         let cause = format!(
             "this machine is not a running member of any group ({})",
-            own.label()
+            local.label()
         );
         error.with("cause", &cause).with(
             "hint",

@@ -21,7 +21,7 @@ pub(super) struct ThisMachine {
     /// records.
     pub(super) ip: Option<IpAddr>,
     /// The `key=value` pairs that restrict a query to this machine's region, project or the like.
-    pub(super) place: Pairs,
+    pub(super) location: Pairs,
     pub(super) group: Group,
     /// `true` if this machine is known to have the tag that the query searches for.
     pub(super) has_tag: bool,
@@ -44,8 +44,8 @@ impl ThisMachine {
     /// Whether an instance is this machine.
     pub(super) fn is(&self, instance: &Instance) -> bool {
         let same = |id: &String| {
-            let own = self.id.as_deref();
-            own.is_some_and(|own| own.eq_ignore_ascii_case(id))
+            let local = self.id.as_deref();
+            local.is_some_and(|local| local.eq_ignore_ascii_case(id))
         };
         let ip = self.ip.map(Host::Ip);
         let mut hosts = instance.addresses.iter().map(|address| &address.host);

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::NAME;
 use super::identity::{Group, ThisMachine, file, no_group_error};
-use super::plan::{group_of_google, with_tag};
+use super::plan::{google_group, with_tag};
 use crate::common::machine::{Cloud, Metadata, disabled_by};
 use crate::common::provider::Lookup;
 use crate::{Kind, ResolveError, Rest, escape};
@@ -69,14 +69,14 @@ async fn exoscale(
     metadata: &Metadata<'_>,
     is_tagged: bool,
 ) -> Result<ThisMachine, ResolveError> {
-    let mut own = id_and_region(metadata, "zone").await?;
+    let mut local = id_and_region(metadata, "zone").await?;
     if is_tagged {
         match lookup.io.environment().value("EXOSCALE_ZONE") {
-            Some(zones) if zones.contains(',') => own.place.clear(),
+            Some(zones) if zones.contains(',') => local.location.clear(),
             _ => lookup.io.searched(OTHER_EXOSCALE_ZONES),
         }
     }
-    Ok(own)
+    Ok(local)
 }
 
 /// Reads this machine's id and region from the metadata service. `key` is the name of the provider
@@ -87,25 +87,25 @@ async fn id_and_region(
 ) -> Result<ThisMachine, ResolveError> {
     Ok(ThisMachine {
         id: Some(metadata.id().await?),
-        place: vec![(key, metadata.region().await?)],
+        location: vec![(key, metadata.region().await?)],
         ..ThisMachine::default()
     })
 }
 
 async fn aws(metadata: &Metadata<'_>, tag: Option<[&str; 2]>) -> Result<ThisMachine, ResolveError> {
-    let own = id_and_region(metadata, "region").await?;
+    let local = id_and_region(metadata, "region").await?;
     // The metadata service lists an instance's tags only if tag access is enabled for the instance.
     let tags = "latest/meta-data/tags/instance";
     if let Some([key, value]) = tag {
         let found = metadata.bytes(&format!("{tags}/{}", escape(key))).await?;
         let has_tag = found.is_some_and(|found| found == value.as_bytes());
-        return Ok(ThisMachine { has_tag, ..own });
+        return Ok(ThisMachine { has_tag, ..local });
     }
     let group = match metadata.text(&format!("{tags}/{AWS_GROUP}")).await? {
         Some(name) => Group::Of(vec![("tag_key", AWS_GROUP.to_owned()), ("tag_value", name)]),
         None => Group::Tagged(AWS_GROUP, "*"),
     };
-    Ok(ThisMachine { group, ..own })
+    Ok(ThisMachine { group, ..local })
 }
 
 #[derive(Debug, Deserialize)]
@@ -130,35 +130,36 @@ async fn azure(
     tag: Option<[&str; 2]>,
 ) -> Result<ThisMachine, ResolveError> {
     let path = "metadata/instance/compute?api-version=2021-08-01";
-    let own: AzureMachine = metadata.json(path).await?;
-    let set = own.vm_scale_set_name.filter(|set| !set.is_empty());
+    let local: AzureMachine = metadata.json(path).await?;
+    let set = local.vm_scale_set_name.filter(|set| !set.is_empty());
     let group = match (set, tag) {
         (Some(set), None) => vec![
-            ("resource_group", own.resource_group_name),
+            ("resource_group", local.resource_group_name),
             ("vm_scale_set", set),
         ],
-        (None, None) => return Err(no_group_error("scale set", &own.resource_id)),
+        (None, None) => return Err(no_group_error("scale set", &local.resource_id)),
         _ => Vec::new(),
     };
-    let mut tags = own.tags_list.into_iter().flatten();
+    let mut tags = local.tags_list.into_iter().flatten();
     let is_wanted = |found: AzureTag| {
         tag.is_some_and(|[key, value]| found.name.eq_ignore_ascii_case(key) && found.value == value)
     };
     // The metadata service does not always use the documented case.
-    let is_own = |name: &&str| {
-        own.az_environment
+    let is_local = |name: &&str| {
+        local
+            .az_environment
             .as_ref()
-            .is_some_and(|own| own.eq_ignore_ascii_case(name))
+            .is_some_and(|local| local.eq_ignore_ascii_case(name))
     };
     let environment = ["AzureUSGovernmentCloud", "AzureChinaCloud"]
         .into_iter()
-        .find(is_own);
-    let mut place = vec![("subscription_id", own.subscription_id)];
-    place.extend(environment.map(|name| ("environment", name.to_owned())));
+        .find(is_local);
+    let mut location = vec![("subscription_id", local.subscription_id)];
+    location.extend(environment.map(|name| ("environment", name.to_owned())));
     Ok(ThisMachine {
         has_tag: tags.any(is_wanted),
-        id: Some(own.resource_id),
-        place,
+        id: Some(local.resource_id),
+        location,
         group: Group::Of(group),
         ..ThisMachine::default()
     })
@@ -174,14 +175,14 @@ async fn google(metadata: &Metadata<'_>, is_tagged: bool) -> Result<ThisMachine,
     } else {
         metadata.text(manager).await?
     };
-    let group = match manager.as_deref().and_then(group_of_google) {
+    let group = match manager.as_deref().and_then(google_group) {
         Some(pairs) => pairs,
         None if is_tagged => Vec::new(),
         None => return Err(no_group_error("managed instance group", &id)),
     };
     Ok(ThisMachine {
         id: Some(id),
-        place: vec![("project_name", project)],
+        location: vec![("project_name", project)],
         group: Group::Of(group),
         ..ThisMachine::default()
     })
@@ -194,7 +195,7 @@ async fn json(
     cloud: Cloud,
     word: Option<&str>,
 ) -> Result<ThisMachine, ResolveError> {
-    let (path, id, place): (_, _, &[(&'static str, &str)]) = match cloud {
+    let (path, id, location): (_, _, &[(&'static str, &str)]) = match cloud {
         Cloud::Oracle => (
             "opc/v2/instance/",
             "/id",
@@ -237,7 +238,7 @@ async fn json(
         let error = ResolveError::new(Kind::Answer, NAME, "read the machine's metadata");
         return Err(error.with("reply", "without the machine's id"));
     };
-    let place = place.iter().filter_map(|(key, at)| {
+    let location = location.iter().filter_map(|(key, at)| {
         // Vultr's metadata has uppercase region codes (`EWR`), but its API uses `ewr`.
         let value = text(at)?;
         let is_code = cloud == Cloud::Vultr;
@@ -247,7 +248,7 @@ async fn json(
     let is_wanted = |tag: &Value| word.is_some() && tag.as_str() == word;
     Ok(ThisMachine {
         id: Some(id),
-        place: place.collect(),
+        location: location.collect(),
         group: group_in(cloud, &document),
         has_tag: tags.is_some_and(|tags| tags.iter().any(is_wanted)),
         ..ThisMachine::default()

@@ -110,7 +110,7 @@ impl Provider for Auto {
 
 /// Returns the cloud named by the query's `cloud` key, or else detects it.
 async fn cloud(lookup: Lookup<'_>) -> Result<Cloud, ResolveError> {
-    if let Some(configured) = lookup.query.value("cloud").and_then(Cloud::from_word) {
+    if let Some(configured) = lookup.query.value("cloud").and_then(Cloud::from_name) {
         lookup.io.step(&format!(
             "assuming {}, as set by `cloud`",
             configured.title()
@@ -125,8 +125,8 @@ async fn cloud(lookup: Lookup<'_>) -> Result<Cloud, ResolveError> {
             .step(&format!("recognised {title} by {}{value}", sign.fact()));
         return Ok(cloud);
     }
-    let shown = format!("no cloud was detected on this machine ({})", facts.shown());
-    let error = ResolveError::new(Kind::Query, NAME, RECOGNISE).with("cause", &shown);
+    let rendered = format!("no cloud was detected on this machine ({})", facts.shown());
+    let error = ResolveError::new(Kind::Query, NAME, RECOGNISE).with("cause", &rendered);
     let error = match metadata::cloud_init_name(lookup).await {
         Some(name) => error.with("cloud-init reports", &name),
         None => error,
@@ -152,37 +152,39 @@ async fn siblings(lookup: Lookup<'_>, cloud: Cloud, seen: &mut Seen) -> Result<(
         let error = ResolveError::new(Kind::Query, NAME, "find the group of this machine");
         return Err(error.with("cause", advice));
     }
-    let own = metadata::read(lookup, cloud, tag).await?;
-    if !own.label().is_empty() {
-        lookup.io.step(&format!("this machine is {}", own.label()));
+    let local = metadata::read(lookup, cloud, tag).await?;
+    if !local.label().is_empty() {
+        lookup
+            .io
+            .step(&format!("this machine is {}", local.label()));
     }
-    let pairs = match (tag, &own.group) {
+    let pairs = match (tag, &local.group) {
         (Some(tag), _) => plan::with_tag(cloud, tag),
-        (None, identity::Group::ById) => vec![(group::KEY, own.label())],
+        (None, identity::Group::ById) => vec![(group::KEY, local.label())],
         (None, identity::Group::Of(pairs)) => pairs.clone(),
         (None, identity::Group::Tagged(key, any)) => {
-            let value = delegate::own_tag(lookup, cloud, &own, [key, any]).await?;
+            let value = delegate::local_tag(lookup, cloud, &local, [key, any]).await?;
             plan::with_tag(cloud, [key, &value])
         }
     };
-    let query = delegate::query(lookup, cloud, &own, pairs)?;
+    let query = delegate::query(lookup, cloud, &local, pairs)?;
     lookup.io.step(&format!("asks {query}"));
-    for (key, place) in &own.place {
+    for (key, location) in &local.location {
         if matches!(*key, "region" | "zone" | "ecs_cluster") {
             lookup
                 .io
-                .searched(&format!("{key} {place} only (that of this machine)"));
+                .searched(&format!("{key} {location} only (that of this machine)"));
         }
     }
     delegate::run(lookup, &query, seen).await?;
     // As a sanity check, require this machine to appear in the result. Skip the check if this
     // machine might lack the queried tag, for example if it is a client searching for
     // `role=server`.
-    let must_be_there = tag.is_none() || own.has_tag;
-    if must_be_there && seen.gaps.is_empty() && !own.is_among(&seen.instances) {
+    let must_be_there = tag.is_none() || local.has_tag;
+    if must_be_there && seen.gaps.is_empty() && !local.is_among(&seen.instances) {
         let count = seen.instances.len();
         let error = ResolveError::new(Kind::Answer, NAME, "find this machine in the answer");
-        let reply = format!("{count} machines, and not this one ({})", own.label());
+        let reply = format!("{count} machines, and not this one ({})", local.label());
         let hint = if query.provider() == "dns" {
             "the pod may have just started, or its Service lacks `publishNotReadyAddresses: true`"
         } else {

@@ -65,14 +65,14 @@ pub(super) const fn without_group(cloud: Cloud) -> Option<&'static str> {
 /// group's path, such as `projects/1/zones/europe-west1-b/instanceGroupManagers/web`.
 ///
 /// The pairs include `zone_pattern`, because group names are unique only within a zone or region.
-pub(super) fn group_of_google(manager: &str) -> Option<Pairs> {
+pub(super) fn google_group(manager: &str) -> Option<Pairs> {
     let parts: Vec<&str> = manager.split('/').collect();
-    let ["projects", _, kind, place, "instanceGroupManagers", name] = parts.as_slice() else {
+    let ["projects", _, kind, location, "instanceGroupManagers", name] = parts.as_slice() else {
         return None;
     };
     let zones = match *kind {
-        "zones" => (*place).to_owned(),
-        "regions" => format!("{place}-.*"),
+        "zones" => (*location).to_owned(),
+        "regions" => format!("{location}-.*"),
         _ => return None,
     };
     Some(vec![

@@ -36,10 +36,10 @@ pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<ThisMach
         return Err(error.with("cause", "set POD_NAME to the pod's `metadata.name`"));
     }
     // Include unready pods, because agents become ready only after they have formed a cluster.
-    let place = [("namespace", "own"), ("include_not_ready", "true")];
+    let location = [("namespace", "own"), ("include_not_ready", "true")];
     Ok(ThisMachine {
         name,
-        place: place.map(|(key, value)| (key, value.to_owned())).into(),
+        location: location.map(|(key, value)| (key, value.to_owned())).into(),
         ..ThisMachine::default()
     })
 }
@@ -53,8 +53,8 @@ pub(super) fn service(hosts: &str, host: &str) -> Option<(IpAddr, String)> {
         let ip = words.next()?.parse().ok()?;
         let name = words.next()?;
         let (first, service) = name.split_once('.')?;
-        let is_own = (first == host || name == host) && service.contains(".svc.");
-        is_own.then(|| (ip, service.to_owned()))
+        let is_local = (first == host || name == host) && service.contains(".svc.");
+        is_local.then(|| (ip, service.to_owned()))
     })
 }
 

@@ -38,11 +38,11 @@ pub(super) async fn read(rest: &Rest<'_>, is_tagged: bool) -> Result<ThisMachine
         None if is_tagged => Vec::new(),
         None => return Err(no_group_error("ECS service", "this task")),
     };
-    let mut place = vec![("service", "ecs".to_owned())];
-    place.extend(task.cluster.map(|name| ("ecs_cluster", name)));
+    let mut location = vec![("service", "ecs".to_owned())];
+    location.extend(task.cluster.map(|name| ("ecs_cluster", name)));
     Ok(ThisMachine {
         id: task.arn,
-        place,
+        location,
         group: Group::Of(group),
         ..ThisMachine::default()
     })

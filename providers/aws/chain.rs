@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_metadata_service_is_near_and_an_api_is_not() {
+    fn only_metadata_hosts_are_local() {
         let rows = [
             ("http://169.254.169.254/latest/api/token", true),
             ("http://169.254.170.2/v2/credentials", true),

@@ -35,14 +35,14 @@ const POD: [&str; 2] = [
 ];
 
 /// A region's name, and where that name was found, for use in messages.
-pub(super) type Found = (String, &'static str);
+pub(super) type RegionAndOrigin = (String, &'static str);
 
 /// Finds the default AWS region. Tries ECS task metadata, EC2 instance metadata, environment
 /// variables and the AWS profile, in that order. EKS pods may skip instance metadata; see [`POD`].
 pub(super) async fn find(
     transport: &Transport,
     config: &ProviderConfig,
-) -> Result<Found, ResolveError> {
+) -> Result<RegionAndOrigin, ResolveError> {
     let environment = transport.lookup().io.environment();
     let named = VARIABLES.iter().find_map(|name| {
         let region = environment.value(name)?;

@@ -93,8 +93,8 @@ fn client(search: &RegionSearch<'_>, credentials: &Credentials) -> Client {
     if let Some(endpoint) = &search.settings.endpoint {
         builder = builder.endpoint_url(endpoint);
     } else if let Environment::Fixed(_) = environment {
-        let own = environment.value("AWS_ENDPOINT_URL_EC2");
-        builder.set_endpoint_url(own.or_else(|| shared.endpoint_url().map(str::to_owned)));
+        let service_url = environment.value("AWS_ENDPOINT_URL_EC2");
+        builder.set_endpoint_url(service_url.or_else(|| shared.endpoint_url().map(str::to_owned)));
     }
     Client::from_conf(builder.build())
 }

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_says_what_the_operator_has_to_do() {
+    fn error_code_determines_kind() {
         let rows = [
             ("UnauthorizedOperation", 403, Kind::Denied),
             ("AuthFailure", 401, Kind::Credentials),
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_without_a_code_is_a_proxy_speaking() {
+    fn status_determines_kind_without_code() {
         let rows = [
             (200, None),
             (302, Some(Kind::Answer)),

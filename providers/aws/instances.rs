@@ -68,8 +68,8 @@ fn instance(machine: &Machine, settings: &Settings) -> Result<Instance, ResolveE
     if *state == InstanceStateName::Running {
         return Ok(instance);
     }
-    let why = format!("is {}", state.as_str());
-    Ok(instance.drop_because(why))
+    let reason = format!("is {}", state.as_str());
+    Ok(instance.drop_because(reason))
 }
 
 /// Collects an EC2 instance's addresses, primary addresses first. A secondary IPv4 address is used

@@ -35,23 +35,23 @@ pub(super) async fn read(
         return one(search(only, transport.clone()), seen).await;
     }
     let time = transport.left() / 10 * TIMEOUT_TENTHS;
-    let of = |region| {
+    let make = |region| {
         let search = search(region, transport.within(time));
         async move {
-            let mut found = Seen::default();
-            let outcome = one(search, &mut found).await;
-            (region, found, outcome)
+            let mut partial = Seen::default();
+            let outcome = one(search, &mut partial).await;
+            (region, partial, outcome)
         }
     };
-    let mut all: FuturesUnordered<_> = account.regions.iter().map(|name| of(name)).collect();
+    let mut all: FuturesUnordered<_> = account.regions.iter().map(|name| make(name)).collect();
     let mut absent = None;
     let mut may_exist = false;
-    while let Some((region, found, outcome)) = all.next().await {
+    while let Some((region, partial, outcome)) = all.next().await {
         let error = outcome.err();
         let is_absent = error.as_ref().is_some_and(ecs::is_absent);
         if error.as_ref().map(ResolveError::kind) != Some(Kind::Answer) {
-            seen.instances.extend(found.instances);
-            seen.gaps.extend(found.gaps);
+            seen.instances.extend(partial.instances);
+            seen.gaps.extend(partial.gaps);
         }
         match error {
             Some(error) if is_absent => absent = Some(error),

@@ -56,11 +56,13 @@ pub(super) async fn assume(
     };
     let reply = transport.retry_on_skew(request).await;
     let reply = reply.map_err(|error| error.with("role", &role.arn))?;
-    let found = reply
+    let issued = reply
         .credentials()
-        .filter(|found| !found.access_key_id().is_empty() && !found.secret_access_key().is_empty())
+        .filter(|issued| {
+            !issued.access_key_id().is_empty() && !issued.secret_access_key().is_empty()
+        })
         .ok_or_else(|| failure::malformed(OPERATION, "without credentials"))?;
-    let token = Some(found.session_token().to_owned());
-    let (id, secret) = (found.access_key_id(), found.secret_access_key());
+    let token = Some(issued.session_token().to_owned());
+    let (id, secret) = (issued.access_key_id(), issued.secret_access_key());
     Ok(Credentials::new(id, secret, token, None, "role"))
 }

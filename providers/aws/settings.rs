@@ -89,7 +89,7 @@ impl Settings {
     }
 }
 
-fn wrong(key: &'static str, why: impl Into<String>) -> QueryError {
+fn invalid_value(key: &'static str, why: impl Into<String>) -> QueryError {
     QueryError::Value {
         provider: NAME,
         key,
@@ -109,7 +109,7 @@ fn tag_key(query: &Query) -> Result<&str, QueryError> {
         }),
         None => query
             .value("tag_key")
-            .ok_or_else(|| wrong("tag_key", "is empty")),
+            .ok_or_else(|| invalid_value("tag_key", "is empty")),
     }
 }
 
@@ -117,23 +117,23 @@ fn service(query: &Query) -> Result<Service, QueryError> {
     let is_ecs = query.value("service") == Some("ecs");
     for key in ["ecs_cluster", "ecs_family", "ecs_service"] {
         if !is_ecs && query.value(key).is_some() {
-            return Err(wrong(key, "needs `service=ecs`"));
+            return Err(invalid_value(key, "needs `service=ecs`"));
         }
     }
     let has = |key| query.value(key).is_some();
     if has("ecs_service") && (has("ecs_family") || !has("ecs_cluster")) {
-        return Err(wrong(
+        return Err(invalid_value(
             "ecs_service",
             "needs `ecs_cluster`, and excludes `ecs_family`",
         ));
     }
     if is_ecs && has("instance_id") {
-        return Err(wrong("instance_id", "needs `service=ec2`"));
+        return Err(invalid_value("instance_id", "needs `service=ec2`"));
     }
     if is_ecs && query.value("addr_type") == Some("public_v4") {
-        let why =
+        let reason =
             "cannot be `public_v4` with `service=ecs`: ECS does not report public IPv4 addresses";
-        return Err(wrong("addr_type", why));
+        return Err(invalid_value("addr_type", reason));
     }
     Ok(if is_ecs { Service::Ecs } else { Service::Ec2 })
 }
@@ -144,15 +144,15 @@ fn check_pair(query: &Query) -> Result<(), QueryError> {
     let has_secret = has("secret_access_key") || has("secret_access_key_file");
     let has_token = has("session_token") || has("session_token_file");
     match (has("access_key_id"), has_secret) {
-        (true, false) => Err(wrong(
+        (true, false) => Err(invalid_value(
             "secret_access_key",
             "is required with `access_key_id`",
         )),
-        (false, true) => Err(wrong(
+        (false, true) => Err(invalid_value(
             "access_key_id",
             "is required with `secret_access_key`",
         )),
-        (false, false) if has_token => Err(wrong(
+        (false, false) if has_token => Err(invalid_value(
             "session_token",
             "needs `access_key_id` and `secret_access_key`",
         )),
@@ -164,7 +164,7 @@ fn role(query: &Query) -> Result<Option<Role>, QueryError> {
     let Some(arn) = query.value("role_arn") else {
         let mut dependent = ["external_id", "session_name"].into_iter();
         return match dependent.find(|key| query.value(key).is_some()) {
-            Some(key) => Err(wrong(key, "needs `role_arn`")),
+            Some(key) => Err(invalid_value(key, "needs `role_arn`")),
             None => Ok(None),
         };
     };
@@ -185,7 +185,7 @@ fn regions(list: Option<&str>, is_amazon: bool) -> Result<Vec<String>, QueryErro
         }
     }
     if regions.len() > REGIONS_MAX {
-        return Err(wrong(
+        return Err(invalid_value(
             "region",
             format!("has more than {REGIONS_MAX} regions"),
         ));
@@ -205,7 +205,7 @@ fn check_region(region: &str, is_amazon: bool) -> Result<String, QueryError> {
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || c == '-');
     if !is_label {
-        return Err(wrong(
+        return Err(invalid_value(
             "region",
             "must contain only letters, digits and hyphens, such as `eu-west-1`; separate regions with commas",
         ));
@@ -217,16 +217,16 @@ fn check_region(region: &str, is_amazon: bool) -> Result<String, QueryError> {
     let number = region.find(is_digit);
     let parts = number.and_then(|at| region.split_at_checked(at));
     let Some((name, rest)) = parts.filter(|(name, _)| name.ends_with('-')) else {
-        let why = format!("`{region}` does not end in a number as in `eu-west-1`");
-        return Err(wrong("region", why));
+        let reason = format!("`{region}` does not end in a number as in `eu-west-1`");
+        return Err(invalid_value("region", reason));
     };
     let zone = rest.trim_start_matches(is_digit);
     if zone.is_empty() {
         return Ok(region.to_owned());
     }
     let number = rest.strip_suffix(zone).unwrap_or(rest);
-    let why = format!("`{region}` is a zone; its region is `{name}{number}`");
-    Err(wrong("region", why))
+    let reason = format!("`{region}` is a zone; its region is `{name}{number}`");
+    Err(invalid_value("region", reason))
 }
 
 #[cfg(test)]
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn every_value_that_can_be_right_is_taken() {
+    fn valid_settings_are_accepted() {
         for more in [
             "",
             "service=ec2",
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_cannot_be_right_is_refused_with_its_key() {
+    fn invalid_value_error_names_key() {
         let rows = [
             ("service=s3", "service"),
             ("ecs_cluster=a", "ecs_cluster"),
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tag_is_needed() {
+    fn tag_is_required() {
         for text in [
             "provider=aws",
             "provider=aws tag_value=server",
@@ -335,14 +335,14 @@ mod tests {
     }
 
     #[test]
-    fn a_region_that_is_named_twice_is_asked_once() {
+    fn duplicate_region_is_removed() {
         let text = "provider=aws tag_key=a tag_value=b region=eu-west-1,us-east-1,eu-west-1";
         let settings = Settings::from_query(&Query::parse(text).unwrap()).unwrap();
         assert_eq!(settings.regions, ["eu-west-1", "us-east-1"]);
     }
 
     #[test]
-    fn a_zone_is_told_its_region() {
+    fn zone_as_region_suggests_its_region() {
         for (zone, region) in [
             ("eu-west-1a", "eu-west-1"),
             ("us-west-2-lax-1a", "us-west-2"),
@@ -356,12 +356,12 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_sorted_and_says_which_values_are_secret() {
+    fn keys_are_sorted_and_secrets_redacted() {
         assert!(KEYS.is_sorted_by_key(|key| key.name));
         let text = "provider=aws access_key_id=AKID secret_access_key=hush session_token=hush";
-        let shown = crate::redact(text);
+        let rendered = crate::redact(text);
         assert_eq!(
-            shown,
+            rendered,
             "provider=aws access_key_id=AKID secret_access_key=**** session_token=****"
         );
     }

@@ -176,17 +176,19 @@ pub(super) struct Signed {
 impl Signed {
     /// Converts a request of the SDK.
     pub(super) fn from_sdk(request: HttpRequest) -> Result<Self, ResolveError> {
-        let wrong = |what: &str| {
+        let invalid = |what: &str| {
             ResolveError::new(Kind::Internal, NAME, "build the request").with("cause", what)
         };
         let request = request
             .try_into_http1x()
-            .map_err(|error| wrong(&error.to_string()))?;
+            .map_err(|error| invalid(&error.to_string()))?;
         let (head, body) = request.into_parts();
-        let body = body.bytes().ok_or_else(|| wrong("the body is a stream"))?;
+        let body = body
+            .bytes()
+            .ok_or_else(|| invalid("the body is a stream"))?;
         Ok(Self {
             method: head.method,
-            url: Url::parse(&head.uri.to_string()).map_err(|error| wrong(&error.to_string()))?,
+            url: Url::parse(&head.uri.to_string()).map_err(|error| invalid(&error.to_string()))?,
             headers: head.headers,
             body: body.to_vec(),
         })

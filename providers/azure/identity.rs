@@ -136,7 +136,7 @@ async fn request(
     let server = rest.at(&url.origin().ascii_serialization())?.direct();
     let server = server
         .within(rest.lookup().limits.deadline / TIMEOUT_DIVISOR)
-        .with_judge(judge);
+        .with_judge(classify);
     let server = match service {
         Service::Machine(_) => server,
         Service::Hosted(_, proof) => server.with_header("x-identity-header", proof),
@@ -183,7 +183,7 @@ async fn arc_key(rest: &Rest<'_>, refusal: &Reply) -> Result<Secret, ResolveErro
 
 /// Maps a response from Azure's managed identity service to an error kind. The service returns 404
 /// or 410 while it is starting. It returns 400 if the identity does not exist.
-fn judge(reply: &Reply) -> Option<Kind> {
+fn classify(reply: &Reply) -> Option<Kind> {
     match reply.status {
         400 | 401 | 403 => Some(Kind::Credentials),
         404 | 410 => Some(Kind::Unavailable),

@@ -30,7 +30,7 @@ pub(super) type Machines = HashMap<String, Machine>;
 
 /// The interfaces and machines of a subscription or scale set.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct Resources {
     nics: Vec<Nic>,
     pub(super) machines: Machines,
     pub(super) public: PublicAddresses,
@@ -41,7 +41,7 @@ pub(super) struct Found {
     pub(super) only_known_machines: bool,
 }
 
-impl Found {
+impl Resources {
     pub(super) fn new(nics: Vec<Nic>, public_path: String) -> Self {
         Self {
             nics,
@@ -73,27 +73,27 @@ fn nic_has_tag(nic: &Nic, wanted: &Wanted) -> bool {
 }
 
 /// Adds an instance for each machine, and for each interface without a machine.
-pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) {
+pub(super) fn add(resources: Resources, settings: &Settings, seen: &mut Seen) {
     let is_of_set = matches!(settings.wanted, Wanted::Set { .. });
     let mut groups: BTreeMap<String, Vec<Nic>> = BTreeMap::new();
     // Also include machines that have no known network interface. Skip this for a tag search within
     // one resource group, because `machines` then also holds machines from outside that group.
     if is_of_set || settings.group.is_none() {
-        let ids = found.machines.keys().cloned();
+        let ids = resources.machines.keys().cloned();
         groups.extend(ids.map(|id| (id, Vec::new())));
     }
-    for nic in found.nics {
-        let of = nic.properties.virtual_machine.as_ref();
-        let id = of.map_or(&nic.id, |machine| &machine.id);
+    for nic in resources.nics {
+        let make = nic.properties.virtual_machine.as_ref();
+        let id = make.map_or(&nic.id, |machine| &machine.id);
         let id = id.to_ascii_lowercase();
-        if !found.only_known_machines || found.machines.contains_key(&id) {
+        if !resources.only_known_machines || resources.machines.contains_key(&id) {
             groups.entry(id).or_default().push(nic);
         }
     }
     for (id, nics) in groups {
-        let machine = found.machines.get(&id);
+        let machine = resources.machines.get(&id);
         let mut instance = describe(machine, &nics);
-        let is_tagged = match add_nics(&nics, settings, &found.public, &mut instance) {
+        let is_tagged = match add_nics(&nics, settings, &resources.public, &mut instance) {
             Ok(is_tagged) => is_tagged,
             Err(error) => {
                 seen.gap(format!("instance {}", instance.label()), error);
@@ -116,11 +116,11 @@ pub(super) fn add(found: Found, settings: &Settings, seen: &mut Seen) {
 /// state from the network interfaces.
 fn describe(machine: Option<&Machine>, nics: &[Nic]) -> Instance {
     let machine = machine.cloned().unwrap_or_default();
-    let of = |nic: &Nic| {
+    let make = |nic: &Nic| {
         let owner = nic.properties.virtual_machine.as_ref();
         owner.map_or_else(|| nic.id.clone(), |owner| owner.id.clone())
     };
-    let id = machine.id.or_else(|| nics.first().map(of));
+    let id = machine.id.or_else(|| nics.first().map(make));
     let own_name = id.as_deref().and_then(|id| id.rsplit('/').next());
     let name = machine.name.or_else(|| own_name.map(str::to_owned));
     // Infer the power state: Azure omits `primary` from the interfaces of a deallocated machine.

@@ -3,7 +3,7 @@
 //! This module does no I/O. Names are inserted into URL paths, so they are validated against
 //! Azure's naming rules.
 
-use crate::common::keys::check_words;
+use crate::common::keys::check_list;
 use crate::{Key, Query, QueryError};
 
 /// Provider-specific query keys, sorted by name. They are compatible with go-discover.
@@ -41,7 +41,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "power states to include, separated by commas, or `any`; default: `running,unknown`",
     )
-    .checked(|list| check_words(list, STATES, Some("any"))),
+    .checked(|list| check_list(list, STATES, Some("any"))),
     Key::optional(
         "subscription_id",
         "subscriptions, separated by commas; default: `ARM_SUBSCRIPTION_ID`, else this machine's subscription",
@@ -107,7 +107,7 @@ impl Settings {
         let states = match query.value("status") {
             None => vec!["running".to_owned(), "unknown".to_owned()],
             Some("any") => Vec::new(),
-            Some(list) => words(list).map(str::to_owned).collect(),
+            Some(list) => items(list).map(str::to_owned).collect(),
         };
         let kinds = query.value("addr").unwrap_or_default();
         Ok(Self {
@@ -156,22 +156,22 @@ fn cloud(name: &str) -> Cloud {
 }
 
 fn wanted(query: &Query) -> Result<Wanted, QueryError> {
-    let wrong = |key, why: &str| query.refusal(key, why);
+    let invalid = |key, why: &str| query.refusal(key, why);
     let value = |key| query.value(key).map(str::to_owned);
     let tag = (value("tag_name"), value("tag_value"));
     match (tag, value("resource_group"), value("vm_scale_set")) {
         ((None, None), Some(group), Some(set)) => Ok(Wanted::Set { group, set }),
         ((Some(name), Some(value)), _, None) => Ok(Wanted::Tag { name, value }),
-        ((Some(_), None), _, _) => Err(wrong("tag_value", "is required with `tag_name`")),
-        ((None, Some(_)), _, _) => Err(wrong("tag_name", "is required with `tag_value`")),
+        ((Some(_), None), _, _) => Err(invalid("tag_value", "is required with `tag_name`")),
+        ((None, Some(_)), _, _) => Err(invalid("tag_name", "is required with `tag_value`")),
         ((None, None), None, Some(_)) => {
-            Err(wrong("resource_group", "is required with `vm_scale_set`"))
+            Err(invalid("resource_group", "is required with `vm_scale_set`"))
         }
-        ((Some(_), Some(_)), _, Some(_)) => Err(wrong(
+        ((Some(_), Some(_)), _, Some(_)) => Err(invalid(
             "vm_scale_set",
             "cannot be combined with tags; choose one",
         )),
-        ((None, None), _, None) => Err(wrong(
+        ((None, None), _, None) => Err(invalid(
             "tag_name",
             "is missing: select machines with `tag_name` and `tag_value`, or with `resource_group` and `vm_scale_set`",
         )),
@@ -179,7 +179,7 @@ fn wanted(query: &Query) -> Result<Wanted, QueryError> {
 }
 
 /// The parts of a comma-separated list.
-pub(super) fn words(list: &str) -> impl Iterator<Item = &str> {
+pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim)
 }
 
@@ -196,7 +196,7 @@ pub(super) fn check_name(text: &str) -> Result<(), String> {
 pub(super) fn check_subscriptions(text: &str) -> Result<(), String> {
     let is_letter = |c: char| c.is_ascii_alphanumeric() || c == '-';
     let is_id = |one: &str| !one.is_empty() && one.len() <= 64 && one.chars().all(is_letter);
-    match words(text).find(|one| !is_id(one)) {
+    match items(text).find(|one| !is_id(one)) {
         Some(one) => Err(format!("must be a list of subscription ids, not `{one}`")),
         None => Ok(()),
     }
@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_that_cannot_be_right_is_refused_with_its_key() {
+    fn invalid_value_error_names_key() {
         let rows = [
             ("", "tag_name"),
             ("tag_name=a", "tag_value"),
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_not_shown() {
+    fn secret_is_redacted() {
         let text = "provider=azure tag_name=a tag_value=b secret_access_key=hush";
         assert!(!crate::redact(text).contains("hush"));
     }

@@ -60,7 +60,10 @@ async fn client_credentials(
 ) -> Result<Secret, ResolveError> {
     let authority = rest.lookup().io.environment().value("AZURE_AUTHORITY_HOST");
     let authority = authority.as_deref().unwrap_or(cloud.login);
-    let server = rest.at(authority)?.with_judge(judge_login).knowing(secret);
+    let server = rest
+        .at(authority)?
+        .with_judge(classify_login)
+        .knowing(secret);
     let path = format!("{}/oauth2/v2.0/token", crate::escape(tenant));
     let scope = format!("{}/.default", cloud.manager);
     let mut form = vec![
@@ -89,7 +92,7 @@ async fn assertion(rest: &Rest<'_>, path: &str) -> Result<Secret, ResolveError> 
 }
 
 /// Classifies a response. A rejected login has status 400 or 401, depending on what is wrong.
-fn judge_login(reply: &Reply) -> Option<Kind> {
+fn classify_login(reply: &Reply) -> Option<Kind> {
     match reply.status {
         400 | 401 | 403 => Some(Kind::Credentials),
         _ => judge_status(reply),

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::{Kind, ResolveError, Seen};
 
-use super::join::{Found, Machine, Machines};
+use super::join::{Machine, Machines, Resources};
 use super::keys::{Settings, Wanted};
 use super::session::Session;
 use super::transport::{self, Page};
@@ -117,13 +117,13 @@ struct SetProperties {
 
 /// Lists the interfaces and machines of a scale set. In flexible orchestration mode, the members
 /// are ordinary VMs, and Azure lists no interfaces under the scale set itself.
-pub(super) async fn of_set(
+pub(super) async fn in_scale_set(
     session: &Session,
     subscription: &str,
     group: &str,
     set: &str,
     seen: &mut Seen,
-) -> Result<Found, ResolveError> {
+) -> Result<Resources, ResolveError> {
     let prefix = format!("subscriptions/{subscription}/resourceGroups/{group}/providers");
     let path = format!("{prefix}/Microsoft.Compute/virtualMachineScaleSets/{set}");
     let url = session.url(&path, VERSION).await?;
@@ -136,20 +136,20 @@ pub(super) async fn of_set(
         let nics = format!("{prefix}/Microsoft.Network/networkInterfaces");
         let nics = nics::list(session, &nics, nics::VERSION, seen).await?;
         let public = format!("{prefix}/Microsoft.Network/publicIPAddresses");
-        let mut found = Found::new(nics, public);
-        found.machines = of_flexible(session, subscription, group, &path).await?;
-        found.only_known_machines = true;
-        return Ok(found);
+        let mut resources = Resources::new(nics, public);
+        resources.machines = in_flexible_set(session, subscription, group, &path).await?;
+        resources.only_known_machines = true;
+        return Ok(resources);
     }
     let nics = format!("{path}/networkInterfaces");
     let nics = nics::list(session, &nics, nics::SET_VERSION, seen).await?;
     // If the scale set lists any network interfaces, it is in uniform orchestration mode. A scale
     // set in flexible mode lists none.
     let has_nics = !nics.is_empty();
-    let mut found = Found::new(nics, format!("{path}/publicipaddresses"));
-    let error = match of_uniform(&session.share(2), subscription, group, set).await {
+    let mut resources = Resources::new(nics, format!("{path}/publicipaddresses"));
+    let error = match in_uniform_set(&session.share(2), subscription, group, set).await {
         Ok(machines) => {
-            found.machines = machines;
+            resources.machines = machines;
             mode.err()
         }
         Err(error) => Some(error),
@@ -158,10 +158,10 @@ pub(super) async fn of_set(
         let part = format!("virtual machines of scale set {set}");
         record_error(part, error, has_nics, seen);
     }
-    Ok(found)
+    Ok(resources)
 }
 
-async fn of_flexible(
+async fn in_flexible_set(
     session: &Session,
     subscription: &str,
     group: &str,
@@ -191,7 +191,7 @@ async fn of_flexible(
     Ok(machines)
 }
 
-async fn of_uniform(
+async fn in_uniform_set(
     session: &Session,
     subscription: &str,
     group: &str,

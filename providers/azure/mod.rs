@@ -120,13 +120,13 @@ async fn subscription(
 ) -> Result<(), ResolveError> {
     match &settings.wanted {
         Wanted::Tag { .. } => {
-            let found = tagged(session, settings, name, seen).await?;
-            add(session, settings, name, found, seen).await;
+            let resources = tagged(session, settings, name, seen).await?;
+            add(session, settings, name, resources, seen).await;
             tagged_sets(&session.with_margin(), settings, name, seen).await;
         }
         Wanted::Set { group, set } => {
-            let found = machines::of_set(session, name, group, set, seen).await?;
-            add(session, settings, name, found, seen).await;
+            let resources = machines::in_scale_set(session, name, group, set, seen).await?;
+            add(session, settings, name, resources, seen).await;
         }
     }
     Ok(())
@@ -149,11 +149,11 @@ async fn tagged_sets(session: &Session, settings: &Settings, name: &str, seen: &
     };
     for (group, set) in sets {
         let mut members = Seen::default();
-        match machines::of_set(session, name, &group, &set, &mut members).await {
-            Ok(found) => {
+        match machines::in_scale_set(session, name, &group, &set, &mut members).await {
+            Ok(resources) => {
                 let mut settings = settings.clone();
                 settings.wanted = Wanted::Set { group, set };
-                add(session, &settings, name, found, &mut members).await;
+                add(session, &settings, name, resources, &mut members).await;
             }
             Err(error) if machines::is_absent(&error) => {}
             Err(error) => members.gap(format!("scale set {set}"), error),
@@ -171,17 +171,17 @@ async fn add(
     session: &Session,
     settings: &Settings,
     name: &str,
-    mut found: join::Found,
+    mut resources: join::Resources,
     seen: &mut Seen,
 ) {
     if settings.wants_public {
         let part = format!("public addresses of subscription {name}");
-        match nics::public_addresses(&session.share(2), &found.public_path).await {
-            Ok(public) => found.public = public,
+        match nics::public_addresses(&session.share(2), &resources.public_path).await {
+            Ok(public) => resources.public = public,
             Err(error) => seen.gap(part, error),
         }
     }
-    join::add(found, settings, seen);
+    join::add(resources, settings, seen);
 }
 
 /// Fetches network interfaces and VMs, since the queried tag can be on either. Listing the VMs may
@@ -192,21 +192,21 @@ async fn tagged(
     settings: &Settings,
     name: &str,
     seen: &mut Seen,
-) -> Result<join::Found, ResolveError> {
+) -> Result<join::Resources, ResolveError> {
     let below = settings.scope(name);
     let path = format!("{below}/providers/Microsoft.Network/networkInterfaces");
     let nics = nics::list(session, &path, nics::VERSION, seen).await?;
     let public_path = format!("{below}/providers/Microsoft.Network/publicIPAddresses");
-    let mut found = join::Found::new(nics, public_path);
+    let mut resources = join::Resources::new(nics, public_path);
     let compute = session.share(2);
     let wanted = &settings.wanted;
     let outcome = match machines::all(&compute, name).await {
         Ok(machines) => {
-            found.machines = machines;
+            resources.machines = machines;
             // Fetch power states only when needed: all clients of a subscription share a quota of
             // 300 machine list requests a minute.
-            if settings.wants_power() && found.has_match(wanted) {
-                machines::add_power(&compute, name, &mut found.machines).await
+            if settings.wants_power() && resources.has_match(wanted) {
+                machines::add_power(&compute, name, &mut resources.machines).await
             } else {
                 Ok(())
             }
@@ -215,7 +215,7 @@ async fn tagged(
     };
     if let Err(error) = outcome {
         let part = format!("virtual machines of subscription {name}");
-        machines::record_error(part, error, found.has_tagged_nic(wanted), seen);
+        machines::record_error(part, error, resources.has_tagged_nic(wanted), seen);
     }
-    Ok(found)
+    Ok(resources)
 }

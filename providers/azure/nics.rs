@@ -113,18 +113,18 @@ pub(super) async fn public_addresses(
     let version = if is_of_set { SET_VERSION } else { VERSION };
     let mut list: Vec<Public> = Vec::new();
     read(session, PUBLIC, path, version, &mut list).await?;
-    let mut found = PublicAddresses::new();
+    let mut addresses = PublicAddresses::new();
     for one in list {
         let ip = one.properties.ip_address.and_then(|text| text.parse().ok());
         let config = one.properties.ip_configuration;
         if let Some((ip, config)) = ip.zip(config) {
-            found
+            addresses
                 .entry(config.id.to_ascii_lowercase())
                 .or_default()
                 .push(ip);
         }
     }
-    Ok(found)
+    Ok(addresses)
 }
 
 /// Appends the entries of every page of a list to `all`.

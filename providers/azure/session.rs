@@ -80,7 +80,7 @@ impl Session {
         };
         let left = self.left();
         let rest = Rest::open(lookup, self.cloud.manager).await?;
-        Ok(rest.within(left).with_judge(judge))
+        Ok(rest.within(left).with_judge(classify))
     }
 
     /// See [`Io::searched`].
@@ -161,7 +161,7 @@ impl Session {
 
 /// Classifies a response. If the status is 404 and the body has an Azure error code, then a
 /// subscription, resource group or scale set does not exist.
-fn judge(reply: &Reply) -> Option<Kind> {
+fn classify(reply: &Reply) -> Option<Kind> {
     match judge_status(reply) {
         Some(Kind::Answer) if reply.status == 404 && code(&reply.body).is_some() => {
             Some(Kind::Absent)

@@ -8,7 +8,7 @@ use crate::common::machine::{Cloud, metadata_url};
 use crate::{Kind, Lookup, ResolveError, Rest};
 
 use super::identity::TIMEOUT_DIVISOR;
-use super::keys::{check_subscriptions, words};
+use super::keys::{check_subscriptions, items};
 
 const FIND: &str = "find the subscription";
 
@@ -30,7 +30,7 @@ pub(super) async fn find(rest: &Rest<'_>) -> Result<Subscriptions, ResolveError>
     let (list, origin) = match (given, lookup.query.value("subscription_id")) {
         (Some(list), Some(_)) => (list, None),
         (Some(list), None) => (list, Some(VARIABLE)),
-        (None, _) => (of_machine(rest).await?, Some("the machine")),
+        (None, _) => (from_metadata(rest).await?, Some("the machine")),
     };
     check_subscriptions(&list).map_err(|why| {
         let source = origin.unwrap_or("`subscription_id`");
@@ -43,12 +43,12 @@ pub(super) async fn find(rest: &Rest<'_>) -> Result<Subscriptions, ResolveError>
         rest.error(kind, FIND)
             .with("cause", &format!("{source} {why}"))
     })?;
-    let ids = words(&list).map(str::to_owned).collect();
+    let ids = items(&list).map(str::to_owned).collect();
     Ok(Subscriptions { ids, origin })
 }
 
 /// The subscription that the machine belongs to.
-async fn of_machine(rest: &Rest<'_>) -> Result<String, ResolveError> {
+async fn from_metadata(rest: &Rest<'_>) -> Result<String, ResolveError> {
     let lookup = rest.lookup();
     let server = rest.at(&metadata_url(lookup.io, Cloud::Azure))?.direct();
     let server = server.within(lookup.limits.deadline / TIMEOUT_DIVISOR);

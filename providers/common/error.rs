@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_vendors_text_cannot_break_a_log_line() {
+    fn vendor_text_is_sanitised_and_truncated() {
         let error = ResolveError::new(Kind::Denied, "aws", "DescribeInstances")
             .with("code", "X\r\n\u{2028}\u{202e}level=error")
             .with("message", &"m".repeat(1000));
@@ -246,21 +246,21 @@ mod tests {
     }
 
     #[test]
-    fn only_a_wrong_query_is_final() {
-        let of = |kind| ResolveError::new(kind, "aws", "x");
-        assert_eq!(of(Kind::Query).retry(), Retry::Never);
+    fn only_query_error_is_never_retried() {
+        let make = |kind| ResolveError::new(kind, "aws", "x");
+        assert_eq!(make(Kind::Query).retry(), Retry::Never);
         for kind in [Kind::Credentials, Kind::Denied, Kind::Timeout, Kind::Answer] {
-            assert_eq!(of(kind).retry(), Retry::Backoff);
+            assert_eq!(make(kind).retry(), Retry::Backoff);
         }
     }
 
     #[test]
-    fn a_vendor_may_ask_for_half_an_hour_and_no_more() {
-        let of = |secs| {
+    fn retry_delay_is_capped_at_30_minutes() {
+        let make = |secs| {
             ResolveError::new(Kind::Throttled, "aws", "x").with_pause(Duration::from_secs(secs))
         };
-        assert_eq!(of(7).retry(), Retry::After(Duration::from_secs(7)));
-        assert_eq!(of(1_200).retry(), Retry::After(Duration::from_mins(20)));
-        assert_eq!(of(86_400).retry(), Retry::After(Duration::from_mins(30)));
+        assert_eq!(make(7).retry(), Retry::After(Duration::from_secs(7)));
+        assert_eq!(make(1_200).retry(), Retry::After(Duration::from_mins(20)));
+        assert_eq!(make(86_400).retry(), Retry::After(Duration::from_mins(30)));
     }
 }

@@ -12,14 +12,14 @@ const NAME_CHARS_MAX: usize = 253;
 /// Parses a host with an optional port. An error is a sentence fragment ("has ..."). The caller
 /// prefixes it with a subject, such as the option's name.
 pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
-    let wrong = || format!("has `{text}`, which is not an address or name with an optional port");
+    let invalid = || format!("has `{text}`, which is not an address or name with an optional port");
     if let Ok(ip) = text.parse() {
         return Ok((Host::Ip(ip), None));
     }
     let (host, port) = match text.rsplit_once(':') {
         Some((host, port)) => {
             let port = port.parse().ok().filter(|port| *port > 0);
-            (host, Some(port.ok_or_else(wrong)?))
+            (host, Some(port.ok_or_else(invalid)?))
         }
         None => (text, None),
     };
@@ -27,7 +27,7 @@ pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
         .strip_prefix('[')
         .and_then(|rest| rest.strip_suffix(']'));
     if let Some(inner) = inner {
-        let ip: IpAddr = inner.parse().map_err(|_not_an_address| wrong())?;
+        let ip: IpAddr = inner.parse().map_err(|_not_an_address| invalid())?;
         return Ok((Host::Ip(ip), port));
     }
     if let Ok(ip) = host.parse::<IpAddr>() {
@@ -35,14 +35,14 @@ pub(crate) fn parse(text: &str) -> Result<(Host, Option<u16>), String> {
         return if ip.is_ipv4() {
             Ok((Host::Ip(ip), port))
         } else {
-            Err(wrong())
+            Err(invalid())
         };
     }
     // Keep a final dot: it means that the name is fully qualified.
     if is_name(host.strip_suffix('.').unwrap_or(host)) {
         Ok((Host::Name(host.to_owned()), port))
     } else {
-        Err(wrong())
+        Err(invalid())
     }
 }
 
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_keeps_the_dot_that_makes_it_whole() {
+    fn name_keeps_trailing_dot() {
         for (text, host, port) in [
             ("a.example.", "a.example.", None),
             ("a.example.:8301", "a.example.", Some(8301)),

@@ -19,7 +19,7 @@ pub async fn instance_metadata(io: &Io, cloud: &str, path: &str) -> Result<Secre
     let error = |kind, cause| {
         ResolveError::new(kind, "auto", "ask the machine's metadata service").with("cause", cause)
     };
-    let cloud = Cloud::from_word(cloud).ok_or_else(|| error(Kind::Query, "unknown cloud"))?;
+    let cloud = Cloud::from_name(cloud).ok_or_else(|| error(Kind::Query, "unknown cloud"))?;
     let query = Query::parse("provider=auto").map_err(|it| ResolveError::query("auto", it))?;
     let mut io = io.clone();
     io.assumed_cloud = Some(cloud.word());

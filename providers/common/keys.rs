@@ -121,7 +121,7 @@ impl Key {
     }
 
     /// Checks a value that is not empty.
-    pub(crate) fn judge(&self, value: &str) -> Result<(), String> {
+    pub(crate) fn check_value(&self, value: &str) -> Result<(), String> {
         if !self.choices.is_empty() && !self.choices.contains(&value) {
             let choices = self.choices.join(", ");
             return Err(format!("must be one of {choices}, not `{value}`"));
@@ -132,15 +132,15 @@ impl Key {
 
 /// Checks that every word in the comma-separated `list` is in `known`. `all` is an optional
 /// wildcard. The wildcard is valid only as the sole word of the list.
-pub(crate) fn check_words(list: &str, known: &[&str], all: Option<&str>) -> Result<(), String> {
+pub(crate) fn check_list(list: &str, known: &[&str], all: Option<&str>) -> Result<(), String> {
     let mut words = list.split(',').map(str::trim);
-    let wrong = words.find(|word| !known.contains(word));
-    let Some(wrong) = wrong.filter(|_wrong| all != Some(list)) else {
+    let invalid = words.find(|word| !known.contains(word));
+    let Some(invalid) = invalid.filter(|_wrong| all != Some(list)) else {
         return Ok(());
     };
     let first = all.map_or_else(String::new, |all| format!("`{all}` or "));
     let known = known.join(", ");
-    Err(format!("must be {first}a list of {known}, not `{wrong}`"))
+    Err(format!("must be {first}a list of {known}, not `{invalid}`"))
 }
 
 /// The values that Go's `strconv.ParseBool`, and therefore go-discover, accepts as booleans.
@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_misspelt_name_finds_its_neighbours_and_nonsense_finds_all() {
+    fn misspelt_name_gets_suggestions() {
         let valid = ["region", "tag_key", "tag_value"];
         assert_eq!(nearest("tag_kye", &valid), ["tag_key"]);
         assert_eq!(nearest("zzzzzz", &valid), valid);

@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn null_is_an_empty_list_or_map_as_for_prometheus() {
+    fn null_is_empty_list_or_map() {
         let rows = [
             (r#"[{"targets":["10.0.0.1"],"labels":null}]"#, 1),
             (r#"[{"targets":["10.0.0.1"],"labels":{"a":null}}]"#, 1),

@@ -94,11 +94,11 @@ pub(crate) async fn lookup(host: &str, io: &Io, limits: &Limits) -> Result<Answe
         let part = format!("name {host}");
         answer.gaps.push(Gap { part, error });
     }
-    let of = |ip| Contact {
+    let make = |ip| Contact {
         name: Some(host.to_owned()),
         ..Contact::new(Host::Ip(ip))
     };
-    answer.contacts = known.ips.into_iter().map(of).collect();
+    answer.contacts = known.ips.into_iter().map(make).collect();
     answer.sort_and_dedup();
     Ok(answer)
 }

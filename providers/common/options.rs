@@ -150,19 +150,19 @@ pub(crate) fn host_url(host: &str, port: u16) -> String {
 
 /// Checks the value of a `host` key.
 pub(crate) fn check_host(host: &str) -> Result<(), String> {
-    let why = "must be a name or an IP address with an optional port, or a URL";
-    check_url(&host_url(host, 443)).map_err(|_no_url| why.to_owned())
+    let reason = "must be a name or an IP address with an optional port, or a URL";
+    check_url(&host_url(host, 443)).map_err(|_no_url| reason.to_owned())
 }
 
 /// Parses a base URL and adds a slash at its end.
 pub(crate) fn parse_base(lookup: Lookup<'_>, text: &str) -> Result<Url, ResolveError> {
-    let wrong = |why: &str| {
+    let invalid = |why: &str| {
         lookup
             .error(Kind::Query, "find the endpoint")
             .with("cause", why)
     };
-    check_url(text).map_err(|why| wrong(&format!("the endpoint {why}")))?;
-    let mut url = Url::parse(text).map_err(|error| wrong(&error.to_string()))?;
+    check_url(text).map_err(|why| invalid(&format!("the endpoint {why}")))?;
+    let mut url = Url::parse(text).map_err(|error| invalid(&error.to_string()))?;
     if !url.path().ends_with('/') {
         url.set_path(&format!("{}/", url.path()));
     }

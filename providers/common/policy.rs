@@ -58,11 +58,14 @@ impl AddressPolicy {
     /// [`QueryError::Value`] for an invalid value.
     pub fn from_query(query: &Query, default: &[AddressKind]) -> Result<Self, QueryError> {
         let read = |key| query.value(key).unwrap_or_default();
-        let wrong = |key, why: String| query.refusal(key, why);
+        let invalid = |key, why: String| query.refusal(key, why);
         let mut kind = ["addr_type", "address_type"].into_iter();
         let kind = kind.find_map(|key| Some((key, query.value(key)?)));
         let (order, order_key) = match (query.value("addr"), kind) {
-            (Some(list), _) => (kinds(list).map_err(|why| wrong("addr", why))?, Some("addr")),
+            (Some(list), _) => (
+                kinds(list).map_err(|why| invalid("addr", why))?,
+                Some("addr"),
+            ),
             (None, Some((key, one))) => {
                 let order = kinds(one).unwrap_or_else(|_own_word| default.to_vec());
                 (order, Some(key))
@@ -72,8 +75,8 @@ impl AddressPolicy {
         Ok(Self {
             order,
             order_key,
-            network: network(read("network")).map_err(|why| wrong("network", why))?,
-            port: port(read("port")).map_err(|why| wrong("port", why))?,
+            network: network(read("network")).map_err(|why| invalid("network", why))?,
+            port: port(read("port")).map_err(|why| invalid("port", why))?,
         })
     }
 
@@ -94,11 +97,11 @@ impl AddressPolicy {
         let chosen: Vec<&Address> = if self.order.is_empty() {
             allowed
         } else {
-            let of = |kind: &AddressKind| {
+            let make = |kind: &AddressKind| {
                 let same = allowed.iter().filter(|address| address.kind == Some(*kind));
                 same.copied().collect::<Vec<_>>()
             };
-            let mut lists = self.order.iter().map(of);
+            let mut lists = self.order.iter().map(make);
             lists.find(|list| !list.is_empty()).unwrap_or_default()
         };
         if chosen.is_empty() {
@@ -133,10 +136,10 @@ impl AddressPolicy {
             return Fate::Dropped("has no address".to_owned());
         }
         let names: Vec<&str> = self.order.iter().map(|kind| kind.as_str()).collect();
-        let why = format!("has no {} address", names.join(" or "));
+        let reason = format!("has no {} address", names.join(" or "));
         Fate::Dropped(match self.order_key {
-            Some(key) => format!("{why}, which `{key}` asks for"),
-            None => why,
+            Some(key) => format!("{reason}, which `{key}` asks for"),
+            None => reason,
         })
     }
 
@@ -251,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_kind_that_an_instance_has_counts() {
+    fn first_available_address_kind_is_chosen() {
         let every: &[AddressKind] = &[];
         let private: &[AddressKind] = &[AddressKind::PrivateV4];
         let rows = [
@@ -284,25 +287,25 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_without_any_address_is_no_candidate() {
+    fn instance_without_address_is_dropped() {
         let fate = policy("", &[AddressKind::PrivateV4]).choose(&Instance::from_call("list"));
         assert_eq!(fate, Fate::Dropped("has no address".to_owned()));
     }
 
     #[test]
-    fn an_address_that_no_host_has_is_no_contact() {
+    fn invalid_host_address_is_unreachable() {
         for text in ["0.0.0.0", "::", "255.255.255.255", "224.0.0.1", "ff02::1"] {
             let with = |instance: Instance| instance.with_address(Address::of(ip(text)));
             let fate = policy("", &[]).choose(&with(Instance::from_call("list")));
-            let why = format!("reports {text}, which is not a valid host address");
-            assert_eq!(fate, Fate::Unreachable(why));
+            let reason = format!("reports {text}, which is not a valid host address");
+            assert_eq!(fate, Fate::Unreachable(reason));
             let every = policy("", &[]);
             assert_eq!(every.choose(&with(machine())), every.choose(&machine()));
         }
     }
 
     #[test]
-    fn an_instance_that_the_provider_drops_is_dropped_for_its_reason() {
+    fn provider_drop_reason_is_kept() {
         let stopped = machine().drop_because("is stopped");
         let fate = policy("", &[]).choose(&stopped);
         assert_eq!(fate, Fate::Dropped("is stopped".to_owned()));

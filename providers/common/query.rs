@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::common::grammar::{self, GrammarError, Pairs, Shown};
+use crate::common::grammar::{self, GrammarError, Pairs, Sanitized};
 use crate::common::keys::{Key, Keys, Need, nearest};
 use crate::common::redaction;
 
 /// Maximum length of the message that says why an option's value is invalid. The message may quote
 /// user input, so it needs a limit. This crate's own messages have at most 200 characters.
-const WHY_CHARS_MAX: usize = 400;
+const REASON_CHARS_MAX: usize = 400;
 
 /// Why a string is not a valid query. Trying again does not help.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -26,7 +26,7 @@ pub enum QueryError {
     #[error("no `provider=` in the query")]
     NoProvider,
     /// There is no provider of this name in this build.
-    #[error("unknown provider `{}`; {}", Shown::name(name), hint(valid))]
+    #[error("unknown provider `{}`; {}", Sanitized::name(name), hint(valid))]
     UnknownProvider {
         /// The given name.
         name: String,
@@ -42,7 +42,7 @@ pub enum QueryError {
         instead: &'static str,
     },
     /// The provider has no such key.
-    #[error("{provider} takes no key `{}`; {}", Shown::name(key), hint(valid))]
+    #[error("{provider} takes no key `{}`; {}", Sanitized::name(key), hint(valid))]
     UnknownKey {
         /// The provider.
         provider: &'static str,
@@ -60,7 +60,7 @@ pub enum QueryError {
         key: &'static str,
     },
     /// A value is invalid.
-    #[error("{provider}: `{key}` {}", Shown::new(why, WHY_CHARS_MAX))]
+    #[error("{provider}: `{key}` {}", Sanitized::new(why, REASON_CHARS_MAX))]
     Value {
         /// The provider.
         provider: &'static str,
@@ -250,7 +250,7 @@ fn check_keys(
     for key in all() {
         let value = values.get(key.name).map_or("", String::as_str);
         if !value.is_empty() {
-            key.judge(value).map_err(|why| QueryError::Value {
+            key.check_value(value).map_err(|why| QueryError::Value {
                 provider,
                 key: key.name,
                 why,
@@ -262,11 +262,11 @@ fn check_keys(
 
 impl fmt::Display for Query {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = |(key, value): (&String, &String)| {
-            let value = redaction::own_value(self.keys, key, value);
+        let rendered = |(key, value): (&String, &String)| {
+            let value = redaction::redact_option(self.keys, key, value);
             (key.clone(), value)
         };
-        let rest: Vec<(String, String)> = self.values.iter().map(shown).collect();
+        let rest: Vec<(String, String)> = self.values.iter().map(rendered).collect();
         let rest = rest.iter().map(|(key, value)| (&**key, &**value));
         grammar::write(f, std::iter::once(("provider", self.provider)).chain(rest))
     }

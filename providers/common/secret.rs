@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_never_shown() {
+    fn debug_output_hides_secret() {
         assert_eq!(format!("{:?}", Some(Secret::new("hush"))), "Some(****)");
         assert_eq!(Secret::new("hush").reveal(), "hush");
     }

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_the_same_however_it_was_saved() {
+    fn all_encodings_decode_to_same_text() {
         let saved = [
             TEXT.as_bytes().to_vec(),
             [b"\xef\xbb\xbf", TEXT.as_bytes()].concat(),
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn an_encoding_that_cannot_be_told_is_named() {
+    fn unsupported_encoding_is_named() {
         let rows: [(&[u8], &str); 5] = [
             (b"a\nb\nc = \"\xe9\"", "is not UTF-8, perhaps"),
             (b"{\0\"\0", "looks like UTF-16 without a byte-order mark"),

@@ -59,35 +59,37 @@ pub fn parse_duration(text: &str) -> Result<Duration, &'static str> {
 
 /// Parses one number with its unit. Returns the nanoseconds and the rest of the text.
 fn parse_part(text: &str) -> Result<(u128, &str), &'static str> {
-    const SHAPE: &str = "write numbers with units (ns, us, ms, s, m, h), such as 30s or 1h30m";
+    const SYNTAX: &str = "write numbers with units (ns, us, ms, s, m, h), such as 30s or 1h30m";
     let number_len = text.find(|c: char| !c.is_ascii_digit() && c != '.');
     let (number, rest) = text
         .split_at_checked(number_len.unwrap_or(text.len()))
-        .ok_or(SHAPE)?;
+        .ok_or(SYNTAX)?;
     let unit_len = rest.find(|c: char| c.is_ascii_digit() || c == '.');
     let (unit, rest) = rest
         .split_at_checked(unit_len.unwrap_or(rest.len()))
-        .ok_or(SHAPE)?;
+        .ok_or(SYNTAX)?;
     if unit.is_empty() {
         return Err("has no unit; write one, such as 30s or 1h30m");
     }
     let scale = UNITS.iter().find(|(name, _)| *name == unit);
-    let (_, scale) = scale.ok_or(SHAPE)?;
+    let (_, scale) = scale.ok_or(SYNTAX)?;
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let is_empty = whole.is_empty() && fraction.is_empty();
     if is_empty || fraction.contains('.') || whole.len().max(fraction.len()) > DIGITS_MAX {
-        return Err(SHAPE);
+        return Err(SYNTAX);
     }
-    let whole: u128 = format!("0{whole}").parse().map_err(|_no_number| SHAPE)?;
-    let part: u128 = format!("0{fraction}").parse().map_err(|_no_number| SHAPE)?;
+    let whole: u128 = format!("0{whole}").parse().map_err(|_no_number| SYNTAX)?;
+    let part: u128 = format!("0{fraction}")
+        .parse()
+        .map_err(|_no_number| SYNTAX)?;
     let places = fraction.chars().fold(1_u128, |places, _| places * 10);
     Ok((whole * scale + part * scale / places, rest))
 }
 
 /// Parses the value of a timeout key. The error message is printed after the key's name.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let found = parse_duration(text).ok().filter(|time| !time.is_zero());
-    found.ok_or_else(|| format!("must be a positive duration such as `5s`, not `{text}`"))
+    let parsed = parse_duration(text).ok().filter(|time| !time.is_zero());
+    parsed.ok_or_else(|| format!("must be a positive duration such as `5s`, not `{text}`"))
 }
 
 #[cfg(test)]
@@ -95,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_date_is_that_of_the_calendar() {
+    fn rfc3339_matches_known_dates() {
         let rows = [
             (0, "1970-01-01T00:00:00Z"),
             (951_782_400, "2000-02-29T00:00:00Z"),
@@ -109,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_read_as_go_writes_them() {
+    fn durations_parse_in_go_format() {
         let rows = [
             ("5s", 5_000),
             ("1m30s", 90_000),

@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_document_becomes_what_json_would_say() {
+    fn yaml_converts_to_json_value() {
         let rows = [
             ("- a\n- 'b c'\n- 7\n- \"7\"\n", r#"["a","b c",7,"7"]"#),
             ("[]", "[]"),
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_one_bounded_document_is_refused() {
+    fn invalid_or_oversized_document_is_rejected() {
         let deep = "[".repeat(DEPTH_MAX + 1) + &"]".repeat(DEPTH_MAX + 1);
         // Nine nested lists, each ten times the previous one.
         let mut laughs = "- &a0 [1,1,1,1,1,1,1,1,1,1]\n".to_owned();

@@ -99,7 +99,7 @@ pub(super) fn source(query: &Query) -> &str {
 /// Rejects keys that do not apply to the Consul list selected by `source=`. If a filter were
 /// silently ignored, the lookup would return too many addresses.
 pub(super) fn check(query: &Query) -> Result<(), QueryError> {
-    let wrong = |key, why: &str| Err(query.refusal(key, why));
+    let invalid = |key, why: &str| Err(query.refusal(key, why));
     let has = |key: &str| query.value(key).is_some();
     let source = source(query);
     let is_service = matches!(source, "health" | "catalog");
@@ -111,15 +111,15 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     }
     for key in ["service", "tags"] {
         if has(key) && !is_service {
-            return wrong(key, "applies to `source=health` and `source=catalog` only");
+            return invalid(key, "applies to `source=health` and `source=catalog` only");
         }
     }
     if has("passing_only") && source != "health" {
-        return wrong("passing_only", "applies to `source=health` only");
+        return invalid("passing_only", "applies to `source=health` only");
     }
     for key in ["filter", "node_meta", "namespace", "partition"] {
         if has(key) && source == "peers" {
-            return wrong(key, "does not apply to `source=peers`");
+            return invalid(key, "does not apply to `source=peers`");
         }
     }
     Ok(())

@@ -4,7 +4,7 @@
 //! default lists every droplet of an account.
 
 use crate::common::answer::not_in_state;
-use crate::common::keys::check_words;
+use crate::common::keys::check_list;
 use crate::{Key, Query};
 
 /// Provider-specific query keys, sorted by name.
@@ -27,7 +27,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "states to include, separated by commas: `active` (default), `new`, `off`, `archive`",
     )
-    .checked(|list| check_words(list, STATES, None)),
+    .checked(|list| check_list(list, STATES, None)),
     Key::optional(
         "tag_name",
         "tag of the droplets; an empty value selects every droplet of the account",

@@ -86,7 +86,7 @@ impl Provider for DigitalOcean {
                 let next = page.links.and_then(response::Links::next);
                 let droplets = page.droplets.into_iter().map(|one| one.instance(wanted));
                 seen.instances
-                    .extend(droplets.map(|one| group::within(members.as_deref(), one)));
+                    .extend(droplets.map(|one| group::restrict(members.as_deref(), one)));
                 let Some(next) = next else { return Ok(()) };
                 // The next-page link may omit the `tag_name` filter, so add the filter again. The
                 // vendor's own client does the same.

@@ -1,6 +1,6 @@
 //! Recorded replies in the format of the vendor's documentation, and bad ones.
 
-use crate::tests::mock::{Hostile, Take, Tape, shown};
+use crate::tests::mock::{BadResponse, Exchange, MockServer, contact_list};
 use crate::{Answer, FakeFiles, Fate, Kind, Query};
 
 const PAGE_1: &str = include_str!("testdata/two_pages_1.json");
@@ -11,22 +11,22 @@ const FIRST: &str = "/v2/droplets?per_page=200&tag_name=a+b%26c";
 const SECOND: &str = "/v2/droplets?page=2&per_page=200&tag_name=a+b%26c";
 const NONE: &str = r#"{"droplets":[],"links":{},"meta":{"total":0}}"#;
 
-fn take(target: &str) -> Take {
-    Take::get(target).header("authorization", "Bearer hush")
+fn get(target: &str) -> Exchange {
+    Exchange::get(target).header("authorization", "Bearer hush")
 }
 
 async fn two_pages(more: &str) -> Answer {
-    let tape = Tape::play([take(FIRST).json(PAGE_1), take(SECOND).json(PAGE_2)]).await;
-    let answer = tape.resolve(&format!("{QUERY} {more}")).await.unwrap();
-    tape.finish();
+    let mock = MockServer::expecting([get(FIRST).json(PAGE_1), get(SECOND).json(PAGE_2)]).await;
+    let answer = mock.resolve(&format!("{QUERY} {more}")).await.unwrap();
+    mock.finish();
     answer
 }
 
 #[tokio::test]
-async fn both_pages_of_active_droplets_give_their_private_addresses() {
+async fn active_droplets_give_private_addresses() {
     let answer = two_pages("").await;
     assert_eq!(
-        shown(&answer),
+        contact_list(&answer),
         ["10.128.192.124", "10.128.192.125", "10.128.192.126"]
     );
     let first = &answer.contacts[0];
@@ -37,21 +37,21 @@ async fn both_pages_of_active_droplets_give_their_private_addresses() {
 }
 
 #[tokio::test]
-async fn every_page_is_asked_for_with_the_tag_whatever_the_link_says() {
+async fn every_page_request_has_tag() {
     let page = PAGE_1.replace("&tag_name=a+b%26c", "");
     assert_ne!(page, PAGE_1);
-    let tape = Tape::play([take(FIRST).json(&page), take(SECOND).json(PAGE_2)]).await;
-    assert_eq!(shown(&tape.resolve(QUERY).await.unwrap()).len(), 3);
-    tape.finish();
+    let mock = MockServer::expecting([get(FIRST).json(&page), get(SECOND).json(PAGE_2)]).await;
+    assert_eq!(contact_list(&mock.resolve(QUERY).await.unwrap()).len(), 3);
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_droplet_that_is_off_is_dropped_with_its_reason() {
+async fn stopped_droplet_is_dropped() {
     let answer = two_pages("").await;
     let fate = |answer: &Answer| {
         let mut all = answer.seen.iter();
-        let found = all.find(|(one, _)| one.name.as_deref() == Some("stopped-1"));
-        found.unwrap().1.clone()
+        let actual = all.find(|(one, _)| one.name.as_deref() == Some("stopped-1"));
+        actual.unwrap().1.clone()
     };
     assert_eq!(fate(&answer), Fate::Dropped("is off".to_owned()));
     let answer = two_pages("status=active,off").await;
@@ -59,7 +59,7 @@ async fn a_droplet_that_is_off_is_dropped_with_its_reason() {
 }
 
 #[tokio::test]
-async fn one_droplet_without_networks_is_left_out_and_not_the_end_of_the_lookup() {
+async fn droplet_without_network_is_dropped() {
     let answer = two_pages("").await;
     let (_, fate) = answer
         .seen
@@ -71,88 +71,88 @@ async fn one_droplet_without_networks_is_left_out_and_not_the_end_of_the_lookup(
 }
 
 #[tokio::test]
-async fn a_droplet_without_a_region_is_in_none() {
+async fn region_filter_drops_other_droplets() {
     let answer = two_pages("region=nyc3").await;
-    assert_eq!(shown(&answer), ["10.128.192.124"]);
-    let told = two_pages("region=nyc")
+    assert_eq!(contact_list(&answer), ["10.128.192.124"]);
+    let message = two_pages("region=nyc")
         .await
         .why_empty(&crate::Notes::default())
         .unwrap();
-    assert!(told.contains("is in the region nyc3"), "{told}");
+    assert!(message.contains("is in the region nyc3"), "{message}");
 }
 
 #[tokio::test]
-async fn the_policy_chooses_other_kinds_and_the_vpc() {
+async fn policy_selects_address_kind_and_vpc() {
     let answer = two_pages("addr=public_v6,public_v4").await;
     assert_eq!(
-        shown(&answer),
+        contact_list(&answer),
         ["104.236.32.183", "2604:a880:800:10::2dd:4001"]
     );
     let answer = two_pages("network=953d698c-dc84-11e8-80bc-3cfdfea9fba1 port=8301").await;
-    assert_eq!(shown(&answer), ["10.128.192.125:8301"]);
+    assert_eq!(contact_list(&answer), ["10.128.192.125:8301"]);
 }
 
 #[tokio::test]
-async fn no_droplets_are_an_empty_and_complete_answer() {
-    let tape = Tape::play([take(FIRST).json(NONE)]).await;
-    let answer = tape.resolve(QUERY).await.unwrap();
+async fn no_droplets_is_complete_empty_result() {
+    let mock = MockServer::expecting([get(FIRST).json(NONE)]).await;
+    let answer = mock.resolve(QUERY).await.unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn the_token_never_follows_a_link_to_another_host() {
+async fn link_to_other_host_is_not_followed() {
     let page = PAGE_1.replace("http://{addr}/", "https://evil.example/");
-    let tape = Tape::play([take(FIRST).json(&page)]).await;
-    let error = tape.resolve(QUERY).await.unwrap_err();
+    let mock = MockServer::expecting([get(FIRST).json(&page)]).await;
+    let error = mock.resolve(QUERY).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Answer);
     assert!(error.to_string().contains("another server"), "{error}");
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn the_token_comes_from_query_file_or_environment_in_this_order() {
+async fn token_precedence_is_query_file_variable() {
     let all = "/v2/droplets?per_page=200";
-    let with = |token: &str| Take::get(all).header("authorization", token).json(NONE);
+    let with = |token: &str| Exchange::get(all).header("authorization", token).json(NONE);
     let files = FakeFiles::default().with("/run/token", "of-file\n");
     let query = "provider=digitalocean tag_name=\"\"";
     let both = [
         ("DIGITALOCEAN_TOKEN", "one"),
         ("DIGITALOCEAN_ACCESS_TOKEN", "two"),
     ];
-    let tape = Tape::play([
+    let mock = MockServer::expecting([
         with("Bearer of-query"),
         with("Bearer of-file"),
         with("Bearer one"),
         with("Bearer two"),
     ]);
-    let tape = tape.await.with_files(files).with_variables(&both);
+    let mock = mock.await.with_files(files).with_variables(&both);
     for more in ["api_token=of-query", "api_token_file=/run/token", ""] {
-        tape.resolve(&format!("{query} {more}")).await.unwrap();
+        mock.resolve(&format!("{query} {more}")).await.unwrap();
     }
-    let tape = tape.with_variables(&both[1..]);
-    tape.resolve(query).await.unwrap();
-    let tape = tape.with_variables(&[]);
-    let error = tape.resolve(query).await.unwrap_err();
+    let mock = mock.with_variables(&both[1..]);
+    mock.resolve(query).await.unwrap();
+    let mock = mock.with_variables(&[]);
+    let error = mock.resolve(query).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials);
-    tape.finish();
+    mock.finish();
 }
 
 #[test]
-fn a_query_without_tag_or_with_an_unknown_state_is_refused() {
+fn query_without_tag_or_with_an_unknown_state_is_refused() {
     for wrong in ["", "tag_nmae=a", "tag_name=a status=running"] {
         let text = format!("provider=digitalocean {wrong}");
         assert!(Query::parse(&text).is_err(), "{wrong}");
     }
-    let shown = Query::parse(QUERY).unwrap().to_string();
-    assert!(!shown.contains("hush"), "{shown}");
+    let rendered = Query::parse(QUERY).unwrap().to_string();
+    assert!(!rendered.contains("hush"), "{rendered}");
 }
 
 #[tokio::test]
-async fn what_the_vendor_says_is_told() {
+async fn error_includes_vendor_message() {
     let json = r#"{"id":"forbidden","message":"You are not authorized to perform this operation"}"#;
-    let tape = Tape::play([take(FIRST).status(403).json(json)]).await;
-    let error = tape.resolve(QUERY).await.unwrap_err();
+    let mock = MockServer::expecting([get(FIRST).status(403).json(json)]).await;
+    let error = mock.resolve(QUERY).await.unwrap_err();
     assert_eq!(
         error.to_string(),
         "digitalocean: list droplets: not permitted (status: 403, message: You are not authorized to perform this operation)"
@@ -160,11 +160,15 @@ async fn what_the_vendor_says_is_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_hostile_answer_becomes_an_empty_list() {
-    for hostile in Hostile::ALL {
-        let tape = Tape::always(hostile).await;
-        let error = tape.resolve(QUERY).await.unwrap_err();
-        assert_eq!(error.kind(), hostile.kind(), "{hostile:?}: {error}");
+async fn bad_response_is_error() {
+    for bad_response in BadResponse::ALL {
+        let mock = MockServer::always(bad_response).await;
+        let error = mock.resolve(QUERY).await.unwrap_err();
+        assert_eq!(
+            error.kind(),
+            bad_response.kind(),
+            "{bad_response:?}: {error}"
+        );
         assert!(!format!("{error} {error:?}").contains("hush"), "{error:?}");
     }
 }

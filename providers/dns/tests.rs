@@ -53,14 +53,14 @@ async fn both_families_of_all_names_are_read() {
     for (keys, wanted) in rows {
         let query = Query::parse(&format!("provider=dns {keys}")).unwrap();
         let answer = resolve(&query, &io()).await.unwrap();
-        let shown: Vec<String> = answer.contacts.iter().map(ToString::to_string).collect();
-        assert_eq!(shown, wanted, "{keys}");
+        let rendered: Vec<String> = answer.contacts.iter().map(ToString::to_string).collect();
+        assert_eq!(rendered, wanted, "{keys}");
         assert!(answer.is_complete(), "{keys}");
     }
 }
 
 #[tokio::test]
-async fn a_name_without_records_is_a_gap_and_alone_an_error() {
+async fn name_without_records_is_gap_or_error() {
     let query = Query::parse("provider=dns name=a,nobody").unwrap();
     let answer = resolve(&query, &io()).await.unwrap();
     assert_eq!(answer.contacts.len(), 3);
@@ -71,7 +71,7 @@ async fn a_name_without_records_is_a_gap_and_alone_an_error() {
 }
 
 #[tokio::test]
-async fn a_server_that_fails_is_a_gap_and_never_an_empty_answer() {
+async fn server_failure_is_never_empty_result() {
     let dns = FakeDns::default()
         .with_records(question("a", RecordKind::A, None), records(&["10.0.0.1"]))
         .with_failure(question("a", RecordKind::Aaaa, None))
@@ -89,7 +89,7 @@ async fn a_server_that_fails_is_a_gap_and_never_an_empty_answer() {
 }
 
 #[tokio::test]
-async fn the_least_number_of_records_decides_what_is_too_few() {
+async fn min_records_decides_completeness() {
     let ask = async |keys: &str| {
         let query = Query::parse(&format!("provider=dns {keys}")).unwrap();
         resolve(&query, &io()).await
@@ -101,14 +101,14 @@ async fn the_least_number_of_records_decides_what_is_too_few() {
 }
 
 #[tokio::test]
-async fn the_smallest_ttl_says_how_long_the_answer_is_fresh() {
+async fn freshness_is_smallest_ttl() {
     let query = Query::parse("provider=dns name=a").unwrap();
     let answer = resolve(&query, &io()).await.unwrap();
     assert_eq!(answer.fresh_for, Some(Duration::from_secs(5)));
 }
 
 #[test]
-fn what_is_no_name_or_server_is_refused() {
+fn invalid_name_or_resolver_is_rejected() {
     for keys in [
         "name=\"\"",
         "name=a,,b",

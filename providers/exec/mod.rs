@@ -97,13 +97,13 @@ impl Provider for Program {
             if output.code != Some(0) && !is_partial {
                 return Err(with_exit_status(error(Kind::Unavailable), &output));
             }
-            let found = printed::instances(&output.stdout, CALL).map_err(|why| {
+            let instances = printed::instances(&output.stdout, CALL).map_err(|why| {
                 with_exit_status(
                     error(Kind::Answer).with("reply", &format!("the output {why}")),
                     &output,
                 )
             })?;
-            seen.instances.extend(found);
+            seen.instances.extend(instances);
             if is_partial {
                 seen.gap(
                     "part of the program's results",
@@ -133,11 +133,11 @@ fn command(lookup: Lookup<'_>) -> Result<Command, ResolveError> {
     environment.entry("PATH".to_owned()).or_insert_with(path);
     // Limit the program to 90% of the lookup's timeout. If the program hangs, the error then names
     // the program and is not just a generic lookup timeout.
-    let own = lookup.limits.deadline.mul_f64(0.9);
+    let deadline_share = lookup.limits.deadline.mul_f64(0.9);
     Ok(Command {
         argv,
         environment,
-        deadline: timeout(lookup.query).map_or(own, |asked| asked.min(own)),
+        deadline: timeout(lookup.query).map_or(deadline_share, |asked| asked.min(deadline_share)),
         output_bytes_max: lookup.limits.body_bytes,
     })
 }

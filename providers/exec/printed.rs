@@ -14,18 +14,18 @@ pub(super) fn instances(stdout: &[u8], call: &'static str) -> Result<Vec<Instanc
     if text.is_empty() {
         return Err("is empty; print `[]` for no addresses".to_owned());
     }
-    let wrong = |error: serde_json::Error| format!("is invalid: {error}");
+    let invalid = |error: serde_json::Error| format!("is invalid: {error}");
     // A leading `[` does not imply JSON: it also starts an IPv6 address such as `[fd00::1]:8301`.
     // So a JSON error is reported only if the output looks like a JSON list.
     match serde_json::from_str::<Vec<Entry>>(text) {
         Ok(list) => return list::instances(list, call),
-        Err(error) if is_json_list(text) => return Err(wrong(error)),
+        Err(error) if is_json_list(text) => return Err(invalid(error)),
         Err(_no_list) => {}
     }
     if text.starts_with('{') {
         let lines = text.lines().filter(|line| !line.trim().is_empty());
         let entries: Result<Vec<Entry>, _> = lines.map(serde_json::from_str).collect();
-        return list::instances(entries.map_err(wrong)?, call);
+        return list::instances(entries.map_err(invalid)?, call);
     }
     text.split_whitespace()
         .map(|word| address(word, call))

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::argv::split;
 use super::printed;
-use crate::tests::mock::shown;
+use crate::tests::mock::contact_list;
 use crate::{
     Answer, BoxFuture, Command, Environment, Exec, ExecError, FakeDns, FakeExec, Io, Kind, Output,
     Query, ResolveError, SystemExec, resolve,
@@ -39,7 +39,7 @@ async fn printing(stdout: &str) -> Result<Answer, ResolveError> {
 }
 
 #[tokio::test]
-async fn addresses_are_read_in_every_form() {
+async fn all_output_formats_parse() {
     let rows: [(&str, &[&str]); 9] = [
         (
             "10.0.0.2 10.0.0.1\n\tfd00::1\r\n",
@@ -71,13 +71,13 @@ async fn addresses_are_read_in_every_form() {
     ];
     for (stdout, wanted) in rows {
         let answer = printing(stdout).await.unwrap();
-        assert_eq!(shown(&answer), wanted, "{stdout}");
+        assert_eq!(contact_list(&answer), wanted, "{stdout}");
         assert!(answer.is_complete(), "{stdout}");
     }
 }
 
 #[tokio::test]
-async fn no_hostile_output_becomes_an_empty_list() {
+async fn bad_output_is_error() {
     for stdout in [
         "",
         " \n",
@@ -105,13 +105,13 @@ async fn no_hostile_output_becomes_an_empty_list() {
 }
 
 #[tokio::test]
-async fn an_address_with_a_zone_is_refused_and_its_zone_not_dropped_unlike_in_nomad() {
+async fn address_with_zone_is_rejected() {
     let error = printing("10.0.0.1 fe80::1%eth0").await.unwrap_err();
     assert!(error.to_string().contains("`fe80::1%eth0`"), "{error}");
 }
 
 #[tokio::test]
-async fn a_program_that_fails_is_an_error_with_its_code_and_last_words() {
+async fn failure_reports_exit_code_and_last_line() {
     let exec = FakeExec::default()
         .with(
             &["/bin/peers"],
@@ -136,14 +136,14 @@ async fn a_program_that_fails_is_an_error_with_its_code_and_last_words() {
 }
 
 #[tokio::test]
-async fn one_code_may_mean_that_some_addresses_are_missing() {
+async fn partial_code_gives_incomplete_result() {
     let exec = FakeExec::default()
         .with(&["/bin/peers"], output(3, "10.0.0.1", "zone b is denied"))
         .with(&["/bin/none"], output(3, "", "all is denied"));
     let answer = ask(exec.clone(), "command=/bin/peers partial_code=3")
         .await
         .unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1"]);
     assert!(
         answer.gaps[0]
             .error
@@ -173,7 +173,7 @@ impl Exec for Notes {
 }
 
 #[tokio::test]
-async fn a_program_gets_few_variables_and_less_time_than_the_lookup() {
+async fn program_gets_limited_variables_and_deadline() {
     let notes = Notes::default();
     ask(notes.clone(), "command=\"/bin/peers --role 'a b'\"")
         .await
@@ -204,16 +204,16 @@ async fn a_program_gets_few_variables_and_less_time_than_the_lookup() {
 }
 
 #[tokio::test]
-async fn a_real_program_is_read_bounded_and_killed_with_its_children() {
+async fn real_program_is_run_and_killed_on_timeout() {
     let script = |script: &str| format!("command=\"/bin/sh -c '{script}'\"");
     let answer = ask(SystemExec, &script("echo 10.0.0.1:$((8000+301))"))
         .await
         .unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1:8301"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1:8301"]);
     let secret = ask(SystemExec, &script("echo ${CONSUL_HTTP_TOKEN:-10.0.0.2}"))
         .await
         .unwrap();
-    assert_eq!(shown(&secret), ["10.0.0.2"]);
+    assert_eq!(contact_list(&secret), ["10.0.0.2"]);
     let late = format!(
         "{} timeout=1",
         script("sleep 300 & echo 10.0.0.1; sleep 300")
@@ -223,7 +223,7 @@ async fn a_real_program_is_read_bounded_and_killed_with_its_children() {
 }
 
 #[tokio::test]
-async fn standard_error_is_bounded_unlike_in_go_netaddrs() {
+async fn stderr_is_limited() {
     let script = "command=\"/bin/sh -c 'cat /dev/zero >&2'\"";
     let error = ask(SystemExec, script).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Answer);
@@ -233,7 +233,7 @@ async fn standard_error_is_bounded_unlike_in_go_netaddrs() {
 }
 
 #[test]
-fn a_command_is_split_by_quotes_and_by_nothing_else_of_a_shell() {
+fn command_is_split_by_quotes_only() {
     let rows: [(&str, &[&str]); 7] = [
         ("/bin/a b  c\t", &["/bin/a", "b", "c"]),
         (
@@ -255,13 +255,13 @@ fn a_command_is_split_by_quotes_and_by_nothing_else_of_a_shell() {
 }
 
 #[test]
-fn an_argument_with_exec_in_it_keeps_its_end_unlike_in_go_netaddrs() {
+fn argument_containing_exec_is_preserved() {
     let argv = split("/bin/peers --run exec=a exec=b").unwrap();
     assert_eq!(argv, ["/bin/peers", "--run", "exec=a", "exec=b"]);
 }
 
 #[test]
-fn what_cannot_be_right_is_refused_when_the_query_is_parsed_unlike_in_go_netaddrs() {
+fn invalid_query_is_rejected() {
     for keys in [
         "",
         "command=\"\"",

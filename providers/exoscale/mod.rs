@@ -114,15 +114,15 @@ async fn read_zone(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError>
         list.instances.iter().map(reply::Machine::pool),
     )?;
     let mut networks = BTreeSet::new();
-    let mut found = Vec::new();
+    let mut instances = Vec::new();
     for machine in list.instances {
         let of_machine = machine.networks();
         let instance = group::tagged(lookup.query, machine.instance());
-        let instance = group::within(members.as_deref(), instance);
+        let instance = group::restrict(members.as_deref(), instance);
         if instance.dropped.is_none() {
             networks.extend(of_machine);
         }
-        found.push(instance);
+        instances.push(instance);
     }
     for id in networks {
         let call = rest.get(
@@ -130,11 +130,11 @@ async fn read_zone(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError>
             &format!("v2/private-network/{}", escape(&id)),
         );
         match call.json::<reply::Network>().await {
-            Ok(network) => network.add_addresses(&mut found),
+            Ok(network) => network.add_addresses(&mut instances),
             Err(error) => seen.gap(format!("private network {id}"), error),
         }
     }
-    seen.instances.extend(found);
+    seen.instances.extend(instances);
     Ok(())
 }
 

@@ -1,31 +1,32 @@
 //! Replies in the format of the vendor's client.
 
 use super::sign::Exo2;
-use crate::tests::mock::{Take, Tape, gaps, shown};
+use crate::tests::mock::{Exchange, MockServer, contact_list, gaps};
 use crate::{Answer, Kind, ResolveError, Secret};
 
 const TAG: &str = "tag_key=role tag_value=server";
 
 async fn ask(keys: &str, status: u16) -> Result<Answer, ResolveError> {
-    let list = Take::get("/v2/instance").json(include_str!("testdata/instances.json"));
-    let network = Take::get("/v2/private-network/n-1").json(include_str!("testdata/network.json"));
-    let tape = Tape::play([list, network.status(status)]).await;
+    let list = Exchange::get("/v2/instance").json(include_str!("testdata/instances.json"));
+    let network =
+        Exchange::get("/v2/private-network/n-1").json(include_str!("testdata/network.json"));
+    let mock = MockServer::expecting([list, network.status(status)]).await;
     let query = format!("provider=exoscale zone=a api_key=k api_secret=hush {keys}");
-    let answer = tape.resolve(&query).await?;
+    let answer = mock.resolve(&query).await?;
     let signed = "EXO2-HMAC-SHA256 credential=k,expires=1767226200,signature=";
-    assert!(tape.asked()[0].headers["authorization"].starts_with(signed));
-    tape.finish();
+    assert!(mock.requests()[0].headers["authorization"].starts_with(signed));
+    mock.finish();
     Ok(answer)
 }
 
 #[tokio::test]
-async fn a_label_or_a_pool_selects_and_private_addresses_come_first() {
+async fn label_or_pool_selects_instances() {
     assert_eq!(
-        shown(&ask(TAG, 200).await.unwrap()),
+        contact_list(&ask(TAG, 200).await.unwrap()),
         ["10.0.0.1", "203.0.113.2"]
     );
     assert_eq!(
-        shown(&ask("group_of=i-4", 200).await.unwrap()),
+        contact_list(&ask("group_of=i-4", 200).await.unwrap()),
         ["10.0.0.1", "203.0.113.4"]
     );
     let error = ask("group_of=i-2", 200).await.unwrap_err().to_string();
@@ -33,7 +34,7 @@ async fn a_label_or_a_pool_selects_and_private_addresses_come_first() {
 }
 
 #[tokio::test]
-async fn a_network_that_may_not_be_read_is_a_gap() {
+async fn denied_network_is_gap() {
     assert_eq!(
         gaps(&ask(TAG, 403).await.unwrap()),
         [("private network n-1", Kind::Denied)]
@@ -41,7 +42,7 @@ async fn a_network_that_may_not_be_read_is_a_gap() {
 }
 
 #[test]
-fn the_signature_is_that_of_the_vendors_client() {
+fn signature_matches_vendor_client() {
     let (key, secret) = ("k".to_owned(), Secret::new("X".repeat(43)));
     let header = Exo2 { key, secret }.authorization("/v2/zone", 3_376_684_800);
     assert!(
@@ -71,6 +72,6 @@ async fn every_listed_zone_is_read() {
         )
         .await
         .unwrap();
-    assert_eq!(shown(&answer), ["203.0.113.1", "203.0.113.3"]);
+    assert_eq!(contact_list(&answer), ["203.0.113.1", "203.0.113.3"]);
     assert_eq!(gaps(&answer), [("zone b", Kind::Unavailable)]);
 }

@@ -20,7 +20,7 @@ pub(super) enum Format {
 impl Format {
     /// Chooses the file's format. `word` is the format given in the query, if any. Otherwise the
     /// file extension decides.
-    pub(super) fn of(word: Option<&str>, path: &Path) -> Self {
+    pub(super) fn choose(word: Option<&str>, path: &Path) -> Self {
         let ending = path.extension().and_then(|ending| ending.to_str());
         let ending = ending.map(str::to_lowercase);
         match (word, ending.as_deref()) {
@@ -58,7 +58,7 @@ pub(super) fn instances(
 
 /// Parses one host per line, each with an optional port. `#` begins a comment.
 fn lines(text: &str, call: &'static str) -> Result<Vec<Instance>, String> {
-    let mut found = Vec::new();
+    let mut instances = Vec::new();
     for (line, number) in text.lines().zip(1_u32..) {
         let host = line
             .split_once('#')
@@ -66,8 +66,8 @@ fn lines(text: &str, call: &'static str) -> Result<Vec<Instance>, String> {
             .trim();
         if !host.is_empty() {
             let one = list::instance(host, call);
-            found.push(one.map_err(|why| format!("{why} (line {number})"))?);
+            instances.push(one.map_err(|why| format!("{why} (line {number})"))?);
         }
     }
-    Ok(found)
+    Ok(instances)
 }

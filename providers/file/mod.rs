@@ -107,10 +107,11 @@ async fn read_file(lookup: Lookup<'_>, path: &Path, seen: &mut Seen) -> Result<(
     let bytes_max = lookup.limits.body_bytes;
     let file = lookup.io.files().read(path, bytes_max).await;
     let file = file.map_err(|cause| failed(Kind::Unavailable, path).with_source(cause))?;
-    let wrong = |why: String| failed(Kind::Answer, path).with("reply", &format!("the list {why}"));
-    let text = decode_text(&file.bytes).map_err(|error| wrong(error.to_string()))?;
-    let format = Format::of(lookup.query.value("format"), path);
-    let found = format::instances(format, &text, CALL).map_err(wrong)?;
+    let invalid =
+        |why: String| failed(Kind::Answer, path).with("reply", &format!("the list {why}"));
+    let text = decode_text(&file.bytes).map_err(|error| invalid(error.to_string()))?;
+    let format = Format::choose(lookup.query.value("format"), path);
+    let found = format::instances(format, &text, CALL).map_err(invalid)?;
     let labels = labels(lookup.query);
     for instance in found {
         let instance = filter_by_labels(instance, &labels);

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::tests::mock::{gaps, shown};
+use crate::tests::mock::{contact_list, gaps};
 use crate::{
     Answer, Environment, FakeDns, FakeFiles, Fate, Io, Kind, Limits, Query, ResolveError, folders,
     resolve_within,
@@ -28,7 +28,7 @@ const YAML: &str = "# written by hand\n- targets:\n  - 10.0.0.1:8301\n  - '[fd00
 const LINES: &str = "# the servers\n10.0.0.1:8301\n\n  [fd00::1]:8301 # the second\r\na.example\n";
 
 #[tokio::test]
-async fn json_yaml_and_lines_say_the_same() {
+async fn json_yaml_and_lines_are_equivalent() {
     let files = FakeFiles::default()
         .with("/p/a.json", JSON)
         .with("/p/a.yml", YAML)
@@ -48,7 +48,7 @@ async fn json_yaml_and_lines_say_the_same() {
     ] {
         let answer = ask(files.clone(), keys).await.unwrap();
         assert_eq!(
-            shown(&answer),
+            contact_list(&answer),
             ["10.0.0.1:8301", "[fd00::1]:8301", "a.example"],
             "{keys}"
         );
@@ -57,12 +57,12 @@ async fn json_yaml_and_lines_say_the_same() {
 }
 
 #[tokio::test]
-async fn labels_become_tags_and_choose() {
+async fn labels_become_tags_and_filter() {
     let files = FakeFiles::default().with("/p/a.yml", YAML);
     let answer = ask(files.clone(), "path=/p/a.yml labels=\"dc=eu, role=server\"")
         .await
         .unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1:8301", "[fd00::1]:8301"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1:8301", "[fd00::1]:8301"]);
     let tags: Vec<(&str, &str)> = answer.contacts[0]
         .tags
         .iter()
@@ -84,7 +84,7 @@ async fn labels_become_tags_and_choose() {
 }
 
 #[tokio::test]
-async fn a_list_that_says_that_there_is_nobody_is_an_empty_answer() {
+async fn empty_list_is_complete_empty_result() {
     let rows = [
         ("a.json", "[]"),
         ("a.yml", "[]\n"),
@@ -102,7 +102,7 @@ async fn a_list_that_says_that_there_is_nobody_is_an_empty_answer() {
 }
 
 #[tokio::test]
-async fn no_hostile_file_becomes_an_empty_list() {
+async fn bad_file_is_error() {
     let long = "#".repeat(501);
     let rows: [(&str, &[u8]); 18] = [
         ("a.json", b""),
@@ -149,7 +149,7 @@ async fn one_bad_file_among_several_is_a_gap() {
         .with("/p/sub/d.json", "[\"10.0.0.4\"]")
         .with("/p/notes", "not a list");
     let answer = ask(files.clone(), "path=/p/*.json").await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1"]);
     assert_eq!(gaps(&answer), [("file /p/b.json", Kind::Answer)]);
     let answer = ask(files.clone(), "path=\"/p/a.json, /p/x.json,/q/*\"")
         .await
@@ -167,7 +167,7 @@ async fn one_bad_file_among_several_is_a_gap() {
 }
 
 #[tokio::test]
-async fn more_files_than_the_limit_are_a_gap() {
+async fn too_many_files_is_gap() {
     let with = |files: FakeFiles, n| files.with(&format!("/p/{n}"), format!("10.0.0.{n}"));
     let files = (1..=5).fold(FakeFiles::default(), with);
     let answer = ask(files, "path=/p/*").await.unwrap();
@@ -176,11 +176,11 @@ async fn more_files_than_the_limit_are_a_gap() {
 }
 
 #[test]
-fn whoever_watches_is_told_the_folders() {
-    let of = |keys: &str| folders(&Query::parse(keys).unwrap());
-    let found = of("provider=file path=/etc/peers/*.json,/etc/peers/x,here,/top");
+fn folders_lists_directories_to_watch() {
+    let make = |keys: &str| folders(&Query::parse(keys).unwrap());
+    let actual = make("provider=file path=/etc/peers/*.json,/etc/peers/x,here,/top");
     assert_eq!(
-        found,
+        actual,
         ["/", "/etc/peers", "."]
             .map(PathBuf::from)
             .into_iter()
@@ -188,11 +188,11 @@ fn whoever_watches_is_told_the_folders() {
             .into_iter()
             .collect::<Vec<_>>()
     );
-    assert!(of("provider=static addrs=10.0.0.1").is_empty());
+    assert!(make("provider=static addrs=10.0.0.1").is_empty());
 }
 
 #[test]
-fn what_cannot_be_right_is_refused_when_the_query_is_parsed() {
+fn invalid_query_is_rejected() {
     for keys in [
         "",
         "path=\"\"",

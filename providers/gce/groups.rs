@@ -38,7 +38,7 @@ struct Managed {
 
 impl Managed {
     /// Zone and name from the URL.
-    fn place(&self) -> Option<(String, String)> {
+    fn zone_and_name(&self) -> Option<(String, String)> {
         let mut parts = self.instance.rsplit('/');
         match (parts.next(), parts.next(), parts.next(), parts.next()) {
             (Some(name), Some("instances"), Some(zone), Some("zones")) => {
@@ -95,10 +95,10 @@ async fn add(
     members: &mut Members,
 ) -> Result<(), ResolveError> {
     let rest = session.rest();
-    let wrong = |what: &str| rest.error(Kind::Answer, LIST).with("reply", what);
+    let invalid = |what: &str| rest.error(Kind::Answer, LIST).with("reply", what);
     let place = match scope.split_once('/') {
         Some((kind @ ("zones" | "regions"), name)) => format!("{kind}/{}", escape(name)),
-        _ => return Err(wrong("a group that is in no zone or region")),
+        _ => return Err(invalid("a group that is in no zone or region")),
     };
     let group = escape(group);
     let path = format!("{place}/instanceGroupManagers/{group}/listManagedInstances");
@@ -122,8 +122,8 @@ async fn add(
         let created = page.managed_instances.into_iter();
         for managed in created.filter(|managed| !managed.instance.is_empty()) {
             let member = managed
-                .place()
-                .ok_or_else(|| wrong("an instance without a zone"))?;
+                .zone_and_name()
+                .ok_or_else(|| invalid("an instance without a zone"))?;
             members.insert(member);
         }
         token = page.next_page_token.unwrap_or_default();

@@ -5,7 +5,7 @@
 
 use regex_lite::Regex;
 
-use crate::common::keys::check_words;
+use crate::common::keys::check_list;
 use crate::{Key, Query, QueryError};
 
 /// Provider-specific query keys, sorted by name. They are compatible with go-discover.
@@ -40,7 +40,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "instance states to include, separated by commas, or `any`; default: `RUNNING`",
     )
-    .checked(|list| check_words(list, STATES, Some("any"))),
+    .checked(|list| check_list(list, STATES, Some("any"))),
     Key::optional("tag_value", "network tag to match").checked(check_text),
     Key::optional(
         "zone_pattern",
@@ -90,12 +90,12 @@ impl Settings {
         let group = query.value("instance_group").map(str::to_owned);
         let filter = filter(query)?;
         if filter.is_none() && group.is_none() {
-            let why = "is missing: set `tag_value`, `label_key`, `filter` or `instance_group` \
+            let reason = "is missing: set `tag_value`, `label_key`, `filter` or `instance_group` \
                        to select instances";
-            return Err(query.refusal("tag_value", why));
+            return Err(query.refusal("tag_value", reason));
         }
         let zones = query.value("zone_pattern").map(anchored).transpose();
-        let zones = zones.map_err(|why| query.refusal("zone_pattern", why))?;
+        let zones = zones.map_err(|reason| query.refusal("zone_pattern", reason))?;
         let states = match query.value("status") {
             None => vec!["RUNNING".to_owned()],
             Some("any") => Vec::new(),
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn the_filter_is_what_go_discover_sends_and_cannot_be_broken_out_of() {
+    fn filter_matches_go_discover_and_is_escaped() {
         let rows = [
             ("tag_value=server", "tags.items:\"server\""),
             ("label_key=role label_value=a", "labels.role=\"a\""),
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_cannot_be_right_is_refused_with_its_key() {
+    fn invalid_value_error_names_key() {
         let rows = [
             ("", "tag_value"),
             ("zone_pattern=eu-.*", "tag_value"),
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_pattern_matches_the_whole_name() {
+    fn zone_pattern_matches_the_whole_name() {
         let all = settings("tag_value=t").unwrap();
         assert!(all.includes_zone("us-east1-b"));
         let some = settings("tag_value=t zone_pattern=\"us-east1-b|eu-.*\"").unwrap();
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn every_state_of_the_reference_can_be_asked_for() {
+    fn all_documented_states_are_accepted() {
         for state in ["STOPPED", "DEPROVISIONING", "STOPPED,TERMINATED"] {
             let settings = settings(&format!("tag_value=t status={state}")).unwrap();
             assert!(!settings.includes_state("RUNNING"), "{state}");
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn running_instances_count_unless_said_otherwise() {
+    fn default_state_is_running() {
         let states = ["RUNNING", "STAGING", "TERMINATED"];
         let rows = [
             ("", [true, false, false]),

@@ -34,7 +34,7 @@ pub(super) async fn find(rest: &Rest<'_>, source: &Source) -> Result<Project, Re
             origin: None,
         });
     }
-    let of = |id, origin| Project {
+    let make = |id, origin| Project {
         id,
         origin: Some(origin),
     };
@@ -43,14 +43,14 @@ pub(super) async fn find(rest: &Rest<'_>, source: &Source) -> Result<Project, Re
         // If the access token comes from the metadata server, take the project id only from there
         // too. A fallback would not help, because the lookup fails without that server.
         _ if matches!(source, Source::Machine) => None,
-        (Some(id), _) => Some(of(id, VARIABLE)),
-        (None, Some(id)) => Some(of(id.to_owned(), "the credentials file")),
+        (Some(id), _) => Some(make(id, VARIABLE)),
+        (None, Some(id)) => Some(make(id.to_owned(), "the credentials file")),
         (None, None) => None,
     };
     let Some(fallback) = fallback else {
         let id = metadata::project(rest).await?;
-        return Ok(of(id, "the machine"));
+        return Ok(make(id, "the machine"));
     };
     let machine = metadata::project(&rest.clone().within(METADATA_TIMEOUT)).await;
-    Ok(machine.map_or(fallback, |id| of(id, "the machine")))
+    Ok(machine.map_or(fallback, |id| make(id, "the machine")))
 }

@@ -23,7 +23,7 @@ const INSTANCES: &str = "instances.list";
 const CONCURRENCY: usize = 10;
 
 /// Number of similar zone names to suggest when `zone_pattern` matches no zone.
-const NAMES_SHOWN: usize = 3;
+const SUGGESTIONS_MAX: usize = 3;
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -76,7 +76,7 @@ pub(super) async fn wanted(
     };
     let all = names.len();
     names.sort_by_key(|name| distance(pattern, name));
-    names.truncate(NAMES_SHOWN);
+    names.truncate(SUGGESTIONS_MAX);
     let cause = format!(
         "`zone_pattern` matches none of the {all} zones; the most similar are {}",
         names.join(", ")
@@ -98,17 +98,17 @@ pub(super) async fn read(
     // the whole lookup times out.
     let part = &session.tenths(9);
     let one = |zone: String| async move {
-        let mut found = Seen::default();
-        let outcome = one(part, &zone, settings, members, &mut found).await;
-        (zone, found, outcome)
+        let mut partial = Seen::default();
+        let outcome = one(part, &zone, settings, members, &mut partial).await;
+        (zone, partial, outcome)
     };
     let mut all = stream::iter(zones).map(one).buffered(CONCURRENCY);
-    while let Some((zone, found, outcome)) = all.next().await {
+    while let Some((zone, partial, outcome)) = all.next().await {
         let error = outcome.err();
         // After a malformed response, discard everything that was read from this zone.
         if error.as_ref().map(ResolveError::kind) != Some(Kind::Answer) {
-            seen.instances.extend(found.instances);
-            seen.gaps.extend(found.gaps);
+            seen.instances.extend(partial.instances);
+            seen.gaps.extend(partial.gaps);
         }
         if let Some(error) = error {
             seen.gap(format!("zone {zone}"), error);

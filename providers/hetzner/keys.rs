@@ -3,7 +3,7 @@
 //! This module does no I/O.
 
 use crate::common::answer::not_in_state;
-use crate::common::keys::check_words;
+use crate::common::keys::check_list;
 use crate::{Key, Query, QueryError};
 
 use super::NAME;
@@ -37,7 +37,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "cloud server states to include, separated by commas; default: `running,migrating,unknown`",
     )
-    .checked(|list| check_words(list, STATES, None)),
+    .checked(|list| check_list(list, STATES, None)),
 ];
 
 /// The states that a cloud server can be in (API documentation, Servers, accessed in 2026).

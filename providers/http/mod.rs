@@ -57,8 +57,8 @@ impl Provider for HttpList {
         Box::pin(async move {
             let text = lookup.query.value("url").unwrap_or_default();
             let url = Url::parse(text).map_err(|error| {
-                let wrong = ResolveError::new(Kind::Query, NAME, "check the query");
-                wrong.with("url", &error.to_string())
+                let invalid = ResolveError::new(Kind::Query, NAME, "check the query");
+                invalid.with("url", &error.to_string())
             })?;
             let base = url.origin().ascii_serialization();
             let rest = Rest::open(lookup, &base).await?.with_login().await?;
@@ -67,11 +67,11 @@ impl Provider for HttpList {
                 call = call.query(&name, &value);
             }
             let list: Vec<Entry> = call.header("accept", "application/json").json().await?;
-            let found = list::instances(list, OPERATION).map_err(|why| {
+            let instances = list::instances(list, OPERATION).map_err(|why| {
                 let error = rest.error(Kind::Answer, OPERATION);
                 error.with("reply", &format!("the list {why}"))
             })?;
-            seen.instances.extend(found);
+            seen.instances.extend(instances);
             Ok(())
         })
     }

@@ -1,67 +1,67 @@
 //! Lists in all formats, and invalid ones.
 
-use crate::tests::mock::{Hostile, Take, Tape, shown};
+use crate::tests::mock::{BadResponse, Exchange, MockServer, contact_list};
 use crate::{FakeFiles, Kind};
 
 const URL: &str = "provider=http url=\"https://inventory.example/peers?role=server\"";
 
 #[tokio::test]
-async fn a_list_in_prometheus_form_gives_targets_with_their_labels() {
+async fn prometheus_list_gives_targets_with_labels() {
     let list =
         r#"[{"targets":["10.0.0.2:9100","a.example:9100"],"labels":{"dc":"eu"}},{"targets":[]}]"#;
-    let one = Take::get("/peers?role=server").header("accept", "application/json");
-    let tape = Tape::play([one.json(list)]).await;
-    let answer = tape.resolve(&format!("{URL} port=8301")).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.2:8301", "a.example:8301"]);
+    let one = Exchange::get("/peers?role=server").header("accept", "application/json");
+    let mock = MockServer::expecting([one.json(list)]).await;
+    let answer = mock.resolve(&format!("{URL} port=8301")).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.0.0.2:8301", "a.example:8301"]);
     assert_eq!(answer.contacts[0].tags["dc"], "eu");
     assert!(answer.is_complete());
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_plain_list_gives_what_is_known() {
+async fn plain_list_gives_contacts() {
     let list =
         r#"["10.0.0.1",{"address":"10.0.0.2","port":7,"id":"b","zone":"z","tags":{"k":"v"}}]"#;
-    let tape = Tape::play([Take::get("/peers?role=server").json(list)]).await;
-    let answer = tape.resolve(URL).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1", "10.0.0.2:7"]);
+    let mock = MockServer::expecting([Exchange::get("/peers?role=server").json(list)]).await;
+    let answer = mock.resolve(URL).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.0.0.1", "10.0.0.2:7"]);
     assert_eq!(answer.contacts[1].instance.as_deref(), Some("b"));
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn an_empty_list_is_an_empty_answer() {
-    let tape = Tape::play([Take::get("/peers?role=server").json("[]")]).await;
-    let answer = tape.resolve(URL).await.unwrap();
+async fn empty_list_is_an_empty_answer() {
+    let mock = MockServer::expecting([Exchange::get("/peers?role=server").json("[]")]).await;
+    let answer = mock.resolve(URL).await.unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());
 }
 
 #[tokio::test]
-async fn a_token_is_sent_and_read_anew_from_its_file() {
+async fn token_is_sent_from_query_or_file() {
     let with = |token: &str| {
-        Take::get("/peers?role=server")
+        Exchange::get("/peers?role=server")
             .header("authorization", token)
             .json("[]")
     };
-    let tape = Tape::play([
+    let mock = MockServer::expecting([
         with("Bearer hush"),
         with("Bearer of-file"),
         with("Basic dTpw"),
     ])
     .await;
-    let tape = tape.with_files(FakeFiles::default().with("/run/token", "of-file\n"));
+    let mock = mock.with_files(FakeFiles::default().with("/run/token", "of-file\n"));
     for more in [
         "bearer_token=hush",
         "bearer_token_file=/run/token",
         "basic_user=u basic_password=p",
     ] {
-        tape.resolve(&format!("{URL} {more}")).await.unwrap();
+        mock.resolve(&format!("{URL} {more}")).await.unwrap();
     }
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn one_entry_that_is_no_address_makes_the_list_wrong() {
+async fn invalid_entry_fails_whole_list() {
     for list in [
         r#"["10.0.0.1","no address"]"#,
         r#"[{"targets":"10.0.0.1"}]"#,
@@ -69,21 +69,25 @@ async fn one_entry_that_is_no_address_makes_the_list_wrong() {
         "{}",
         "null",
     ] {
-        let tape = Tape::play([Take::get("/peers?role=server").json(list)]).await;
-        let error = tape.resolve(URL).await.unwrap_err();
+        let mock = MockServer::expecting([Exchange::get("/peers?role=server").json(list)]).await;
+        let error = mock.resolve(URL).await.unwrap_err();
         assert_eq!(error.kind(), Kind::Answer, "{list}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_hostile_answer_becomes_an_empty_list() {
-    for hostile in Hostile::ALL {
-        let tape = Tape::always(hostile).await;
-        let error = tape
+async fn bad_response_is_error() {
+    for bad_response in BadResponse::ALL {
+        let mock = MockServer::always(bad_response).await;
+        let error = mock
             .resolve(&format!("{URL} bearer_token=hush"))
             .await
             .unwrap_err();
-        assert_eq!(error.kind(), hostile.kind(), "{hostile:?}: {error}");
+        assert_eq!(
+            error.kind(),
+            bad_response.kind(),
+            "{bad_response:?}: {error}"
+        );
         assert!(!format!("{error} {error:?}").contains("hush"), "{error:?}");
     }
 }

@@ -110,7 +110,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         None => None,
     };
     for machine in machines {
-        seen.add(group::within(
+        seen.add(group::restrict(
             members.as_deref(),
             machine.instance(tagged.as_deref()),
         ));
@@ -189,7 +189,7 @@ async fn tagged(rest: &Rest<'_>, tag: &str) -> Result<Vec<String>, ResolveError>
         let call = rest
             .post(TAGGED, "v3/resources/search")
             .query("limit", "1000");
-        let page: reply::Found = call.body(&body)?.json().await?;
+        let page: reply::SearchResult = call.body(&body)?.json().await?;
         let next = page.search_cursor.filter(|_| !page.items.is_empty());
         all.extend(page.items.into_iter().filter_map(|item| item.with_tag(tag)));
         let Some(next) = next else { return Ok(all) };

@@ -69,7 +69,7 @@ struct Ip {
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct Found {
+pub(super) struct SearchResult {
     pub(super) items: Vec<Item>,
     pub(super) search_cursor: Option<String>,
 }

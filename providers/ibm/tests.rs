@@ -1,33 +1,33 @@
 //! Replies with the fields of the vendor's API that are read.
 
-use crate::tests::mock::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
 
 #[tokio::test]
-async fn a_key_gives_a_token_and_the_search_says_which_instances_have_the_tag() {
+async fn api_key_login_and_tag_search_select_instances() {
     let list = |start| {
         let target = format!("/v1/instances?{start}version=2025-08-26&generation=2&limit=100");
-        Take::get(&target).header("authorization", "Bearer t0k")
+        Exchange::get(&target).header("authorization", "Bearer t0k")
     };
     let login = "grant_type=urn%3Aibm%3Aparams%3Aoauth%3Agrant-type%3Aapikey&apikey=hush";
     let search =
         r#"{"fields":["tags"],"query":"family:is AND type:instance AND tags:\"role:server\""}"#;
-    let tape = Tape::play([
-        Take::post("/identity/token")
+    let mock = MockServer::expecting([
+        Exchange::post("/identity/token")
             .body(login)
             .json(r#"{"access_token":"t0k"}"#),
         list("").json(include_str!("testdata/instances_1.json")),
         list("start=p2&").json(include_str!("testdata/instances_2.json")),
-        Take::post("/v3/resources/search?limit=1000")
+        Exchange::post("/v3/resources/search?limit=1000")
             .body(search)
             .json(include_str!("testdata/search.json")),
     ])
     .await;
     let query = "provider=ibm region=eu-de tag_name=role:server api_key=hush";
-    let answer = tape.resolve(query).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1"]);
+    let answer = mock.resolve(query).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.0.0.1"]);
     assert_eq!(fate(&answer, "vm-2"), dropped("lacks the tag"));
     assert_eq!(fate(&answer, "vm-3"), dropped("is stopped"));
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
@@ -43,7 +43,7 @@ async fn private_hosts_are_used_and_network_selects_the_second_interface() {
         let query =
             format!("provider=ibm region=eu-de tag_name=a api_key=k endpoint_type=private {keys}");
         assert_eq!(
-            shown(&network.resolve(&query, &[]).await.unwrap()),
+            contact_list(&network.resolve(&query, &[]).await.unwrap()),
             [wanted]
         );
     }

@@ -129,20 +129,20 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
             key,
         });
     }
-    let wrong = |key, why: String| Err(query.refusal(key, why));
+    let invalid = |key, why: String| Err(query.refusal(key, why));
     let mut useless = useless.iter().copied().flatten();
     if let Some(key) = useless.find(|key| query.value(key).is_some()) {
-        return wrong(key, format!("has no effect with `source={source}`"));
+        return invalid(key, format!("has no effect with `source={source}`"));
     }
     let is_by_name = matches!(source, "ordinal" | "service_dns");
     if is_by_name && query.value("namespace") == Some("*") {
-        return wrong(
+        return invalid(
             "namespace",
             format!("must be a single namespace with `source={source}`"),
         );
     }
     if query.value("group_of").is_some() && query.value("namespace") == Some("*") {
-        return wrong(
+        return invalid(
             "namespace",
             "must be a single namespace with `group_of`".to_owned(),
         );
@@ -150,7 +150,7 @@ pub(super) fn check(query: &Query) -> Result<(), QueryError> {
     let is_named = query.value("hostname").and_then(go_bool) == Some(true);
     let by_address = ["addr", "host_network", "network"];
     match by_address.iter().find(|key| query.value(key).is_some()) {
-        Some(key) if is_named => wrong(key, "has no effect with `hostname=true`".to_owned()),
+        Some(key) if is_named => invalid(key, "has no effect with `hostname=true`".to_owned()),
         _ => Ok(()),
     }
 }

@@ -235,7 +235,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_a_kubeconfig_or_an_error(
+        fn arbitrary_kubeconfig_does_not_panic(
             text in "([a-c0:?&*!|>'\"%@`,#~ \t\n\\[\\]{}\\\\-]|users:|exec:){0,40}|.*"
         ) {
             let _either = chosen(text.as_bytes(), Some("a"));
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn the_current_context_counts_unless_another_is_named() {
+    fn current_context_is_default() {
         let found = chosen(FILE.as_bytes(), None).ok().unwrap();
         assert_eq!(found.cluster.server, "https://192.168.10.190:6443");
         assert_eq!(found.namespace.as_deref(), Some("chisel-ns"));
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_that_looks_like_a_number_is_a_text() {
+    fn numeric_token_is_string() {
         let text = FILE.replace("token: 0123", "token: 4711");
         assert_ne!(text, FILE);
         let found = chosen(text.as_bytes(), None).ok().unwrap();
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_hang_together_is_told_by_name() {
+    fn dangling_reference_is_named() {
         let rows = [
             (FILE, Some("nobody"), "has no context `nobody`"),
             (FILE, Some("astray"), "has no cluster `gone`"),
@@ -300,7 +300,7 @@ mod tests {
         for (text, context, wanted) in rows {
             assert_eq!(why(text, context), wanted, "{context:?}");
         }
-        let why = chosen(b"\xff", None).err().unwrap();
-        assert!(why.starts_with("is not UTF-8"), "{why}");
+        let reason = chosen(b"\xff", None).err().unwrap();
+        assert!(reason.starts_with("is not UTF-8"), "{reason}");
     }
 }

@@ -33,7 +33,9 @@ pub(super) async fn open<'a>(
     if let Some(token) = lookup.secret("token").await? {
         (login.token, login.identity, login.password) = (Some(token), None, None);
     }
-    let mut rest = Rest::open(lookup, &login.server).await?.with_judge(judge);
+    let mut rest = Rest::open(lookup, &login.server)
+        .await?
+        .with_judge(classify);
     rest = rest.with_server_name(login.server_name.take());
     // Certificates set in the query override those in the kubeconfig. `Rest::open` has already
     // applied the query's certificates.
@@ -55,7 +57,7 @@ pub(super) async fn open<'a>(
 
 /// Maps a response to an error kind. Kubernetes reports an invalid selector with status 400 and the
 /// reason `BadRequest`. A 400 without that reason comes from some other server.
-fn judge(reply: &Reply) -> Option<Kind> {
+fn classify(reply: &Reply) -> Option<Kind> {
     let is_bad = || {
         let body: Value = serde_json::from_slice(&reply.body).ok()?;
         Some(body.pointer("/reason")?.as_str()? == "BadRequest")
@@ -71,12 +73,12 @@ fn judge(reply: &Reply) -> Option<Kind> {
 pub(super) async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
     let environment = lookup.io.environment();
     if let Some(path) = lookup.query.value("kubeconfig") {
-        return of_kubeconfig(lookup, &[PathBuf::from(path)]).await;
+        return from_kubeconfig(lookup, &[PathBuf::from(path)]).await;
     }
     if let Some(list) = environment.value("KUBECONFIG") {
         let paths = std::env::split_paths(&list);
         let paths: Vec<PathBuf> = paths.filter(|path| !path.as_os_str().is_empty()).collect();
-        return of_kubeconfig(lookup, &paths).await;
+        return from_kubeconfig(lookup, &paths).await;
     }
     if let Some(home) = environment.value("HOME") {
         let path = PathBuf::from(home).join(".kube").join("config");
@@ -89,11 +91,11 @@ pub(super) async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
             _ => false,
         };
         if !is_absent {
-            return of_kubeconfig(lookup, &[path]).await;
+            return from_kubeconfig(lookup, &[path]).await;
         }
     }
     if let Some(host) = environment.value("KUBERNETES_SERVICE_HOST") {
-        return of_pod(lookup, &host).await;
+        return from_pod(lookup, &host).await;
     }
     match lookup.query.value("endpoint") {
         Some(server) => Ok(Login {
@@ -108,7 +110,7 @@ pub(super) async fn find(lookup: Lookup<'_>) -> Result<Login, ResolveError> {
 }
 
 /// Logs in with the service account of the pod that this program runs in.
-async fn of_pod(lookup: Lookup<'_>, host: &str) -> Result<Login, ResolveError> {
+async fn from_pod(lookup: Lookup<'_>, host: &str) -> Result<Login, ResolveError> {
     let environment = lookup.io.environment();
     let port = environment
         .value("KUBERNETES_SERVICE_PORT_HTTPS")
@@ -138,8 +140,8 @@ async fn of_pod(lookup: Lookup<'_>, host: &str) -> Result<Login, ResolveError> {
 
 /// Reads the API address and credentials from the kubeconfig files in `paths`. Merges the files as
 /// kubectl does, and skips missing files. Fails if all are missing.
-async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, ResolveError> {
-    let wrong_in = |path: &dyn Display, why: &str| {
+async fn from_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, ResolveError> {
+    let invalid_in = |path: &dyn Display, why: &str| {
         let error = failed("read the kubeconfig");
         error
             .with("file", &path.to_string())
@@ -157,7 +159,7 @@ async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, R
         };
         let folder = path.parent().unwrap_or_else(|| Path::new(""));
         let file = kubeconfig::read(&bytes, folder);
-        let file = file.map_err(|why| wrong_in(&path.display(), &why))?;
+        let file = file.map_err(|why| invalid_in(&path.display(), &why))?;
         all = all.merge(file);
         names.push(path.display().to_string());
     }
@@ -165,18 +167,18 @@ async fn of_kubeconfig(lookup: Lookup<'_>, paths: &[PathBuf]) -> Result<Login, R
         return Err(error);
     }
     let names = names.join(", ");
-    let wrong = |why: &str| wrong_in(&names, why);
+    let invalid = |why: &str| invalid_in(&names, why);
     let context = lookup.query.value("context");
     let Chosen {
         cluster,
         user,
         namespace,
-    } = kubeconfig::choose(all, context).map_err(|why| wrong(&why))?;
-    check_cluster(lookup, &cluster).map_err(wrong)?;
-    let mut login = login_of(lookup, &user, &wrong).await?;
+    } = kubeconfig::choose(all, context).map_err(|why| invalid(&why))?;
+    check_cluster(lookup, &cluster).map_err(invalid)?;
+    let mut login = login_of(lookup, &user, &invalid).await?;
     let data = cluster.certificate_authority_data.as_deref();
     let path = cluster.certificate_authority.as_deref();
-    login.roots_pem = pem(lookup, data, path, &wrong).await?;
+    login.roots_pem = pem(lookup, data, path, &invalid).await?;
     login.server.clone_from(&cluster.server);
     login.namespace = namespace;
     if let Some(exec) = &user.exec {
@@ -212,11 +214,11 @@ async fn login_of(
         (Some(path), _) => Some(read_text(lookup, Path::new(path)).await?),
         (None, token) => token.clone(),
     };
-    let of = |data, path| pem(lookup, data, path, wrong);
+    let make = |data, path| pem(lookup, data, path, wrong);
     let (data, path) = (&user.client_certificate_data, &user.client_certificate);
-    let chain = of(data.as_deref(), path.as_deref()).await?;
+    let chain = make(data.as_deref(), path.as_deref()).await?;
     let (data, path) = (&user.client_key_data, &user.client_key);
-    let key = of(data.as_deref(), path.as_deref()).await?;
+    let key = make(data.as_deref(), path.as_deref()).await?;
     let identity = match (chain, key) {
         (Some(chain_pem), Some(key_pem)) => Some(Identity { chain_pem, key_pem }),
         (None, None) => None,
@@ -255,7 +257,7 @@ async fn pem(
 }
 
 /// Reads this pod's namespace from `POD_NAMESPACE` or the service account's files.
-pub(super) async fn own_namespace(lookup: Lookup<'_>) -> Result<String, ResolveError> {
+pub(super) async fn pod_namespace(lookup: Lookup<'_>) -> Result<String, ResolveError> {
     match lookup.io.environment().value("POD_NAMESPACE") {
         Some(name) => Ok(name),
         None => read_text(lookup, &Path::new(ACCOUNT).join("namespace")).await,

@@ -117,7 +117,7 @@ async fn ask(
 
 async fn namespace(lookup: Lookup<'_>) -> Result<String, ResolveError> {
     match lookup.query.value("namespace").unwrap_or("default") {
-        "own" => login::own_namespace(lookup).await,
+        "own" => login::pod_namespace(lookup).await,
         name => Ok(name.to_owned()),
     }
 }

@@ -50,7 +50,7 @@ pub(super) async fn run(
     cluster: &Cluster,
     login: &mut Login,
 ) -> Result<(), ResolveError> {
-    let wrong = |cause: &str| {
+    let invalid = |cause: &str| {
         let error = failed(OPERATION).with("program", &plugin.command);
         let error = error.with("cause", cause);
         match &plugin.install_hint {
@@ -59,30 +59,30 @@ pub(super) async fn run(
         }
     };
     if !VERSIONS.contains(&plugin.api_version.as_str()) {
-        return Err(wrong("its `apiVersion` is not supported"));
+        return Err(invalid("its `apiVersion` is not supported"));
     }
     if plugin.interactive_mode.as_deref() == Some("Always") {
-        return Err(wrong("it needs an interactive terminal"));
+        return Err(invalid("it needs an interactive terminal"));
     }
     let about = plugin.provide_cluster_info;
     let about = about.then(|| cluster_info(cluster, login.roots_pem.as_deref()));
     let command = command(lookup, plugin, about);
     let output = lookup.io.exec().run(command).await;
     let output =
-        output.map_err(|error| wrong("it failed to start or finish").with_source(error))?;
+        output.map_err(|error| invalid("it failed to start or finish").with_source(error))?;
     if output.code != Some(0) {
         let code = output
             .code
             .map_or_else(|| "none".to_owned(), |code| code.to_string());
         let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        return Err(wrong(&stderr).with("exit code", &code));
+        return Err(invalid(&stderr).with("exit code", &code));
     }
     // serde's error is dropped, because it may quote a secret.
     let Issued { status } = serde_json::from_slice(&output.stdout)
-        .map_err(|_with_values| wrong("it wrote no ExecCredential with a status"))?;
+        .map_err(|_with_values| invalid("it wrote no ExecCredential with a status"))?;
     let identity = status.client_certificate_data.zip(status.client_key_data);
     if status.token.is_none() && identity.is_none() {
-        return Err(wrong(
+        return Err(invalid(
             "it issued neither a token nor a certificate with its key",
         ));
     }
@@ -121,8 +121,8 @@ fn command(lookup: Lookup<'_>, plugin: &Plugin, cluster_info: Option<Value>) -> 
     let program = plugin.command.clone();
     let arguments = plugin.args.iter().flatten().cloned();
     let mut environment = lookup.io.environment().all();
-    let own = plugin.env.iter().flatten();
-    environment.extend(own.map(|one| (one.name.clone(), one.value.clone())));
+    let configured = plugin.env.iter().flatten();
+    environment.extend(configured.map(|one| (one.name.clone(), one.value.clone())));
     let mut spec = json!({"interactive": false});
     if let (Some(spec), Some(about)) = (spec.as_object_mut(), cluster_info) {
         spec.insert("cluster".to_owned(), about);

@@ -201,16 +201,16 @@ impl Spec {
         }
         let given = annotation.filter(|text| !text.is_empty());
         if let Some(text) = given {
-            let found = self.named_port(text, wanted).or_else(|| number(text));
-            return found
+            let port_number = self.named_port(text, wanted).or_else(|| number(text));
+            return port_number
                 .map(Some)
                 .ok_or_else(|| format!("has no port `{text}`, which its annotation {PORT} names"));
         }
         let Some(name) = &wanted.port_name else {
             return Ok(None);
         };
-        let found = self.named_port(name, wanted);
-        found
+        let port_number = self.named_port(name, wanted);
+        port_number
             .map(Some)
             .ok_or_else(|| format!("has no port `{name}`"))
     }

@@ -194,7 +194,7 @@ impl Conditions {
         } else {
             "not ready"
         };
-        let why = (!wanted.include_not_ready).then(|| "is not ready".to_owned());
-        (state, why)
+        let reason = (!wanted.include_not_ready).then(|| "is not ready".to_owned());
+        (state, reason)
     }
 }

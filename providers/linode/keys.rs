@@ -2,7 +2,7 @@
 //!
 //! This module does no I/O.
 
-use crate::common::keys::check_words;
+use crate::common::keys::check_list;
 use crate::{AddressKind, Instance, Key, Query};
 
 /// Provider-specific query keys, sorted by name.
@@ -22,7 +22,7 @@ pub(super) const KEYS: &[Key] = &[
         "status",
         "states to include, separated by commas; default: `running,migrating`",
     )
-    .checked(|list| check_words(list, STATES, None)),
+    .checked(|list| check_list(list, STATES, None)),
     Key::optional(
         "tag_name",
         "tag of the Linodes; default: every Linode of the account",

@@ -81,30 +81,30 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         .get(LINODES, "v4/linode/instances")
         .header("x-filter", &filter);
     let linodes: Vec<reply::Linode> = all(LINODES, call).await?;
-    let mut found: Vec<Instance> = linodes
+    let mut instances: Vec<Instance> = linodes
         .into_iter()
         .map(|linode| linode.instance(lookup.query))
         .collect();
     let query = lookup.query;
-    if found.iter().any(|linode| needs_vpc(query, linode)) {
+    if instances.iter().any(|linode| needs_vpc(query, linode)) {
         match all::<reply::VpcAddress>(VPC, rest.get(VPC, "v4/vpcs/ips")).await {
-            Ok(addresses) => found
+            Ok(addresses) => instances
                 .iter_mut()
                 .for_each(|linode| reply::add_vpc(query, linode, &addresses)),
             // The API reports a missing scope with status 401.
             Err(error) if matches!(error.kind(), Kind::Credentials | Kind::Denied) => {
-                let each = found.into_iter().map(|linode| with_vpc(&rest, linode));
+                let each = instances.into_iter().map(|linode| with_vpc(&rest, linode));
                 add_details(seen, "Linode", each.collect()).await;
                 return Ok(());
             }
             Err(error) => {
                 seen.gap("addresses in VPCs", error);
                 // Without the list, the other private addresses would pass for those in a VPC.
-                found.retain(|_| !keys::wants_vpc(query));
+                instances.retain(|_| !keys::wants_vpc(query));
             }
         }
     }
-    seen.instances.extend(found);
+    seen.instances.extend(instances);
     Ok(())
 }
 
@@ -142,11 +142,11 @@ async fn all<T: DeserializeOwned>(
     let mut pages = Pages::new(call.rest(), operation);
     let call = call.query("page_size", PAGE);
     let mut page: reply::Page<T> = call.json().await?;
-    let mut found = Vec::new();
+    let mut instances = Vec::new();
     loop {
-        found.append(&mut page.data);
+        instances.append(&mut page.data);
         if page.number >= page.pages {
-            return Ok(found);
+            return Ok(instances);
         }
         let next = (page.number + 1).to_string();
         pages.turn(&next)?;

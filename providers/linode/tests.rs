@@ -1,6 +1,6 @@
 //! Recorded replies in the format of the vendor's client.
 
-use crate::tests::mock::{Take, Tape, dropped, fate, gaps, shown};
+use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate, gaps};
 use crate::{Answer, Kind, Query};
 
 const LINODES_1: &str = include_str!("testdata/linodes_1.json");
@@ -11,26 +11,26 @@ const QUERY: &str = "provider=linode tag_name=role:server region=us-east api_tok
 const FIRST: &str = "/v4/linode/instances?page_size=500";
 const VPC: &str = "/v4/vpcs/ips?page_size=500";
 
-fn list() -> [Take; 2] {
+fn list() -> [Exchange; 2] {
     let take = |target: &str| {
-        let take = Take::get(target).header("authorization", "Bearer hush");
+        let take = Exchange::get(target).header("authorization", "Bearer hush");
         take.header("x-filter", r#"{"region":"us-east","tags":"role:server"}"#)
     };
     let second = format!("{FIRST}&page=2");
     [take(FIRST).json(LINODES_1), take(&second).json(LINODES_2)]
 }
 
-async fn answer(more: &str, vpc: Option<Take>) -> Answer {
-    let tape = Tape::play(list().into_iter().chain(vpc)).await;
-    let answer = tape.resolve(&format!("{QUERY} {more}")).await.unwrap();
-    tape.finish();
+async fn answer(more: &str, vpc: Option<Exchange>) -> Answer {
+    let mock = MockServer::expecting(list().into_iter().chain(vpc)).await;
+    let answer = mock.resolve(&format!("{QUERY} {more}")).await.unwrap();
+    mock.finish();
     answer
 }
 
 #[tokio::test]
-async fn a_linode_without_a_private_address_of_its_own_has_that_of_its_vpc() {
-    let answer = answer("", Some(Take::get(VPC).json(VPC_IPS))).await;
-    assert_eq!(shown(&answer), ["10.0.0.2", "192.168.170.51"]);
+async fn vpc_address_is_fallback_for_private_address() {
+    let answer = answer("", Some(Exchange::get(VPC).json(VPC_IPS))).await;
+    assert_eq!(contact_list(&answer), ["10.0.0.2", "192.168.170.51"]);
     assert!(answer.is_complete());
     assert_eq!(fate(&answer, "server-off"), dropped("is offline"));
     assert_eq!(answer.contacts[1].instance.as_deref(), Some("26838044"));
@@ -38,16 +38,16 @@ async fn a_linode_without_a_private_address_of_its_own_has_that_of_its_vpc() {
 }
 
 #[tokio::test]
-async fn the_list_of_vpcs_is_read_only_where_it_matters() {
+async fn vpc_list_is_fetched_only_on_demand() {
     let public = answer("address_type=public_v4", None).await;
-    assert_eq!(shown(&public), ["45.33.82.151", "66.228.47.103"]);
+    assert_eq!(contact_list(&public), ["45.33.82.151", "66.228.47.103"]);
     let public = answer("address_type=public_v6", None).await;
     assert_eq!(public.contacts.len(), 2);
-    let vpc = || Some(Take::get(VPC).json(VPC_IPS));
+    let vpc = || Some(Exchange::get(VPC).json(VPC_IPS));
     let all = answer("address_type=vpc_v4", vpc()).await;
-    assert_eq!(shown(&all), ["10.0.0.2", "10.0.0.3"]);
+    assert_eq!(contact_list(&all), ["10.0.0.2", "10.0.0.3"]);
     let named = answer("network=583190", vpc()).await;
-    assert_eq!(shown(&named), ["10.0.0.2", "10.0.0.3"]);
+    assert_eq!(contact_list(&named), ["10.0.0.2", "10.0.0.3"]);
 }
 
 #[tokio::test]
@@ -63,32 +63,32 @@ async fn token_without_ips_scope_reads_each_linode() {
         ),
     ];
     for (refusal, status, addresses, missing) in rows {
-        let one = Take::get("/v4/linode/instances/82372946/ips").json(own);
-        let more = [Take::get(VPC).status(refusal), one.status(status)];
-        let tape = Tape::play(list().into_iter().chain(more)).await;
-        let answer = tape.resolve(QUERY).await.unwrap();
-        assert_eq!(shown(&answer), addresses);
+        let one = Exchange::get("/v4/linode/instances/82372946/ips").json(own);
+        let more = [Exchange::get(VPC).status(refusal), one.status(status)];
+        let mock = MockServer::expecting(list().into_iter().chain(more)).await;
+        let answer = mock.resolve(QUERY).await.unwrap();
+        assert_eq!(contact_list(&answer), addresses);
         assert_eq!(gaps(&answer), missing);
-        tape.finish();
+        mock.finish();
     }
 }
 
 #[tokio::test]
 async fn inactive_vpc_address_is_left_out() {
     let ips = VPC_IPS.replacen(r#""active": true"#, r#""active": false"#, 1);
-    let answer = answer("address_type=vpc_v4", Some(Take::get(VPC).json(&ips))).await;
-    assert_eq!(shown(&answer), ["10.0.0.3"]);
+    let answer = answer("address_type=vpc_v4", Some(Exchange::get(VPC).json(&ips))).await;
+    assert_eq!(contact_list(&answer), ["10.0.0.3"]);
 }
 
 #[test]
-fn the_filter_is_ascii_and_cannot_be_broken_out_of() {
+fn filter_is_ascii_and_escaped() {
     let query = Query::parse(r#"provider=linode tag_name="é\"😀""#).unwrap();
     let filter = super::reply::filter(&query);
     assert_eq!(filter, r#"{"tags":"\u00e9\"\ud83d\ude00"}"#);
 }
 
 #[test]
-fn a_kind_of_address_that_cannot_be_reached_is_refused() {
+fn unsupported_address_type_is_rejected() {
     for wrong in ["address_type=private_v6", "address_type=ipv4", "status=on"] {
         assert!(
             Query::parse(&format!("{QUERY} {wrong}")).is_err(),
@@ -98,13 +98,17 @@ fn a_kind_of_address_that_cannot_be_reached_is_refused() {
 }
 
 #[tokio::test]
-async fn a_vpc_address_is_the_fallback_for_a_missing_public_one() {
+async fn vpc_address_is_the_fallback_for_a_missing_public_one() {
     let order = "addr=public_v4,private_v4";
     assert!(answer(order, None).await.is_complete());
     let linodes = r#"{"page":1,"pages":1,"data":[{"id":1,"status":"running"}]}"#;
     let ips = r#"{"page":1,"pages":1,"data":[{"linode_id":1,"address":"10.0.0.2"}]}"#;
-    let tape = Tape::play([Take::get(FIRST).json(linodes), Take::get(VPC).json(ips)]).await;
-    let found = tape.resolve(&format!("{QUERY} {order}")).await.unwrap();
-    assert_eq!(shown(&found), ["10.0.0.2"]);
-    tape.finish();
+    let mock = MockServer::expecting([
+        Exchange::get(FIRST).json(linodes),
+        Exchange::get(VPC).json(ips),
+    ])
+    .await;
+    let actual = mock.resolve(&format!("{QUERY} {order}")).await.unwrap();
+    assert_eq!(contact_list(&actual), ["10.0.0.2"]);
+    mock.finish();
 }

@@ -121,7 +121,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let name = Name::from_utf8(&text).map_err(|cause| error(Kind::Query).with_source(cause))?;
     let time = value("timeout").and_then(|text| time::duration(text).ok());
     let mut left = time.unwrap_or(TIMEOUT);
-    let mut records = Records::of(&name);
+    let mut records = Records::new(&name);
     let mut quiet = 0;
     while !left.is_zero() && (records.is_empty() || quiet < QUIET_ROUNDS) {
         let round = left.min(ROUND);

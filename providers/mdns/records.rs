@@ -37,7 +37,7 @@ pub(super) struct Records {
 
 impl Records {
     /// Creates an empty record set for `service`.
-    pub(super) fn of(service: &Name) -> Self {
+    pub(super) fn new(service: &Name) -> Self {
         Self {
             service: service.to_lowercase(),
             instances: BTreeMap::new(),

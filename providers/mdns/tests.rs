@@ -10,7 +10,7 @@ use hickory_proto::op::{Message, MessageType, OpCode};
 use hickory_proto::rr::rdata::{A, AAAA, PTR, SRV};
 use hickory_proto::rr::{Name, RData, Record};
 
-use crate::tests::mock::shown;
+use crate::tests::mock::contact_list;
 use crate::{Answer, BoxFuture, Environment, FakeDns, Io, Multicast, Query, ResolveError, resolve};
 
 const QUERY: &str = "provider=mdns service=_consul._tcp timeout=20s";
@@ -105,29 +105,32 @@ fn office() -> Vec<Record> {
 }
 
 #[tokio::test]
-async fn only_instances_of_the_service_count_with_addresses_that_can_be_reached() {
+async fn only_reachable_service_instances_are_kept() {
     let responder = Responder::of(office(), false);
     let answer = responder.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.2:8401", "[fd00::1]:8301"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.2:8401", "[fd00::1]:8301"]);
     let answer = responder
         .resolve(&format!("{QUERY} v6=false"))
         .await
         .unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1:8301", "10.0.0.2:8401"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1:8301", "10.0.0.2:8401"]);
 }
 
 #[tokio::test]
-async fn what_is_missing_of_an_instance_is_asked_for() {
+async fn missing_records_are_queried() {
     let responder = Responder::of(office(), true);
     let answer = responder.resolve(QUERY).await.unwrap();
     assert_eq!(answer.contacts.len(), 2, "{answer:?}");
-    let asked = responder.asked.lock().unwrap().clone();
-    assert_eq!(asked[0], "PTR _consul._tcp.local.");
+    let received = responder.asked.lock().unwrap().clone();
+    assert_eq!(received[0], "PTR _consul._tcp.local.");
     assert!(
-        asked.contains(&"SRV one._consul._tcp.local.".to_owned()),
-        "{asked:?}"
+        received.contains(&"SRV one._consul._tcp.local.".to_owned()),
+        "{received:?}"
     );
-    assert!(asked.contains(&"AAAA two.local.".to_owned()), "{asked:?}");
+    assert!(
+        received.contains(&"AAAA two.local.".to_owned()),
+        "{received:?}"
+    );
 }
 
 #[tokio::test]
@@ -142,7 +145,7 @@ async fn no_responder_is_an_empty_list() {
 }
 
 #[test]
-fn a_query_that_can_find_nothing_is_refused() {
+fn invalid_query_is_rejected() {
     for wrong in ["v4=false v6=0", "v4=no", "timeout=5", "domain=a..b"] {
         let text = format!("provider=mdns service=a {wrong}");
         assert!(Query::parse(&text).is_err(), "{wrong}");

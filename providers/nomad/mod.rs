@@ -106,10 +106,11 @@ impl Provider for Nomad {
                     call = call.query(key, &value);
                 }
             }
-            let found: Vec<Registration> = call.json().await?;
+            let registrations: Vec<Registration> = call.json().await?;
             let tag = lookup.query.value("tag");
-            let found = found.into_iter();
-            seen.instances.extend(found.map(|one| one.instance(tag)));
+            let registrations = registrations.into_iter();
+            seen.instances
+                .extend(registrations.map(|one| one.instance(tag)));
             Ok(())
         })
     }

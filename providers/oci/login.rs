@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_section_has_its_own_keys_and_those_of_the_default() {
+    fn section_inherits_default_keys() {
         let text = "[DEFAULT]\nregion = a\nuser=u\n# region=c\n[OTHER]\nregion=b\n";
         let found = section(text, "OTHER").unwrap();
         assert_eq!((&*found["region"], &*found["user"]), ("b", "u"));

@@ -94,20 +94,20 @@ impl Provider for Oracle {
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let (rest, compartment) = login::open(lookup).await?;
-    let rest = rest.with_judge(reply::judge);
+    let rest = rest.with_judge(reply::classify);
     let tag = ["tag_key", "tag_value"].map(|key| lookup.query.value(key).unwrap_or_default());
     let list = all::<reply::Machine>(&rest, INSTANCES, "instances", &compartment).await?;
-    let mut found: Vec<Instance> = list.into_iter().map(|one| one.instance(tag)).collect();
+    let mut instances: Vec<Instance> = list.into_iter().map(|one| one.instance(tag)).collect();
     if let Some(id) = lookup.query.value(INSTANCE_ID.name) {
-        found.retain(|instance| instance.id.as_deref() == Some(id));
+        instances.retain(|instance| instance.id.as_deref() == Some(id));
     }
-    if found.iter().all(|instance| instance.dropped.is_some()) {
-        seen.instances.extend(found);
+    if instances.iter().all(|instance| instance.dropped.is_some()) {
+        seen.instances.extend(instances);
         return Ok(());
     }
     let path = "vnicAttachments";
     let attachments = all::<reply::Attachment>(&rest, ATTACHMENTS, path, &compartment).await?;
-    let each = found
+    let each = instances
         .into_iter()
         .map(|one| with_addresses(&rest, one, &attachments));
     add_details(seen, "instance", each.collect()).await;
@@ -127,12 +127,12 @@ async fn all<T: DeserializeOwned>(
         .query("compartmentId", compartment)
         .query("limit", "100");
     let mut call = first.clone();
-    let mut found = Vec::new();
+    let mut instances = Vec::new();
     loop {
         let reply = call.send().await?;
-        found.extend(call.parse::<Vec<T>>(&reply)?);
+        instances.extend(call.parse::<Vec<T>>(&reply)?);
         let Some(next) = reply.header("opc-next-page") else {
-            return Ok(found);
+            return Ok(instances);
         };
         pages.turn(next)?;
         call = first.clone().query("page", next);

@@ -38,26 +38,30 @@ pub(super) async fn log_in(
     server: &Rest<'_>,
     metadata: &Metadata<'_>,
 ) -> Result<Rsa, ResolveError> {
-    let wrong = |what: &str| server.error(Kind::Answer, LOG_IN).with("reply", what);
+    let invalid = |what: &str| server.error(Kind::Answer, LOG_IN).with("reply", what);
     let read = async |name: &str| {
         let found = metadata
             .bytes(&format!("opc/v2/identity/{name}.pem"))
             .await?;
-        found.ok_or_else(|| wrong("the instance has no certificate"))
+        found.ok_or_else(|| invalid("the instance has no certificate"))
     };
     let (leaf, pem) = (read("cert").await?, read("key").await?);
-    let key = |pem: &[u8]| sign::key(pem).ok_or_else(|| wrong("no RSA key"));
+    let key = |pem: &[u8]| sign::key(pem).ok_or_else(|| invalid("no RSA key"));
     let certificate = CertificateDer::from_pem_slice(&leaf);
-    let certificate = certificate.map_err(|_no_pem| wrong("no certificate"))?;
-    let tenancy = tenancy(&certificate).ok_or_else(|| wrong("a certificate without a tenancy"))?;
+    let certificate = certificate.map_err(|_no_pem| invalid("no certificate"))?;
+    let tenancy =
+        tenancy(&certificate).ok_or_else(|| invalid("a certificate without a tenancy"))?;
     let id = format!("{tenancy}/fed-x509/{}", fingerprint(&certificate));
-    let own = key(&pem)?;
+    let instance_key = key(&pem)?;
     let body = json!({
         "certificate": BASE64_STANDARD.encode(&certificate),
         "intermediateCertificates": [inner(&read("intermediate").await?)],
-        "publicKey": BASE64_STANDARD.encode(public_key(own.public().as_ref())),
+        "publicKey": BASE64_STANDARD.encode(public_key(instance_key.public().as_ref())),
     });
-    let signing = server.clone().signed_by(Rsa { id, key: own });
+    let signing = server.clone().signed_by(Rsa {
+        id,
+        key: instance_key,
+    });
     let issued: Issued = signing.post(LOG_IN, "v1/x509").body(&body)?.json().await?;
     Ok(Rsa {
         id: format!("ST${}", issued.token),
@@ -120,7 +124,7 @@ mod tests {
     const LEAF: &[u8] = include_bytes!("testdata/cert.pem");
 
     #[test]
-    fn tenancy_and_fingerprint_are_those_that_openssl_shows() {
+    fn tenancy_and_fingerprint_match_openssl() {
         let certificate = CertificateDer::from_pem_slice(LEAF).unwrap();
         let found = tenancy(&certificate);
         assert_eq!(found.as_deref(), Some("ocid1.tenancy.oc1..aaaaaaaatenant1"));
@@ -129,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_public_key_is_the_one_that_openssl_writes() {
+    fn public_key_matches_openssl() {
         let key = sign::key(include_bytes!("testdata/key.pem")).unwrap();
         let found = BASE64_STANDARD.encode(public_key(key.public().as_ref()));
         assert_eq!(found, inner(include_bytes!("testdata/public.pem")));

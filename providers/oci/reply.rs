@@ -54,7 +54,7 @@ struct Failure {
 
 /// Returns the kind of error in a response, or `None` for success. Oracle reports a missing
 /// permission as `NotAuthorizedOrNotFound`, so that code counts as "permission denied".
-pub(super) fn judge(reply: &Reply) -> Option<Kind> {
+pub(super) fn classify(reply: &Reply) -> Option<Kind> {
     let by_status = judge_status(reply)?;
     let failure = serde_json::from_slice::<Failure>(&reply.body);
     let is_denied = failure.is_ok_and(|failure| failure.code == "NotAuthorizedOrNotFound");

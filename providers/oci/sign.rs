@@ -72,11 +72,11 @@ impl Signer for Rsa {
             names.join(" "),
             self.signature(&lines.join("\n")),
         );
-        let own = signed
+        let added = signed
             .iter()
             .filter(|(name, _)| ["date", "x-content-sha256"].contains(name));
-        let own = own.map(|(name, value)| (HeaderName::from_static(name), value));
-        for (name, value) in own.chain([(AUTHORIZATION, &auth_header)]) {
+        let added = added.map(|(name, value)| (HeaderName::from_static(name), value));
+        for (name, value) in added.chain([(AUTHORIZATION, &auth_header)]) {
             if let Ok(value) = HeaderValue::from_str(value) {
                 request.headers.insert(name, value);
             }

@@ -6,7 +6,7 @@ use ring::signature::{RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey};
 
 use super::sign;
 use crate::common::machine::tests::Network;
-use crate::tests::mock::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
 use crate::{FakeFiles, Kind, Query, resolve};
 
 const INSTANCES: &str = include_str!("testdata/instances.json");
@@ -27,46 +27,46 @@ fn card() -> String {
 }
 
 #[tokio::test]
-async fn a_users_key_signs_each_request_and_cards_give_the_addresses() {
+async fn user_key_signs_requests_and_vnics_give_addresses() {
     let second = format!("{}&page=p2", list("instances"));
-    let first = Take::get(&list("instances")).reply_header("opc-next-page", "p2");
-    let tape = Tape::play([
+    let first = Exchange::get(&list("instances")).reply_header("opc-next-page", "p2");
+    let mock = MockServer::expecting([
         first.json("[]"),
-        Take::get(&second).json(INSTANCES),
-        Take::get(&list("vnicAttachments")).json(ATTACHMENTS),
-        Take::get(&card()).json(CARD),
+        Exchange::get(&second).json(INSTANCES),
+        Exchange::get(&list("vnicAttachments")).json(ATTACHMENTS),
+        Exchange::get(&card()).json(CARD),
     ]);
     let files = FakeFiles::default().with("/home/a/.oci/config", CONFIG);
     let files = files.with("/home/a/.oci/key.pem", KEY);
-    let tape = tape
+    let mock = mock
         .await
         .with_files(files)
         .with_variables(&[("HOME", "/home/a")]);
-    let answer = tape.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.5"]);
+    let answer = mock.resolve(QUERY).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.0.0.5"]);
     assert_eq!(fate(&answer, "server-off"), dropped("is STOPPED"));
     assert_eq!(fate(&answer, "web-1"), dropped("lacks the tag"));
     assert_eq!(
-        tape.notes.places(),
+        mock.notes.places(),
         ["compartment c of eu-frankfurt-1 (from the login)"]
     );
-    let asked = tape.asked();
-    let pass = &asked[0].headers["authorization"];
+    let received = mock.requests();
+    let pass = &received[0].headers["authorization"];
     let start = "Signature version=\"1\",keyId=\"ocid1.tenancy.oc1..t/ocid1.user.oc1..u/aa:bb\",algorithm=\"rsa-sha256\",headers=\"date (request-target) host\",signature=\"";
     let signature = pass.strip_prefix(start).expect(pass).trim_end_matches('"');
     let text = format!(
         "date: Thu, 01 Jan 2026 00:00:00 GMT\n(request-target): get {}\nhost: {}",
-        asked[0].target, asked[0].headers["host"]
+        received[0].target, received[0].headers["host"]
     );
     let key = sign::key(KEY.as_bytes()).unwrap();
     let public = UnparsedPublicKey::new(&RSA_PKCS1_2048_8192_SHA256, key.public().as_ref());
     let signature = BASE64_STANDARD.decode(signature).unwrap();
     assert!(public.verify(text.as_bytes(), &signature).is_ok());
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn an_instance_asks_as_itself_in_its_own_compartment() {
+async fn instance_principal_searches_its_compartment() {
     let meta = "GET http://169.254.169.254/opc/v2";
     let api = "GET https://iaas.eu-frankfurt-1.oraclecloud.com";
     let own = r#"{"id":"i","canonicalRegionName":"eu-frankfurt-1","compartmentId":"c","regionInfo":{"realmDomainComponent":"oraclecloud.com"}}"#;
@@ -93,29 +93,32 @@ async fn an_instance_asks_as_itself_in_its_own_compartment() {
     let query = Query::parse("provider=oci tag_key=role tag_value=server").unwrap();
     let io = network.io(&inside, &[("OCI_CLI_REGION", "us-ashburn-1")]);
     let answer = resolve(&query, &io).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.5"]);
-    let asked = network.asked();
-    let login = asked.iter().find(|line| line.contains("/v1/x509")).unwrap();
+    assert_eq!(contact_list(&answer), ["10.0.0.5"]);
+    let received = network.requests();
+    let login = received
+        .iter()
+        .find(|line| line.contains("/v1/x509"))
+        .unwrap();
     let tenancy = "keyId=\"ocid1.tenancy.oc1..aaaaaaaatenant1/fed-x509/d9:3a:";
     assert!(login.contains(tenancy), "{login}");
     assert!(
-        asked.last().unwrap().contains("keyId=\"ST$t0k\""),
-        "{asked:?}"
+        received.last().unwrap().contains("keyId=\"ST$t0k\""),
+        "{received:?}"
     );
 }
 
 #[tokio::test]
-async fn without_a_login_nobody_is_asked() {
+async fn missing_credentials_fail_without_request() {
     let network = Network::default();
     let query = Query::parse(&format!("{QUERY} region=eu-frankfurt-1")).unwrap();
     let io = network.io(&FakeFiles::default(), &[]);
     let error = resolve(&query, &io).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials, "{error}");
-    assert_eq!(network.asked(), [""; 0]);
+    assert_eq!(network.requests(), [""; 0]);
 }
 
 #[tokio::test]
-async fn a_region_cannot_change_the_host() {
+async fn region_cannot_change_the_host() {
     let network = Network::default();
     let files = FakeFiles::default().with("/home/a/.oci/config", CONFIG);
     let files = files.with("/home/a/.oci/key.pem", KEY);
@@ -123,7 +126,7 @@ async fn a_region_cannot_change_the_host() {
     let query = Query::parse(&format!("{QUERY} region=other.test/")).unwrap();
     let error = resolve(&query, &io).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Query, "{error}");
-    assert_eq!(network.asked(), [""; 0]);
+    assert_eq!(network.requests(), [""; 0]);
 }
 
 #[tokio::test]
@@ -144,10 +147,10 @@ async fn realm_of_the_compartment_selects_the_domain() {
         resolve(&Query::parse(&text).unwrap(), &io)
             .await
             .unwrap_err();
-        let asked = network.asked().remove(0);
+        let received = network.requests().remove(0);
         assert!(
-            asked.starts_with(&format!("GET https://iaas.r.{domain}/")),
-            "{asked}"
+            received.starts_with(&format!("GET https://iaas.r.{domain}/")),
+            "{received}"
         );
     }
 }

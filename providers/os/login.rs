@@ -181,8 +181,8 @@ async fn scope(rest: &Rest<'_>) -> Result<Option<Value>, ResolveError> {
     let (key, value) = if let Some(given) = key.and_then(|key| Some((key, lookup.value(key)?))) {
         given
     } else if let Some(metadata) = machine::inside(rest, Cloud::OpenStack).await? {
-        let own: InstanceMetadata = metadata.json("openstack/latest/meta_data.json").await?;
-        ("project_id", own.project_id)
+        let local: InstanceMetadata = metadata.json("openstack/latest/meta_data.json").await?;
+        ("project_id", local.project_id)
     } else {
         return Ok(None);
     };

@@ -97,9 +97,10 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         // Paginate by the last server's id, because the next-page link may have an unreachable
         // scheme or host.
         let next = page.next();
-        let found = page.servers.into_iter();
-        seen.instances
-            .extend(found.map(|server| group::within(members.as_deref(), server.instance(pair))));
+        let instances = page.servers.into_iter();
+        seen.instances.extend(
+            instances.map(|server| group::restrict(members.as_deref(), server.instance(pair))),
+        );
         let Some(next) = next else { return Ok(()) };
         pages.turn(&next)?;
         page = first.clone().query("marker", &next).json().await?;

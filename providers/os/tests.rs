@@ -1,6 +1,6 @@
 //! Recorded replies in the format of `OpenStack`'s API documentation.
 
-use crate::tests::mock::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
 use crate::{Answer, Kind, Query, ResolveError};
 
 const TOKEN: &str = include_str!("testdata/token.json");
@@ -11,51 +11,51 @@ const QUERY: &str = "provider=os tag_key=role tag_value=server";
 const USER: &str = "user_name=u password=hush project_id=p";
 const LAST: &str = "9e5476bd-a4ec-4653-93d6-72c93aa682ba";
 
-fn login(body: &str) -> Take {
-    let take = Take::post("/v3/auth/tokens").body(body).status(201);
+fn login(body: &str) -> Exchange {
+    let take = Exchange::post("/v3/auth/tokens").body(body).status(201);
     take.reply_header("x-subject-token", "t0k").json(TOKEN)
 }
 
-fn by_password() -> Take {
+fn by_password() -> Exchange {
     login(
         r#"{"auth":{"identity":{"methods":["password"],"password":{"user":{"domain":{"id":"default"},"name":"u","password":"hush"}}},"scope":{"project":{"id":"p"}}}}"#,
     )
 }
 
-fn list(below: &str) -> [Take; 2] {
-    let take = |target: &str| Take::get(target).header("x-auth-token", "t0k");
+fn list(below: &str) -> [Exchange; 2] {
+    let take = |target: &str| Exchange::get(target).header("x-auth-token", "t0k");
     let first = format!("/{below}/v2.1/servers/detail?limit=1000");
     let second = format!("{first}&marker={LAST}");
     [take(&first).json(SERVERS_1), take(&second).json(SERVERS_2)]
 }
 
-async fn answer(keys: &str, login: Take, below: &str) -> Result<Answer, ResolveError> {
-    let tape = Tape::play([login].into_iter().chain(list(below))).await;
-    let outcome = tape.resolve(&format!("{QUERY} {keys}")).await;
+async fn answer(keys: &str, login: Exchange, below: &str) -> Result<Answer, ResolveError> {
+    let mock = MockServer::expecting([login].into_iter().chain(list(below))).await;
+    let outcome = mock.resolve(&format!("{QUERY} {keys}")).await;
     if outcome.is_ok() {
-        tape.finish();
+        mock.finish();
     }
     outcome
 }
 
 #[tokio::test]
-async fn a_password_gives_a_token_and_the_servers_of_the_region() {
+async fn password_login_lists_servers_of_region() {
     let keys = format!("{USER} region=RegionOne");
-    let found = answer(&keys, by_password(), "compute").await.unwrap();
-    assert_eq!(shown(&found), ["10.0.0.32", "51.75.0.4"]);
-    assert_eq!(fate(&found, "herp2"), dropped("is ERROR"));
-    assert_eq!(fate(&found, "derp"), dropped("lacks the metadata pair"));
+    let actual = answer(&keys, by_password(), "compute").await.unwrap();
+    assert_eq!(contact_list(&actual), ["10.0.0.32", "51.75.0.4"]);
+    assert_eq!(fate(&actual, "herp2"), dropped("is ERROR"));
+    assert_eq!(fate(&actual, "derp"), dropped("lacks the metadata pair"));
     let keys = format!("{USER} region=RegionTwo network=Ext-Net addr=public_v6");
-    let found = answer(&keys, by_password(), "two").await.unwrap();
-    assert_eq!(shown(&found), ["2001:41d0:303::4"]);
+    let actual = answer(&keys, by_password(), "two").await.unwrap();
+    assert_eq!(contact_list(&actual), ["2001:41d0:303::4"]);
 }
 
 #[tokio::test]
-async fn an_application_credential_belongs_to_its_project() {
+async fn application_credential_needs_no_project() {
     let body = r#"{"auth":{"identity":{"application_credential":{"id":"a","secret":"hush"},"methods":["application_credential"]}}}"#;
     let keys = "application_credential_id=a application_credential_secret=hush region=RegionOne";
-    let found = answer(keys, login(body), "compute").await.unwrap();
-    assert_eq!(found.contacts.len(), 2);
+    let actual = answer(keys, login(body), "compute").await.unwrap();
+    assert_eq!(actual.contacts.len(), 2);
 }
 
 #[tokio::test]
@@ -77,8 +77,8 @@ async fn unknown_region_is_retried_and_names_the_known_ones() {
 #[tokio::test]
 async fn default_is_the_first_endpoint_of_region_one() {
     for token in [TOKEN.to_owned(), TOKEN.replace("RegionTwo", "RegionOne")] {
-        let found = answer(USER, by_password().json(&token), "compute").await;
-        assert_eq!(found.unwrap().contacts.len(), 2);
+        let actual = answer(USER, by_password().json(&token), "compute").await;
+        assert_eq!(actual.unwrap().contacts.len(), 2);
     }
 }
 
@@ -88,10 +88,13 @@ async fn login_body(keys: &str, variables: &str) -> String {
         .split(' ')
         .filter_map(|one| one.split_once('='))
         .collect();
-    let tape = Tape::play([Take::post("/v3/auth/tokens").status(401)]).await;
-    let tape = tape.with_variables(&variables);
-    tape.resolve(&format!("{QUERY} {keys}")).await.unwrap_err();
-    tape.asked().into_iter().map(|asked| asked.body).collect()
+    let mock = MockServer::expecting([Exchange::post("/v3/auth/tokens").status(401)]).await;
+    let mock = mock.with_variables(&variables);
+    mock.resolve(&format!("{QUERY} {keys}")).await.unwrap_err();
+    mock.requests()
+        .into_iter()
+        .map(|asked| asked.body)
+        .collect()
 }
 
 #[tokio::test]
@@ -148,7 +151,7 @@ async fn variables_of_an_openrc_file_are_read() {
 #[tokio::test]
 async fn credential_of_another_project_is_refused() {
     let token = r#"{"token":{"project":{"id":"1","name":"staging"}}}"#;
-    let login = Take::post("/v3/auth/tokens").reply_header("x-subject-token", "t0k");
+    let login = Exchange::post("/v3/auth/tokens").reply_header("x-subject-token", "t0k");
     let keys = "application_credential_id=a application_credential_secret=hush project_name=prod";
     let error = answer(keys, login.json(token), "").await.unwrap_err();
     assert!(
@@ -159,18 +162,18 @@ async fn credential_of_another_project_is_refused() {
 
 #[tokio::test]
 async fn message_of_a_compute_fault_is_shown() {
-    let list = Take::get("/compute/v2.1/servers/detail?limit=1000").status(403);
-    let tape = Tape::play([
+    let list = Exchange::get("/compute/v2.1/servers/detail?limit=1000").status(403);
+    let mock = MockServer::expecting([
         by_password(),
         list.json(r#"{"forbidden":{"message":"policy"}}"#),
     ])
     .await;
-    let error = tape.resolve(&format!("{QUERY} {USER}")).await.unwrap_err();
+    let error = mock.resolve(&format!("{QUERY} {USER}")).await.unwrap_err();
     assert!(error.to_string().contains("message: policy"), "{error}");
 }
 
 #[test]
-fn what_would_turn_the_check_of_certificates_off_is_refused() {
+fn insecure_and_invalid_keys_are_rejected() {
     let parse = |keys: &str| Query::parse(&format!("{QUERY} {keys}"));
     assert!(parse("insecure=false").is_ok());
     for wrong in [
@@ -183,7 +186,7 @@ fn what_would_turn_the_check_of_certificates_off_is_refused() {
 }
 
 #[tokio::test]
-async fn a_wrong_password_is_not_repeated_until_the_user_is_locked() {
+async fn wrong_password_delays_retry() {
     let error = answer(USER, by_password().status(401), "compute")
         .await
         .unwrap_err();
@@ -192,17 +195,18 @@ async fn a_wrong_password_is_not_repeated_until_the_user_is_locked() {
 }
 
 #[tokio::test]
-async fn a_server_group_is_found_by_one_of_its_members() {
+async fn server_group_is_found_by_one_of_its_members() {
     let groups = format!(r#"{{"server_groups":[{{"members":["x"]}},{{"members":["{LAST}"]}}]}}"#);
-    let groups = Take::get("/compute/v2.1/os-server-groups").json(&groups);
-    let tape = Tape::play([by_password(), groups].into_iter().chain(list("compute"))).await;
+    let groups = Exchange::get("/compute/v2.1/os-server-groups").json(&groups);
+    let mock =
+        MockServer::expecting([by_password(), groups].into_iter().chain(list("compute"))).await;
     let query = format!("provider=os {USER} region=RegionOne group_of={LAST}");
-    let found = tape.resolve(&query).await.unwrap();
+    let actual = mock.resolve(&query).await.unwrap();
     let outside = crate::Fate::Dropped("is not in the group".to_owned());
-    let inside = found.seen.iter().filter(|(_, fate)| *fate != outside);
+    let inside = actual.seen.iter().filter(|(_, fate)| *fate != outside);
     assert_eq!(
         inside.map(|(one, _)| one.label()).collect::<Vec<_>>(),
         [LAST]
     );
-    tape.finish();
+    mock.finish();
 }

@@ -124,7 +124,7 @@ async fn with_addresses(
     let rest = if is_container {
         rest.clone()
     } else {
-        rest.clone().with_judge(reply::judge_machine)
+        rest.clone().with_judge(reply::classify_guest)
     };
     let call = rest.get(ADDRESSES, &path);
     let outcome = async {

@@ -63,7 +63,7 @@ struct Failure {
 /// Classifies the response to a request for a virtual machine's addresses. If the QEMU guest agent
 /// is not running, Proxmox responds with status 500. This case is not treated as an error. Older
 /// Proxmox versions do not state the cause, so a 500 with no explanation is not an error either.
-pub(super) fn judge_machine(reply: &Reply) -> Option<Kind> {
+pub(super) fn classify_guest(reply: &Reply) -> Option<Kind> {
     let has_no_agent = |text: String| {
         text.contains("not running") || text.contains("No QEMU guest agent configured")
     };

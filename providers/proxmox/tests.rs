@@ -1,7 +1,7 @@
 //! Recorded replies in the format of the vendor's API documentation.
 
 use crate::common::machine::tests::Network;
-use crate::tests::mock::{dropped, fate, gaps, shown};
+use crate::tests::mock::{contact_list, dropped, fate, gaps};
 use crate::{Answer, FakeFiles, Kind, Query, resolve};
 
 const QUERY: &str = "provider=proxmox host=pve tag_name=role-server api_token=\"a@pve!b=hush\"";
@@ -39,30 +39,33 @@ async fn ask_both(of_machine: (u16, &str), of_container: (u16, &str)) -> (Answer
         .with(&container, of_container.0, of_container.1);
     let io = network.io(&FakeFiles::default(), &[]);
     let answer = resolve(&Query::parse(QUERY).unwrap(), &io).await.unwrap();
-    let asked = network.asked();
+    let received = network.requests();
     let pass = " authorization=PVEAPIToken=a@pve!b=hush";
-    assert!(asked.iter().all(|line| line.ends_with(pass)), "{asked:?}");
-    (answer, asked.len())
+    assert!(
+        received.iter().all(|line| line.ends_with(pass)),
+        "{received:?}"
+    );
+    (answer, received.len())
 }
 
 #[tokio::test]
-async fn machines_and_containers_with_the_tag_have_the_addresses_of_their_cards() {
+async fn tagged_guests_give_interface_addresses() {
     let (answer, _) = ask(200, AGENT).await;
-    assert_eq!(shown(&answer), ["10.0.0.5", "10.0.0.6"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.5", "10.0.0.6"]);
     assert_eq!(fate(&answer, "server-off"), dropped("is stopped"));
     assert_eq!(fate(&answer, "golden"), dropped("is a template"));
     assert_eq!(fate(&answer, "web-1"), dropped("lacks the tag"));
 }
 
 #[tokio::test]
-async fn an_agent_that_does_not_run_is_asked_once() {
+async fn stopped_guest_agent_is_not_retried() {
     for body in [
         r#"{"data":null}"#,
         r#"{"data":null,"message":"QEMU guest agent is not running\n"}"#,
         r#"{"data":null,"message":"No QEMU guest agent configured\n"}"#,
     ] {
         let (answer, count) = ask(500, body).await;
-        assert_eq!(shown(&answer), ["10.0.0.6"]);
+        assert_eq!(contact_list(&answer), ["10.0.0.6"]);
         assert!(answer.is_complete(), "{body}");
         assert_eq!(count, 3);
     }
@@ -79,7 +82,7 @@ async fn any_other_server_error_is_a_gap() {
 }
 
 #[tokio::test]
-async fn a_right_that_is_missing_is_a_gap() {
+async fn denied_guest_is_gap() {
     let (answer, _) = ask(403, "{}").await;
     assert_eq!(gaps(&answer), [("guest qemu/100", Kind::Denied)]);
 }
@@ -87,18 +90,18 @@ async fn a_right_that_is_missing_is_a_gap() {
 #[tokio::test]
 async fn guest_deleted_during_the_lookup_is_a_gap() {
     let (answer, _) = ask(404, "{}").await;
-    assert_eq!(shown(&answer), ["10.0.0.6"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.6"]);
     assert_eq!(gaps(&answer), [("guest qemu/100", Kind::Answer)]);
 }
 
 #[test]
-fn a_token_without_its_parts_is_refused_and_not_shown() {
+fn malformed_token_is_rejected_without_leaking() {
     let error = Query::parse(&QUERY.replace("a@pve!b=hush", "hush")).unwrap_err();
     assert!(!error.to_string().contains("hush"), "{error}");
 }
 
 #[tokio::test]
-async fn a_token_that_sees_no_guest_gives_no_complete_list() {
+async fn token_without_visible_guests_is_denied() {
     let list = "GET https://pve:8006/api2/json/cluster/resources?type=vm";
     let network = Network::default().with(list, 200, r#"{"data":[]}"#);
     let io = network.io(&FakeFiles::default(), &[]);

@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_region_means_all_its_zones_and_go_discovers_names_one() {
+    fn region_expands_to_zones() {
         let rows = [
             ((None, None), None),
             ((None, Some("par1")), Some("fr-par-1")),

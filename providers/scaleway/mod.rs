@@ -80,16 +80,16 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     }
     let rest = rest.with_header("x-auth-token", &token);
     let share = lookup.limits.deadline / u32::try_from(zones.len()).unwrap_or(1).max(1);
-    let mut found = Vec::new();
+    let mut instances = Vec::new();
     for zone in &zones {
         let part = rest.clone().within(share);
         match servers(&part, zone).await {
-            Ok(servers) => found.extend(servers),
+            Ok(servers) => instances.extend(servers),
             Err(error) if zones.len() == 1 => return Err(error),
             Err(error) => seen.gap(format!("zone {zone}"), error),
         }
     }
-    let regions = found.iter().filter_map(reply::Server::region);
+    let regions = instances.iter().filter_map(reply::Server::region);
     let regions: BTreeSet<String> = regions.collect();
     let mut addresses = Vec::new();
     for region in regions {
@@ -99,9 +99,9 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         }
     }
     let tag = lookup.query.value("tag_name");
-    let found = found.into_iter();
+    let instances = instances.into_iter();
     seen.instances
-        .extend(found.map(|server| server.instance(tag, &addresses)));
+        .extend(instances.map(|server| server.instance(tag, &addresses)));
     Ok(())
 }
 
@@ -129,16 +129,16 @@ async fn zones(rest: &Rest<'_>, seen: &mut Seen) -> Result<Vec<String>, ResolveE
     };
     let (zones, origin) = match machine::inside(rest, Cloud::Scaleway).await? {
         Some(metadata) => {
-            let own: reply::InstanceMetadata = metadata.json("conf?format=json").await?;
-            let region = reply::region_of(&own.zone);
+            let local: reply::InstanceMetadata = metadata.json("conf?format=json").await?;
+            let region = reply::region_of(&local.zone);
             let mut zones = keys::zones(None, Some(&region)).unwrap_or_default();
             // This machine may be in a zone that our built-in list lacks. A legacy name such as
             // `par1` is not a new zone. With such a name, the zone equals the region.
-            let is_new_zone = own.zone != region && !zones.contains(&own.zone);
+            let is_new_zone = local.zone != region && !zones.contains(&local.zone);
             if is_new_zone || !keys::is_known(&region) {
                 gap(&region);
             }
-            zones.extend(is_new_zone.then_some(own.zone));
+            zones.extend(is_new_zone.then_some(local.zone));
             (zones, "of the instance's region")
         }
         None => match lookup.value("region") {
@@ -193,13 +193,13 @@ async fn all<P: serde::de::DeserializeOwned, T>(
 ) -> Result<Vec<T>, ResolveError> {
     let mut pages = Pages::new(rest, operation);
     let mut page = entries(call.json().await?);
-    let mut found = Vec::new();
+    let mut instances = Vec::new();
     let mut number = 1;
     loop {
         let is_last = page.len() < PAGE;
-        found.append(&mut page);
+        instances.append(&mut page);
         if is_last {
-            return Ok(found);
+            return Ok(instances);
         }
         number += 1;
         let next = number.to_string();

@@ -90,7 +90,7 @@ impl Server {
         };
         let mut found: Vec<Address> = self.private_ip.map(Address::private).into_iter().collect();
         for (index, nic) in self.private_nics.into_iter().flatten().enumerate() {
-            let own = addresses.iter().filter(|ip| ip.is_of(&nic.id));
+            let own = addresses.iter().filter(|ip| ip.belongs_to(&nic.id));
             for ip in own.filter_map(Ip::ip) {
                 let networks = nic.private_network_id.iter();
                 let address = networks.fold(Address::private(ip), Address::in_network);
@@ -113,7 +113,7 @@ impl Server {
 }
 
 impl Ip {
-    fn is_of(&self, nic: &str) -> bool {
+    fn belongs_to(&self, nic: &str) -> bool {
         let id = self.resource.as_ref().and_then(|of| of.id.as_deref());
         id == Some(nic)
     }

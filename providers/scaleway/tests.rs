@@ -1,7 +1,7 @@
 //! Recorded replies in the format of the vendor's client.
 
 use crate::common::machine::tests::Network;
-use crate::tests::mock::{Take, Tape, dropped, fate, gaps, parts, shown};
+use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate, gaps, parts};
 use crate::{Answer, FakeFiles, Kind, Query, resolve};
 
 const SERVERS: &str = include_str!("testdata/servers.json");
@@ -12,59 +12,59 @@ const QUERY: &str = "provider=scaleway tag_name=role:server token=hush";
 const LIST: &str = "/instance/v1/zones/fr-par-1/servers?per_page=100&tags=role%3Aserver";
 const IPAM: &str = "/ipam/v1/regions/fr-par/ips?page_size=100&resource_type=instance_private_nic";
 
-fn take(target: &str) -> Take {
-    Take::get(target).header("x-auth-token", "hush")
+fn get(target: &str) -> Exchange {
+    Exchange::get(target).header("x-auth-token", "hush")
 }
 
 async fn answer(more: &str) -> Answer {
-    let tape = Tape::play([take(LIST).json(SERVERS), take(IPAM).json(IPS)]).await;
-    let answer = tape.resolve(&format!("{QUERY} {more}")).await.unwrap();
-    tape.finish();
+    let mock = MockServer::expecting([get(LIST).json(SERVERS), get(IPAM).json(IPS)]).await;
+    let answer = mock.resolve(&format!("{QUERY} {more}")).await.unwrap();
+    mock.finish();
     answer
 }
 
 #[tokio::test]
-async fn private_addresses_are_those_of_ipam_or_of_the_old_network() {
-    let found = answer("region=par1").await;
-    assert_eq!(shown(&found), ["10.70.60.57", "172.16.0.2"]);
-    assert_eq!(fate(&found, "server-off"), dropped("is stopped"));
-    assert_eq!(fate(&found, "web-1"), dropped("lacks the tag"));
+async fn private_address_comes_from_ipam_or_legacy_field() {
+    let actual = answer("region=par1").await;
+    assert_eq!(contact_list(&actual), ["10.70.60.57", "172.16.0.2"]);
+    assert_eq!(fate(&actual, "server-off"), dropped("is stopped"));
+    assert_eq!(fate(&actual, "web-1"), dropped("lacks the tag"));
     let named = answer("network=2f2f7d29-9934-4285-988f-90b40b449b2c").await;
-    assert_eq!(shown(&named), ["172.16.8.2"]);
+    assert_eq!(contact_list(&named), ["172.16.8.2"]);
     let public = answer("addr=public_v4,private_v4").await;
-    assert_eq!(shown(&public), ["10.70.60.57", "51.15.219.57"]);
+    assert_eq!(contact_list(&public), ["10.70.60.57", "51.15.219.57"]);
 }
 
 #[tokio::test]
-async fn a_zone_that_cannot_be_read_is_a_gap() {
+async fn unreadable_zone_is_gap() {
     let other = LIST.replace("fr-par-1", "fr-par-2");
-    let tape = Tape::play([
-        take(LIST).status(403),
-        take(&other).json(SERVERS),
-        take(IPAM).json(IPS),
+    let mock = MockServer::expecting([
+        get(LIST).status(403),
+        get(&other).json(SERVERS),
+        get(IPAM).json(IPS),
     ]);
-    let tape = tape.await;
-    let found = tape
+    let mock = mock.await;
+    let actual = mock
         .resolve(&format!("{QUERY} zone=fr-par-1,fr-par-2"))
         .await
         .unwrap();
-    assert_eq!(shown(&found), ["10.70.60.57", "172.16.0.2"]);
-    assert_eq!(gaps(&found), [("zone fr-par-1", Kind::Denied)]);
-    tape.finish();
+    assert_eq!(contact_list(&actual), ["10.70.60.57", "172.16.0.2"]);
+    assert_eq!(gaps(&actual), [("zone fr-par-1", Kind::Denied)]);
+    mock.finish();
 }
 
 #[tokio::test]
-async fn private_networks_that_cannot_be_read_are_a_gap() {
-    let tape = Tape::play([take(LIST).json(SERVERS), take(IPAM).status(403)]).await;
-    let found = tape.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&found), ["10.70.60.57"]);
-    assert_eq!(parts(&found)[0], "private networks of fr-par");
-    assert_eq!(tape.notes.places(), ["fr-par-1 (as no `region` is given)"]);
-    tape.finish();
+async fn unreadable_private_networks_are_gap() {
+    let mock = MockServer::expecting([get(LIST).json(SERVERS), get(IPAM).status(403)]).await;
+    let actual = mock.resolve(QUERY).await.unwrap();
+    assert_eq!(contact_list(&actual), ["10.70.60.57"]);
+    assert_eq!(parts(&actual)[0], "private networks of fr-par");
+    assert_eq!(mock.notes.places(), ["fr-par-1 (as no `region` is given)"]);
+    mock.finish();
 }
 
 #[tokio::test]
-async fn an_instance_searches_its_own_region() {
+async fn instance_searches_its_own_region() {
     let conf = "GET http://169.254.42.42/conf?format=json";
     let mut network = Network::default().with(conf, 200, r#"{"id":"a","zone":"pl-waw-2"}"#);
     for zone in ["pl-waw-1", "pl-waw-2", "pl-waw-3"] {
@@ -74,16 +74,16 @@ async fn an_instance_searches_its_own_region() {
     let inside = FakeFiles::default().with("/sys/class/dmi/id/sys_vendor", "Scaleway");
     let query = Query::parse(QUERY).unwrap();
     let io = network.io(&inside, &[("SCW_DEFAULT_REGION", "nl-ams")]);
-    let found = resolve(&query, &io).await.unwrap();
+    let actual = resolve(&query, &io).await.unwrap();
     assert_eq!(
         network.notes.places(),
         ["pl-waw-1, pl-waw-2, pl-waw-3 (of the instance's region)"]
     );
-    assert!(found.contacts.is_empty() && found.is_complete());
+    assert!(actual.contacts.is_empty() && actual.is_complete());
 }
 
 #[test]
-fn a_region_that_nobody_knows_is_refused() {
+fn invalid_region_is_rejected() {
     for wrong in ["region=paris", "zone=paris", "tag_name=a,b"] {
         let text = format!("provider=scaleway token=hush {wrong}");
         assert!(Query::parse(&text).is_err(), "{wrong}");
@@ -91,7 +91,7 @@ fn a_region_that_nobody_knows_is_refused() {
 }
 
 #[tokio::test]
-async fn an_instance_in_an_unknown_zone_searches_it_and_reports_a_gap() {
+async fn instance_in_an_unknown_zone_searches_it_and_reports_a_gap() {
     for region in ["xx-new", "it-mil"] {
         let api = |path: &str| format!("GET https://api.scaleway.com{path}");
         let list = |number: u8| api(&LIST.replace("fr-par-1", &format!("{region}-{number}")));
@@ -103,8 +103,8 @@ async fn an_instance_in_an_unknown_zone_searches_it_and_reports_a_gap() {
             .with(&api(IPAM), 200, IPS);
         let inside = FakeFiles::default().with("/sys/class/dmi/id/sys_vendor", "Scaleway");
         let io = network.io(&inside, &[]);
-        let found = resolve(&Query::parse(QUERY).unwrap(), &io).await.unwrap();
-        assert_eq!(shown(&found), ["10.70.60.57", "172.16.0.2"]);
-        assert_eq!(parts(&found), [format!("other zones of {region}")]);
+        let actual = resolve(&Query::parse(QUERY).unwrap(), &io).await.unwrap();
+        assert_eq!(contact_list(&actual), ["10.70.60.57", "172.16.0.2"]);
+        assert_eq!(parts(&actual), [format!("other zones of {region}")]);
     }
 }

@@ -71,7 +71,7 @@ impl Provider for Services {
 
     fn check(&self, query: &Query) -> Result<(), QueryError> {
         let has = |key: &str| query.value(key).is_some();
-        let wrong = |key, why: &str| Err(query.refusal(key, why));
+        let invalid = |key, why: &str| Err(query.refusal(key, why));
         let missing = |key| {
             Err(QueryError::MissingKey {
                 provider: NAME,
@@ -79,7 +79,7 @@ impl Provider for Services {
             })
         };
         if has("name") && (has("service") || has("domain") || has("proto")) {
-            return wrong(
+            return invalid(
                 "name",
                 "cannot be combined with `service`, `proto` and `domain`",
             );
@@ -91,7 +91,7 @@ impl Provider for Services {
             return missing("domain");
         }
         if is_names(query) && (has("addr") || has("network") || has("type")) {
-            return wrong(
+            return invalid(
                 "targets",
                 "must be `addresses` if `addr`, `network` or `type` is set",
             );

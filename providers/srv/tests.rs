@@ -5,7 +5,7 @@ use std::time::Duration;
 use hickory_proto::rr::RecordType;
 
 use crate::common::io::dns::server::{DnsServer, Response, address, srv as wire};
-use crate::tests::mock::{gaps, shown};
+use crate::tests::mock::{contact_list, gaps};
 use crate::{
     Answer, Environment, FakeDns, Io, Kind, Query, Question, Record, RecordData, RecordKind,
     ResolveError, SystemDns, resolve,
@@ -74,7 +74,7 @@ async fn targets_are_resolved_to_both_families_with_the_port_of_the_record() {
     let records = vec![srv(1, 8301, "b.example.com"), srv(0, 8302, "a.example.com")];
     let answer = ask(records, "").await.unwrap();
     assert_eq!(
-        shown(&answer),
+        contact_list(&answer),
         ["10.0.0.1:8302", "10.0.0.2:8301", "[fd00::1]:8302"]
     );
     assert!(answer.is_complete());
@@ -85,7 +85,7 @@ async fn targets_are_resolved_to_both_families_with_the_port_of_the_record() {
 }
 
 #[tokio::test]
-async fn the_smallest_ttl_on_the_way_says_how_long_the_answer_is_fresh() {
+async fn freshness_is_smallest_ttl() {
     let fresh = async |records| ask(records, "").await.unwrap().fresh_for;
     let seconds = |n| Some(Duration::from_secs(n));
     assert_eq!(fresh(vec![srv(1, 1, "b.example.com")]).await, seconds(60));
@@ -111,12 +111,12 @@ async fn keys_choose_names_families_and_ports() {
     ];
     for (more, wanted) in rows {
         let answer = ask(records(), more).await.unwrap();
-        assert_eq!(shown(&answer), wanted, "{more}");
+        assert_eq!(contact_list(&answer), wanted, "{more}");
     }
     let dns = FakeDns::default().with_records(question("_x._udp.d", RecordKind::Srv), records());
     for keys in ["service=_x proto=udp domain=d", "name=_x._udp.d"] {
         assert_eq!(
-            shown(&ask_of(targets(dns.clone()), keys).await.unwrap()).len(),
+            contact_list(&ask_of(targets(dns.clone()), keys).await.unwrap()).len(),
             3,
             "{keys}"
         );
@@ -124,7 +124,7 @@ async fn keys_choose_names_families_and_ports() {
 }
 
 #[tokio::test]
-async fn a_target_is_a_whole_name_for_whoever_looks_it_up() {
+async fn target_name_is_fully_qualified() {
     for (more, contact) in [
         ("targets=names", "b.example.com.:8301"),
         ("", "10.0.0.2:8301"),
@@ -132,13 +132,13 @@ async fn a_target_is_a_whole_name_for_whoever_looks_it_up() {
         let answer = ask(vec![srv(1, 8301, "b.example.com.")], more)
             .await
             .unwrap();
-        assert_eq!(shown(&answer), [contact], "{more}");
+        assert_eq!(contact_list(&answer), [contact], "{more}");
         assert_eq!(answer.contacts[0].name.as_deref(), Some("b.example.com"));
     }
 }
 
 #[tokio::test]
-async fn one_target_that_does_not_resolve_is_a_gap_and_the_others_are_kept_unlike_in_go_discover() {
+async fn unresolved_target_is_gap() {
     let dns = FakeDns::default()
         .with_records(
             question(NAME, RecordKind::Srv),
@@ -157,7 +157,10 @@ async fn one_target_that_does_not_resolve_is_a_gap_and_the_others_are_kept_unlik
             vec![ip(9, "fd00::5")],
         );
     let answer = ask_of(targets(dns), &format!("name={NAME}")).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1:1", "[fd00::1]:1", "[fd00::5]:5"]);
+    assert_eq!(
+        contact_list(&answer),
+        ["10.0.0.1:1", "[fd00::1]:1", "[fd00::5]:5"]
+    );
     let wanted = [
         ("target broken.example.com", Kind::Unavailable),
         ("target half.example.com", Kind::Unavailable),
@@ -168,7 +171,7 @@ async fn one_target_that_does_not_resolve_is_a_gap_and_the_others_are_kept_unlik
 }
 
 #[tokio::test]
-async fn an_absent_service_is_an_error_and_an_unknown_one_another() {
+async fn absent_service_and_server_failure_are_distinct_errors() {
     let empty = FakeDns::default();
     let text = FakeDns::default().with_records(
         question(NAME, RecordKind::Txt),
@@ -204,7 +207,7 @@ async fn an_absent_service_is_an_error_and_an_unknown_one_another() {
 }
 
 #[tokio::test]
-async fn the_target_of_a_dot_is_an_empty_answer_and_no_address_unlike_in_go_discover() {
+async fn dot_target_is_empty_result() {
     let answer = ask(vec![srv(0, 0, ".")], "").await.unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());
     let error = ask(vec![srv(0, 0, "")], "min_records=1").await.unwrap_err();
@@ -212,16 +215,16 @@ async fn the_target_of_a_dot_is_an_empty_answer_and_no_address_unlike_in_go_disc
 }
 
 #[tokio::test]
-async fn fewer_records_than_wanted_are_a_gap() {
+async fn too_few_records_is_gap() {
     let answer = ask(vec![srv(1, 1, "b.example.com")], "min_records=3")
         .await
         .unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.2:1"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.2:1"]);
     assert_eq!(gaps(&answer), [("records", Kind::Answer)]);
 }
 
 #[tokio::test]
-async fn several_records_of_one_target_ask_for_it_once_and_keep_order_unlike_in_go_discover() {
+async fn repeated_target_is_resolved_once() {
     let zone = || {
         let records = (1..=3)
             .map(|port| wire(1, port, port, "A.example.com."))
@@ -247,14 +250,17 @@ async fn several_records_of_one_target_ask_for_it_once_and_keep_order_unlike_in_
     let query = Query::parse(&text).unwrap();
     let io = Io::new(Environment::fixed([]), SystemDns);
     let answer = resolve(&query, &io).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1:1", "10.0.0.1:2", "10.0.0.1:3"]);
+    assert_eq!(
+        contact_list(&answer),
+        ["10.0.0.1:1", "10.0.0.1:2", "10.0.0.1:3"]
+    );
     assert!(answer.is_complete(), "{:?}", answer.gaps);
     assert_eq!(answer.fresh_for, Some(Duration::from_secs(20)));
-    assert_eq!(server.asked().len(), 4, "{:?}", server.asked());
+    assert_eq!(server.requests().len(), 4, "{:?}", server.requests());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_server_that_says_nothing_is_an_error_and_no_empty_list() {
+async fn unresponsive_name_server_is_error() {
     let silent = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let addr = silent.local_addr().unwrap();
     for provider in ["srv", "dns"] {
@@ -271,7 +277,7 @@ async fn a_name_server_that_says_nothing_is_an_error_and_no_empty_list() {
 }
 
 #[test]
-fn what_cannot_be_right_is_refused_when_the_query_is_parsed() {
+fn invalid_query_is_rejected() {
     for keys in [
         "",
         "service=a",

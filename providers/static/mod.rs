@@ -64,11 +64,11 @@ impl Provider for Static {
 }
 
 fn instances(query: &Query) -> Result<Vec<Instance>, QueryError> {
-    let wrong = |why| query.refusal("addrs", why);
+    let invalid = |why| query.refusal("addrs", why);
     let instance = |item| list::instance(item, "addrs");
     let found: Result<Vec<_>, _> = query.items("addrs").map(instance).collect();
     match found {
-        Ok(found) if found.is_empty() => Err(wrong("has no address in it".to_owned())),
-        other => other.map_err(wrong),
+        Ok(found) if found.is_empty() => Err(invalid("has no address in it".to_owned())),
+        other => other.map_err(invalid),
     }
 }

@@ -10,7 +10,7 @@ async fn ask(text: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn addresses_and_names_come_with_their_ports() {
+async fn addresses_and_names_keep_ports() {
     let text = "provider=static addrs=\"10.0.0.2, [fd00::1]:7, a.example.:8, 10.0.0.2,fd00::2\"";
     assert_eq!(
         ask(text).await,
@@ -19,7 +19,7 @@ async fn addresses_and_names_come_with_their_ports() {
 }
 
 #[tokio::test]
-async fn the_policy_chooses_among_them() {
+async fn policy_filters_addresses() {
     let text = "provider=static addrs=10.0.0.2,192.168.0.1:9,198.51.100.1,fd00::1";
     let rows: [(&str, &[&str]); 4] = [
         ("network=192.168.0.0/16", &["192.168.0.1:9"]),
@@ -39,7 +39,7 @@ async fn the_policy_chooses_among_them() {
 }
 
 #[test]
-fn what_is_no_address_is_refused_when_the_query_is_parsed() {
+fn invalid_address_is_rejected() {
     let rows = [
         "addrs=\"\"",
         "addrs=\",,\"",

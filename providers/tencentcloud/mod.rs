@@ -104,7 +104,9 @@ impl Provider for TencentCloud {
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let rest = Rest::open(lookup, ENDPOINT).await?;
     let account = Account::find(&rest, Cloud::Tencent).await?;
-    let rest = rest.with_judge(reply::judge).knowing(&account.pair.secret);
+    let rest = rest
+        .with_judge(reply::classify)
+        .knowing(&account.pair.secret);
     let machines = client(&rest, "cvm", &account)?.signed_by(sign::Tc3(account.clone(), ACTION));
     if let Some(id) = lookup.query.value(group::KEY) {
         for ids in scaling::members(&rest, account, id).await?.chunks(PAGE) {
@@ -149,9 +151,9 @@ async fn list(
         // same page. The offset would not work for this, because we advance it ourselves.
         let last = page.instance_set.last();
         let last = last.map_or_else(String::new, |one| one.instance_id.clone());
-        let found = page.instance_set.into_iter();
+        let instances = page.instance_set.into_iter();
         seen.instances
-            .extend(found.map(|one| group::tagged(rest.lookup().query, one.instance())));
+            .extend(instances.map(|one| group::tagged(rest.lookup().query, one.instance())));
         let is_over = offset >= page.total_count;
         if !is_over || !last.is_empty() {
             pages.turn(&last)?;

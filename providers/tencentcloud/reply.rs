@@ -71,7 +71,7 @@ struct ApiError {
 }
 
 /// Classifies a response. The API reports errors in the body, with HTTP status 200.
-pub(super) fn judge(reply: &crate::Reply) -> Option<Kind> {
+pub(super) fn classify(reply: &crate::Reply) -> Option<Kind> {
     if let Some(kind) = judge_status(reply) {
         return Some(kind);
     }

@@ -36,11 +36,11 @@ pub(super) async fn members(
     id: &str,
 ) -> Result<Vec<String>, ResolveError> {
     let rest = super::client(rest, "as", &account)?.signed_by(Tc3(account, ACTION));
-    let own = list(&rest, "instance-id", id).await?;
-    let own = own.iter().find(|one| one.instance_id == id);
-    let own = own.ok_or_else(|| group::absent(&rest, id, "scaling group"))?;
-    let mut all = list(&rest, "auto-scaling-group-id", &own.auto_scaling_group_id).await?;
-    all.retain(|one| one.auto_scaling_group_id == own.auto_scaling_group_id);
+    let local = list(&rest, "instance-id", id).await?;
+    let local = local.iter().find(|one| one.instance_id == id);
+    let local = local.ok_or_else(|| group::absent(&rest, id, "scaling group"))?;
+    let mut all = list(&rest, "auto-scaling-group-id", &local.auto_scaling_group_id).await?;
+    all.retain(|one| one.auto_scaling_group_id == local.auto_scaling_group_id);
     Ok(all.into_iter().map(|one| one.instance_id).collect())
 }
 

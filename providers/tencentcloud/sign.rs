@@ -84,7 +84,7 @@ mod tests {
     use crate::Secret;
 
     #[test]
-    fn the_example_of_the_vendors_page_has_the_signature_that_stands_there() {
+    fn signature_matches_documented_example() {
         let pair = KeyPair {
             id: "example".to_owned(),
             secret: Secret::new("Gu5t9xGARNpq86cd98joQYCN3EXAMPLE"),

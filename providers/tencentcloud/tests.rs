@@ -1,7 +1,7 @@
 //! Recorded replies in the format of the vendor's examples.
 
 use crate::common::machine::tests::Network;
-use crate::tests::mock::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
 use crate::{FakeFiles, Kind, Query, resolve};
 
 const PAGE_1: &str = include_str!("testdata/page_1.json");
@@ -19,29 +19,29 @@ fn body(offset: usize) -> String {
 #[tokio::test]
 async fn both_pages_are_read_and_each_request_is_signed() {
     let request = |offset| {
-        let request = Take::post("/").body(&body(offset));
+        let request = Exchange::post("/").body(&body(offset));
         request
             .header("x-tc-action", "DescribeInstances")
             .header("x-tc-region", "ap-guangzhou")
             .header("x-tc-version", "2017-03-12")
     };
-    let tape = Tape::play([request(0).json(PAGE_1), request(2).json(PAGE_2)]).await;
-    let answer = tape.resolve(&format!("{QUERY} {GIVEN}")).await.unwrap();
-    assert_eq!(shown(&answer), ["172.16.32.78", "172.16.32.80"]);
+    let mock = MockServer::expecting([request(0).json(PAGE_1), request(2).json(PAGE_2)]).await;
+    let answer = mock.resolve(&format!("{QUERY} {GIVEN}")).await.unwrap();
+    assert_eq!(contact_list(&answer), ["172.16.32.78", "172.16.32.80"]);
     assert_eq!(fate(&answer, "server-off"), dropped("is STOPPED"));
-    assert_eq!(tape.notes.places(), [""; 0]);
-    for asked in tape.asked() {
+    assert_eq!(mock.notes.places(), [""; 0]);
+    for asked in mock.requests() {
         let pass = &asked.headers["authorization"];
         assert!(
             pass.starts_with("TC3-HMAC-SHA256 Credential=AKID/2026-01-01/cvm/"),
             "{pass}"
         );
     }
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn an_error_with_status_200_is_an_error_of_its_kind() {
+async fn error_in_200_response_maps_to_kind() {
     let rows = [
         ("AuthFailure.SecretIdNotFound", Kind::Credentials),
         ("AuthFailure.UnauthorizedOperation", Kind::Denied),
@@ -52,15 +52,15 @@ async fn an_error_with_status_200_is_an_error_of_its_kind() {
         let json = format!(
             r#"{{"Response":{{"Error":{{"Code":"{code}","Message":"no"}},"RequestId":"a"}}}}"#
         );
-        let tape = Tape::play([Take::post("/").json(&json)]).await;
-        let error = tape.resolve(&format!("{QUERY} {GIVEN}")).await.unwrap_err();
+        let mock = MockServer::expecting([Exchange::post("/").json(&json)]).await;
+        let error = mock.resolve(&format!("{QUERY} {GIVEN}")).await.unwrap_err();
         assert_eq!(error.kind(), kind, "{error}");
         assert!(error.to_string().contains("message: no"), "{error}");
     }
 }
 
 #[tokio::test]
-async fn region_and_role_are_those_of_the_instance_and_nobody_else_is_asked() {
+async fn region_and_role_come_from_metadata() {
     let base = "GET http://metadata.tencentyun.com/latest/meta-data";
     let only = PAGE_2.replace("\"TotalCount\": 2", "\"TotalCount\": 1");
     let role = r#"{"TmpSecretId":"id","TmpSecretKey":"hush","Token":"tok","Code":"Success"}"#;
@@ -86,30 +86,30 @@ async fn region_and_role_are_those_of_the_instance_and_nobody_else_is_asked() {
         network.notes.places(),
         ["region ap-seoul (from the instance)"]
     );
-    let last = network.asked().pop().unwrap();
+    let last = network.requests().pop().unwrap();
     assert!(last.contains("x-tc-token=tok"), "{last}");
 
     let elsewhere = Network::default();
     let io = elsewhere.io(&FakeFiles::default(), &[]);
     let error = resolve(&query, &io).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials, "{error}");
-    assert_eq!(elsewhere.asked(), [""; 0]);
+    assert_eq!(elsewhere.requests(), [""; 0]);
 }
 
 #[tokio::test]
-async fn a_scaling_group_is_found_by_one_of_its_instances() {
+async fn scaling_group_is_found_by_one_of_its_instances() {
     let members = r#"{"Response":{"TotalCount":2,"AutoScalingInstanceSet":[
         {"InstanceId":"ins-1","AutoScalingGroupId":"asg-1"},
         {"InstanceId":"ins-2","AutoScalingGroupId":"asg-1"}]}}"#;
     let request = |name, value| {
         let body = body(0).replace("tag:role", name).replace("server", value);
-        let request = Take::post("/").body(&body).json(members);
+        let request = Exchange::post("/").body(&body).json(members);
         request.header("x-tc-action", "DescribeAutoScalingInstances")
     };
     let machines =
-        Take::post("/").body(r#"{"InstanceIds":["ins-1","ins-2"],"Limit":100,"Offset":0}"#);
+        Exchange::post("/").body(r#"{"InstanceIds":["ins-1","ins-2"],"Limit":100,"Offset":0}"#);
     let machines = machines.json(&PAGE_1.replace("\"TotalCount\": 3", "\"TotalCount\": 2"));
-    let tape = Tape::play([
+    let mock = MockServer::expecting([
         request("instance-id", "ins-1"),
         request("auto-scaling-group-id", "asg-1"),
         machines,
@@ -117,26 +117,26 @@ async fn a_scaling_group_is_found_by_one_of_its_instances() {
     .await;
     let query = format!("provider=tencentcloud group_of=ins-1 {GIVEN}");
     assert_eq!(
-        shown(&tape.resolve(&query).await.unwrap()),
+        contact_list(&mock.resolve(&query).await.unwrap()),
         ["172.16.32.78"]
     );
-    assert!(tape.asked()[0].headers["authorization"].contains("/as/tc3_request"));
-    tape.finish();
+    assert!(mock.requests()[0].headers["authorization"].contains("/as/tc3_request"));
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_signature_by_a_wrong_clock_is_made_again_with_the_time_of_the_api() {
+async fn clock_skew_is_corrected_with_api_time() {
     let expired = r#"{"Response":{"Error":{"Code":"AuthFailure.SignatureExpire"}}}"#;
     let none = r#"{"Response":{"TotalCount":0,"InstanceSet":[]}}"#;
-    let tape = Tape::play([
-        Take::post("/")
+    let mock = MockServer::expecting([
+        Exchange::post("/")
             .json(expired)
             .reply_header("date", "Thu, 01 Jan 2026 01:00:00 GMT"),
-        Take::post("/")
+        Exchange::post("/")
             .header("x-tc-timestamp", "1767229200")
             .json(none),
     ])
     .await;
-    tape.resolve(&format!("{QUERY} {GIVEN}")).await.unwrap();
-    tape.finish();
+    mock.resolve(&format!("{QUERY} {GIVEN}")).await.unwrap();
+    mock.finish();
 }

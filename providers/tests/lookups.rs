@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{End, Scripted, parse};
 use crate::common::resolve::run;
-use crate::tests::mock::shown;
+use crate::tests::mock::contact_list;
 use crate::{
     Answer, BoxFuture, Dns, Environment, FakeDns, Fate, Found, Io, Kind, Limits, Lookup, Question,
     Record, RecordData, RecordKind, ResolveError, lookup,
@@ -33,64 +33,64 @@ fn gaps(answer: &Answer) -> Vec<Kind> {
 const TWO: &[&str] = &["10.0.0.2", "10.0.0.1", "10.0.0.2"];
 
 #[tokio::test]
-async fn contacts_come_sorted_and_once() {
+async fn contacts_are_sorted_and_deduplicated() {
     let answer = ask(Scripted {
         contacts: TWO,
         ..Scripted::default()
     });
     let answer = answer.await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1", "10.0.0.2"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1", "10.0.0.2"]);
     assert!(answer.is_complete());
 }
 
 #[tokio::test]
-async fn nothing_there_is_an_empty_and_complete_answer() {
+async fn no_instances_is_complete_empty_result() {
     let answer = ask(Scripted::default()).await.unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());
 }
 
 #[tokio::test]
-async fn a_failure_after_some_contacts_leaves_a_partial_answer() {
+async fn failure_after_some_contacts_leaves_a_partial_answer() {
     let answer = ask(Scripted {
         contacts: TWO,
         gap: true,
         end: End::Fails(Kind::Throttled),
     });
     let answer = answer.await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1", "10.0.0.2"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1", "10.0.0.2"]);
     assert_eq!(gaps(&answer), [Kind::Denied, Kind::Throttled]);
 }
 
 #[tokio::test]
-async fn a_failure_before_any_contact_is_an_error() {
-    let found = ask(Scripted {
+async fn failure_before_any_contact_is_an_error() {
+    let actual = ask(Scripted {
         end: End::Fails(Kind::Throttled),
         ..Scripted::default()
     });
-    assert_eq!(found.await.unwrap_err().kind(), Kind::Throttled);
+    assert_eq!(actual.await.unwrap_err().kind(), Kind::Throttled);
 }
 
 #[tokio::test]
-async fn gaps_alone_are_an_error_and_not_an_empty_list() {
-    let found = ask(Scripted {
+async fn only_gaps_is_error() {
+    let actual = ask(Scripted {
         gap: true,
         ..Scripted::default()
     });
-    assert_eq!(found.await.unwrap_err().kind(), Kind::Denied);
+    assert_eq!(actual.await.unwrap_err().kind(), Kind::Denied);
 }
 
 #[tokio::test]
-async fn a_vendor_that_is_not_the_api_is_believed_in_nothing() {
-    let found = ask(Scripted {
+async fn malformed_response_discards_contacts() {
+    let actual = ask(Scripted {
         contacts: TWO,
         end: End::Fails(Kind::Answer),
         ..Scripted::default()
     });
-    assert_eq!(found.await.unwrap_err().kind(), Kind::Answer);
+    assert_eq!(actual.await.unwrap_err().kind(), Kind::Answer);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_deadline_ends_a_lookup_that_hangs_and_keeps_what_was_found() {
+async fn deadline_keeps_contacts_found_so_far() {
     let started = tokio::time::Instant::now();
     let answer = ask(Scripted {
         contacts: TWO,
@@ -99,7 +99,7 @@ async fn the_deadline_ends_a_lookup_that_hangs_and_keeps_what_was_found() {
     });
     let answer = answer.await.unwrap();
     assert_eq!(started.elapsed().as_secs(), 30);
-    assert_eq!(shown(&answer), ["10.0.0.1", "10.0.0.2"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1", "10.0.0.2"]);
     assert_eq!(gaps(&answer), [Kind::Timeout]);
     let nothing = ask(Scripted {
         end: End::Hangs,
@@ -118,22 +118,25 @@ impl Dns for HangingDns {
 }
 
 #[tokio::test]
-async fn a_name_gives_all_its_addresses() {
+async fn name_gives_all_its_addresses() {
     let ips: [IpAddr; 3] = ["2001:db8::1", "10.0.0.2", "10.0.0.1"].map(|ip| ip.parse().unwrap());
     let dns = FakeDns::default().with("consul.example", ips);
     let io = Io::new(Environment::fixed([]), dns);
     let answer = lookup("consul.example", &io).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1", "10.0.0.2", "2001:db8::1"]);
+    assert_eq!(
+        contact_list(&answer),
+        ["10.0.0.1", "10.0.0.2", "2001:db8::1"]
+    );
     assert_eq!(answer.fresh_for, Some(Duration::from_mins(1)));
     let literal = lookup("2001:db8::7", &io).await.unwrap();
     assert_eq!(
-        (shown(&literal), literal.fresh_for),
+        (contact_list(&literal), literal.fresh_for),
         (vec!["2001:db8::7".to_owned()], None)
     );
 }
 
 #[tokio::test]
-async fn a_family_of_which_nobody_says_whether_it_has_an_address_is_a_gap() {
+async fn failed_address_family_is_gap() {
     let question = |kind| Question {
         name: "half.example".to_owned(),
         kind,
@@ -148,12 +151,12 @@ async fn a_family_of_which_nobody_says_whether_it_has_an_address_is_a_gap() {
         .with_failure(question(RecordKind::Aaaa));
     let io = Io::new(Environment::fixed([]), dns);
     let answer = lookup("half.example", &io).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1"]);
     assert_eq!(gaps(&answer), [Kind::Unavailable]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_without_an_address_or_an_answer_is_an_error() {
+async fn unknown_name_and_dns_timeout_are_errors() {
     let absent = lookup("nobody.example", &closed()).await.unwrap_err();
     assert_eq!(absent.kind(), Kind::Answer);
     let io = Io::new(Environment::fixed([]), HangingDns);
@@ -162,7 +165,7 @@ async fn a_name_without_an_address_or_an_answer_is_an_error() {
 }
 
 #[tokio::test]
-async fn an_answer_tells_what_became_of_every_instance() {
+async fn result_has_outcome_of_every_instance() {
     let answer = ask(Scripted {
         contacts: TWO,
         ..Scripted::default()

@@ -6,7 +6,7 @@ use super::parse;
 use crate::Query;
 
 #[test]
-fn a_query_is_checked_when_it_is_parsed() {
+fn query_is_checked_when_it_is_parsed() {
     let rows = [
         ("", "no `provider=` in the query"),
         ("provider=\"\"", "no `provider=` in the query"),
@@ -33,13 +33,13 @@ fn a_query_is_checked_when_it_is_parsed() {
         ),
     ];
     for (text, wanted) in rows {
-        let found = parse(text).map_err(|error| error.to_string());
-        assert_eq!(found, Err(wanted.to_owned()), "{text}");
+        let actual = parse(text).map_err(|error| error.to_string());
+        assert_eq!(actual, Err(wanted.to_owned()), "{text}");
     }
 }
 
 #[test]
-fn another_name_of_a_provider_or_a_key_leads_to_its_own() {
+fn unknown_provider_or_key_gets_suggestion() {
     let meant = |text: &str| Query::parse(text).unwrap_err().to_string();
     for (text, wanted) in [
         (
@@ -65,7 +65,7 @@ fn another_name_of_a_provider_or_a_key_leads_to_its_own() {
 }
 
 #[test]
-fn what_is_wrong_with_a_query_is_one_line_whatever_stands_in_it() {
+fn query_error_is_one_bounded_line() {
     let long = "x".repeat(10_000);
     for text in [
         r#"provider="a\nlevel=error""#.to_owned(),
@@ -83,14 +83,14 @@ fn what_is_wrong_with_a_query_is_one_line_whatever_stands_in_it() {
 }
 
 #[test]
-fn an_empty_value_is_none() {
+fn empty_value_is_none() {
     let query = parse("region=\"\" tag_key=a provider=scripted").unwrap();
     assert_eq!(query.value("region"), None);
     assert_eq!(query.value("tag_key"), Some("a"));
 }
 
 #[test]
-fn a_secret_is_never_shown() {
+fn secrets_are_redacted_in_output_and_errors() {
     let query = parse("tag_key=a password=hush provider=scripted").unwrap();
     assert_eq!(
         query.to_string(),
@@ -110,13 +110,16 @@ fn a_secret_is_never_shown() {
         "provider=scripted password=hush",
     ] {
         let error = parse(text).unwrap_err();
-        let shown = format!("{error} {error:?}");
-        assert!(!shown.contains("hu") && !shown.contains("sh"), "{shown}");
+        let rendered = format!("{error} {error:?}");
+        assert!(
+            !rendered.contains("hu") && !rendered.contains("sh"),
+            "{rendered}"
+        );
     }
 }
 
 #[test]
-fn a_text_of_an_unknown_provider_is_shown_without_its_values() {
+fn values_of_unknown_provider_are_redacted() {
     let rows = [
         (
             "provider=nobody a=b c=\"d e\"",
@@ -207,23 +210,23 @@ const WITH_SECRETS: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn only_what_a_table_knows_as_open_is_shown_of_a_string() {
+fn only_known_public_values_are_shown() {
     for (text, wanted) in WITH_SECRETS {
         assert_eq!(crate::redact(text), *wanted, "{text}");
-        let said = match Query::parse(text) {
+        let message = match Query::parse(text) {
             Ok(query) => format!("{query} {query:?}"),
             Err(error) => {
                 let picture = crate::picture(text, &error).map(|picture| picture.to_string());
                 format!("{error} {error:?} {picture:?}")
             }
         };
-        let leaks = ["S3", "CRET", "OTHERHALF"].map(|part| said.contains(part));
-        assert_eq!(leaks, [false; 3], "{text}: {said}");
+        let leaks = ["S3", "CRET", "OTHERHALF"].map(|part| message.contains(part));
+        assert_eq!(leaks, [false; 3], "{text}: {message}");
     }
 }
 
 #[test]
-fn a_url_is_shown_without_its_user_and_the_values_of_its_query() {
+fn url_user_and_query_values_are_redacted() {
     let query = Query::parse("provider=http url=\"https://h:8/x?api_key=S3CRET&page=2\"").unwrap();
     assert_eq!(
         query.to_string(),
@@ -240,7 +243,7 @@ fn a_url_is_shown_without_its_user_and_the_values_of_its_query() {
 }
 
 #[test]
-fn an_error_names_the_key_that_is_wrong_and_no_part_of_a_secret() {
+fn error_names_key_without_secret() {
     let rows = [
         (
             "provider=http url=http://h/ bearer_tokn=x",
@@ -274,7 +277,7 @@ fn an_error_names_the_key_that_is_wrong_and_no_part_of_a_secret() {
 }
 
 #[test]
-fn a_text_that_is_no_string_is_shown_up_to_what_may_be_a_secret() {
+fn other_text_is_redacted_from_possible_secret_on() {
     let rows = [
         ("10.0.0.5:8301", "10.0.0.5:8301"),
         ("no such place", "no such place"),
@@ -291,7 +294,7 @@ fn a_text_that_is_no_string_is_shown_up_to_what_may_be_a_secret() {
 
 proptest! {
     #[test]
-    fn a_query_without_secrets_reads_back_as_it_is_shown(
+    fn query_without_secrets_round_trips(
         region in "[^m?@:=/][^?@:=/]{0,8}", tag in "[^?@:=/]*", value in "[^?@:=/]*"
     ) {
         let mut text = String::new();
@@ -305,7 +308,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_a_query_or_an_error_and_can_be_redacted(text in "(provider=scripted )?.*") {
+    fn parse_and_redact_never_panic(text in "(provider=scripted )?.*") {
         let _query = parse(&text);
         let _shown = crate::redact(&text);
     }

@@ -87,7 +87,7 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     )?;
     let each = servers.into_iter().map(|server| {
         let instance = group::tagged(lookup.query, server.instance(lookup.query.value("zone")));
-        with_addresses(&rest, group::within(members.as_deref(), instance))
+        with_addresses(&rest, group::restrict(members.as_deref(), instance))
     });
     add_details(seen, "server", each.collect()).await;
     Ok(())

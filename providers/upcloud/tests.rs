@@ -1,9 +1,9 @@
 //! Replies in the format of the vendor's client.
 
-use crate::tests::mock::{Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate};
 
 #[tokio::test]
-async fn only_servers_of_the_label_or_group_are_asked_for_their_addresses() {
+async fn only_matching_servers_are_fetched() {
     for (keys, address, why) in [
         ("tag_key=role tag_value=server", "10.0.0.1", "lacks the tag"),
         ("group_of=s-2", "10.0.0.1", "is not in the group"),
@@ -13,17 +13,17 @@ async fn only_servers_of_the_label_or_group_are_asked_for_their_addresses() {
             "is not in the group",
         ),
     ] {
-        let request = |target| Take::get(target).header("authorization", "Bearer hush");
-        let tape = Tape::play([
+        let request = |target| Exchange::get(target).header("authorization", "Bearer hush");
+        let mock = MockServer::expecting([
             request("/1.3/server").json(include_str!("testdata/servers.json")),
             request("/1.3/server/s-1").json(include_str!("testdata/server.json")),
         ])
         .await;
         let query = format!("provider=upcloud api_token=hush {keys}");
-        let answer = tape.resolve(&query).await.unwrap();
-        assert_eq!(shown(&answer), [address]);
+        let answer = mock.resolve(&query).await.unwrap();
+        assert_eq!(contact_list(&answer), [address]);
         assert_eq!(fate(&answer, "vm-2"), dropped("is stopped"));
         assert_eq!(fate(&answer, "vm-3"), dropped(why));
-        tape.finish();
+        mock.finish();
     }
 }

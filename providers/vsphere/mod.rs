@@ -89,23 +89,23 @@ async fn read(rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     let call = call.query("action", "list-attached-objects-on-tags");
     let tagged: Vec<reply::Tagged> = call.body(&json!({"tag_ids": [tag]}))?.json().await?;
     let ids = reply::machines(tagged);
-    let mut found = Vec::new();
+    let mut instances = Vec::new();
     for some in ids.chunks(BATCH_SIZE) {
         let mut call = rest.get(MACHINES, "api/vcenter/vm");
         for id in some {
             call = call.query("vms", id);
         }
         let machines: Vec<reply::Machine> = call.json().await?;
-        found.extend(machines);
+        instances.extend(machines);
     }
     for id in &ids {
-        if !found.iter().any(|machine| machine.vm == *id) {
+        if !instances.iter().any(|machine| machine.vm == *id) {
             let error = rest.error(Kind::Denied, MACHINES);
-            let why = "the machine has the tag but is missing from the list of machines";
-            seen.gap(format!("machine {id}"), error.with("cause", why));
+            let reason = "the machine has the tag but is missing from the list of machines";
+            seen.gap(format!("machine {id}"), error.with("cause", reason));
         }
     }
-    let each = found
+    let each = instances
         .into_iter()
         .map(|machine| with_addresses(rest, machine));
     add_details(seen, "machine", each.collect()).await;
@@ -124,7 +124,7 @@ async fn with_addresses(
         return (id, Ok(instance));
     }
     let path = format!("api/vcenter/vm/{}/guest/networking/interfaces", escape(&id));
-    let rest = rest.clone().with_judge(reply::judge_guest);
+    let rest = rest.clone().with_judge(reply::classify_guest);
     let call = rest.get(GUEST, &path);
     let outcome = async {
         let reply = call.send().await?;

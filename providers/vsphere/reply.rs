@@ -62,7 +62,7 @@ pub(super) fn machines(tagged: Vec<Tagged>) -> Vec<String> {
 /// Classifies the response to a request for a guest's addresses. A 503 with `SERVICE_UNAVAILABLE`
 /// in the body means that `VMware` Tools is not running. That response is not treated as an error,
 /// because a retry would not help.
-pub(super) fn judge_guest(reply: &Reply) -> Option<Kind> {
+pub(super) fn classify_guest(reply: &Reply) -> Option<Kind> {
     let failure = serde_json::from_slice::<Failure>(&reply.body);
     let lacks_tools = failure.is_ok_and(|failure| failure.error_type == "SERVICE_UNAVAILABLE");
     if reply.status == 503 && lacks_tools {

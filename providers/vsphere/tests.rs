@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::common::machine::tests::Network;
-use crate::tests::mock::{Take, Tape, dropped, fate, parts, shown};
+use crate::tests::mock::{Exchange, MockServer, contact_list, dropped, fate, parts};
 use crate::{FakeFiles, Kind, Query, resolve};
 
 const QUERY: &str =
@@ -23,21 +23,21 @@ const INTERFACES: &str = r#"[
     {"nic": "4001"}
 ]"#;
 
-fn with_session(take: Take) -> Take {
+fn with_session(take: Exchange) -> Exchange {
     take.header("vmware-api-session-id", "s3ss")
 }
 
-fn get(target: &str, json: &str) -> Take {
-    with_session(Take::get(target)).json(json)
+fn get(target: &str, json: &str) -> Exchange {
+    with_session(Exchange::get(target)).json(json)
 }
 
-fn post(target: &str, body: &str, json: &str) -> Take {
-    with_session(Take::post(target)).body(body).json(json)
+fn post(target: &str, body: &str, json: &str) -> Exchange {
+    with_session(Exchange::post(target)).body(body).json(json)
 }
 
 /// All requests before those about the guests.
-fn before(attached: &str) -> Vec<Take> {
-    let login = Take::post("/api/session").header("authorization", "Basic dTpodXNo");
+fn before(attached: &str) -> Vec<Exchange> {
+    let login = Exchange::post("/api/session").header("authorization", "Basic dTpodXNo");
     vec![
         login.status(201).json("\"s3ss\""),
         get("/api/cis/tagging/category", r#"["urn:a:1"]"#),
@@ -62,60 +62,60 @@ fn before(attached: &str) -> Vec<Take> {
     ]
 }
 
-fn logout() -> Take {
-    with_session(Take::of("DELETE", "/api/session")).status(204)
+fn logout() -> Exchange {
+    with_session(Exchange::new("DELETE", "/api/session")).status(204)
 }
 
 #[tokio::test]
-async fn tagged_machines_that_run_have_the_addresses_of_their_cards() {
+async fn tagged_running_machines_give_nic_addresses() {
     let attached = r#"[{"tag_id":"urn:t:1","object_ids":[{"id":"vm-1","type":"VirtualMachine"},{"id":"host-9","type":"HostSystem"},{"id":"vm-2","type":"VirtualMachine"},{"id":"vm-3","type":"VirtualMachine"}]}]"#;
-    let mut takes = before(attached);
-    takes.push(get("/api/vcenter/vm?vms=vm-1&vms=vm-2&vms=vm-3", VMS));
-    takes.push(get(
+    let mut exchanges = before(attached);
+    exchanges.push(get("/api/vcenter/vm?vms=vm-1&vms=vm-2&vms=vm-3", VMS));
+    exchanges.push(get(
         "/api/vcenter/vm/vm-1/guest/networking/interfaces",
         INTERFACES,
     ));
-    takes.push(logout());
-    let tape = Tape::play(takes).await;
-    let answer = tape.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.20.0.5"]);
+    exchanges.push(logout());
+    let mock = MockServer::expecting(exchanges).await;
+    let answer = mock.resolve(QUERY).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.20.0.5"]);
     assert_eq!(fate(&answer, "server-off"), dropped("is POWERED_OFF"));
     assert_eq!(parts(&answer), ["machine vm-3"]);
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_guest_without_tools_is_asked_once() {
+async fn guest_without_tools_is_not_retried() {
     let attached = r#"[{"tag_id":"urn:t:1","object_ids":[{"id":"vm-1","type":"VirtualMachine"}]}]"#;
     let silent = r#"{"error_type":"SERVICE_UNAVAILABLE","messages":[{"default_message":"VMware Tools is not running"}]}"#;
-    let mut takes = before(attached);
-    takes.push(get("/api/vcenter/vm?vms=vm-1", VMS));
-    takes.push(get("/api/vcenter/vm/vm-1/guest/networking/interfaces", silent).status(503));
-    takes.push(logout());
-    let tape = Tape::play(takes).await;
-    let outcome = tape.resolve(QUERY).await;
+    let mut exchanges = before(attached);
+    exchanges.push(get("/api/vcenter/vm?vms=vm-1", VMS));
+    exchanges.push(get("/api/vcenter/vm/vm-1/guest/networking/interfaces", silent).status(503));
+    exchanges.push(logout());
+    let mock = MockServer::expecting(exchanges).await;
+    let outcome = mock.resolve(QUERY).await;
     assert!(outcome.is_err() || outcome.is_ok_and(|answer| answer.contacts.is_empty()));
-    assert!(tape.waited().is_zero());
-    tape.finish();
+    assert!(mock.waited().is_zero());
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_tag_that_is_not_there_is_an_error_and_the_session_is_closed() {
-    let mut takes = before("[]");
-    takes.truncate(4);
-    takes.push(get(
+async fn unknown_tag_is_error_and_closes_session() {
+    let mut exchanges = before("[]");
+    exchanges.truncate(4);
+    exchanges.push(get(
         "/api/cis/tagging/tag/urn%3At%3A1",
         r#"{"name":"other"}"#,
     ));
-    takes.push(logout());
-    let tape = Tape::play(takes).await;
-    let error = tape.resolve(QUERY).await.unwrap_err();
+    exchanges.push(logout());
+    let mock = MockServer::expecting(exchanges).await;
+    let error = mock.resolve(QUERY).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Answer, "{error}");
-    tape.finish();
+    mock.finish();
 }
 
 #[test]
-fn what_would_turn_the_check_of_certificates_off_is_refused() {
+fn insecure_and_invalid_keys_are_rejected() {
     let parse = |keys: &str| Query::parse(&format!("{QUERY} {keys}"));
     assert!(parse("insecure_ssl=false").is_ok());
     assert!(parse("insecure_ssl=true").is_err());
@@ -123,7 +123,7 @@ fn what_would_turn_the_check_of_certificates_off_is_refused() {
 }
 
 #[tokio::test]
-async fn the_longest_timeout_does_not_overflow() {
+async fn longest_timeout_does_not_overflow() {
     assert!(Query::parse(&QUERY.replace("20s", "18446744074s host=vc.test")).is_err());
     let network = Network::default().with("POST https://vc.test/api/session", 401, "{}");
     let io = network.io(&FakeFiles::default(), &[]);

@@ -95,7 +95,7 @@ async fn list(
     rest: &Rest<'_>,
     operation: &'static str,
     path: &str,
-    found: &mut Vec<Instance>,
+    instances: &mut Vec<Instance>,
 ) -> Result<(), ResolveError> {
     let wanted = ["tag", "region"].map(|key| rest.lookup().query.value(key));
     let mut pages = Pages::new(rest, operation);
@@ -108,7 +108,7 @@ async fn list(
     let mut page: reply::Page = first.json().await?;
     loop {
         let machines = page.instances.into_iter();
-        found.extend(machines.map(|one| one.instance(operation, wanted)));
+        instances.extend(machines.map(|one| one.instance(operation, wanted)));
         let next = page.meta.links.next;
         if next.is_empty() {
             return Ok(());

@@ -4,11 +4,11 @@ use serde_json::{Value, json};
 
 use super::{META, ask, machine};
 use crate::common::machine::tests::Network;
-use crate::tests::mock::shown;
+use crate::tests::mock::contact_list;
 use crate::{FakeFiles, Query, resolve};
 
 /// The query that a machine of this cloud makes, although it has no credentials.
-async fn asked(keys: &str, network: Network) -> String {
+async fn planned_query(keys: &str, network: Network) -> String {
     ask(keys, &network, &FakeFiles::default())
         .await
         .unwrap_err();
@@ -16,7 +16,7 @@ async fn asked(keys: &str, network: Network) -> String {
 }
 
 #[tokio::test]
-async fn the_machines_id_and_place_go_into_the_query_which_is_noted_even_if_it_fails() {
+async fn query_includes_machine_id_and_location() {
     let tencent = "GET http://metadata.tencentyun.com/latest/meta-data";
     for (cloud, keys) in [
         ("exoscale", " zone=at-vie-1"),
@@ -44,7 +44,7 @@ async fn the_machines_id_and_place_go_into_the_query_which_is_noted_even_if_it_f
             .with(&format!("{tencent}/instance-id"), 200, "i-1")
             .with(&format!("{tencent}/placement/region"), 200, "ap-seoul");
         assert_eq!(
-            asked(&format!("cloud={cloud}"), network).await,
+            planned_query(&format!("cloud={cloud}"), network).await,
             format!("asks provider={cloud} group_of=i-1{keys}")
         );
     }
@@ -52,15 +52,15 @@ async fn the_machines_id_and_place_go_into_the_query_which_is_noted_even_if_it_f
 
 #[cfg(feature = "aws")]
 #[tokio::test]
-async fn a_task_of_ecs_looks_for_tasks_and_not_for_instances() {
+async fn ecs_task_queries_tasks() {
     assert_eq!(
-        asked("cloud=ecs tag_key=a tag_value=b", Network::default()).await,
+        planned_query("cloud=ecs tag_key=a tag_value=b", Network::default()).await,
         "asks provider=aws service=ecs tag_key=a tag_value=b"
     );
 }
 
 #[tokio::test]
-async fn a_droplet_in_no_pool_is_told_to_use_a_tag() {
+async fn droplet_without_pool_suggests_tag() {
     let pools = "GET https://api.digitalocean.com/v2/droplets/autoscale";
     let network = super::droplets("[]", 1)
         .with(
@@ -85,7 +85,7 @@ async fn a_droplet_in_no_pool_is_told_to_use_a_tag() {
 }
 
 #[tokio::test]
-async fn an_instance_of_ibm_finds_its_group_with_its_own_identity() {
+async fn ibm_instance_finds_group_with_instance_identity() {
     let meta = |method, path| format!("{method} http://169.254.169.254/{path}?version=2025-08-26");
     let (host, query) = (
         "eu-de.iaas.cloud.ibm.com",
@@ -125,10 +125,10 @@ async fn an_instance_of_ibm_finds_its_group_with_its_own_identity() {
         );
     let files = FakeFiles::default().with("/sys/class/dmi/id/chassis_asset_tag", "ibmcloud");
     assert_eq!(
-        shown(&ask("", &network, &files).await.unwrap()),
+        contact_list(&ask("", &network, &files).await.unwrap()),
         ["10.0.0.2"]
     );
-    assert!(network.asked().pop().unwrap().ends_with("Bearer t0k"));
+    assert!(network.requests().pop().unwrap().ends_with("Bearer t0k"));
 }
 
 /// A pod of a Deployment that is not ready yet.
@@ -149,7 +149,7 @@ fn pod(n: u8, deployment: &str, hash: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_pod_finds_both_generations_of_its_deployment_before_they_are_ready() {
+async fn pod_finds_unready_pods_of_both_replica_sets() {
     let pods = [
         pod(1, "web", "a"),
         pod(2, "web", "b"),
@@ -173,11 +173,11 @@ async fn a_pod_finds_both_generations_of_its_deployment_before_they_are_ready() 
         ],
     );
     let answer = resolve(&Query::parse("provider=auto").unwrap(), &io).await;
-    assert_eq!(shown(&answer.unwrap()), ["10.1.0.1", "10.1.0.2"]);
+    assert_eq!(contact_list(&answer.unwrap()), ["10.1.0.1", "10.1.0.2"]);
 }
 
 #[test]
-fn a_query_without_tag_and_group_is_refused() {
+fn query_without_tag_and_group_is_refused() {
     for name in [
         "digitalocean",
         "exoscale",
@@ -214,6 +214,6 @@ async fn exoscale_tag_is_searched_in_the_listed_zones() {
         ];
         let query = "provider=auto cloud=exoscale tag_key=a tag_value=b";
         let answer = network.resolve(query, &variables).await.unwrap();
-        assert_eq!(shown(&answer), wanted);
+        assert_eq!(contact_list(&answer), wanted);
     }
 }

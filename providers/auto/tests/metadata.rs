@@ -75,11 +75,11 @@ async fn google_and_azure_variables_move_the_service() {
             .unwrap(),
         "7"
     );
-    let own = r#"{"resourceId":"/7","subscriptionId":"s","resourceGroupName":"g"}"#;
+    let local = r#"{"resourceId":"/7","subscriptionId":"s","resourceGroupName":"g"}"#;
     let azure = Network::default().with(
         "GET http://mock/metadata/instance/compute?api-version=2021-08-01",
         200,
-        own,
+        local,
     );
     let variable = ("AZURE_POD_IDENTITY_AUTHORITY_HOST", "http://mock");
     assert_eq!(learns("azure", azure, &[variable]).await.unwrap(), "/7");
@@ -110,7 +110,7 @@ async fn cloud_and_endpoint_type_reach_the_provider() {
 }
 
 #[tokio::test]
-async fn refusal_to_read_this_machine_is_reported_and_no_other_is_read() {
+async fn denied_read_of_local_machine_ends_lookup() {
     let api = "GET https://iaas.r.oraclecloud.com/20160918";
     let machine = |id| {
         format!(
@@ -147,13 +147,13 @@ async fn refusal_to_read_this_machine_is_reported_and_no_other_is_read() {
         error.to_string().contains("GetVnic: not permitted"),
         "{error}"
     );
-    assert!(!network.asked().concat().contains("vnics/other"));
+    assert!(!network.requests().concat().contains("vnics/other"));
 }
 
 #[cfg(feature = "aws")]
 #[tokio::test]
 async fn ecs_task_searches_its_own_cluster_and_service() {
-    let own =
+    let local =
         r#"{"Cluster":"prod","ServiceName":"q","TaskARN":"arn:aws:ecs:eu-west-1:1:task/prod/1"}"#;
     let tasks = r#"{"taskArns":["t"],"tasks":[{"taskArn":"arn:aws:ecs:eu-west-1:1:task/prod/1","desiredStatus":"RUNNING",
         "attachments":[{"details":[{"name":"privateIPv4Address","value":"10.0.0.1"}]}]}]}"#;
@@ -167,7 +167,7 @@ async fn ecs_task_searches_its_own_cluster_and_service() {
         (TAG, "service=ecs tag_key=role tag_value=server", 0),
     ] {
         let network = Network::default()
-            .with("GET http://mock/v4/task", 200, own)
+            .with("GET http://mock/v4/task", 200, local)
             .with("POST https://ecs.eu-west-1.amazonaws.com/", 200, tasks);
         let answer = network
             .resolve(&format!("provider=auto {keys}"), &variables)
@@ -181,7 +181,7 @@ async fn ecs_task_searches_its_own_cluster_and_service() {
 }
 
 #[tokio::test]
-async fn pod_with_the_host_name_of_its_node_is_told_to_set_pod_name() {
+async fn host_network_pod_suggests_pod_name_variable() {
     let network = Network::default().with(
         "GET https://10.0.0.1/api/v1/namespaces/a/pods/node",
         404,

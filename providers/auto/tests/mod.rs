@@ -4,12 +4,12 @@ mod groups;
 mod metadata;
 
 use super::identity::{Group, ThisMachine};
-use super::plan::group_of_google;
+use super::plan::google_group;
 use super::pod::service;
 use crate::common::machine::Cloud;
 use crate::common::machine::tests::Network;
 use crate::common::provider::Lookup;
-use crate::tests::mock::shown;
+use crate::tests::mock::contact_list;
 use crate::{
     Answer, Environment, FakeClock, FakeDns, FakeFiles, Io, Kind, Limits, Query, ResolveError,
     resolve,
@@ -33,7 +33,7 @@ async fn ask(keys: &str, network: &Network, files: &FakeFiles) -> Result<Answer,
 }
 
 #[tokio::test]
-async fn a_machine_in_no_cloud_is_told_so_and_sends_no_packet() {
+async fn unknown_cloud_fails_without_request() {
     let network = Network::default();
     let files = machine("QEMU")
         .with(
@@ -50,11 +50,11 @@ async fn a_machine_in_no_cloud_is_told_so_and_sends_no_packet() {
     let cause = "no cloud was detected on this machine (sys_vendor \"QEMU\", product_name \"Standard PC (Q35 + ICH9, 2009)\")";
     assert!(text.contains(cause), "{text}");
     assert!(text.contains("cloud-init reports: openstack"), "{text}");
-    assert_eq!(network.asked(), [""; 0]);
+    assert_eq!(network.requests(), [""; 0]);
 }
 
 #[tokio::test]
-async fn where_there_are_no_groups_the_error_says_what_to_write_and_nobody_is_asked() {
+async fn cloud_without_groups_suggests_tag_without_request() {
     let rows = [
         ("Hetzner", "label the servers to match"),
         ("Linode", "`role:server`"),
@@ -67,29 +67,29 @@ async fn where_there_are_no_groups_the_error_says_what_to_write_and_nobody_is_as
         let error = ask("", &network, &machine(vendor)).await.unwrap_err();
         assert!(error.to_string().contains(wanted), "{vendor}: {error}");
         assert_eq!(error.kind(), Kind::Query, "{vendor}");
-        assert_eq!(network.asked(), [""; 0], "{vendor}");
+        assert_eq!(network.requests(), [""; 0], "{vendor}");
     }
 }
 
 /// A `DigitalOcean` machine with a tag, and the API's list for that tag.
 fn droplets(tags: &str, id: u64) -> Network {
-    let own = format!(r#"{{"droplet_id":1,"region":"nyc3","tags":{tags}}}"#);
+    let local = format!(r#"{{"droplet_id":1,"region":"nyc3","tags":{tags}}}"#);
     let list = format!(
         r#"{{"droplets":[{{"id":{id},"status":"active","region":{{"slug":"nyc3"}},"networks":{{"v4":[{{"ip_address":"203.0.113.1","type":"public"}},{{"ip_address":"10.0.0.1","type":"private"}}]}}}}],"links":{{}}}}"#
     );
     let api = "GET https://api.digitalocean.com/v2/droplets?per_page=200&tag_name=role%3Aserver";
     let network = Network::default();
-    let network = network.with(&format!("{META}/metadata/v1.json"), 200, &own);
+    let network = network.with(&format!("{META}/metadata/v1.json"), 200, &local);
     network.with(api, 200, &list)
 }
 
 #[tokio::test]
-async fn a_tag_becomes_an_ordinary_query_that_each_step_shows() {
+async fn tag_resolves_to_provider_query() {
     let droplet = machine("DigitalOcean");
     let network = droplets(r#"["role:server"]"#, 1);
     let answer = ask(TAG, &network, &droplet).await;
     let answer = answer.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1"]);
     assert_eq!(
         network.notes.steps(),
         [
@@ -100,11 +100,11 @@ async fn a_tag_becomes_an_ordinary_query_that_each_step_shows() {
     );
     let keys = format!("{TAG} addr=public_v4 port=7");
     let answer = ask(&keys, &droplets("[]", 1), &droplet).await.unwrap();
-    assert_eq!(shown(&answer), ["203.0.113.1:7"]);
+    assert_eq!(contact_list(&answer), ["203.0.113.1:7"]);
 }
 
 #[tokio::test]
-async fn a_machine_that_has_the_tag_must_be_in_the_answer() {
+async fn tagged_machine_missing_from_result_is_error() {
     let droplet = machine("DigitalOcean");
     // The query has a tag, so this machine need not be in the list.
     assert!(ask(TAG, &droplets("[]", 2), &droplet).await.is_ok());
@@ -120,7 +120,7 @@ async fn a_machine_that_has_the_tag_must_be_in_the_answer() {
 }
 
 #[tokio::test]
-async fn a_missing_token_is_told_with_what_it_must_be_good_for() {
+async fn missing_token_error_names_permissions() {
     let network = Network::default().with(
         &format!("{META}/hetzner/v1/metadata/instance-id"),
         200,
@@ -139,7 +139,7 @@ async fn a_missing_token_is_told_with_what_it_must_be_good_for() {
 }
 
 #[tokio::test]
-async fn a_scaling_group_is_found_by_the_tag_that_the_vendor_puts_on_it() {
+async fn scaling_group_is_found_by_vendor_tag() {
     let page = include_str!("../../aliyun/testdata/page_1.json");
     let page = page.replace("caeba0bbb2be03f84eb48b699f0a4883", "");
     let meta = "http://100.100.100.200/latest";
@@ -175,7 +175,7 @@ async fn a_scaling_group_is_found_by_the_tag_that_the_vendor_puts_on_it() {
     let inside = FakeFiles::default().with("/sys/class/dmi/id/product_name", "Alibaba Cloud ECS");
     let known = network("i-1");
     let answer = ask("", &known, &inside).await.unwrap();
-    assert_eq!(shown(&answer), ["172.17.0.1"]);
+    assert_eq!(contact_list(&answer), ["172.17.0.1"]);
     assert_eq!(
         *known.notes.steps().last().unwrap(),
         "asks provider=aliyun region=cn-hangzhou tag_key=acs:autoscaling:scalingGroupId tag_value=asg-1"
@@ -185,7 +185,7 @@ async fn a_scaling_group_is_found_by_the_tag_that_the_vendor_puts_on_it() {
 }
 
 #[tokio::test]
-async fn a_pod_finds_its_siblings_by_the_service_that_governs_it() {
+async fn stateful_set_pod_finds_its_service_name() {
     let hosts = "127.0.0.1 localhost\n10.1.2.3\tweb-0.web.default.svc.cluster.local\tweb-0\n";
     let files = FakeFiles::default().with("/etc/hosts", hosts);
     let siblings = ["10.1.2.3", "10.1.2.4"].map(|ip| ip.parse().unwrap());
@@ -198,7 +198,7 @@ async fn a_pod_finds_its_siblings_by_the_service_that_governs_it() {
         .with_files(files)
         .with_clock(FakeClock::default());
     let answer = resolve(&Query::parse("provider=auto").unwrap(), &io).await;
-    assert_eq!(shown(&answer.unwrap()), ["10.1.2.3", "10.1.2.4"]);
+    assert_eq!(contact_list(&answer.unwrap()), ["10.1.2.3", "10.1.2.4"]);
     assert_eq!(
         service(hosts, "web-0.web.default.svc.cluster.local"),
         service(hosts, "web-0")
@@ -208,7 +208,7 @@ async fn a_pod_finds_its_siblings_by_the_service_that_governs_it() {
 }
 
 /// What the metadata say about a machine.
-async fn told(
+async fn read_metadata(
     cloud: Cloud,
     network: &Network,
     tag: Option<[&str; 2]>,
@@ -230,7 +230,7 @@ fn pairs(pairs: &[(&'static str, &str)]) -> Vec<(&'static str, String)> {
 }
 
 #[tokio::test]
-async fn aws_tells_region_and_group_and_the_group_only_where_tags_are_let_in() {
+async fn aws_metadata_gives_group_only_with_tag_access() {
     let meta = format!("{META}/latest/meta-data");
     let group = format!("{meta}/tags/instance/aws:autoscaling:groupName");
     let network = |status| {
@@ -240,47 +240,51 @@ async fn aws_tells_region_and_group_and_the_group_only_where_tags_are_let_in() {
             .with(&format!("{meta}/placement/region"), 200, "eu-west-1")
             .with(&group, status, "web")
     };
-    let own = told(Cloud::Aws, &network(200), None).await.unwrap();
-    assert_eq!(own.place, pairs(&[("region", "eu-west-1")]));
+    let local = read_metadata(Cloud::Aws, &network(200), None)
+        .await
+        .unwrap();
+    assert_eq!(local.location, pairs(&[("region", "eu-west-1")]));
     let tag = [
         ("tag_key", "aws:autoscaling:groupName"),
         ("tag_value", "web"),
     ];
-    assert_eq!(own.group, Group::Of(pairs(&tag)));
-    let own = told(Cloud::Aws, &network(404), None).await.unwrap();
-    assert_eq!(own.group, Group::Tagged("aws:autoscaling:groupName", "*"));
+    assert_eq!(local.group, Group::Of(pairs(&tag)));
+    let local = read_metadata(Cloud::Aws, &network(404), None)
+        .await
+        .unwrap();
+    assert_eq!(local.group, Group::Tagged("aws:autoscaling:groupName", "*"));
 }
 
 #[tokio::test]
-async fn azure_tells_subscription_and_scale_set() {
+async fn azure_metadata_gives_subscription_and_scale_set() {
     let path = format!("{META}/metadata/instance/compute?api-version=2021-08-01");
     let body = r#"{"resourceId":"/subscriptions/s/x","subscriptionId":"s","resourceGroupName":"rg",
         "vmScaleSetName":"web","vmId":"v","tagsList":[{"name":"Role","value":"server"}]}"#;
     let network = Network::default().with(&path, 200, body);
-    let own = told(Cloud::Azure, &network, None).await.unwrap();
-    assert_eq!(own.place, pairs(&[("subscription_id", "s")]));
+    let local = read_metadata(Cloud::Azure, &network, None).await.unwrap();
+    assert_eq!(local.location, pairs(&[("subscription_id", "s")]));
     let set = [("resource_group", "rg"), ("vm_scale_set", "web")];
-    assert_eq!(own.group, Group::Of(pairs(&set)));
-    let own = told(Cloud::Azure, &network, Some(["role", "server"])).await;
-    assert!(own.unwrap().has_tag);
+    assert_eq!(local.group, Group::Of(pairs(&set)));
+    let local = read_metadata(Cloud::Azure, &network, Some(["role", "server"])).await;
+    assert!(local.unwrap().has_tag);
     let china = body.replace(r#""vmId""#, r#""azEnvironment":"AZURECHINACLOUD","vmId""#);
-    let own = told(
+    let local = read_metadata(
         Cloud::Azure,
         &Network::default().with(&path, 200, &china),
         None,
     )
     .await;
     assert_eq!(
-        own.unwrap().place[1],
+        local.unwrap().location[1],
         ("environment", "AzureChinaCloud".to_owned())
     );
     let alone = Network::default().with(&path, 200, &body.replace("web", ""));
-    let error = told(Cloud::Azure, &alone, None).await.unwrap_err();
+    let error = read_metadata(Cloud::Azure, &alone, None).await.unwrap_err();
     assert!(error.to_string().contains("is in no scale set"), "{error}");
 }
 
 #[test]
-fn a_group_of_google_is_that_of_its_place() {
+fn google_group_is_limited_to_its_zone_or_region() {
     let rows = [
         (
             "projects/1/zones/europe-west1-b/instanceGroupManagers/web",
@@ -296,12 +300,12 @@ fn a_group_of_google_is_that_of_its_place() {
     for (manager, zones) in rows {
         let wanted =
             zones.map(|zones| pairs(&[("instance_group", "web"), ("zone_pattern", zones)]));
-        assert_eq!(group_of_google(manager), wanted, "{manager}");
+        assert_eq!(google_group(manager), wanted, "{manager}");
     }
 }
 
 #[test]
-fn half_a_tag_is_refused() {
+fn incomplete_tag_is_rejected() {
     for wrong in ["tag_key=role", "tag_value=server", "cloud=moon"] {
         assert!(
             Query::parse(&format!("provider=auto {wrong}")).is_err(),

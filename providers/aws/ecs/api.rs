@@ -33,7 +33,7 @@ const FIND: &str = "find the endpoint";
 /// A page of ARNs.
 pub(super) trait List: DeserializeOwned {
     /// The ARNs, and the token of the next page.
-    fn parts(self) -> (Vec<String>, Option<String>);
+    fn into_arns_and_token(self) -> (Vec<String>, Option<String>);
 }
 
 /// An ECS client for one region.
@@ -75,7 +75,10 @@ impl<'a> Api<'a> {
             if let Some(input) = input.as_object_mut() {
                 input.insert("maxResults".to_owned(), json!(BATCH));
             }
-            let (names, next) = self.request::<L>(operation, &input).await?.parts();
+            let (names, next) = self
+                .request::<L>(operation, &input)
+                .await?
+                .into_arns_and_token();
             found.extend(names);
             let Some(next) = next.filter(|next| !next.is_empty()) else {
                 return Ok(found);
@@ -181,7 +184,7 @@ fn endpoint(search: &RegionSearch<'_>) -> Option<String> {
 /// which also cover special regions such as China and `GovCloud`.
 async fn regional_endpoint(search: &RegionSearch<'_>) -> Result<String, ResolveError> {
     let shared = &search.account.shared;
-    let wrong = |cause: &dyn ToString| {
+    let invalid = |cause: &dyn ToString| {
         let error = ResolveError::new(Kind::Internal, NAME, FIND);
         error.with("cause", &cause.to_string())
     };
@@ -190,9 +193,9 @@ async fn regional_endpoint(search: &RegionSearch<'_>) -> Result<String, ResolveE
         .use_dual_stack(shared.use_dual_stack().unwrap_or_default())
         .use_fips(shared.use_fips().unwrap_or_default())
         .build()
-        .map_err(|error| wrong(&error))?;
+        .map_err(|error| invalid(&error))?;
     let found = DefaultResolver::new().resolve_endpoint(&params).await;
-    let found = found.map_err(|error| wrong(&error))?;
+    let found = found.map_err(|error| invalid(&error))?;
     let is_fips = shared.use_fips().unwrap_or_default();
     match found.url().split_once("://ec2") {
         // Add the `-fips` suffix. In GovCloud, EC2's FIPS endpoint has no suffix, but ECS's does.
@@ -200,6 +203,6 @@ async fn regional_endpoint(search: &RegionSearch<'_>) -> Result<String, ResolveE
             Ok(format!("{scheme}://{SERVICE}-fips{rest}"))
         }
         Some((scheme, rest)) => Ok(format!("{scheme}://{SERVICE}{rest}")),
-        None => Err(wrong(&found.url())),
+        None => Err(invalid(&found.url())),
     }
 }

@@ -31,7 +31,7 @@ struct Clusters {
 }
 
 impl List for Clusters {
-    fn parts(self) -> (Vec<String>, Option<String>) {
+    fn into_arns_and_token(self) -> (Vec<String>, Option<String>) {
         (self.cluster_arns, self.next_token)
     }
 }
@@ -44,7 +44,7 @@ struct Tasks {
 }
 
 impl List for Tasks {
-    fn parts(self) -> (Vec<String>, Option<String>) {
+    fn into_arns_and_token(self) -> (Vec<String>, Option<String>) {
         (self.task_arns, self.next_token)
     }
 }

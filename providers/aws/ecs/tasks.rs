@@ -125,7 +125,7 @@ fn instance(task: Task, settings: &Settings) -> Result<Instance, ResolveError> {
         return Err(failure::malformed(OPERATION, "a task without `taskArn`"));
     }
     let addresses = addresses(&task, settings)?;
-    let why = exclusion_reason(&task, settings, addresses.is_empty());
+    let reason = exclusion_reason(&task, settings, addresses.is_empty());
     let mut instance = Instance::from_call(OPERATION).with_id(task.arn);
     let tags = task.tags.into_iter();
     instance.tags = tags.map(|tag| (tag.key, tag.value)).collect();
@@ -133,8 +133,8 @@ fn instance(task: Task, settings: &Settings) -> Result<Instance, ResolveError> {
     instance.zone = task.availability_zone;
     instance.state = task.last_status;
     instance.addresses = addresses;
-    Ok(match why {
-        Some(why) => instance.drop_because(why),
+    Ok(match reason {
+        Some(reason) => instance.drop_because(reason),
         None => instance,
     })
 }

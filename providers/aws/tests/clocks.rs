@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use super::cloud::{Asked, Cloud, Play};
-use super::shown;
+use super::cloud::{Cloud, Received, Response};
+use super::contact_list;
 use crate::{FakeClock, Kind};
 
 /// How far the time of a signature may differ from the cloud's clock.
@@ -17,7 +17,7 @@ fn year() -> SystemTime {
 }
 
 /// The time in a request's signature. All of them are on the first or the last day of a year.
-fn signed(asked: &Asked) -> SystemTime {
+fn signed(asked: &Received) -> SystemTime {
     let text = asked.header("x-amz-date");
     let number = |range: std::ops::Range<usize>| text.get(range).unwrap().parse::<u64>().unwrap();
     let seconds = (number(9..11) * 60 + number(11..13)) * 60 + number(13..15);
@@ -42,7 +42,7 @@ fn at(now: SystemTime, code: &'static str) -> Cloud {
                     "<Response><Errors><Error><Code>{code}</Code></Error></Errors></Response>"
                 ),
             };
-            return Play::SayAt(400, body, now);
+            return Response::StatusAt(400, body, now);
         }
         let body = match asked.action() {
             "AssumeRole" => include_str!("../testdata/assume_role.xml"),
@@ -50,18 +50,18 @@ fn at(now: SystemTime, code: &'static str) -> Cloud {
             "DescribeTasks" => include_str!("../testdata/tasks.json"),
             _ => include_str!("../testdata/instances_3.xml"),
         };
-        Play::SayAt(200, body.to_owned(), now)
+        Response::StatusAt(200, body.to_owned(), now)
     })
 }
 
 const ROLE: &str = "region=eu-west-1 role_arn=arn:aws:iam::1:role/a";
 
 #[tokio::test(start_paused = true)]
-async fn a_clock_that_is_an_hour_off_costs_one_refusal() {
+async fn clock_skew_is_corrected_after_one_rejection() {
     for now in [year() + HOUR, year() - HOUR] {
         let cloud = at(now, "RequestExpired");
         let answer = cloud.ask("region=eu-west-1").await.unwrap();
-        assert_eq!(shown(&answer), ["10.0.0.5"]);
+        assert_eq!(contact_list(&answer), ["10.0.0.5"]);
         assert_eq!(cloud.actions(), ["DescribeInstances"; 2]);
 
         // The correction is used for the whole lookup.
@@ -78,12 +78,12 @@ async fn a_clock_that_is_an_hour_off_costs_one_refusal() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_by_a_clock_like_ones_own_stands() {
+async fn rejection_without_clock_skew_is_not_retried() {
     let cloud = Cloud::new(|_asked| {
         let body = "<Response><Errors><Error><Code>AuthFailure</Code></Error></Errors></Response>";
-        Play::SayAt(401, body.to_owned(), year() + Duration::from_mins(3))
+        Response::StatusAt(401, body.to_owned(), year() + Duration::from_mins(3))
     });
     let error = cloud.ask("region=eu-west-1").await.unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials);
-    assert_eq!(cloud.asked().len(), 1);
+    assert_eq!(cloud.requests().len(), 1);
 }

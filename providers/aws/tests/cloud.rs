@@ -13,11 +13,11 @@ use crate::{
 };
 
 /// How a request is answered.
-pub(super) enum Play {
+pub(super) enum Response {
     /// With this status and body.
-    Say(u16, String),
+    Status(u16, String),
     /// The same, with this time in the `Date` header.
-    SayAt(u16, String, SystemTime),
+    StatusAt(u16, String, SystemTime),
     /// With status 200 and this body, after a delay.
     Slow(Duration, String),
     /// Never.
@@ -27,26 +27,26 @@ pub(super) enum Play {
 }
 
 /// Status 200 with this body.
-pub(super) fn good(body: &str) -> Play {
-    Play::Say(200, body.to_owned())
+pub(super) fn good(body: &str) -> Response {
+    Response::Status(200, body.to_owned())
 }
 
 /// An error of the APIs that use JSON.
-pub(super) fn refusal(status: u16, code: &str) -> Play {
+pub(super) fn error_response(status: u16, code: &str) -> Response {
     let body = format!(r#"{{"__type":"{code}","message":"the cloud says no"}}"#);
-    Play::Say(status, body)
+    Response::Status(status, body)
 }
 
 /// A received request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Asked {
+pub(super) struct Received {
     pub(super) url: String,
     pub(super) route: Arc<Route>,
     pub(super) headers: HeaderMap,
     pub(super) body: String,
 }
 
-impl Asked {
+impl Received {
     pub(super) fn host(&self) -> &str {
         let rest = self.url.split("://").nth(1).unwrap_or_default();
         rest.split('/').next().unwrap_or_default()
@@ -90,16 +90,16 @@ impl Asked {
 }
 
 /// Answers each request.
-type Script = dyn Fn(&Asked) -> Play + Send + Sync;
+type Script = dyn Fn(&Received) -> Response + Send + Sync;
 
 /// A bad reply to every request, and the kind of error that it must become.
-pub(super) type FailureCase = (fn() -> Play, Kind);
+pub(super) type FailureCase = (fn() -> Response, Kind);
 
 /// The cloud.
 #[derive(Clone)]
 pub(super) struct Cloud {
     play: Arc<Script>,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    asked: Arc<Mutex<Vec<Received>>>,
     pub(super) files: FakeFiles,
     pub(super) notes: crate::Notes,
 }
@@ -111,7 +111,7 @@ impl fmt::Debug for Cloud {
 }
 
 impl Cloud {
-    pub(super) fn new(play: impl Fn(&Asked) -> Play + Send + Sync + 'static) -> Self {
+    pub(super) fn new(play: impl Fn(&Received) -> Response + Send + Sync + 'static) -> Self {
         Self {
             play: Arc::new(play),
             asked: Arc::default(),
@@ -121,13 +121,13 @@ impl Cloud {
     }
 
     /// The requests so far, oldest first.
-    pub(super) fn asked(&self) -> Vec<Asked> {
+    pub(super) fn requests(&self) -> Vec<Received> {
         self.asked.lock().unwrap().clone()
     }
 
     /// The names of the calls so far.
     pub(super) fn actions(&self) -> Vec<String> {
-        let actions = self.asked().into_iter();
+        let actions = self.requests().into_iter();
         actions.map(|asked| asked.action().to_owned()).collect()
     }
 
@@ -137,11 +137,11 @@ impl Cloud {
             ("AWS_ACCESS_KEY_ID", "AKIDENV"),
             ("AWS_SECRET_ACCESS_KEY", "secret-of-env"),
         ];
-        self.ask_with(&variables, more).await
+        self.resolve_with(&variables, more).await
     }
 
     /// Resolves a query with these environment variables.
-    pub(super) async fn ask_with(
+    pub(super) async fn resolve_with(
         &self,
         variables: &[(&str, &str)],
         more: &str,
@@ -160,14 +160,14 @@ impl Cloud {
 
 impl Http for Cloud {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
-        let asked = Asked {
+        let received = Received {
             url: request.url.to_string(),
             route: request.route,
             headers: request.headers,
             body: String::from_utf8(request.body).unwrap(),
         };
-        self.asked.lock().unwrap().push(asked.clone());
-        let play = (self.play)(&asked);
+        self.asked.lock().unwrap().push(received.clone());
+        let play = (self.play)(&received);
         let reply = |status, body: String, headers| Reply {
             status,
             headers,
@@ -175,18 +175,18 @@ impl Http for Cloud {
         };
         Box::pin(async move {
             match play {
-                Play::Say(status, body) => Ok(reply(status, body, HeaderMap::new())),
-                Play::SayAt(status, body, time) => {
+                Response::Status(status, body) => Ok(reply(status, body, HeaderMap::new())),
+                Response::StatusAt(status, body, time) => {
                     let date = httpdate::fmt_http_date(time).parse().unwrap();
                     let headers = HeaderMap::from_iter([(DATE, date)]);
                     Ok(reply(status, body, headers))
                 }
-                Play::Slow(delay, body) => {
+                Response::Slow(delay, body) => {
                     tokio::time::sleep(delay).await;
                     Ok(reply(200, body, HeaderMap::new()))
                 }
-                Play::Hang => std::future::pending().await,
-                Play::Refuse => Err(HttpError::Connect {
+                Response::Hang => std::future::pending().await,
+                Response::Refuse => Err(HttpError::Connect {
                     cause: "nobody is there".to_owned(),
                 }),
             }

@@ -1,12 +1,12 @@
 //! Proxies, root certificates and client certificates, for each of Amazon's services.
 
-use super::cloud::{Asked, Cloud, Play, good};
+use super::cloud::{Cloud, Received, Response, good};
 use crate::{FakeFiles, Kind};
 
 const ROLE: &str = "region=eu-west-1 role_arn=arn:aws:iam::1:role/a";
 
 fn cloud() -> Cloud {
-    let mut cloud = Cloud::new(|asked: &Asked| -> Play {
+    let mut cloud = Cloud::new(|asked: &Received| -> Response {
         good(match asked.action() {
             "AssumeRole" => include_str!("../testdata/assume_role.xml"),
             "ListTasks" => r#"{"taskArns":[]}"#,
@@ -33,16 +33,16 @@ const VARIABLES: [(&str, &str); 5] = [
 ];
 
 #[tokio::test(start_paused = true)]
-async fn every_call_takes_the_way_of_the_variables() {
+async fn proxy_and_ca_variables_apply_to_all_calls() {
     let cloud = cloud();
-    cloud.ask_with(&VARIABLES, ROLE).await.unwrap();
+    cloud.resolve_with(&VARIABLES, ROLE).await.unwrap();
     let keys = "region=eu-west-1 service=ecs ecs_cluster=blue";
-    cloud.ask_with(&VARIABLES, keys).await.unwrap();
+    cloud.resolve_with(&VARIABLES, keys).await.unwrap();
     assert_eq!(
         cloud.actions(),
         ["AssumeRole", "DescribeInstances", "ListTasks"]
     );
-    for asked in cloud.asked() {
+    for asked in cloud.requests() {
         let route = &asked.route;
         assert_eq!(
             route.https_proxy.as_deref(),
@@ -55,15 +55,15 @@ async fn every_call_takes_the_way_of_the_variables() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_keys_of_the_query_go_before_the_variables() {
+async fn query_keys_override_variables() {
     let cloud = cloud();
     let keys = "proxy=http://other.example no_proxy=a.example ca_file=/other.pem \
                 client_cert_file=/cert.pem client_key_file=/key.pem";
     cloud
-        .ask_with(&VARIABLES, &format!("{ROLE} {keys}"))
+        .resolve_with(&VARIABLES, &format!("{ROLE} {keys}"))
         .await
         .unwrap();
-    for asked in cloud.asked() {
+    for asked in cloud.requests() {
         let route = &asked.route;
         assert_eq!(route.https_proxy.as_deref(), Some("http://other.example"));
         assert_eq!(route.no_proxy, "a.example");
@@ -74,23 +74,23 @@ async fn the_keys_of_the_query_go_before_the_variables() {
             (&b"chain"[..], &b"key"[..])
         );
     }
-    assert_eq!(cloud.asked().len(), 2);
+    assert_eq!(cloud.requests().len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_agent_of_a_task_is_asked_past_any_proxy() {
+async fn task_metadata_bypasses_proxy() {
     let cloud = cloud();
     let mut variables = VARIABLES.to_vec();
     variables.push(("HTTP_PROXY", "http://proxy.example:3128"));
     variables.push(("ECS_CONTAINER_METADATA_URI_V4", "http://169.254.170.2/v4/a"));
-    cloud.ask_with(&variables, "").await.unwrap();
-    let [task, call] = cloud.asked().try_into().unwrap();
+    cloud.resolve_with(&variables, "").await.unwrap();
+    let [task, call] = cloud.requests().try_into().unwrap();
     assert_eq!(task.route.http_proxy, None);
     assert!(call.route.http_proxy.is_some());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_file_of_roots_that_is_not_there_is_named_and_nobody_is_asked() {
+async fn missing_ca_file_fails_without_request() {
     let cloud = cloud();
     let error = cloud
         .ask(&format!("{ROLE} ca_file=/none.pem"))
@@ -98,24 +98,24 @@ async fn a_file_of_roots_that_is_not_there_is_named_and_nobody_is_asked() {
         .unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials);
     assert!(error.to_string().contains("file: /none.pem"), "{error}");
-    assert_eq!(cloud.asked(), []);
+    assert_eq!(cloud.requests(), []);
 }
 
 #[tokio::test(start_paused = true)]
-async fn secrets_may_be_in_files() {
+async fn secrets_are_read_from_files() {
     let cloud = cloud();
     let keys = "access_key_id=AKID secret_access_key_file=/secret session_token_file=/token";
     cloud
-        .ask_with(&[], &format!("region=eu-west-1 {keys}"))
+        .resolve_with(&[], &format!("region=eu-west-1 {keys}"))
         .await
         .unwrap();
-    let asked = &cloud.asked()[0];
-    assert_eq!(asked.header("x-amz-security-token"), "token-of-file");
-    assert!(asked.scope().starts_with("AKID/"));
+    let received = &cloud.requests()[0];
+    assert_eq!(received.header("x-amz-security-token"), "token-of-file");
+    assert!(received.scope().starts_with("AKID/"));
 
     let keys = "access_key_id=AKID secret_access_key_file=/none";
     let error = cloud
-        .ask_with(&[], &format!("region=eu-west-1 {keys}"))
+        .resolve_with(&[], &format!("region=eu-west-1 {keys}"))
         .await
         .unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials, "{error}");

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::cloud::{Asked, Cloud, FailureCase, Play, good, refusal};
-use super::shown;
+use super::cloud::{Cloud, FailureCase, Received, Response, error_response, good};
+use super::contact_list;
 use crate::{Answer, Fate, Kind, Retry};
 
 const QUERY: &str = "service=ecs region=eu-west-1";
@@ -11,7 +11,7 @@ const ARNS_1: &str = include_str!("../testdata/task_arns_1.json");
 const ARNS_2: &str = include_str!("../testdata/task_arns_2.json");
 const TASKS: &str = include_str!("../testdata/tasks.json");
 
-fn body(asked: &Asked) -> Value {
+fn body(asked: &Received) -> Value {
     serde_json::from_str(&asked.body).unwrap()
 }
 
@@ -20,12 +20,12 @@ fn arn(cluster: &str) -> String {
 }
 
 /// The recorded replies for the cluster `blue`.
-fn blue(asked: &Asked) -> Play {
+fn blue(asked: &Received) -> Response {
     match (asked.action(), body(asked).get("nextToken")) {
         ("ListTasks", None) => good(ARNS_1),
         ("ListTasks", Some(_)) => good(ARNS_2),
         ("DescribeTasks", _) => good(TASKS),
-        _ => refusal(400, "InvalidAction"),
+        _ => error_response(400, "InvalidAction"),
     }
 }
 
@@ -44,27 +44,27 @@ fn one_task(number: u32) -> Value {
 
 /// What happened to each task, by the end of its ARN.
 fn fates(answer: &Answer) -> Vec<(String, String)> {
-    let of = |(instance, fate): &(crate::Instance, Fate)| {
+    let make = |(instance, fate): &(crate::Instance, Fate)| {
         let id = instance.id.clone().unwrap();
-        let why = match fate {
+        let reason = match fate {
             Fate::Kept(contacts) => contacts[0].to_string(),
-            Fate::Dropped(why) | Fate::Unreachable(why) => why.clone(),
+            Fate::Dropped(reason) | Fate::Unreachable(reason) => reason.clone(),
         };
-        (id.chars().last().unwrap().to_string(), why)
+        (id.chars().last().unwrap().to_string(), reason)
     };
-    answer.seen.iter().map(of).collect()
+    answer.seen.iter().map(make).collect()
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_tasks_of_a_cluster_are_listed_and_then_described() {
+async fn tasks_are_listed_then_described() {
     let cloud = Cloud::new(blue);
     let answer = cloud
         .ask(&format!("{QUERY} ecs_cluster=blue ecs_family=consul"))
         .await;
-    assert_eq!(shown(&answer.unwrap()), ["10.1.0.1", "10.1.0.2"]);
-    let asked = cloud.asked();
+    assert_eq!(contact_list(&answer.unwrap()), ["10.1.0.1", "10.1.0.2"]);
+    let received = cloud.requests();
     assert_eq!(cloud.actions(), ["ListTasks", "ListTasks", "DescribeTasks"]);
-    for one in &asked {
+    for one in &received {
         assert_eq!(one.url, "https://ecs.eu-west-1.amazonaws.com/");
         assert_eq!(one.header("content-type"), "application/x-amz-json-1.1");
         let target = one.header("x-amz-target");
@@ -77,29 +77,29 @@ async fn the_tasks_of_a_cluster_are_listed_and_then_described() {
     let listed = json!({
         "cluster": "blue", "family": "consul", "desiredStatus": "RUNNING", "maxResults": 100,
     });
-    assert_eq!(body(&asked[0]), listed);
-    assert_eq!(body(&asked[1])["nextToken"], "token-1");
-    let described = body(&asked[2]);
+    assert_eq!(body(&received[0]), listed);
+    assert_eq!(body(&received[1])["nextToken"], "token-1");
+    let described = body(&received[2]);
     assert_eq!(described["cluster"], "blue");
     assert_eq!(described["include"], json!(["TAGS"]));
     assert_eq!(described["tasks"].as_array().unwrap().len(), 5);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_is_signed_as_amazon_checks_it() {
+async fn ecs_signature_matches_known_value() {
     let cloud = Cloud::new(blue);
     let keys = "access_key_id=AKID secret_access_key=secret session_token=token";
     cloud
         .ask(&format!("{QUERY} ecs_cluster=blue {keys}"))
         .await
         .unwrap();
-    let asked = cloud.asked();
-    assert_eq!(asked[2].header("x-amz-date"), "20260101T000000Z");
-    assert_eq!(asked[2].header("x-amz-security-token"), "token");
+    let received = cloud.requests();
+    assert_eq!(received[2].header("x-amz-date"), "20260101T000000Z");
+    assert_eq!(received[2].header("x-amz-security-token"), "token");
     // The expected signature was computed independently, following Amazon's documentation.
     let body = r#"{"cluster":"blue","desiredStatus":"RUNNING","maxResults":100}"#;
-    assert_eq!(asked[0].body, body);
-    assert_eq!(asked[0].header("authorization"), GOLDEN);
+    assert_eq!(received[0].body, body);
+    assert_eq!(received[0].header("authorization"), GOLDEN);
 }
 
 /// The signature of the first request, at the beginning of 2026.
@@ -110,7 +110,7 @@ const GOLDEN: &str = concat!(
 );
 
 #[tokio::test(start_paused = true)]
-async fn what_the_vendor_said_of_a_task_comes_with_its_fate() {
+async fn tasks_report_details_and_drop_reasons() {
     let cloud = Cloud::new(blue);
     let answer = cloud
         .ask(&format!("{QUERY} ecs_cluster=blue"))
@@ -133,7 +133,7 @@ async fn what_the_vendor_said_of_a_task_comes_with_its_fate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_address_of_a_task_is_the_one_asked_for() {
+async fn task_address_follows_address_keys() {
     let cloud = Cloud::new(blue);
     let rows: [(&str, &[&str]); 4] = [
         ("addr_type=private_v4", &["10.1.0.1", "10.1.0.2"]),
@@ -146,12 +146,12 @@ async fn the_address_of_a_task_is_the_one_asked_for() {
     ];
     for (keys, wanted) in rows {
         let answer = cloud.ask(&format!("{QUERY} ecs_cluster=blue {keys}")).await;
-        assert_eq!(shown(&answer.unwrap()), wanted, "{keys}");
+        assert_eq!(contact_list(&answer.unwrap()), wanted, "{keys}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_cluster_is_read_and_tasks_are_described_by_the_hundred() {
+async fn tasks_of_all_clusters_are_described_in_batches() {
     let cloud = Cloud::new(|asked| {
         let body = body(asked);
         let cluster = body["cluster"].as_str().unwrap_or_default();
@@ -182,7 +182,7 @@ async fn every_cluster_is_read_and_tasks_are_described_by_the_hundred() {
     let answer = cloud.ask(QUERY).await.unwrap();
     assert_eq!(answer.contacts.len(), 251);
     let sizes: Vec<usize> = cloud
-        .asked()
+        .requests()
         .iter()
         .filter_map(|asked| Some(body(asked)["tasks"].as_array()?.len()))
         .collect();
@@ -190,7 +190,7 @@ async fn every_cluster_is_read_and_tasks_are_described_by_the_hundred() {
 }
 
 /// Two clusters, of which `bad` answers with this reply.
-fn one_bad(bad: impl Fn() -> Play + Send + Sync + 'static) -> Cloud {
+fn one_bad(bad: impl Fn() -> Response + Send + Sync + 'static) -> Cloud {
     Cloud::new(move |asked| match asked.action() {
         "ListClusters" => good(&json!({"clusterArns": [arn("bad"), arn("blue")]}).to_string()),
         _ if body(asked)["cluster"] == json!(arn("bad")) => bad(),
@@ -199,17 +199,23 @@ fn one_bad(bad: impl Fn() -> Play + Send + Sync + 'static) -> Cloud {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_cannot_be_read_is_a_gap_with_its_name() {
+async fn unreadable_cluster_is_gap() {
     let rows: [FailureCase; 5] = [
-        (|| refusal(400, "AccessDeniedException"), Kind::Denied),
-        (|| refusal(400, "ThrottlingException"), Kind::Throttled),
-        (|| refusal(500, "ServerException"), Kind::Unavailable),
+        (
+            || error_response(400, "AccessDeniedException"),
+            Kind::Denied,
+        ),
+        (
+            || error_response(400, "ThrottlingException"),
+            Kind::Throttled,
+        ),
+        (|| error_response(500, "ServerException"), Kind::Unavailable),
         (|| good("{}"), Kind::Answer),
-        (|| Play::Hang, Kind::Timeout),
+        (|| Response::Hang, Kind::Timeout),
     ];
     for (bad, kind) in rows {
         let answer = one_bad(bad).ask(QUERY).await.unwrap();
-        assert_eq!(shown(&answer), ["10.1.0.1", "10.1.0.2"], "{kind:?}");
+        assert_eq!(contact_list(&answer), ["10.1.0.1", "10.1.0.2"], "{kind:?}");
         let [gap] = answer.gaps.try_into().unwrap();
         assert_eq!(gap.part, "cluster bad of eu-west-1");
         assert_eq!(gap.error.kind(), kind, "{}", gap.error);
@@ -217,16 +223,16 @@ async fn a_cluster_that_cannot_be_read_is_a_gap_with_its_name() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_is_deleted_meanwhile_is_no_gap() {
-    let answer = one_bad(|| refusal(400, "ClusterNotFoundException"))
+async fn deleted_cluster_is_not_gap() {
+    let answer = one_bad(|| error_response(400, "ClusterNotFoundException"))
         .ask(QUERY)
         .await;
     assert!(answer.unwrap().is_complete());
 }
 
 #[tokio::test(start_paused = true)]
-async fn refused_credentials_end_the_lookup_at_the_first_cluster() {
-    let cloud = one_bad(|| refusal(400, "ExpiredTokenException"));
+async fn rejected_credentials_end_lookup_at_first_cluster() {
+    let cloud = one_bad(|| error_response(400, "ExpiredTokenException"));
     let error = cloud.ask(QUERY).await.unwrap_err();
     assert_eq!(
         (error.kind(), error.retry()),
@@ -240,7 +246,7 @@ async fn refused_credentials_end_the_lookup_at_the_first_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_one_cluster_of_the_query_is_an_error_if_it_cannot_be_read() {
+async fn unreadable_named_cluster_is_error() {
     let rows = [
         ("ClusterNotFoundException", Kind::Absent),
         ("AccessDeniedException", Kind::Denied),
@@ -248,7 +254,7 @@ async fn the_one_cluster_of_the_query_is_an_error_if_it_cannot_be_read() {
         ("InvalidParameterException", Kind::Query),
     ];
     for (code, kind) in rows {
-        let cloud = Cloud::new(move |_asked| refusal(400, code));
+        let cloud = Cloud::new(move |_asked| error_response(400, code));
         let error = cloud
             .ask(&format!("{QUERY} ecs_cluster=blue"))
             .await
@@ -263,13 +269,13 @@ async fn the_one_cluster_of_the_query_is_an_error_if_it_cannot_be_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn throttling_is_told_by_its_code_and_survived() {
+async fn throttling_code_is_retried() {
     let times = std::sync::atomic::AtomicU32::new(0);
     let cloud =
         Cloud::new(
             move |asked| match times.fetch_add(1, std::sync::atomic::Ordering::Relaxed) {
-                0 | 1 => refusal(400, "ThrottlingException"),
-                2 => refusal(500, "ServerException"),
+                0 | 1 => error_response(400, "ThrottlingException"),
+                2 => error_response(500, "ServerException"),
                 _ => blue(asked),
             },
         );
@@ -282,7 +288,7 @@ async fn throttling_is_told_by_its_code_and_survived() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_task_that_cannot_be_described_is_a_gap_unless_it_has_ended() {
+async fn undescribed_task_is_gap_unless_missing() {
     for (reason, gaps) in [("MISSING", 0), ("ACCESS_DENIED", 1)] {
         let cloud = Cloud::new(move |asked| match asked.action() {
             "DescribeTasks" => {
@@ -295,14 +301,14 @@ async fn a_task_that_cannot_be_described_is_a_gap_unless_it_has_ended() {
             .ask(&format!("{QUERY} ecs_cluster=blue"))
             .await
             .unwrap();
-        assert_eq!(shown(&answer), ["10.0.0.1"]);
+        assert_eq!(contact_list(&answer), ["10.0.0.1"]);
         let parts: Vec<&str> = answer.gaps.iter().map(|gap| gap.part.as_str()).collect();
         assert_eq!(parts, ["task arn:of:task"].repeat(gaps));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_running_task_on_its_hosts_network_is_left_out() {
+async fn task_without_network_interface_is_dropped() {
     let cloud = Cloud::new(|asked| match asked.action() {
         "DescribeTasks" => {
             let mut bridged = one_task(2);
@@ -315,8 +321,8 @@ async fn a_running_task_on_its_hosts_network_is_left_out() {
         .ask(&format!("{QUERY} ecs_cluster=blue"))
         .await
         .unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1"]);
     assert!(answer.is_complete());
-    let why = "has no network interface of its own, as in the modes `bridge` and `host`";
-    assert_eq!(fates(&answer)[1], ("2".to_owned(), why.to_owned()));
+    let reason = "has no network interface of its own, as in the modes `bridge` and `host`";
+    assert_eq!(fates(&answer)[1], ("2".to_owned(), reason.to_owned()));
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use super::cloud::{Cloud, Play};
+use super::cloud::{Cloud, Response};
 use super::ec2::Fault;
-use super::{THREE, ask, io, query, shown, three};
+use super::{THREE, ask, contact_list, io, query, three};
 use crate::{Environment, FakeDns, Io, Kind, Limits, Retry, resolve, resolve_within};
 
 const fn error(status: u16, code: &'static str) -> Fault {
@@ -26,32 +26,32 @@ fn body(text: &str) -> Fault {
 }
 
 #[tokio::test]
-async fn one_lookup_survives_throttling_a_5xx_and_a_reset() {
+async fn lookup_retries_throttling_5xx_and_reset() {
     let ec2 = three().await;
     ec2.fail(2, error(503, "RequestLimitExceeded"));
     ec2.fail(1, error(500, "InternalError"));
     ec2.fail(1, Fault::Reset);
     let answer = ask(&ec2, "").await.unwrap();
-    assert_eq!(shown(&answer), THREE);
+    assert_eq!(contact_list(&answer), THREE);
     assert!(answer.is_complete());
     assert_eq!(ec2.requests().len(), 5);
 }
 
 #[tokio::test]
-async fn a_status_429_without_a_code_is_throttling() {
+async fn plain_429_is_throttling() {
     let ec2 = three().await;
     let plain = Fault::Body {
         status: 429,
         body: b"slow down".to_vec(),
     };
     ec2.fail(2, plain.clone());
-    assert_eq!(shown(&ask(&ec2, "").await.unwrap()), THREE);
+    assert_eq!(contact_list(&ask(&ec2, "").await.unwrap()), THREE);
     ec2.fail(usize::MAX, plain);
     assert_eq!(ask(&ec2, "").await.unwrap_err().kind(), Kind::Throttled);
 }
 
 #[tokio::test]
-async fn a_pause_that_the_api_asks_for_is_kept() {
+async fn retry_after_is_honoured() {
     let ec2 = three().await;
     ec2.fail(
         1,
@@ -62,13 +62,13 @@ async fn a_pause_that_the_api_asks_for_is_kept() {
         },
     );
     let io = io();
-    let found = resolve(&query(&ec2, ""), &io).await;
-    assert_eq!(shown(&found.unwrap()), THREE);
+    let actual = resolve(&query(&ec2, ""), &io).await;
+    assert_eq!(contact_list(&actual.unwrap()), THREE);
     assert!(io.clock().elapsed() >= Duration::from_secs(1));
 }
 
 #[tokio::test]
-async fn a_pause_that_outlives_the_lookup_is_the_callers() {
+async fn retry_after_is_returned_with_final_error() {
     let ec2 = three().await;
     ec2.fail(
         1,
@@ -83,7 +83,7 @@ async fn a_pause_that_outlives_the_lookup_is_the_callers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bad_day_that_does_not_end_says_when_to_try_again() {
+async fn persistent_failure_reports_kind_and_retry() {
     let asked_for = |status, seconds| Fault::Error {
         status,
         code: "RequestLimitExceeded",
@@ -110,18 +110,18 @@ async fn a_bad_day_that_does_not_end_says_when_to_try_again() {
     for (fault, kind, retry) in rows {
         let ec2 = three().await;
         ec2.fail(usize::MAX, fault.clone());
-        let found = ask(&ec2, "").await.unwrap_err();
+        let actual = ask(&ec2, "").await.unwrap_err();
         assert_eq!(
-            (found.kind(), found.retry()),
+            (actual.kind(), actual.retry()),
             (kind, retry),
-            "{fault:?}: {found}"
+            "{fault:?}: {actual}"
         );
         assert!(ec2.requests().len() <= 6, "{fault:?}");
     }
 }
 
 #[tokio::test]
-async fn a_long_outage_does_not_use_up_the_retries_of_the_lookup_that_ends_it() {
+async fn outage_does_not_exhaust_later_retries() {
     let ec2 = three().await;
     ec2.fail(usize::MAX, error(500, "InternalError"));
     let (query, limits) = (query(&ec2, ""), Limits::default());
@@ -137,11 +137,11 @@ async fn a_long_outage_does_not_use_up_the_retries_of_the_lookup_that_ends_it() 
     }
     ec2.heal();
     ec2.fail(1, error(500, "InternalError"));
-    assert_eq!(shown(&ask(&ec2, "").await.unwrap()), THREE);
+    assert_eq!(contact_list(&ask(&ec2, "").await.unwrap()), THREE);
 }
 
 #[tokio::test]
-async fn a_refusal_says_what_to_do() {
+async fn rejection_reports_code_without_secret() {
     let rows = [
         (403, "UnauthorizedOperation", Kind::Denied, Retry::Backoff),
         (401, "AuthFailure", Kind::Credentials, Retry::Backoff),
@@ -153,11 +153,11 @@ async fn a_refusal_says_what_to_do() {
         // refusal, so it is tried twice.
         let times = if kind == Kind::Credentials { 2 } else { 1 };
         ec2.fail(times, error(status, code));
-        let found = ask(&ec2, "secret_access_key=hush access_key_id=AKID")
+        let actual = ask(&ec2, "secret_access_key=hush access_key_id=AKID")
             .await
             .unwrap_err();
-        assert_eq!((found.kind(), found.retry()), (kind, retry), "{code}");
-        let text = format!("{found} {found:?}");
+        assert_eq!((actual.kind(), actual.retry()), (kind, retry), "{code}");
+        let text = format!("{actual} {actual:?}");
         assert!(
             text.contains(code) && text.contains("a stand-in says no"),
             "{text}"
@@ -167,7 +167,7 @@ async fn a_refusal_says_what_to_do() {
 }
 
 #[tokio::test]
-async fn a_reply_that_is_not_the_apis_is_an_error_and_not_an_empty_list() {
+async fn malformed_response_is_error() {
     let ec2 = three().await;
     let rows = [
         body("<html><body>Please log in</body></html>"),
@@ -194,7 +194,7 @@ async fn a_reply_that_is_not_the_apis_is_an_error_and_not_an_empty_list() {
         let error = ask(&ec2, "").await.unwrap_err();
         assert_eq!(error.kind(), Kind::Answer, "{name}: {error}");
     }
-    assert_eq!(shown(&ask(&ec2, "").await.unwrap()), THREE);
+    assert_eq!(contact_list(&ask(&ec2, "").await.unwrap()), THREE);
 }
 
 /// A good reply without instances, filled with spaces up to a size.
@@ -207,7 +207,7 @@ fn padded(bytes: usize) -> Fault {
 }
 
 #[tokio::test]
-async fn a_reply_beyond_32_mib_is_an_error_and_is_not_fetched_again() {
+async fn oversized_response_is_not_retried() {
     let ec2 = three().await;
     ec2.fail(1, padded((32 << 20) + 1));
     let error = ask(&ec2, "").await.unwrap_err();
@@ -216,65 +216,65 @@ async fn a_reply_beyond_32_mib_is_an_error_and_is_not_fetched_again() {
 }
 
 #[tokio::test]
-async fn a_reply_may_be_as_large_as_the_limit_and_no_larger() {
+async fn response_size_limit_is_exact() {
     let ec2 = three().await;
     let limits = Limits {
         body_bytes: 4_096,
         ..Limits::default()
     };
     ec2.fail(1, padded(4_096));
-    let found = resolve_within(&query(&ec2, ""), &io(), &limits).await;
-    assert!(found.unwrap().contacts.is_empty());
+    let actual = resolve_within(&query(&ec2, ""), &io(), &limits).await;
+    assert!(actual.unwrap().contacts.is_empty());
     ec2.fail(1, padded(4_097));
-    let found = resolve_within(&query(&ec2, ""), &io(), &limits).await;
-    assert_eq!(found.unwrap_err().kind(), Kind::Answer);
+    let actual = resolve_within(&query(&ec2, ""), &io(), &limits).await;
+    assert_eq!(actual.unwrap_err().kind(), Kind::Answer);
 }
 
 #[tokio::test]
-async fn pages_beyond_the_limit_are_an_error() {
+async fn too_many_pages_is_error() {
     let ec2 = three().await;
     ec2.set_page_size(1);
     let limits = Limits {
         pages: 2,
         ..Limits::default()
     };
-    let found = resolve_within(&query(&ec2, ""), &io(), &limits).await;
-    assert_eq!(found.unwrap_err().kind(), Kind::Answer);
+    let actual = resolve_within(&query(&ec2, ""), &io(), &limits).await;
+    assert_eq!(actual.unwrap_err().kind(), Kind::Answer);
     let limits = Limits { pages: 3, ..limits };
-    let found = resolve_within(&query(&ec2, ""), &io(), &limits).await;
-    assert_eq!(shown(&found.unwrap()), THREE);
+    let actual = resolve_within(&query(&ec2, ""), &io(), &limits).await;
+    assert_eq!(contact_list(&actual.unwrap()), THREE);
 }
 
 #[tokio::test]
-async fn a_hanging_attempt_is_made_again_and_a_hanging_api_is_a_timeout() {
+async fn hung_attempt_is_retried_until_timeout() {
     let ec2 = three().await;
     let limits = Limits {
         deadline: Duration::from_millis(1_500),
         ..Limits::default()
     };
     ec2.fail(1, Fault::Hang);
-    let found = resolve_within(&query(&ec2, ""), &io(), &limits).await;
-    assert_eq!(shown(&found.unwrap()), THREE);
+    let actual = resolve_within(&query(&ec2, ""), &io(), &limits).await;
+    assert_eq!(contact_list(&actual.unwrap()), THREE);
     ec2.fail(usize::MAX, Fault::Hang);
-    let found = resolve_within(&query(&ec2, ""), &io(), &limits).await;
-    assert_eq!(found.unwrap_err().kind(), Kind::Timeout);
+    let actual = resolve_within(&query(&ec2, ""), &io(), &limits).await;
+    assert_eq!(actual.unwrap_err().kind(), Kind::Timeout);
 }
 
 #[tokio::test]
-async fn what_was_read_before_a_failure_is_a_partial_answer() {
+async fn failed_later_page_gives_partial_result() {
     let ec2 = three().await;
     ec2.set_page_size(2);
     // The first page succeeds, and no page after it.
     ec2.fail(1, Fault::Unfiltered);
     ec2.fail(1, error(403, "UnauthorizedOperation"));
     let answer = ask(&ec2, "").await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1", "10.0.0.2"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1", "10.0.0.2"]);
     let kinds: Vec<Kind> = answer.gaps.iter().map(|gap| gap.error.kind()).collect();
     assert_eq!(kinds, [Kind::Denied]);
 }
 
 #[tokio::test]
-async fn no_one_at_the_endpoint_is_unavailable() {
+async fn closed_endpoint_is_unavailable() {
     let ec2 = three().await;
     let query = query(&ec2, "");
     drop(ec2);
@@ -289,13 +289,13 @@ async fn no_one_at_the_endpoint_is_unavailable() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_that_is_nobodys_is_unavailable_and_worth_another_try() {
+async fn unknown_host_is_retryable() {
     // The HTTP client reports an unknown host as a failed connection. Simulate that failure, so
     // that no query reaches the system's resolver.
-    let cloud = Cloud::new(|_request| Play::Refuse);
+    let cloud = Cloud::new(|_request| Response::Refuse);
     let keys = "region=eu-west-1 endpoint=http://ec2.invalid";
     let error = cloud.ask(keys).await.unwrap_err();
-    assert_eq!(cloud.asked()[0].host(), "ec2.invalid");
+    assert_eq!(cloud.requests()[0].host(), "ec2.invalid");
     assert_eq!(
         (error.kind(), error.retry()),
         (Kind::Unavailable, Retry::Backoff),
@@ -304,7 +304,7 @@ async fn a_name_that_is_nobodys_is_unavailable_and_worth_another_try() {
 }
 
 #[tokio::test]
-async fn a_fixed_environment_without_region_or_keys_asks_no_one() {
+async fn missing_region_or_keys_fails_without_request() {
     let rows = [
         ("region=eu-west-1", Kind::Credentials),
         ("access_key_id=a secret_access_key=b", Kind::Unavailable),

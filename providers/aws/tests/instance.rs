@@ -12,8 +12,8 @@ use axum::routing::{MethodRouter, get, put};
 use tokio::net::TcpListener;
 
 use super::super::transport::Transport;
-use super::cloud::{Cloud, Play, good, refusal};
-use super::process::{ask_in, ask_in_child, signer};
+use super::cloud::{Cloud, Response, error_response, good};
+use super::process::{resolve_in, resolve_in_child, signer};
 use super::{THREE, three};
 use crate::aws::chain::Chain;
 use crate::tests::mock::RuntimeClock;
@@ -29,8 +29,8 @@ const ROLE: &str = concat!(
 /// Responds only to requests that carry the given token or, with `None`, no token.
 fn told(token: Option<&'static str>, text: &'static str) -> MethodRouter {
     get(async move |headers: HeaderMap| {
-        let shown = headers.get("x-aws-ec2-metadata-token");
-        let is_known = shown.map(|one| one.to_str().unwrap()) == token;
+        let rendered = headers.get("x-aws-ec2-metadata-token");
+        let is_known = rendered.map(|one| one.to_str().unwrap()) == token;
         let status = if is_known {
             StatusCode::OK
         } else {
@@ -77,7 +77,7 @@ pub(super) async fn with_tokens() -> String {
 #[tokio::test]
 async fn region_and_credentials_come_from_the_instance() {
     let ec2 = three().await;
-    let printed = ask_in_child(&[
+    let printed = resolve_in_child(&[
         ("AWS_ENDPOINT_URL", &ec2.url()),
         // Many machines have this in `/etc/environment`.
         ("AWS_DEFAULT_REGION", "us-east-1"),
@@ -96,12 +96,12 @@ async fn region_and_credentials_come_from_the_instance() {
 }
 
 #[tokio::test]
-async fn a_metadata_service_that_drops_the_request_for_a_token_is_named_with_what_to_do() {
+async fn metadata_timeout_mentions_hop_limit() {
     // It accepts connections and never answers, as if the hop limit were too low.
     let silent = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let endpoint = format!("http://{}", silent.local_addr().unwrap());
     let mut variables = vec![("AWS_EC2_METADATA_SERVICE_ENDPOINT", endpoint.as_str())];
-    let printed = ask_in("process::child_without_patience", &variables).await;
+    let printed = resolve_in("process::child_without_patience", &variables).await;
     assert!(
         printed.contains("failed aws: find the region: unavailable"),
         "{printed}"
@@ -109,7 +109,7 @@ async fn a_metadata_service_that_drops_the_request_for_a_token_is_named_with_wha
     assert!(printed.contains("hop limit of 2"), "{printed}");
 
     variables.push(("AWS_REGION", "eu-west-2"));
-    let printed = ask_in("process::child_without_patience", &variables).await;
+    let printed = resolve_in("process::child_without_patience", &variables).await;
     assert!(
         printed.contains("failed aws: load credentials: no answer in time"),
         "{printed}"
@@ -118,7 +118,7 @@ async fn a_metadata_service_that_drops_the_request_for_a_token_is_named_with_wha
 }
 
 #[tokio::test]
-async fn a_metadata_service_without_tokens_is_asked_without_one() {
+async fn metadata_falls_back_to_imds_v1() {
     let ec2 = three().await;
     let (url, tokens) = (ec2.url(), put(async || StatusCode::NOT_FOUND));
     let metadata = metadata_service(None, tokens).await;
@@ -126,24 +126,26 @@ async fn a_metadata_service_without_tokens_is_asked_without_one() {
         ("AWS_ENDPOINT_URL", url.as_str()),
         ("AWS_EC2_METADATA_SERVICE_ENDPOINT", &metadata),
     ];
-    let printed = ask_in_child(&variables).await;
+    let printed = resolve_in_child(&variables).await;
     assert!(printed.contains("found 10.0.0.1"), "{printed}");
     let signer = signer(&ec2);
     let is_of_instance = signer.contains("AKIDROLE/") && signer.contains("/eu-west-3/");
     assert!(is_of_instance, "{signer}");
 
     variables.push(("AWS_EC2_METADATA_V1_DISABLED", "true"));
-    let printed = ask_in_child(&variables).await;
+    let printed = resolve_in_child(&variables).await;
     assert!(printed.contains("failed aws: find the region"), "{printed}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_that_gets_lost_on_the_way_is_waited_for_once() {
-    let cloud = Cloud::new(|asked| match asked.header("x-aws-ec2-metadata-token") {
-        _ if asked.url.ends_with("/token") => Play::Hang,
-        "" => good("eu-west-3"),
-        _ => Play::Say(401, String::new()),
-    });
+async fn lost_imds_token_is_awaited_once() {
+    let cloud = Cloud::new(
+        |received| match received.header("x-aws-ec2-metadata-token") {
+            _ if received.url.ends_with("/token") => Response::Hang,
+            "" => good("eu-west-3"),
+            _ => Response::Status(401, String::new()),
+        },
+    );
     let query = Query::parse("provider=aws tag_key=role tag_value=server").unwrap();
     let io = Io::new(Environment::fixed([]), FakeDns::default()).with_http(cloud.clone());
     let limits = Limits::default();
@@ -160,8 +162,8 @@ async fn a_token_that_gets_lost_on_the_way_is_waited_for_once() {
         let region = service.get("/latest/meta-data/placement/region").await;
         assert_eq!(region.unwrap().as_ref(), "eu-west-3");
     }
-    let asked = cloud.asked();
-    let paths: Vec<&str> = asked
+    let received = cloud.requests();
+    let paths: Vec<&str> = received
         .iter()
         .map(|one| one.url.rsplit('/').next().unwrap())
         .collect();
@@ -175,7 +177,8 @@ async fn a_token_that_gets_lost_on_the_way_is_waited_for_once() {
 async fn child_whose_credentials_expire() {
     let loads = AtomicU32::new(0);
     let cloud = Cloud::new(move |asked| {
-        let slow = |seconds, body: &str| Play::Slow(Duration::from_secs(seconds), body.to_owned());
+        let slow =
+            |seconds, body: &str| Response::Slow(Duration::from_secs(seconds), body.to_owned());
         if asked.url.ends_with("/role") {
             let id = format!("AKID{}", loads.fetch_add(1, Ordering::Relaxed));
             // The response must take time: an immediate one would beat even a timeout of zero.
@@ -184,7 +187,7 @@ async fn child_whose_credentials_expire() {
         match asked.field("NextToken") {
             "" => slow(9, include_str!("../testdata/instances_1.xml")),
             "token-1" => slow(9, include_str!("../testdata/instances_2.xml")),
-            _ if asked.signer() == "AKID0" => refusal(400, "ExpiredToken"),
+            _ if asked.signer() == "AKID0" => error_response(400, "ExpiredToken"),
             _ => good(include_str!("../testdata/instances_3.xml")),
         }
     });
@@ -196,11 +199,11 @@ async fn child_whose_credentials_expire() {
         .await
         .map(|answer| answer.gaps);
     println!("gaps {gaps:?} after {} s", io.clock().elapsed().as_secs());
-    println!("signed by {}", cloud.asked().last().unwrap().signer());
+    println!("signed by {}", cloud.requests().last().unwrap().signer());
 }
 
 #[tokio::test]
-async fn credentials_are_loaded_again_however_late_in_the_lookup_they_end() {
+async fn credentials_are_reloaded_late_in_lookup() {
     let variables = [
         (
             "AWS_CONTAINER_CREDENTIALS_FULL_URI",
@@ -208,7 +211,7 @@ async fn credentials_are_loaded_again_however_late_in_the_lookup_they_end() {
         ),
         ("AWS_EC2_METADATA_DISABLED", "true"),
     ];
-    let printed = ask_in("instance::child_whose_credentials_expire", &variables).await;
+    let printed = resolve_in("instance::child_whose_credentials_expire", &variables).await;
     assert!(
         printed.contains("gaps Ok([]) after 20 s\nsigned by AKID1"),
         "{printed}"

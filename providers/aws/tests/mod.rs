@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 
 use ec2::{Fault, Instance, StandIn};
 
-use crate::tests::mock::shown;
+use crate::tests::mock::contact_list;
 use crate::{Answer, Environment, FakeClock, FakeDns, Io, Query, RealHttp, ResolveError, resolve};
 
 /// An access key and a region, as environment variables.
@@ -48,17 +48,17 @@ async fn ask(ec2: &StandIn, more: &str) -> Result<Answer, ResolveError> {
 }
 
 async fn three() -> StandIn {
-    let of = |n: u8| Instance::running(&format!("i-{n}"), [10, 0, 0, n]).tag("role", "server");
-    StandIn::start((1..=3).map(of).collect()).await.unwrap()
+    let make = |n: u8| Instance::running(&format!("i-{n}"), [10, 0, 0, n]).tag("role", "server");
+    StandIn::start((1..=3).map(make).collect()).await.unwrap()
 }
 
 const THREE: [&str; 3] = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
 
 #[tokio::test]
-async fn a_lookup_asks_for_running_instances_with_the_tag() {
+async fn request_filters_by_tag_and_running_state() {
     let ec2 = three().await;
     let answer = ask(&ec2, "").await.unwrap();
-    assert_eq!(shown(&answer), THREE);
+    assert_eq!(contact_list(&answer), THREE);
     assert!(answer.is_complete());
     let [request] = ec2.requests().try_into().unwrap();
     let wanted = [
@@ -81,7 +81,7 @@ async fn a_lookup_asks_for_running_instances_with_the_tag() {
 }
 
 #[tokio::test]
-async fn the_query_goes_before_the_environment() {
+async fn query_overrides_environment() {
     let ec2 = three().await;
     let keys = "access_key_id=AKIDKEY secret_access_key=hush session_token=tok region=us-east-2";
     ask(&ec2, keys).await.unwrap();
@@ -92,7 +92,7 @@ async fn the_query_goes_before_the_environment() {
 }
 
 #[tokio::test]
-async fn a_variable_names_the_endpoint() {
+async fn variable_sets_endpoint() {
     let ec2 = three().await;
     let endpoint = ec2.url();
     let mut variables = vec![
@@ -104,18 +104,20 @@ async fn a_variable_names_the_endpoint() {
     variables.push(("AWS_ENDPOINT_URL_EC2", &endpoint));
     let query = Query::parse("provider=aws tag_key=role tag_value=server").unwrap();
     assert_eq!(
-        shown(&resolve(&query, &io_with(variables)).await.unwrap()),
+        contact_list(&resolve(&query, &io_with(variables)).await.unwrap()),
         THREE
     );
 }
 
 #[tokio::test]
 async fn every_page_is_read() {
-    let of = |n: u32| {
+    let make = |n: u32| {
         let ip = std::net::Ipv4Addr::from_bits(0x0a00_0000 + n);
         Instance::running(&format!("i-{n}"), ip).tag("role", "server")
     };
-    let ec2 = StandIn::start((1..=2_500).map(of).collect()).await.unwrap();
+    let ec2 = StandIn::start((1..=2_500).map(make).collect())
+        .await
+        .unwrap();
     let answer = ask(&ec2, "").await.unwrap();
     assert_eq!(answer.contacts.len(), 2_500);
     let tokens: Vec<String> = ec2
@@ -127,7 +129,7 @@ async fn every_page_is_read() {
 }
 
 #[tokio::test]
-async fn what_the_vendor_said_comes_with_the_address() {
+async fn contact_has_instance_details() {
     let ec2 = three().await;
     let mut one = Instance::running("i-9", [10, 0, 0, 9]).tag("role", "server");
     one.tags.insert("Name".to_owned(), "a <&> b".to_owned());
@@ -142,7 +144,7 @@ async fn what_the_vendor_said_comes_with_the_address() {
 }
 
 #[tokio::test]
-async fn the_kind_of_address_is_the_one_asked_for() {
+async fn address_kind_follows_query() {
     let ec2 = three().await;
     let mut one = Instance::running("i-1", [10, 0, 0, 1]).tag("role", "server");
     one.public_v4 = Some("198.51.100.1".to_owned());
@@ -162,45 +164,49 @@ async fn the_kind_of_address_is_the_one_asked_for() {
         ("addr=private_v6", &["fd00:ec2::1"]),
     ];
     for (key, wanted) in rows {
-        assert_eq!(shown(&ask(&ec2, key).await.unwrap()), wanted, "{key}");
+        assert_eq!(
+            contact_list(&ask(&ec2, key).await.unwrap()),
+            wanted,
+            "{key}"
+        );
     }
 }
 
 #[tokio::test]
-async fn an_instance_without_the_wanted_address_is_left_out_and_alone_the_answer_is_empty() {
+async fn instance_without_requested_address_is_dropped() {
     let ec2 = three().await;
     let mut one = Instance::running("i-1", [10, 0, 0, 1]).tag("role", "server");
     one.public_v4 = Some("198.51.100.1".to_owned());
     let two = Instance::running("i-2", [10, 0, 0, 2]).tag("role", "server");
     ec2.set_instances(vec![one, two.clone()]);
     let answer = ask(&ec2, "addr_type=public_v4").await.unwrap();
-    assert_eq!(shown(&answer), ["198.51.100.1"]);
+    assert_eq!(contact_list(&answer), ["198.51.100.1"]);
     assert!(answer.is_complete());
 
     ec2.set_instances(vec![two]);
     let answer = ask(&ec2, "addr_type=public_v4").await.unwrap();
     assert!(answer.is_complete() && answer.contacts.is_empty());
-    let told = answer.why_empty(&crate::Notes::default()).unwrap();
+    let message = answer.why_empty(&crate::Notes::default()).unwrap();
     let wanted = "1 found, all left out: \
                   i-2 has no public_v4 address, which `addr_type` asks for";
-    assert_eq!(told, wanted);
+    assert_eq!(message, wanted);
 }
 
 #[tokio::test]
-async fn an_account_without_such_instances_is_an_empty_and_complete_answer() {
+async fn no_instances_is_complete_empty_result() {
     let ec2 = StandIn::start(Vec::new()).await.unwrap();
     let answer = ask(&ec2, "").await.unwrap();
-    assert_eq!(shown(&answer), [""; 0]);
+    assert_eq!(contact_list(&answer), [""; 0]);
     assert!(answer.is_complete());
 }
 
 #[tokio::test]
-async fn a_stopped_instance_is_left_out_even_if_the_api_ignores_the_filter() {
+async fn stopped_instance_is_dropped_despite_ignored_filter() {
     let ec2 = three().await;
     let mut stopped = Instance::running("i-4", [10, 0, 0, 4]).tag("role", "server");
     stopped.state = "stopped".to_owned();
     let one = Instance::running("i-1", [10, 0, 0, 1]).tag("role", "server");
     ec2.set_instances(vec![one, stopped]);
     ec2.fail(1, Fault::Unfiltered);
-    assert_eq!(shown(&ask(&ec2, "").await.unwrap()), ["10.0.0.1"]);
+    assert_eq!(contact_list(&ask(&ec2, "").await.unwrap()), ["10.0.0.1"]);
 }

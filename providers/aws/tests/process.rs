@@ -8,20 +8,20 @@ use tokio::process::Command;
 
 use super::ec2::StandIn;
 use super::instance::{served, with_tokens};
-use super::{THREE, shown, three};
+use super::{THREE, contact_list, three};
 use crate::{Io, Query, resolve};
 
 /// Runs a lookup in this process's environment, and prints the result.
 #[tokio::test]
 #[ignore = "other tests run it in a process of its own"]
 async fn child() {
-    child_asks().await;
+    child_resolves().await;
 }
 
-async fn child_asks() {
+async fn child_resolves() {
     let query = Query::parse("provider=aws tag_key=role tag_value=server").unwrap();
     match resolve(&query, &Io::real()).await {
-        Ok(answer) => println!("found {}", shown(&answer).join(" ")),
+        Ok(answer) => println!("found {}", contact_list(&answer).join(" ")),
         Err(error) => println!("failed {error}"),
     }
 }
@@ -30,16 +30,16 @@ async fn child_asks() {
 #[tokio::test(start_paused = true)]
 #[ignore = "other tests run it in a process of its own"]
 async fn child_without_patience() {
-    child_asks().await;
+    child_resolves().await;
 }
 
 /// The output of [`child`] with only these environment variables.
-pub(super) async fn ask_in_child(variables: &[(&str, &str)]) -> String {
-    ask_in("process::child", variables).await
+pub(super) async fn resolve_in_child(variables: &[(&str, &str)]) -> String {
+    resolve_in("process::child", variables).await
 }
 
 /// The output of one of the functions that run in a process of their own.
-pub(super) async fn ask_in(child: &str, variables: &[(&str, &str)]) -> String {
+pub(super) async fn resolve_in(child: &str, variables: &[(&str, &str)]) -> String {
     let name = format!("aws::tests::{child}");
     let output = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", &name, "--ignored", "--nocapture"])
@@ -62,9 +62,9 @@ pub(super) fn signer(ec2: &StandIn) -> String {
 }
 
 #[tokio::test]
-async fn region_keys_and_endpoint_come_from_the_process() {
+async fn region_keys_and_endpoint_come_from_environment() {
     let ec2 = three().await;
-    let printed = ask_in_child(&[
+    let printed = resolve_in_child(&[
         ("AWS_ENDPOINT_URL_EC2", &ec2.url()),
         ("AWS_REGION", "eu-west-2"),
         ("AWS_ACCESS_KEY_ID", "AKIDENV"),
@@ -80,7 +80,7 @@ async fn region_keys_and_endpoint_come_from_the_process() {
 }
 
 #[tokio::test]
-async fn a_web_identity_goes_before_a_profile() {
+async fn web_identity_overrides_profile() {
     let ec2 = three().await;
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str, text: &str| {
@@ -110,7 +110,7 @@ async fn a_web_identity_goes_before_a_profile() {
         (7, "ASIAWEB/", "/eu-west-2/"),
         (5, "AKIDFILE/", "/eu-west-3/"),
     ] {
-        let printed = ask_in_child(&variables[..known]).await;
+        let printed = resolve_in_child(&variables[..known]).await;
         assert!(printed.contains("found 10.0.0.1"), "{printed}");
         let requests = ec2.requests();
         let signer = requests.last().unwrap().authorization();
@@ -119,9 +119,9 @@ async fn a_web_identity_goes_before_a_profile() {
 }
 
 #[tokio::test]
-async fn a_proxy_is_not_asked_for_what_it_is_told_to_leave() {
+async fn no_proxy_variable_bypasses_proxy() {
     let ec2 = three().await;
-    let printed = ask_in_child(&[
+    let printed = resolve_in_child(&[
         ("HTTP_PROXY", "http://127.0.0.1:1"),
         ("NO_PROXY", "127.0.0.1"),
         ("AWS_EC2_METADATA_DISABLED", "true"),
@@ -135,7 +135,7 @@ async fn a_proxy_is_not_asked_for_what_it_is_told_to_leave() {
 }
 
 #[tokio::test]
-async fn a_program_of_the_profile_gives_credentials() {
+async fn credential_process_gives_credentials() {
     let ec2 = three().await;
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("config");
@@ -145,7 +145,7 @@ async fn a_program_of_the_profile_gives_credentials() {
         "\n",
     );
     std::fs::write(&config, text).unwrap();
-    let printed = ask_in_child(&[
+    let printed = resolve_in_child(&[
         ("AWS_ENDPOINT_URL_EC2", &ec2.url()),
         ("AWS_CONFIG_FILE", config.to_str().unwrap()),
         ("AWS_EC2_METADATA_DISABLED", "true"),
@@ -159,10 +159,10 @@ async fn a_program_of_the_profile_gives_credentials() {
 }
 
 #[tokio::test]
-async fn a_proxy_of_the_process_is_used() {
+async fn proxy_variable_is_used() {
     let ec2 = three().await;
     // The simulated API answers requests for any host, so it can serve as a proxy for plain HTTP.
-    let printed = ask_in_child(&[
+    let printed = resolve_in_child(&[
         ("HTTP_PROXY", &ec2.url()),
         ("AWS_ENDPOINT_URL_EC2", "http://ec2.invalid"),
         ("AWS_REGION", "eu-west-2"),
@@ -175,13 +175,13 @@ async fn a_proxy_of_the_process_is_used() {
 }
 
 #[tokio::test]
-async fn without_region_or_metadata_service_the_reason_is_told() {
-    let printed = ask_in_child(&[("AWS_EC2_METADATA_DISABLED", "true")]).await;
+async fn missing_region_or_credentials_is_explained() {
+    let printed = resolve_in_child(&[("AWS_EC2_METADATA_DISABLED", "true")]).await;
     assert!(
         printed.contains("failed aws: find the region: unavailable"),
         "{printed}"
     );
-    let printed = ask_in_child(&[
+    let printed = resolve_in_child(&[
         ("AWS_EC2_METADATA_DISABLED", "true"),
         ("AWS_REGION", "eu-west-2"),
     ])

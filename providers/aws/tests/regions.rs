@@ -1,7 +1,7 @@
 //! Several regions at the same time, and the origin of the default region.
 
-use super::cloud::{Asked, Cloud, FailureCase, Play, good, refusal};
-use super::shown;
+use super::cloud::{Cloud, FailureCase, Received, Response, error_response, good};
+use super::contact_list;
 use crate::{Kind, Retry};
 
 const PAGE_1: &str = include_str!("../testdata/instances_1.xml");
@@ -10,12 +10,12 @@ const PAGE_3: &str = include_str!("../testdata/instances_3.xml");
 const TWO: &str = "region=eu-west-1,us-east-1";
 
 /// Replies with one instance, 10.0.0.5.
-fn ireland(_asked: &Asked) -> Play {
+fn ireland(_asked: &Received) -> Response {
     good(PAGE_3)
 }
 
 /// A cloud in which eu-west-1 works, and us-east-1 gives this reply.
-fn virginia(play: impl Fn(&Asked) -> Play + Send + Sync + 'static) -> Cloud {
+fn virginia(play: impl Fn(&Received) -> Response + Send + Sync + 'static) -> Cloud {
     Cloud::new(move |asked| {
         if asked.host().contains("us-east-1") {
             play(asked)
@@ -25,51 +25,51 @@ fn virginia(play: impl Fn(&Asked) -> Play + Send + Sync + 'static) -> Cloud {
     })
 }
 
-fn denied(code: &str) -> Play {
+fn denied(code: &str) -> Response {
     let body = format!("<Response><Errors><Error><Code>{code}</Code></Error></Errors></Response>");
-    Play::Say(403, body)
+    Response::Status(403, body)
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_region_is_asked_at_its_own_endpoint() {
+async fn each_region_uses_its_endpoint() {
     let cloud = virginia(|_asked| good(&PAGE_3.replace("10.0.0.5", "10.9.0.5")));
     let answer = cloud
         .ask("region=\"eu-west-1, us-east-1,cn-north-1\"")
         .await
         .unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.5", "10.9.0.5"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.5", "10.9.0.5"]);
     assert!(answer.is_complete());
-    let mut asked: Vec<(String, bool)> = cloud
-        .asked()
+    let mut received: Vec<(String, bool)> = cloud
+        .requests()
         .iter()
-        .map(|asked| {
-            let region = asked.host().split('.').nth(1).unwrap();
-            let is_signed = asked.scope().ends_with(&format!("/{region}/ec2"));
-            (asked.host().to_owned(), is_signed)
+        .map(|received| {
+            let region = received.host().split('.').nth(1).unwrap();
+            let is_signed = received.scope().ends_with(&format!("/{region}/ec2"));
+            (received.host().to_owned(), is_signed)
         })
         .collect();
-    asked.sort();
+    received.sort();
     let hosts = [
         "ec2.cn-north-1.amazonaws.com.cn",
         "ec2.eu-west-1.amazonaws.com",
         "ec2.us-east-1.amazonaws.com",
     ];
-    assert_eq!(asked, hosts.map(|host| (host.to_owned(), true)));
+    assert_eq!(received, hosts.map(|host| (host.to_owned(), true)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_region_that_cannot_be_read_is_a_gap_with_its_name() {
+async fn unreadable_region_is_gap() {
     let rows: [FailureCase; 6] = [
         (|| denied("UnauthorizedOperation"), Kind::Denied),
         (|| denied("AuthFailure"), Kind::Credentials),
         (|| denied("RequestLimitExceeded"), Kind::Throttled),
         (|| good("<html>Log in</html>"), Kind::Answer),
-        (|| Play::Refuse, Kind::Unavailable),
-        (|| Play::Hang, Kind::Timeout),
+        (|| Response::Refuse, Kind::Unavailable),
+        (|| Response::Hang, Kind::Timeout),
     ];
     for (bad, kind) in rows {
         let answer = virginia(move |_asked| bad()).ask(TWO).await.unwrap();
-        assert_eq!(shown(&answer), ["10.0.0.5"], "{kind:?}");
+        assert_eq!(contact_list(&answer), ["10.0.0.5"], "{kind:?}");
         let [gap] = answer.gaps.try_into().unwrap();
         assert_eq!(gap.part, "region us-east-1");
         assert_eq!(gap.error.kind(), kind, "{}", gap.error);
@@ -77,18 +77,18 @@ async fn a_region_that_cannot_be_read_is_a_gap_with_its_name() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_regions_that_cannot_be_read_are_an_error() {
+async fn all_regions_unreadable_is_error() {
     let cloud = Cloud::new(|_asked| denied("UnauthorizedOperation"));
     let error = cloud.ask(TWO).await.unwrap_err();
     assert_eq!(
         (error.kind(), error.retry()),
         (Kind::Denied, Retry::Backoff)
     );
-    assert_eq!(cloud.asked().len(), 2);
+    assert_eq!(cloud.requests().len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_read_of_a_region_before_it_failed_is_true_if_it_is_the_apis() {
+async fn earlier_pages_are_kept_unless_response_is_malformed() {
     let rows: [FailureCase; 2] = [
         (|| denied("UnauthorizedOperation"), Kind::Denied),
         (|| good("nonsense"), Kind::Answer),
@@ -103,16 +103,16 @@ async fn what_was_read_of_a_region_before_it_failed_is_true_if_it_is_the_apis() 
             Kind::Answer => &["10.0.0.5"],
             _ => &["10.0.0.1", "10.0.0.5"],
         };
-        assert_eq!(shown(&answer), wanted);
+        assert_eq!(contact_list(&answer), wanted);
         let [gap] = answer.gaps.try_into().unwrap();
         assert_eq!(gap.error.kind(), kind);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_need_be_in_one_of_the_regions_only() {
+async fn cluster_may_be_absent_from_some_regions() {
     let tasks = include_str!("../testdata/tasks.json");
-    let absent = || refusal(400, "ClusterNotFoundException");
+    let absent = || error_response(400, "ClusterNotFoundException");
     let cloud = Cloud::new(move |asked| match asked.action() {
         _ if asked.host().contains("us-east-1") => absent(),
         "ListTasks" => good(include_str!("../testdata/task_arns_2.json")),
@@ -120,7 +120,7 @@ async fn a_cluster_need_be_in_one_of_the_regions_only() {
     });
     let keys = format!("{TWO} service=ecs ecs_cluster=blue");
     let answer = cloud.ask(&keys).await.unwrap();
-    assert_eq!(shown(&answer), ["10.1.0.1", "10.1.0.2"]);
+    assert_eq!(contact_list(&answer), ["10.1.0.1", "10.1.0.2"]);
     assert!(answer.is_complete());
 
     let error = Cloud::new(move |_asked| absent())
@@ -140,10 +140,10 @@ const TASK: (&str, &str) = (
 );
 
 #[tokio::test(start_paused = true)]
-async fn the_region_of_the_task_goes_before_that_of_a_variable() {
+async fn task_region_overrides_variable() {
     let task = r#"{"Cluster":"blue","TaskARN":"arn:aws:ecs:eu-west-3:123456789012:task/blue/1"}"#;
     let empty = "<DescribeInstancesResponse><reservationSet/></DescribeInstancesResponse>";
-    let cloud = Cloud::new(move |asked| match asked.url.as_str() {
+    let cloud = Cloud::new(move |received| match received.url.as_str() {
         "http://169.254.170.2/v4/abc/task" => good(task),
         _ => good(empty),
     });
@@ -159,20 +159,20 @@ async fn the_region_of_the_task_goes_before_that_of_a_variable() {
     ] {
         let mut cloud = cloud.clone();
         cloud.notes = crate::Notes::default();
-        let answer = cloud.ask_with(variables, "").await.unwrap();
-        let asked = cloud.asked();
+        let answer = cloud.resolve_with(variables, "").await.unwrap();
+        let received = cloud.requests();
         let host = format!("ec2.{region}.amazonaws.com");
-        assert_eq!(asked.last().unwrap().host(), host);
-        let told = format!("nothing was found in region {region} (from {origin})");
-        assert_eq!(answer.why_empty(&cloud.notes), Some(told));
+        assert_eq!(received.last().unwrap().host(), host);
+        let message = format!("nothing was found in region {region} (from {origin})");
+        assert_eq!(answer.why_empty(&cloud.notes), Some(message));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_task_whose_agent_does_not_answer_has_the_region_of_its_variable() {
-    let cloud = Cloud::new(|asked| match asked.url.as_str() {
-        "http://169.254.170.2/v4/abc/task" => Play::Refuse,
-        _ => ireland(asked),
+async fn region_variable_is_used_if_task_metadata_fails() {
+    let cloud = Cloud::new(|received| match received.url.as_str() {
+        "http://169.254.170.2/v4/abc/task" => Response::Refuse,
+        _ => ireland(received),
     });
     let variables = [
         ("AWS_ACCESS_KEY_ID", "A"),
@@ -180,13 +180,16 @@ async fn a_task_whose_agent_does_not_answer_has_the_region_of_its_variable() {
         ("AWS_REGION", "eu-west-2"),
         TASK,
     ];
-    cloud.ask_with(&variables, "").await.unwrap();
-    let asked = cloud.asked();
-    assert_eq!(asked.last().unwrap().host(), "ec2.eu-west-2.amazonaws.com");
+    cloud.resolve_with(&variables, "").await.unwrap();
+    let received = cloud.requests();
+    assert_eq!(
+        received.last().unwrap().host(),
+        "ec2.eu-west-2.amazonaws.com"
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_agent_that_tells_no_region_is_an_error() {
+async fn task_metadata_without_region_is_error() {
     let variables = [
         ("AWS_ACCESS_KEY_ID", "A"),
         ("AWS_SECRET_ACCESS_KEY", "s"),
@@ -199,14 +202,14 @@ async fn an_agent_that_tells_no_region_is_an_error() {
         "",
     ] {
         let cloud = Cloud::new(move |_asked| good(body));
-        let error = cloud.ask_with(&variables, "").await.unwrap_err();
+        let error = cloud.resolve_with(&variables, "").await.unwrap_err();
         assert_eq!(error.kind(), Kind::Answer, "{error}");
-        assert_eq!(cloud.asked().len(), 1);
+        assert_eq!(cloud.requests().len(), 1);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_endpoint_of_ecs_is_that_of_the_partition_or_of_a_variable() {
+async fn ecs_endpoint_follows_partition_and_variables() {
     let rows = [
         ("cn-north-1", "ecs.cn-north-1.amazonaws.com.cn"),
         ("us-gov-west-1", "ecs.us-gov-west-1.amazonaws.com"),
@@ -216,7 +219,7 @@ async fn the_endpoint_of_ecs_is_that_of_the_partition_or_of_a_variable() {
     for (region, host) in rows {
         let keys = format!("service=ecs ecs_cluster=blue region={region}");
         cloud.ask(&keys).await.unwrap();
-        assert_eq!(cloud.asked().last().unwrap().host(), host);
+        assert_eq!(cloud.requests().last().unwrap().host(), host);
     }
     let variables = [
         ("AWS_ACCESS_KEY_ID", "A"),
@@ -225,14 +228,14 @@ async fn the_endpoint_of_ecs_is_that_of_the_partition_or_of_a_variable() {
         ("AWS_ENDPOINT_URL_ECS", "http://ecs.example:4566"),
     ];
     let keys = "service=ecs region=eu-west-1 ecs_cluster=blue";
-    cloud.ask_with(&variables, keys).await.unwrap();
-    assert_eq!(cloud.asked().last().unwrap().host(), "ecs.example:4566");
-    cloud.ask_with(&variables[..3], keys).await.unwrap();
-    assert_eq!(cloud.asked().last().unwrap().host(), "all.example");
+    cloud.resolve_with(&variables, keys).await.unwrap();
+    assert_eq!(cloud.requests().last().unwrap().host(), "ecs.example:4566");
+    cloud.resolve_with(&variables[..3], keys).await.unwrap();
+    assert_eq!(cloud.requests().last().unwrap().host(), "all.example");
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_endpoint_of_ecs_keeps_to_fips_in_every_partition() {
+async fn ecs_endpoint_honours_fips() {
     let cloud = Cloud::new(|_asked| good(r#"{"taskArns":[]}"#));
     let variables = [
         ("AWS_ACCESS_KEY_ID", "A"),
@@ -246,7 +249,10 @@ async fn the_endpoint_of_ecs_keeps_to_fips_in_every_partition() {
         (4, "us-gov-east-1", "ecs-fips.us-gov-east-1.api.aws"),
     ] {
         let keys = format!("service=ecs ecs_cluster=blue region={region}");
-        cloud.ask_with(&variables[..known], &keys).await.unwrap();
-        assert_eq!(cloud.asked().last().unwrap().host(), host);
+        cloud
+            .resolve_with(&variables[..known], &keys)
+            .await
+            .unwrap();
+        assert_eq!(cloud.requests().last().unwrap().host(), host);
     }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use super::cloud::{Asked, Cloud, FailureCase, Play, good};
-use super::shown;
+use super::cloud::{Cloud, FailureCase, Received, Response, good};
+use super::contact_list;
 use crate::{Kind, Retry};
 
 const ROLE: &str = "region=eu-west-1,us-east-1 role_arn=arn:aws:iam::210987654321:role/discover \
@@ -18,7 +18,7 @@ const PAGES: [&str; 3] = [
 ];
 
 /// Three pages, for any credentials.
-fn pages(asked: &Asked) -> Play {
+fn pages(asked: &Received) -> Response {
     good(match asked.field("NextToken") {
         "token-1" => PAGES[1],
         "token-2" => PAGES[2],
@@ -27,16 +27,16 @@ fn pages(asked: &Asked) -> Play {
 }
 
 /// Returns new credentials for each call.
-fn sts(times: &AtomicU32) -> Play {
+fn sts(times: &AtomicU32) -> Response {
     let number = times.fetch_add(1, Ordering::Relaxed) + 1;
     let body = ASSUMED.replace("ASIAROLE1", &format!("ASIAROLE{number}"));
     good(&body.replace("token-of-role-1", &format!("token-of-role-{number}")))
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_role_is_assumed_once_for_all_regions_with_its_external_id() {
+async fn role_is_assumed_once_for_all_regions() {
     let times = AtomicU32::new(0);
-    let cloud = Cloud::new(move |asked| match asked.action() {
+    let cloud = Cloud::new(move |received| match received.action() {
         "AssumeRole" => sts(&times),
         _ => good(PAGES[2]),
     });
@@ -44,10 +44,10 @@ async fn a_role_is_assumed_once_for_all_regions_with_its_external_id() {
         .ask(&format!("{ROLE} session_name=web-7"))
         .await
         .unwrap();
-    let asked = cloud.asked();
+    let received = cloud.requests();
     let wanted = ["AssumeRole", "DescribeInstances", "DescribeInstances"];
     assert_eq!(cloud.actions(), wanted);
-    let assume = &asked[0];
+    let assume = &received[0];
     assert_eq!(assume.host(), "sts.eu-west-1.amazonaws.com");
     assert!(assume.scope().starts_with("AKIDENV/"), "{}", assume.scope());
     assert!(
@@ -59,28 +59,32 @@ async fn a_role_is_assumed_once_for_all_regions_with_its_external_id() {
     assert_eq!(assume.field("RoleArn"), arn);
     assert_eq!(assume.field("ExternalId"), "tenant%3A7");
     assert_eq!(assume.field("RoleSessionName"), "web-7");
-    for call in &asked[1..] {
+    for call in &received[1..] {
         assert!(call.scope().starts_with("ASIAROLE1/"), "{}", call.scope());
         assert_eq!(call.header("x-amz-security-token"), "token-of-role-1");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_session_has_a_name_by_default_and_no_external_id() {
-    let cloud = Cloud::new(|asked| match asked.action() {
+async fn role_session_has_default_name() {
+    let cloud = Cloud::new(|received| match received.action() {
         "AssumeRole" => good(ASSUMED),
         _ => good(PAGES[2]),
     });
     let role = "region=eu-west-1 role_arn=arn:aws:iam::1:role/a";
     cloud.ask(role).await.unwrap();
-    let asked = cloud.asked();
-    assert_eq!(asked[0].field("RoleSessionName"), "quorate");
-    assert!(!asked[0].body.contains("ExternalId"), "{}", asked[0].body);
+    let received = cloud.requests();
+    assert_eq!(received[0].field("RoleSessionName"), "quorate");
+    assert!(
+        !received[0].body.contains("ExternalId"),
+        "{}",
+        received[0].body
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_role_that_may_not_be_assumed_is_named_with_the_vendors_words() {
-    let cloud = Cloud::new(|_asked| Play::Say(403, DENIED.to_owned()));
+async fn denied_role_error_includes_vendor_message() {
+    let cloud = Cloud::new(|_asked| Response::Status(403, DENIED.to_owned()));
     let error = cloud.ask(ROLE).await.unwrap_err();
     assert_eq!(
         (error.kind(), error.retry()),
@@ -95,21 +99,21 @@ async fn a_role_that_may_not_be_assumed_is_named_with_the_vendors_words() {
     ] {
         assert!(text.contains(part), "{text}");
     }
-    assert_eq!(cloud.asked().len(), 1);
+    assert_eq!(cloud.requests().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_sts_says_or_does_not_say_has_its_own_kind() {
+async fn sts_failures_map_to_kinds() {
     let rows: [FailureCase; 6] = [
-        (|| Play::Hang, Kind::Timeout),
-        (|| Play::Refuse, Kind::Unavailable),
-        (|| Play::Say(503, String::new()), Kind::Unavailable),
+        (|| Response::Hang, Kind::Timeout),
+        (|| Response::Refuse, Kind::Unavailable),
+        (|| Response::Status(503, String::new()), Kind::Unavailable),
         (
-            || Play::Say(403, DENIED.replace("AccessDenied", "ExpiredToken")),
+            || Response::Status(403, DENIED.replace("AccessDenied", "ExpiredToken")),
             Kind::Credentials,
         ),
         (
-            || Play::Say(400, DENIED.replace("AccessDenied", "Throttling")),
+            || Response::Status(400, DENIED.replace("AccessDenied", "Throttling")),
             Kind::Throttled,
         ),
         (|| good("<html>Log in</html>"), Kind::Answer),
@@ -122,7 +126,7 @@ async fn what_sts_says_or_does_not_say_has_its_own_kind() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn half_a_reply_of_sts_gives_no_credentials() {
+async fn truncated_sts_response_is_error() {
     for end in [
         "<SecretAccessKey>",
         "<SessionToken>",
@@ -135,7 +139,7 @@ async fn half_a_reply_of_sts_gives_no_credentials() {
             !format!("{error} {error:?}").contains("secret-of-role"),
             "{error:?}"
         );
-        assert_eq!(cloud.asked().len(), 1);
+        assert_eq!(cloud.requests().len(), 1);
     }
 }
 
@@ -149,7 +153,7 @@ fn expiring(good_from: u32) -> Cloud {
         let number = asked.signer().strip_prefix("ASIAROLE").unwrap();
         let number: u32 = number.parse().unwrap();
         if number < good_from && !asked.field("NextToken").is_empty() {
-            return Play::Say(400, EXPIRED.to_owned());
+            return Response::Status(400, EXPIRED.to_owned());
         }
         pages(asked)
     })
@@ -158,13 +162,13 @@ fn expiring(good_from: u32) -> Cloud {
 const ONE_REGION: &str = "region=eu-west-1 role_arn=arn:aws:iam::210987654321:role/discover";
 
 #[tokio::test(start_paused = true)]
-async fn credentials_that_end_in_the_middle_are_renewed_and_the_page_asked_for_again() {
+async fn expired_credentials_are_renewed_between_pages() {
     let cloud = expiring(2);
     let answer = cloud.ask(ONE_REGION).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1", "10.0.0.5"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1", "10.0.0.5"]);
     assert!(answer.is_complete());
     let calls: Vec<(String, String)> = cloud
-        .asked()
+        .requests()
         .iter()
         .map(|asked| {
             (
@@ -188,10 +192,10 @@ async fn credentials_that_end_in_the_middle_are_renewed_and_the_page_asked_for_a
 }
 
 #[tokio::test(start_paused = true)]
-async fn credentials_that_are_refused_again_leave_what_was_read_and_a_gap() {
+async fn second_credential_rejection_gives_partial_result() {
     let cloud = expiring(9);
     let answer = cloud.ask(ONE_REGION).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1"]);
     let [gap] = answer.gaps.try_into().unwrap();
     assert_eq!(
         (gap.error.kind(), gap.error.retry()),
@@ -202,29 +206,29 @@ async fn credentials_that_are_refused_again_leave_what_was_read_and_a_gap() {
         "{}",
         gap.error
     );
-    assert_eq!(cloud.asked().len(), 5);
+    assert_eq!(cloud.requests().len(), 5);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_pair_of_which_there_is_no_other_is_not_tried_again() {
+async fn static_key_pair_is_not_retried() {
     let cloud = Cloud::new(|asked| match asked.field("NextToken") {
         "" => pages(asked),
-        _ => Play::Say(400, EXPIRED.to_owned()),
+        _ => Response::Status(400, EXPIRED.to_owned()),
     });
     let answer = cloud.ask("region=eu-west-1").await.unwrap();
     assert_eq!(answer.gaps.len(), 1);
-    assert_eq!(cloud.asked().len(), 2);
+    assert_eq!(cloud.requests().len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_what_runs_is_in_three_pages_of_all_states() {
+async fn only_running_instances_are_kept_across_pages() {
     let cloud = Cloud::new(pages);
     let answer = cloud.ask("region=eu-west-1").await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1", "10.0.0.5"]);
-    assert_eq!((answer.seen.len(), cloud.asked().len()), (6, 3));
+    assert_eq!(contact_list(&answer), ["10.0.0.1", "10.0.0.5"]);
+    assert_eq!((answer.seen.len(), cloud.requests().len()), (6, 3));
     let answer = cloud
         .ask("region=eu-west-1 addr_type=public_v6")
         .await
         .unwrap();
-    assert_eq!(shown(&answer), ["2001:db8::1", "2001:db8::5"]);
+    assert_eq!(contact_list(&answer), ["2001:db8::1", "2001:db8::5"]);
 }

@@ -1,7 +1,7 @@
 //! Logins: which kind is used, what is sent, and how a token is renewed.
 
 use super::{NONE, SUBSCRIPTION, azure, machines, machines_path, nics, query, token};
-use crate::tests::mock::{Take, Tape};
+use crate::tests::mock::{Exchange, MockServer};
 use crate::{FakeFiles, Kind};
 
 fn bare() -> String {
@@ -9,21 +9,21 @@ fn bare() -> String {
 }
 
 /// Empty lists of interfaces and machines.
-fn lists() -> [Take; 2] {
+fn lists() -> [Exchange; 2] {
     [nics().json(NONE), machines().json(NONE)]
 }
 
 const TOKEN: &str = r#"{"access_token":"of-login","token_type":"Bearer"}"#;
 
-async fn played(login: Take, variables: &[(&str, &str)], keys: &str) {
-    all_played(vec![login.json(TOKEN)], variables, keys).await;
+async fn assert_login(login: Exchange, variables: &[(&str, &str)], keys: &str) {
+    assert_logins(vec![login.json(TOKEN)], variables, keys).await;
 }
 
-async fn all_played(logins: Vec<Take>, variables: &[(&str, &str)], keys: &str) {
-    let tape = Tape::play(logins.into_iter().chain(lists()))
+async fn assert_logins(logins: Vec<Exchange>, variables: &[(&str, &str)], keys: &str) {
+    let mock = MockServer::expecting(logins.into_iter().chain(lists()))
         .await
         .with_fallback(super::no_sets());
-    let url = tape.url();
+    let url = mock.url();
     let hosts = [
         ("AZURE_AUTHORITY_HOST", url.clone()),
         ("AZURE_POD_IDENTITY_AUTHORITY_HOST", url.clone()),
@@ -38,14 +38,14 @@ async fn all_played(logins: Vec<Take>, variables: &[(&str, &str)], keys: &str) {
         .with("/token", "a.b.c\n")
         .with(ARC_KEY, "hush-arc\n")
         .with("/secret", "hush+1\n");
-    let tape = tape.with_files(files).with_variables(&all);
-    let answer = tape.resolve(&format!("{} {keys}", bare())).await;
+    let mock = mock.with_files(files).with_variables(&all);
+    let answer = mock.resolve(&format!("{} {keys}", bare())).await;
     assert!(answer.is_ok_and(|answer| answer.is_complete()), "{keys}");
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_secret_comes_from_the_query_a_file_or_either_set_of_variables() {
+async fn client_secret_comes_from_query_file_or_variables() {
     let arm = [
         ("ARM_TENANT_ID", "t"),
         ("ARM_CLIENT_ID", "c"),
@@ -56,29 +56,29 @@ async fn a_secret_comes_from_the_query_a_file_or_either_set_of_variables() {
         ("AZURE_CLIENT_ID", "c"),
         ("AZURE_CLIENT_SECRET", "hush+1"),
     ];
-    played(token("x"), &[], super::LOGIN).await;
-    played(
+    assert_login(token("x"), &[], super::LOGIN).await;
+    assert_login(
         token("x"),
         &[],
         "tenant_id=t client_id=c secret_access_key_file=/secret",
     )
     .await;
-    played(token("x"), &arm, "").await;
-    played(token("x"), &own, "").await;
+    assert_login(token("x"), &arm, "").await;
+    assert_login(token("x"), &own, "").await;
     let empty = "tenant_id=\"\" client_id=\"\" secret_access_key=\"\"";
-    played(token("x"), &arm, empty).await;
+    assert_login(token("x"), &arm, empty).await;
 }
 
 #[tokio::test]
-async fn a_workload_identity_shows_its_token_file() {
+async fn workload_identity_sends_token_file() {
     let form = "grant_type=client_credentials&client_id=c&scope=https%3A%2F%2Fmanagement.azure.com%2F.default&client_assertion_type=urn%3Aietf%3Aparams%3Aoauth%3Aclient-assertion-type%3Ajwt-bearer&client_assertion=a.b.c";
     let variables = [
         ("AZURE_TENANT_ID", "t"),
         ("AZURE_CLIENT_ID", "c"),
         ("AZURE_FEDERATED_TOKEN_FILE", "/token"),
     ];
-    played(
-        Take::post("/t/oauth2/v2.0/token").body(form),
+    assert_login(
+        Exchange::post("/t/oauth2/v2.0/token").body(form),
         &variables,
         "",
     )
@@ -88,37 +88,37 @@ async fn a_workload_identity_shows_its_token_file() {
 const METADATA: &str = "/metadata/identity/oauth2/token?api-version=2018-02-01&resource=https%3A%2F%2Fmanagement.azure.com%2F";
 
 #[tokio::test]
-async fn a_machine_asks_for_its_own_identity_past_any_proxy() {
-    let own = || Take::get(METADATA).header("metadata", "true");
-    played(own(), &[("IDENTITY_ENDPOINT", "")], "").await;
+async fn managed_identity_bypasses_proxy() {
+    let own = || Exchange::get(METADATA).header("metadata", "true");
+    assert_login(own(), &[("IDENTITY_ENDPOINT", "")], "").await;
     // An empty id means the system-assigned identity.
-    played(own(), &[("IDENTITY_ENDPOINT", "")], "client_id=\"\"").await;
-    let one = Take::get(&format!("{METADATA}&client_id=u")).header("metadata", "true");
-    played(one, &[("IDENTITY_ENDPOINT", "")], "client_id=u").await;
+    assert_login(own(), &[("IDENTITY_ENDPOINT", "")], "client_id=\"\"").await;
+    let one = Exchange::get(&format!("{METADATA}&client_id=u")).header("metadata", "true");
+    assert_login(one, &[("IDENTITY_ENDPOINT", "")], "client_id=u").await;
 
-    let tape = Tape::play([own().json(TOKEN)]).await;
-    let url = tape.url();
-    let tape = tape.with_variables(&[("AZURE_POD_IDENTITY_AUTHORITY_HOST", &url)]);
-    let error = tape
+    let mock = MockServer::expecting([own().json(TOKEN)]).await;
+    let url = mock.url();
+    let mock = mock.with_variables(&[("AZURE_POD_IDENTITY_AUTHORITY_HOST", &url)]);
+    let error = mock
         .resolve(&format!("{} proxy=http://127.0.0.1:1", bare()))
         .await
         .unwrap_err();
     assert_eq!(error.operation(), "network interfaces, list");
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_service_asks_its_own_endpoint_with_its_header() {
+async fn hosted_identity_sends_identity_header() {
     let target = "/msi/token?api-version=2019-08-01&resource=https%3A%2F%2Fmanagement.azure.com%2F";
-    let login = Take::get(target).header("x-identity-header", "hush");
-    played(login, &[("IDENTITY_HEADER", "hush")], "").await;
+    let login = Exchange::get(target).header("x-identity-header", "hush");
+    assert_login(login, &[("IDENTITY_HEADER", "hush")], "").await;
 }
 
 #[tokio::test]
-async fn another_cloud_has_its_own_scope() {
+async fn sovereign_cloud_has_its_own_scope() {
     let form = "grant_type=client_credentials&client_id=c&scope=https%3A%2F%2Fmanagement.usgovcloudapi.net%2F.default&client_secret=hush%2B1";
-    let login = Take::post("/t/oauth2/v2.0/token").body(form);
-    played(
+    let login = Exchange::post("/t/oauth2/v2.0/token").body(form);
+    assert_login(
         login,
         &[],
         &format!("{} environment=AzureUSGovernment", super::LOGIN),
@@ -127,49 +127,49 @@ async fn another_cloud_has_its_own_scope() {
 }
 
 #[tokio::test]
-async fn a_login_that_is_refused_says_why_without_the_secret() {
+async fn rejected_login_reports_reason_without_secret() {
     let refused = r#"{"error":"invalid_client","error_description":"AADSTS7000215: Invalid client secret provided: hush+1"}"#;
     for status in [400, 401] {
         let refused = token("").status(status).json(refused);
-        let tape = Tape::play([refused]).await;
-        let url = tape.url();
-        let tape = tape.with_variables(&[("AZURE_AUTHORITY_HOST", &url)]);
-        let error = tape.resolve(&query("")).await.unwrap_err();
+        let mock = MockServer::expecting([refused]).await;
+        let url = mock.url();
+        let mock = mock.with_variables(&[("AZURE_AUTHORITY_HOST", &url)]);
+        let error = mock.resolve(&query("")).await.unwrap_err();
         assert_eq!(error.kind(), Kind::Credentials);
-        let told = format!("{error} {error:?}");
+        let message = format!("{error} {error:?}");
         assert!(
-            told.contains("AADSTS7000215") && !told.contains("hush"),
-            "{told}"
+            message.contains("AADSTS7000215") && !message.contains("hush"),
+            "{message}"
         );
     }
 }
 
 #[tokio::test]
-async fn an_identity_that_is_not_there_and_a_service_that_starts_are_told_apart() {
+async fn missing_identity_differs_from_unavailable_service() {
     for (status, wanted) in [(400, Kind::Credentials), (404, Kind::Unavailable)] {
         let bad = || {
             let json = r#"{"error":"invalid_request","error_description":"Identity not found"}"#;
-            Take::get(METADATA).status(status).json(json)
+            Exchange::get(METADATA).status(status).json(json)
         };
-        let tape = Tape::play((0..8).map(|_| bad())).await;
-        let url = tape.url();
-        let tape = tape.with_variables(&[("AZURE_POD_IDENTITY_AUTHORITY_HOST", &url)]);
-        let error = tape.resolve(&bare()).await.unwrap_err();
+        let mock = MockServer::expecting((0..8).map(|_| bad())).await;
+        let url = mock.url();
+        let mock = mock.with_variables(&[("AZURE_POD_IDENTITY_AUTHORITY_HOST", &url)]);
+        let error = mock.resolve(&bare()).await.unwrap_err();
         assert_eq!(error.kind(), wanted, "{error}");
         assert!(error.to_string().contains("outside Azure set"), "{error}");
     }
 }
 
 #[tokio::test]
-async fn half_of_a_login_is_passed_over_as_in_go_discover() {
+async fn incomplete_login_is_ignored() {
     let machine = [("IDENTITY_ENDPOINT", "")];
-    let own = || Take::get(METADATA).header("metadata", "true");
+    let own = || Exchange::get(METADATA).header("metadata", "true");
     // A secret without an application, and an application without a secret.
-    played(own(), &machine, "secret_access_key=hush").await;
+    assert_login(own(), &machine, "secret_access_key=hush").await;
     let unknown = r#"{"error":"invalid_request","error_description":"Identity not found"}"#;
-    let by_id = Take::get(&format!("{METADATA}&client_id=app"));
+    let by_id = Exchange::get(&format!("{METADATA}&client_id=app"));
     let logins = vec![by_id.status(400).json(unknown), own().json(TOKEN)];
-    all_played(logins, &machine, "client_id=app").await;
+    assert_logins(logins, &machine, "client_id=app").await;
     // An incomplete set of go-discover's variables does not hide a complete set of Microsoft's.
     let both = [
         ("ARM_CLIENT_SECRET", "other"),
@@ -177,63 +177,63 @@ async fn half_of_a_login_is_passed_over_as_in_go_discover() {
         ("AZURE_CLIENT_ID", "c"),
         ("AZURE_CLIENT_SECRET", "hush+1"),
     ];
-    played(token("x"), &both, "").await;
+    assert_login(token("x"), &both, "").await;
 }
 
 const ARC_KEY: &str = "/var/opt/azcmagent/tokens/1.key";
 const ARC: &str = "api-version=2020-06-01&resource=https%3A%2F%2Fmanagement.azure.com%2F";
 
 /// Azure Arc's authentication challenge, which names a key file.
-fn challenge(file: &str) -> Take {
-    Take::get(&format!("/msi/token?{ARC}"))
+fn challenge(file: &str) -> Exchange {
+    Exchange::get(&format!("/msi/token?{ARC}"))
         .header("metadata", "true")
         .status(401)
         .reply_header("www-authenticate", &format!("Basic realm={file}"))
 }
 
 #[tokio::test]
-async fn a_server_under_azure_arc_proves_itself_with_the_key_that_arc_names() {
+async fn arc_login_answers_challenge_with_key_file() {
     let with_key =
-        Take::get(&format!("/msi/token?{ARC}")).header("authorization", "Basic hush-arc");
+        Exchange::get(&format!("/msi/token?{ARC}")).header("authorization", "Basic hush-arc");
     let logins = vec![challenge(ARC_KEY), with_key.json(TOKEN)];
-    all_played(logins, &[("IMDS_ENDPOINT", "http://localhost:1")], "").await;
+    assert_logins(logins, &[("IMDS_ENDPOINT", "http://localhost:1")], "").await;
 }
 
 /// The error of a lookup with these variables and files, which cannot log in.
-async fn refusal(takes: Vec<Take>, variables: &[(&str, &str)]) -> String {
-    let tape = Tape::play(takes).await;
-    let url = format!("{}/msi/token", tape.url());
+async fn refusal(exchanges: Vec<Exchange>, variables: &[(&str, &str)]) -> String {
+    let mock = MockServer::expecting(exchanges).await;
+    let url = format!("{}/msi/token", mock.url());
     let mut all = vec![("IDENTITY_ENDPOINT", url.as_str())];
     all.extend_from_slice(variables);
     let files = FakeFiles::default().with("/etc/shadow", "hush");
-    let tape = tape.with_files(files).with_variables(&all);
-    let error = tape.resolve(&bare()).await.unwrap_err();
-    tape.finish();
-    let told = format!("{error} {error:?}");
-    assert!(!told.contains("hush"), "{told}");
-    told
+    let mock = mock.with_files(files).with_variables(&all);
+    let error = mock.resolve(&bare()).await.unwrap_err();
+    mock.finish();
+    let message = format!("{error} {error:?}");
+    assert!(!message.contains("hush"), "{message}");
+    message
 }
 
 #[tokio::test]
-async fn no_other_file_is_read_for_arc() {
+async fn arc_reads_no_file_outside_key_directory() {
     let imds = [("IMDS_ENDPOINT", "http://localhost:1")];
     for file in [
         "/etc/shadow",
         "/var/opt/azcmagent/tokens/../../../../etc/shadow",
         "/var/opt/azcmagent/tokens/1",
     ] {
-        let told = refusal(vec![challenge(file)], &imds).await;
+        let message = refusal(vec![challenge(file)], &imds).await;
         assert!(
-            told.contains("no Azure Arc key file in the challenge"),
-            "{told}"
+            message.contains("no Azure Arc key file in the challenge"),
+            "{message}"
         );
     }
-    let told = refusal(vec![challenge(ARC_KEY)], &imds).await;
-    assert!(told.contains("group `himds`"), "{told}");
+    let message = refusal(vec![challenge(ARC_KEY)], &imds).await;
+    assert!(message.contains("group `himds`"), "{message}");
 }
 
 #[tokio::test]
-async fn identities_that_are_not_supported_are_named() {
+async fn unsupported_identity_is_named() {
     for (variables, what) in [
         (
             vec![
@@ -244,31 +244,31 @@ async fn identities_that_are_not_supported_are_named() {
         ),
         (vec![("MSI_ENDPOINT", "http://localhost:1")], "Cloud Shell"),
     ] {
-        let told = refusal(Vec::new(), &variables).await;
-        assert!(told.contains(what), "{told}");
+        let message = refusal(Vec::new(), &variables).await;
+        assert!(message.contains(what), "{message}");
     }
 }
 
-fn expired(of: Take) -> Take {
+fn expired(of: Exchange) -> Exchange {
     of.status(401).json(r#"{"error":{"code":"ExpiredAuthenticationToken","message":"The access token expiry UTC time is earlier than current UTC time."}}"#)
 }
 
 #[tokio::test]
-async fn a_token_that_is_refused_is_renewed_once_also_for_the_crate() {
-    let again = |target: String| Take::get(&target).header("authorization", "Bearer later");
-    let tape = azure([
+async fn rejected_token_is_renewed_once() {
+    let again = |target: String| Exchange::get(&target).header("authorization", "Bearer later");
+    let mock = azure([
         nics().json(NONE),
         expired(machines()),
         token("later"),
         again(machines_path(SUBSCRIPTION)).json(NONE),
     ])
     .await;
-    tape.resolve(&query("")).await.unwrap();
-    tape.finish();
+    mock.resolve(&query("")).await.unwrap();
+    mock.finish();
 
-    let tape = azure([expired(nics()), token("of-login"), expired(nics())]).await;
-    let error = tape.resolve(&query("")).await.unwrap_err();
+    let mock = azure([expired(nics()), token("of-login"), expired(nics())]).await;
+    let error = mock.resolve(&query("")).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials);
     assert!(error.to_string().contains("expiry"), "{error}");
-    tape.finish();
+    mock.finish();
 }

@@ -1,8 +1,8 @@
 //! Scale sets: uniform, flexible, and in one of several subscriptions.
 
-use super::{LOGIN, NONE, SUBSCRIPTION, azure, get, parts, shown};
+use super::{LOGIN, NONE, SUBSCRIPTION, azure, contact_list, get, parts};
 use crate::Kind;
-use crate::tests::mock::{Hostile, Take, dropped, fate, gaps};
+use crate::tests::mock::{BadResponse, Exchange, dropped, fate, gaps};
 
 fn query(more: &str) -> String {
     format!("provider=azure resource_group=prod vm_scale_set=agents {LOGIN} {more}")
@@ -12,14 +12,14 @@ fn below(subscription: &str) -> String {
     format!("/subscriptions/{subscription}/resourceGroups/prod/providers")
 }
 
-fn set_of(subscription: &str, rest: &str) -> Take {
+fn set_of(subscription: &str, rest: &str) -> Exchange {
     let below = below(subscription);
     get(&format!(
         "{below}/Microsoft.Compute/virtualMachineScaleSets/agents{rest}"
     ))
 }
 
-fn set(mode: &str) -> Take {
+fn set(mode: &str) -> Exchange {
     let json = format!(r#"{{"name":"agents","location":"westeurope","properties":{{{mode}}}}}"#);
     set_of(SUBSCRIPTION, "?api-version=2024-07-01").json(&json)
 }
@@ -41,7 +41,7 @@ fn uniform_machine(n: u8, state: &str) -> String {
     )
 }
 
-fn uniform(rest: [Take; 3]) -> [Take; 3] {
+fn uniform(rest: [Exchange; 3]) -> [Exchange; 3] {
     let list = format!(
         r#"{{"value":[{},{}]}}"#,
         uniform_nic(1, "/c1"),
@@ -56,7 +56,7 @@ fn uniform(rest: [Take; 3]) -> [Take; 3] {
     [set, nics.json(&list), machines.json(&vms)]
 }
 
-fn uniform_takes() -> [Take; 3] {
+fn uniform_exchanges() -> [Exchange; 3] {
     uniform([
         set(r#""orchestrationMode":"Uniform""#),
         set_of(SUBSCRIPTION, "/networkInterfaces?api-version=2018-10-01"),
@@ -68,16 +68,16 @@ fn uniform_takes() -> [Take; 3] {
 }
 
 #[tokio::test]
-async fn a_uniform_set_gives_its_running_machines() {
-    let tape = azure(uniform_takes()).await;
+async fn uniform_set_lists_running_machines() {
+    let mock = azure(uniform_exchanges()).await;
     let query = query(&format!("subscription_id={SUBSCRIPTION}"));
-    let answer = tape.resolve(&query).await.unwrap();
-    assert_eq!(shown(&answer), ["10.2.0.1"]);
+    let answer = mock.resolve(&query).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.2.0.1"]);
     assert_eq!(answer.contacts[0].name.as_deref(), Some("agents_1"));
     assert_eq!(answer.contacts[0].zone.as_deref(), Some("westeurope-2"));
     assert_eq!(answer.contacts[0].tags["role"], "server");
     assert_eq!(answer.seen[1].0.dropped.as_deref(), Some("is deallocated"));
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
@@ -93,15 +93,15 @@ async fn tag_finds_members_of_a_uniform_set_if_permitted() {
     let sets =
         get(&format!("/subscriptions/{SUBSCRIPTION}{}", super::SETS)).json(&list.to_string());
     let lists = |sets| [super::nics().json(NONE), super::machines().json(NONE), sets].into_iter();
-    let tape = azure(lists(sets.clone()).chain(uniform_takes())).await;
-    let answer = tape.resolve(&super::query("")).await.unwrap();
-    assert_eq!(shown(&answer), ["10.2.0.1"]);
+    let mock = azure(lists(sets.clone()).chain(uniform_exchanges())).await;
+    let answer = mock.resolve(&super::query("")).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.2.0.1"]);
     assert!(answer.is_complete());
-    tape.finish();
+    mock.finish();
 
-    let tape = azure(lists(denied(sets))).await;
-    let answer = tape.resolve(&super::query("")).await.unwrap();
-    let reason = answer.why_empty(&tape.notes).unwrap();
+    let mock = azure(lists(denied(sets))).await;
+    let answer = mock.resolve(&super::query("")).await.unwrap();
+    let reason = answer.why_empty(&mock.notes).unwrap();
     assert!(
         reason.contains("without its scale sets (not permitted)"),
         "{reason}"
@@ -109,21 +109,21 @@ async fn tag_finds_members_of_a_uniform_set_if_permitted() {
 }
 
 #[tokio::test]
-async fn public_addresses_of_a_uniform_set_are_in_its_own_list() {
+async fn uniform_set_lists_its_public_addresses() {
     let public =
         r#"{"value":[{"properties":{"ipAddress":"198.51.100.1","ipConfiguration":{"id":"/C1"}}}]}"#;
     let list = set_of(SUBSCRIPTION, "/publicipaddresses?api-version=2018-10-01").json(public);
-    let tape = azure(uniform_takes().into_iter().chain([list])).await;
+    let mock = azure(uniform_exchanges().into_iter().chain([list])).await;
     let query = query(&format!("subscription_id={SUBSCRIPTION} addr=public_v4"));
     assert_eq!(
-        shown(&tape.resolve(&query).await.unwrap()),
+        contact_list(&mock.resolve(&query).await.unwrap()),
         ["198.51.100.1"]
     );
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_flexible_set_gives_machines_that_name_it_and_no_others() {
+async fn flexible_set_lists_only_its_members() {
     let below = below(SUBSCRIPTION);
     let set_id = format!("{below}/Microsoft.Compute/virtualMachineScaleSets/agents");
     let vm = |n: u8, set: &str| {
@@ -146,7 +146,7 @@ async fn a_flexible_set_gives_machines_that_name_it_and_no_others() {
         .append_pair("$filter", &filter)
         .append_pair("$expand", "instanceView");
     let target = format!("{}?{}", vms.path(), vms.query().unwrap());
-    let tape = azure([
+    let mock = azure([
         set(r#""orchestrationMode":"Flexible""#),
         get(&format!(
             "{below}/Microsoft.Network/networkInterfaces?api-version=2024-03-01"
@@ -165,33 +165,33 @@ async fn a_flexible_set_gives_machines_that_name_it_and_no_others() {
     ])
     .await;
     let query = query(&format!("subscription_id={SUBSCRIPTION}"));
-    let answer = tape.resolve(&query).await.unwrap();
-    assert_eq!(shown(&answer), ["10.3.0.1"]);
+    let answer = mock.resolve(&query).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.3.0.1"]);
     assert_eq!(
         answer.seen.len(),
         1,
         "the group's other machines are none of ours"
     );
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_member_without_an_interface_is_left_out() {
-    let [set, nics, machines] = uniform_takes();
+async fn member_without_interface_is_dropped() {
+    let [set, nics, machines] = uniform_exchanges();
     let one = format!(r#"{{"value":[{}]}}"#, uniform_nic(2, "/c2"));
-    let tape = azure([set, nics.json(&one), machines]).await;
-    let answer = tape
+    let mock = azure([set, nics.json(&one), machines]).await;
+    let answer = mock
         .resolve(&query(&format!("subscription_id={SUBSCRIPTION}")))
         .await
         .unwrap();
     assert!(answer.is_complete() && answer.contacts.is_empty());
     assert_eq!(fate(&answer, "agents_1"), dropped("has no address"));
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_set_without_a_mode_is_uniform_and_an_empty_one_is_an_empty_answer() {
-    let tape = azure([
+async fn set_without_mode_is_uniform() {
+    let mock = azure([
         set(""),
         set_of(SUBSCRIPTION, "/networkInterfaces?api-version=2018-10-01").json(NONE),
         set_of(
@@ -202,12 +202,12 @@ async fn a_set_without_a_mode_is_uniform_and_an_empty_one_is_an_empty_answer() {
     ])
     .await;
     let query = query(&format!("subscription_id={SUBSCRIPTION}"));
-    let answer = tape.resolve(&query).await.unwrap();
+    let answer = mock.resolve(&query).await.unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());
-    tape.finish();
+    mock.finish();
 }
 
-fn absent(subscription: &str) -> Take {
+fn absent(subscription: &str) -> Exchange {
     let json = r#"{"error":{"code":"ResourceNotFound","message":"The Resource 'Microsoft.Compute/virtualMachineScaleSets/agents' was not found."}}"#;
     set_of(subscription, "?api-version=2024-07-01")
         .status(404)
@@ -215,18 +215,18 @@ fn absent(subscription: &str) -> Take {
 }
 
 #[tokio::test]
-async fn a_set_lies_in_one_of_several_subscriptions_and_nowhere_is_an_error() {
-    let takes = std::iter::once(absent("s-0")).chain(uniform_takes());
-    let tape = azure(takes).await;
+async fn set_absent_from_all_subscriptions_is_error() {
+    let exchanges = std::iter::once(absent("s-0")).chain(uniform_exchanges());
+    let mock = azure(exchanges).await;
     let several = query(&format!("subscription_id=s-0,{SUBSCRIPTION}"));
-    let answer = tape.resolve(&several).await.unwrap();
-    assert_eq!(shown(&answer), ["10.2.0.1"]);
+    let answer = mock.resolve(&several).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.2.0.1"]);
     assert!(answer.is_complete());
-    tape.finish();
+    mock.finish();
 
     for list in ["s-0", "s-0,s-1"] {
-        let tape = azure(list.split(',').map(absent)).await;
-        let error = tape
+        let mock = azure(list.split(',').map(absent)).await;
+        let error = mock
             .resolve(&query(&format!("subscription_id={list}")))
             .await
             .unwrap_err();
@@ -234,68 +234,68 @@ async fn a_set_lies_in_one_of_several_subscriptions_and_nowhere_is_an_error() {
         let is_named = error.to_string().contains("not found")
             || error.to_string().contains("no such scale set");
         assert!(is_named, "{error}");
-        tape.finish();
+        mock.finish();
     }
 }
 
 /// The compute API denies access to a scale set, or to its machines.
-fn denied(of: Take) -> Take {
+fn denied(of: Exchange) -> Exchange {
     of.status(403)
         .json(r#"{"error":{"code":"AuthorizationFailed","message":"no"}}"#)
 }
 
 #[tokio::test]
-async fn who_may_read_a_sets_interfaces_alone_gets_a_complete_answer() {
+async fn interface_permission_suffices_for_scale_set() {
     let query = query(&format!("subscription_id={SUBSCRIPTION}"));
     let set = || denied(set_of(SUBSCRIPTION, "?api-version=2024-07-01"));
-    let [_, nics, machines] = uniform_takes();
-    let tape = azure([set(), nics.clone(), denied(machines.clone())]).await;
-    let answer = tape.resolve(&query).await.unwrap();
-    assert_eq!(shown(&answer), ["10.2.0.1", "10.2.0.2"]);
+    let [_, nics, machines] = uniform_exchanges();
+    let mock = azure([set(), nics.clone(), denied(machines.clone())]).await;
+    let answer = mock.resolve(&query).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.2.0.1", "10.2.0.2"]);
     assert!(answer.is_complete());
-    tape.finish();
+    mock.finish();
 
     // go-discover's permission `virtualMachineScaleSets/*/read` covers the machines, but not the
     // set itself.
-    let tape = azure([set(), nics.clone(), machines.clone()]).await;
-    let answer = tape.resolve(&query).await.unwrap();
-    assert_eq!(shown(&answer), ["10.2.0.1"]);
+    let mock = azure([set(), nics.clone(), machines.clone()]).await;
+    let answer = mock.resolve(&query).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.2.0.1"]);
     assert!(answer.is_complete());
-    tape.finish();
+    mock.finish();
 
     // The set seems empty. It may be a flexible one, whose machines are in another list.
-    let tape = azure([set(), nics.json(NONE), machines.json(NONE)]).await;
-    let error = tape.resolve(&query).await.unwrap_err();
+    let mock = azure([set(), nics.json(NONE), machines.json(NONE)]).await;
+    let error = mock.resolve(&query).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Denied);
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn whatever_goes_wrong_with_a_sets_machines_leaves_its_interfaces_and_a_gap() {
+async fn failed_machine_list_of_set_is_gap() {
     let query = query(&format!("subscription_id={SUBSCRIPTION}"));
-    let [set, nics, machines] = uniform_takes();
-    for takes in [
+    let [set, nics, machines] = uniform_exchanges();
+    for exchanges in [
         [
             set.clone(),
             nics.clone(),
-            machines.clone().hostile(Hostile::Busy),
+            machines.clone().bad_response(BadResponse::Busy),
         ],
-        [set.hostile(Hostile::Busy), nics, machines],
+        [set.bad_response(BadResponse::Busy), nics, machines],
     ] {
-        let tape = azure(takes).await;
-        let answer = tape.resolve(&query).await.unwrap();
+        let mock = azure(exchanges).await;
+        let answer = mock.resolve(&query).await.unwrap();
         assert!(
-            shown(&answer).contains(&"10.2.0.1".to_owned()),
+            contact_list(&answer).contains(&"10.2.0.1".to_owned()),
             "{answer:?}"
         );
         let part = "virtual machines of scale set agents";
         assert_eq!(gaps(&answer), [(part, Kind::Throttled)]);
-        tape.finish();
+        mock.finish();
     }
 }
 
 #[tokio::test]
-async fn a_subscription_that_does_not_exist_is_not_taken_for_one_without_the_set() {
+async fn unknown_subscription_differs_from_absent_set() {
     let unknown = r#"{"error":{"code":"SubscriptionNotFound","message":"The subscription 's-0' could not be found."}}"#;
     let typo = || {
         let set = set_of("s-0", "?api-version=2024-07-01");
@@ -304,18 +304,18 @@ async fn a_subscription_that_does_not_exist_is_not_taken_for_one_without_the_set
     let below = |rest: &str| set_of("s-0", rest).status(404).json(unknown);
     let nics = || below("/networkInterfaces?api-version=2018-10-01");
     let several = query(&format!("subscription_id=s-0,{SUBSCRIPTION}"));
-    let takes = [typo(), nics()].into_iter().chain(uniform_takes());
-    let tape = azure(takes).await;
-    let answer = tape.resolve(&several).await.unwrap();
-    assert_eq!(shown(&answer), ["10.2.0.1"]);
+    let exchanges = [typo(), nics()].into_iter().chain(uniform_exchanges());
+    let mock = azure(exchanges).await;
+    let answer = mock.resolve(&several).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.2.0.1"]);
     assert_eq!(parts(&answer), ["subscription s-0"]);
-    tape.finish();
+    mock.finish();
 
-    let tape = azure([typo(), nics(), absent(SUBSCRIPTION)]).await;
-    let error = tape.resolve(&several).await.unwrap_err();
+    let mock = azure([typo(), nics(), absent(SUBSCRIPTION)]).await;
+    let error = mock.resolve(&several).await.unwrap_err();
     assert!(
         error.to_string().contains("SubscriptionNotFound"),
         "{error}"
     );
-    tape.finish();
+    mock.finish();
 }

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_answer_names_the_place_and_the_reasons_most_frequent_first() {
+    fn empty_result_lists_locations_and_frequent_reasons() {
         assert_eq!(
             answer(&[]).why_empty(&notes()).as_deref(),
             Some("nothing was found in project p-1 (from the machine)")
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_with_a_contact_is_not_explained() {
+    fn nonempty_result_has_no_explanation() {
         let mut answer = answer(&[("i-1", "is stopped")]);
         answer
             .contacts

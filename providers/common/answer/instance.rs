@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::{Gap, Host};
 use crate::ResolveError;
-use crate::common::grammar::Shown;
+use crate::common::grammar::Sanitized;
 
 /// Maximum length of an instance's id or description in a message, in characters. AWS and Azure ids
 /// can be 200 characters long.
@@ -220,7 +220,7 @@ const fn is_private(ip: IpAddr) -> bool {
 
 /// Truncates untrusted text, such as a name from a vendor's API, to one line for use in a message.
 pub(super) fn shown(text: &str) -> String {
-    Shown::new(text, LABEL_CHARS_MAX).to_string()
+    Sanitized::new(text, LABEL_CHARS_MAX).to_string()
 }
 
 /// Collects the instances and errors that a provider reports while a lookup runs.
@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_of_unknown_kind_is_told_by_its_range() {
+    fn address_kind_is_derived_from_range() {
         let rows = [
             ("10.1.2.3", AddressKind::PrivateV4),
             ("172.31.0.1", AddressKind::PrivateV4),
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_vendor_calls_its_machines_cannot_break_a_line() {
+    fn labels_are_sanitised_and_truncated() {
         let instance = Instance::from_call("list").with_id("i-1\n10.6.6.6\u{202e}\u{1b}[2J");
         assert_eq!(instance.label(), "i-110.6.6.6[2J");
         let dropped = instance.drop_because("is off\n10.6.6.6");
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_keeps_the_dot_that_makes_it_whole() {
+    fn name_keeps_trailing_dot() {
         for name in ["a.example.", "a.example"] {
             assert_eq!(Address::name(name).host, Host::Name(name.to_owned()));
         }

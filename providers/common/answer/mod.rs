@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn contacts_are_sorted_by_number_and_unique() {
+    fn contacts_are_sorted_numerically_and_deduplicated() {
         let mut answer = Answer {
             contacts: vec![
                 contact("10.0.0.10", None),
@@ -156,12 +156,12 @@ mod tests {
             ..Answer::default()
         };
         answer.sort_and_dedup();
-        let shown: Vec<String> = answer.contacts.iter().map(Contact::to_string).collect();
-        assert_eq!(shown, ["10.0.0.9", "10.0.0.10", "10.0.0.10:8301"]);
+        let rendered: Vec<String> = answer.contacts.iter().map(Contact::to_string).collect();
+        assert_eq!(rendered, ["10.0.0.9", "10.0.0.10", "10.0.0.10:8301"]);
     }
 
     #[test]
-    fn a_port_behind_an_ipv6_address_needs_brackets() {
+    fn ipv6_with_port_is_bracketed() {
         assert_eq!(
             contact("2001:db8::5", Some(8301)).to_string(),
             "[2001:db8::5]:8301"

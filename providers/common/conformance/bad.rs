@@ -170,19 +170,19 @@ pub(super) async fn check(subject: &Subject<'_>) -> Vec<Fault> {
             faults.push(Fault::new(rule, format!("{bad:?}")));
             continue;
         };
-        if server.asked() == 0 {
+        if server.requests() == 0 {
             let seen = outcome.map_or_else(|error| full_text(&error), |_answer| String::new());
             let rule = "a lookup sends its requests through `Io::http`";
             faults.push(Fault::new(rule, seen));
             return faults;
         }
-        let wrong = match &outcome {
+        let invalid = match &outcome {
             Ok(answer) => format!("{bad:?}: {} contacts", answer.contacts.len()),
             Err(error) if bad.kinds().contains(&error.kind()) => continue,
             Err(error) => format!("{bad:?}: {error}"),
         };
         let rule = "a bad answer is an error of the right kind";
-        faults.push(Fault::new(rule, wrong));
+        faults.push(Fault::new(rule, invalid));
     }
     faults
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::server::{Behavior, FakeServer, HOST, LIMITS};
 use super::{Sample, samples::samples};
-use crate::tests::mock::shown;
+use crate::tests::mock::contact_list;
 use crate::{Answer, BoxFuture, Http, HttpError, PROVIDERS, Query, Reply, Request, ResolveError};
 
 /// Passes requests on, and keeps them as text.
@@ -36,7 +36,7 @@ async fn resolve(sample: &Sample, keys: &str) -> (Result<Answer, ResolveError>, 
 async fn addresses(sample: &Sample) -> Result<Vec<String>, String> {
     let (outcome, _) = resolve(sample, &format!("endpoint=http://{HOST}")).await;
     outcome
-        .map(|answer| shown(&answer))
+        .map(|answer| contact_list(&answer))
         .map_err(|error| error.to_string())
 }
 
@@ -64,7 +64,7 @@ fn edited(sample: &Sample, edit: fn(&mut Value)) -> Sample {
 }
 
 #[tokio::test(start_paused = true)]
-async fn odd_record_does_not_cost_the_others() {
+async fn malformed_record_does_not_drop_others() {
     fn edit(json: &mut Value) {
         match json {
             Value::Array(records) if records.iter().any(Value::is_object) => records.push(7.into()),
@@ -84,7 +84,7 @@ async fn skipped_record_is_a_gap() {
     let list = r#"[{"ID":"a","Address":"10.0.0.1","Port":1},{"ID":7}]"#;
     let sample = Sample::of("provider=nomad service=a").page("/a", list);
     let answer = resolve(&sample, "").await.0.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1:1"]);
+    assert_eq!(contact_list(&answer), ["10.0.0.1:1"]);
     assert_eq!(
         answer.gaps[0].part,
         "record 2 of a response to read the service"

@@ -52,7 +52,7 @@ use crate::{Provider, Query, Registry, ResolveError};
 use crate::Kind;
 
 /// Maximum length of the description in a [`Fault`], in characters.
-const SEEN_CHARS_MAX: usize = 500;
+const DESCRIPTION_CHARS_MAX: usize = 500;
 
 /// A rule that a provider breaks.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,7 +66,7 @@ pub struct Fault {
 impl Fault {
     fn new(rule: &'static str, seen: impl Into<String>) -> Self {
         let seen: String = seen.into();
-        let seen = seen.chars().take(SEEN_CHARS_MAX).collect();
+        let seen = seen.chars().take(DESCRIPTION_CHARS_MAX).collect();
         Self { rule, seen }
     }
 }
@@ -130,11 +130,11 @@ pub async fn check(provider: &'static dyn Provider, sample: &Sample) -> Vec<Faul
         faults.extend(bad::check(&subject).await);
         faults.extend(secrets::repeated(&subject).await);
         if sample.has_pages() {
-            let wrong = pages::check(&subject).await;
-            if wrong.is_empty() {
+            let invalid = pages::check(&subject).await;
+            if invalid.is_empty() {
                 faults.extend(cancel::check(&subject).await);
             }
-            faults.extend(wrong);
+            faults.extend(invalid);
         }
     }
     faults

@@ -58,7 +58,7 @@ async fn transient_errors(subject: &Subject<'_>) -> Option<Fault> {
 async fn refused(subject: &Subject<'_>, part: Behavior, rule: &'static str) -> Option<Fault> {
     let server = FakeServer::new(subject.sample, part);
     let outcome = subject.ask(&subject.text, &server, LIMITS).await;
-    let asked = server.asked();
+    let asked = server.requests();
     match outcome {
         Err(error) if error.kind() == Kind::Answer && asked <= LIMITS.pages => None,
         other => Some(Fault::new(rule, format!("{asked} requests: {other:?}"))),

@@ -104,23 +104,23 @@ fn generate(provider: &dyn Provider, registry: &Registry) -> Result<String, Stri
     let all = || provider.keys().iter().copied().flatten();
     let required = all().filter(|key| key.need != Need::Optional);
     let mut tries: BTreeMap<&'static str, usize> = required.map(|key| (key.name, 0)).collect();
-    let mut why = "it takes no query".to_owned();
+    let mut reason = "it takes no query".to_owned();
     for _try in 0..TRIES_MAX {
         let text = written(provider.name(), &tries, all().copied());
         let error = match registry.parse(&text) {
             Ok(_query) => return Ok(text),
             Err(error) => error,
         };
-        why = format!("{text}: {error}");
+        reason = format!("{text}: {error}");
         match error {
             QueryError::MissingKey { key, .. } => {
                 tries.entry(key).or_insert(0);
             }
             QueryError::Value { key, .. } => *tries.entry(key).or_insert(0) += 1,
-            _ => return Err(why),
+            _ => return Err(reason),
         }
     }
-    Err(why)
+    Err(reason)
 }
 
 fn written(

@@ -36,13 +36,13 @@ pub(super) fn offline(subject: &Subject<'_>) -> Vec<Fault> {
                 format!("{whole} nonsense"),
                 format!("{whole} {}=\"{value}", key.name),
             ] {
-                let shown = match subject.parse(&text) {
+                let rendered = match subject.parse(&text) {
                     Ok(query) => format!("{query} {query:?}"),
                     Err(error) => format!("{error} {error:?}"),
                 };
-                let shown = format!("{shown} {}", subject.registry.redact(&text));
-                if shown.contains(MARK) {
-                    faults.push(Fault::new(RULE, format!("{}: {shown}", key.name)));
+                let rendered = format!("{rendered} {}", subject.registry.redact(&text));
+                if rendered.contains(MARK) {
+                    faults.push(Fault::new(RULE, format!("{}: {rendered}", key.name)));
                 }
             }
         }
@@ -58,9 +58,9 @@ pub(super) async fn repeated(subject: &Subject<'_>) -> Vec<Fault> {
             let text = with(subject, key.name, &value.replace('"', "\\\""));
             let server = FakeServer::new(subject.sample, Behavior::Repeat);
             if let Err(error) = subject.ask(&text, &server, LIMITS).await {
-                let shown = full_text(&error);
-                if shown.contains(MARK) {
-                    faults.push(Fault::new(RULE, format!("{}: {shown}", key.name)));
+                let rendered = full_text(&error);
+                if rendered.contains(MARK) {
+                    faults.push(Fault::new(RULE, format!("{}: {rendered}", key.name)));
                 }
             }
         }

@@ -85,7 +85,7 @@ impl FakeServer {
     }
 
     /// The number of requests received, not counting setup requests for tokens or metadata.
-    pub(super) fn asked(&self) -> usize {
+    pub(super) fn requests(&self) -> usize {
         self.0.asked.load(Ordering::SeqCst)
     }
 

@@ -58,13 +58,13 @@ pub(super) fn queries(subject: &Subject<'_>) -> Vec<Fault> {
 
 fn misspelt(subject: &Subject<'_>, name: &'static str) -> Option<Fault> {
     let rule = "a misspelt key is refused, with the right one beside it";
-    let wrong = format!("{name}x");
-    match subject.parse(&format!("{} {wrong}=a", subject.text)) {
-        Err(QueryError::UnknownKey { key, valid, .. }) if key == wrong => {
+    let invalid = format!("{name}x");
+    match subject.parse(&format!("{} {invalid}=a", subject.text)) {
+        Err(QueryError::UnknownKey { key, valid, .. }) if key == invalid => {
             let is_named = valid.contains(&name);
-            (!is_named).then(|| Fault::new(rule, format!("{wrong}: {valid:?}")))
+            (!is_named).then(|| Fault::new(rule, format!("{invalid}: {valid:?}")))
         }
-        other => Some(Fault::new(rule, format!("{wrong}: {other:?}"))),
+        other => Some(Fault::new(rule, format!("{invalid}: {other:?}"))),
     }
 }
 

@@ -5,14 +5,14 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::{Fault, Sample, check, full_text, samples};
-use crate::tests::mock::{Hostile, Tape};
+use crate::tests::mock::{BadResponse, MockServer};
 use crate::{
     ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Key, Keys, Kind, Lookup,
     PROVIDERS, Pages, Provider, Registry, ResolveError, Rest, Secret, Seen,
 };
 
 #[tokio::test(start_paused = true)]
-async fn every_provider_passes_the_suite() {
+async fn every_provider_passes_conformance_suite() {
     let mut all = Vec::new();
     for provider in PROVIDERS {
         let name = provider.name();
@@ -27,13 +27,13 @@ async fn every_provider_passes_the_suite() {
 }
 
 #[test]
-fn the_registry_is_sorted() {
+fn registry_is_sorted() {
     assert!(PROVIDERS.is_sorted_by_key(|provider| provider.name()));
 }
 
 /// Over a real socket, so that it covers providers that use an SDK.
 #[tokio::test(start_paused = true)]
-async fn no_provider_takes_a_hostile_answer_for_an_answer() {
+async fn no_provider_accepts_bad_response() {
     let mut all = Vec::new();
     for provider in PROVIDERS {
         let mut keys = provider.keys().iter().copied().flatten();
@@ -44,17 +44,17 @@ async fn no_provider_takes_a_hostile_answer_for_an_answer() {
         let samples = samples::samples(provider.name());
         let each = samples
             .iter()
-            .flat_map(|one| Hostile::ALL.map(|hostile| (one, hostile)));
-        for (sample, hostile) in each {
+            .flat_map(|one| BadResponse::ALL.map(|bad_response| (one, bad_response)));
+        for (sample, bad_response) in each {
             let text = sample.query(*provider, &registry).unwrap();
-            let tape = Tape::always(hostile).await;
+            let mock = MockServer::always(bad_response).await;
             // These requests use real sockets, so logins must go to the local server too.
-            let url = tape.url();
+            let url = mock.url();
             let host = url.replace("http://", "");
-            let tape = tape
+            let mock = mock
                 .with_variables(&[("GCE_METADATA_HOST", &host), ("AZURE_AUTHORITY_HOST", &url)]);
-            if let Ok(answer) = tape.resolve(&text).await {
-                all.push(format!("{}: {hostile:?}: {answer:?}", provider.name()));
+            if let Ok(answer) = mock.resolve(&text).await {
+                all.push(format!("{}: {bad_response:?}: {answer:?}", provider.name()));
             }
         }
     }
@@ -159,8 +159,8 @@ impl Listed {
 
     async fn pages(&self, rest: &Rest<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         let add = |seen: &mut Seen, items: Vec<std::net::IpAddr>| {
-            let of = |ip| Instance::from_call("list").with_address(Address::of(ip));
-            seen.instances.extend(items.into_iter().map(of));
+            let make = |ip| Instance::from_call("list").with_address(Address::of(ip));
+            seen.instances.extend(items.into_iter().map(make));
         };
         let mut pages = Pages::new(rest, "list");
         let mut call = rest.get("list", "items");
@@ -202,12 +202,12 @@ async fn faults(wrong: Wrong) -> Vec<Fault> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_provider_that_keeps_every_rule_has_no_fault() {
+async fn conforming_provider_has_no_faults() {
     assert_eq!(faults(Wrong::Nowhere).await, []);
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_broken_rule_is_noticed() {
+async fn each_broken_rule_is_detected() {
     let rows = [
         (
             Wrong::EmptyOnError,
@@ -247,23 +247,23 @@ async fn each_broken_rule_is_noticed() {
         ),
     ];
     for (wrong, rule) in rows {
-        let found = faults(wrong).await;
+        let actual = faults(wrong).await;
         assert!(
-            found.iter().any(|fault| fault.rule == rule),
-            "{wrong:?}: {found:#?}"
+            actual.iter().any(|fault| fault.rule == rule),
+            "{wrong:?}: {actual:#?}"
         );
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_query_is_made_where_the_sample_has_none() {
+async fn sample_without_query_gets_generated_one() {
     let registry = Registry::empty().with(&Listed(Wrong::Nowhere));
     let text = Sample::default().query(&Listed(Wrong::Nowhere), &registry);
     assert_eq!(text.unwrap(), "provider=listed tag=\"a\"");
 }
 
 #[test]
-fn all_of_an_error_is_told() {
+fn full_text_includes_error_source() {
     let error = ResolveError::new(Kind::Answer, "listed", "list");
     let text = full_text(&error.with_source(std::io::Error::other("behind it")));
     assert!(text.contains("behind it"), "{text}");

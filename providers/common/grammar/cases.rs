@@ -206,7 +206,7 @@ const REFUSED: &[Row] = &[
 ];
 
 #[test]
-fn every_case_of_the_reference_is_read_or_refused_as_it_says() {
+fn grammar_cases_parse_as_expected() {
     for (case, text, wanted) in READ.iter().chain(REFUSED) {
         match (parse(text), wanted) {
             (Ok(pairs), Read(wanted)) => {
@@ -227,7 +227,7 @@ fn every_case_of_the_reference_is_read_or_refused_as_it_says() {
 }
 
 #[test]
-fn the_table_has_all_sixty_four_cases() {
+fn all_64_grammar_cases_are_present() {
     let number = |row: &Row| row.0.split(' ').next().and_then(|n| n.parse::<u8>().ok());
     let mut numbers: Vec<u8> = READ.iter().chain(REFUSED).filter_map(number).collect();
     numbers.dedup();

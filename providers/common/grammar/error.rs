@@ -96,7 +96,7 @@ impl fmt::Display for Mistake {
                 f.write_str("a word without `=`; a value with spaces needs double quotes")
             }
             Self::MissingEquals { key, .. } => {
-                let key = Shown::name(key);
+                let key = Sanitized::name(key);
                 write!(
                     f,
                     "`{key}` has no `=`; a value with spaces needs double quotes"
@@ -106,20 +106,22 @@ impl fmt::Display for Mistake {
                 f.write_str("a word and `=` without a value; an empty one is written as \"\"")
             }
             Self::MissingValue { key, .. } => {
-                let key = Shown::name(key);
+                let key = Sanitized::name(key);
                 write!(f, "`{key}=` has no value; an empty one is written as \"\"")
             }
-            Self::DuplicateKey { key } => write!(f, "`{}` is given twice", Shown::name(key)),
-            Self::BadValue { key, why } => write!(f, "the value of `{}`: {why}", Shown::name(key)),
+            Self::DuplicateKey { key } => write!(f, "`{}` is given twice", Sanitized::name(key)),
+            Self::BadValue { key, why } => {
+                write!(f, "the value of `{}`: {why}", Sanitized::name(key))
+            }
             Self::BareEquals { after } => {
-                let after = Shown::name(after);
+                let after = Sanitized::name(after);
                 write!(
                     f,
                     "unexpected `=` after `{after}`; a value with `=` needs double quotes"
                 )
             }
             Self::BadKey { after, why } => {
-                write!(f, "the key after `{}`: {why}", Shown::name(after))
+                write!(f, "the key after `{}`: {why}", Sanitized::name(after))
             }
             Self::TooLong { bytes } => {
                 write!(
@@ -134,12 +136,12 @@ impl fmt::Display for Mistake {
 
 /// Displays an untrusted string safely: truncated, and without line breaks or Unicode bidirectional
 /// controls.
-pub(crate) struct Shown<'a> {
+pub(crate) struct Sanitized<'a> {
     text: &'a str,
     chars_max: usize,
 }
 
-impl<'a> Shown<'a> {
+impl<'a> Sanitized<'a> {
     /// Shows at most this many characters.
     pub(crate) const fn new(text: &'a str, chars_max: usize) -> Self {
         Self { text, chars_max }
@@ -151,7 +153,7 @@ impl<'a> Shown<'a> {
     }
 }
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for Sanitized<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut plain = self.text.chars().filter(|c| is_plain(*c));
         let mut kept = plain.by_ref().take(self.chars_max);

@@ -16,7 +16,7 @@ mod quoted;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use error::Shown;
+pub(crate) use error::Sanitized;
 pub use error::{Broken, GrammarError, Mistake};
 pub(crate) use picture::{MASK, visible};
 pub use picture::{Picture, is_plain};

@@ -54,15 +54,15 @@ impl Picture {
         let (before, from) = cells.split_at_checked(caret).unwrap_or((cells, &[]));
         let (before_max, from_max) = COLUMNS_MAX;
         let kept = before.len() - fitting(before.iter().rev(), before_max);
-        let shown = fitting(from.iter(), from_max);
+        let rendered = fitting(from.iter(), from_max);
         let mut line = String::new();
         if kept > 0 {
             line.push(CUT);
         }
         line.extend(before.get(kept..).unwrap_or_default());
         let column = line.chars().map(width).sum();
-        line.extend(from.get(..shown).unwrap_or_default());
-        if shown < from.len() {
+        line.extend(from.get(..rendered).unwrap_or_default());
+        if rendered < from.len() {
             line.push(CUT);
         }
         Self { line, column }
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn the_caret_stands_under_its_character() {
+    fn caret_aligns_with_character() {
         let rows = [
             ("", 0, "\n^"),
             ("a=b", 0, "a=b\n^"),
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mask_moves_the_caret_with_what_follows() {
+    fn caret_accounts_for_masked_text() {
         let text = "k=hush x";
         let mask = || Some(&(2..6));
         assert_eq!(drawn(text, 7, mask()), "k=**** x\n       ^");
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_text_is_cut_around_the_caret() {
+    fn long_text_is_cut_around_caret() {
         let text = format!("{} x {}", "a".repeat(500), "日".repeat(500));
         let picture = Picture::new(&text, 501, &[]);
         assert!(picture.line().starts_with("…a") && picture.line().ends_with("日…"));

@@ -12,7 +12,7 @@ fn written(pairs: &[(String, String)]) -> String {
 }
 
 #[test]
-fn a_text_is_quoted_only_where_it_must_be() {
+fn values_are_quoted_only_if_needed() {
     let rows = [
         ("a a", "b b", r#""a a"="b b""#),
         ("b", "name=vault", r#"b="name=vault""#),
@@ -27,7 +27,7 @@ fn a_text_is_quoted_only_where_it_must_be() {
 }
 
 #[test]
-fn a_text_of_sixteen_kibibytes_is_read_and_a_longer_one_refused_at_its_bound() {
+fn text_length_limit_is_exact() {
     let longest = format!("a={}", "b".repeat(TEXT_BYTES_MAX - 2));
     assert!(parse(&longest).is_ok());
     // The bound falls into the middle of a character.
@@ -39,7 +39,7 @@ fn a_text_of_sixteen_kibibytes_is_read_and_a_longer_one_refused_at_its_bound() {
 }
 
 #[test]
-fn sixty_four_keys_are_read_and_one_more_refused_at_its_place() {
+fn key_count_limit_is_exact() {
     let some = |count: usize| -> Vec<String> { (0..count).map(|n| format!("k{n}=v ")).collect() };
     let most = some(KEYS_MAX).concat();
     assert_eq!(parse(&most).unwrap().len(), KEYS_MAX);
@@ -49,7 +49,7 @@ fn sixty_four_keys_are_read_and_one_more_refused_at_its_place() {
 }
 
 #[test]
-fn an_error_says_which_character_and_cannot_break_a_log_line() {
+fn error_has_position_and_is_one_line() {
     let error = parse("é=1 x").unwrap_err();
     assert_eq!((error.at(), error.character()), (5, 5));
     assert_eq!(
@@ -57,14 +57,14 @@ fn an_error_says_which_character_and_cannot_break_a_log_line() {
         "character 5: `x` has no `=`; a value with spaces needs double quotes"
     );
     let long = format!("\"a\\n\u{7}{}\" b", "b".repeat(1_000));
-    let shown = parse(&long).unwrap_err().to_string();
+    let rendered = parse(&long).unwrap_err().to_string();
     assert!(
-        shown.starts_with("character 1: `abbb") && shown.contains("bbb...`"),
-        "{shown}"
+        rendered.starts_with("character 1: `abbb") && rendered.contains("bbb...`"),
+        "{rendered}"
     );
     assert!(
-        shown.len() < 200 && !shown.contains(char::is_control),
-        "{shown}"
+        rendered.len() < 200 && !rendered.contains(char::is_control),
+        "{rendered}"
     );
 }
 
@@ -98,24 +98,24 @@ fn holds(text: &str) -> Result<(), TestCaseError> {
 
 proptest! {
     #[test]
-    fn any_text_is_read_or_refused_at_a_place_in_it(text in any::<String>()) {
+    fn arbitrary_text_parses_or_has_error_position(text in any::<String>()) {
         holds(&text)?;
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused_at_a_place_in_them(
+    fn arbitrary_bytes_parse_or_have_error_position(
         bytes in proptest::collection::vec(any::<u8>(), 0..200)
     ) {
         holds(&String::from_utf8_lossy(&bytes))?;
     }
 
     #[test]
-    fn text_near_the_grammar_is_read_or_refused_at_a_place_in_it(text in near()) {
+    fn near_valid_text_parses_or_has_error_position(text in near()) {
         holds(&text)?;
     }
 
     #[test]
-    fn what_is_written_reads_back(
+    fn written_pairs_round_trip(
         pairs in proptest::collection::btree_map(any::<String>(), any::<String>(), 0..5)
     ) {
         let pairs: Vec<(String, String)> = pairs.into_iter().collect();
@@ -123,14 +123,14 @@ proptest! {
     }
 
     #[test]
-    fn what_was_read_is_read_again_from_its_writing(text in near()) {
+    fn parsed_text_round_trips(text in near()) {
         if let Ok(pairs) = parse(&text) {
             prop_assert_eq!(parse(&written(&pairs)), Ok(pairs));
         }
     }
 
     #[test]
-    fn a_quoted_text_is_itself_again(value in any::<String>()) {
+    fn unicode_escapes_round_trip(value in any::<String>()) {
         let escaped = value.chars().map(|c| format!("\\U{:08x}", u32::from(c)));
         let read = parse(&format!("a=\"{}\"", escaped.collect::<Vec<_>>().concat()));
         prop_assert_eq!(read, Ok(vec![("a".to_owned(), value)]));

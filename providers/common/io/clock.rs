@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_fake_clock_jumps_when_somebody_waits() {
+    async fn fake_clock_advances_on_sleep() {
         let clock = FakeClock::default();
         let other = clock.clone();
         clock.sleep(Duration::from_hours(1)).await;
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn chance_lies_between_zero_and_one_and_changes() {
+    fn random_number_is_in_unit_range_and_varies() {
         let drawn: Vec<f64> = (0..20).map(|_| SystemClock.chance()).collect();
         assert!(
             drawn.iter().all(|one| (0.0..=1.0).contains(one)),

@@ -60,13 +60,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_never_shown() {
+    fn debug_output_hides_values() {
         let environment = Environment::fixed([("AWS_SECRET_ACCESS_KEY", "hush")]);
         assert_eq!(format!("{environment:?}"), r#"{"AWS_SECRET_ACCESS_KEY"}"#);
     }
 
     #[test]
-    fn an_empty_variable_is_absent() {
+    fn empty_variable_is_absent() {
         let environment = Environment::fixed([("A", ""), ("B", "b")]);
         assert_eq!(environment.value("A"), None);
         assert_eq!(environment.value("B").as_deref(), Some("b"));

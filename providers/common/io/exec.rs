@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_program_leaves_its_output_and_code_and_sees_only_its_variables() {
+    async fn program_gets_only_given_variables() {
         let output = SystemExec.run(shell("echo $ONLY$HOME; echo e >&2; exit 3"));
         let output = output.await.unwrap();
         assert_eq!(output.code, Some(3));
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_program_that_everybody_may_change_is_refused() {
+    async fn world_writable_program_is_rejected() {
         use std::os::unix::fs::PermissionsExt as _;
         let folder = std::env::temp_dir().join(format!("quorate-exec-{}", std::process::id()));
         std::fs::create_dir_all(&folder).unwrap();
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_program_that_hangs_is_killed_with_its_children() {
+    async fn hung_program_is_killed_with_children() {
         let mut command = shell("sleep 300 & sleep 300");
         command.deadline = Duration::from_millis(300);
         let error = SystemExec.run(command).await.unwrap_err();
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_program_that_never_stops_writing_is_killed() {
+    async fn endless_output_kills_program() {
         let error = SystemExec.run(shell("while :; do echo yes; done")).await;
         assert!(
             matches!(error, Err(ExecError::TooLarge { .. })),

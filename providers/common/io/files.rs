@@ -11,7 +11,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::io::AsyncReadExt as _;
 
 use super::BoxFuture;
-use crate::common::grammar::Shown;
+use crate::common::grammar::Sanitized;
 
 /// Maximum length of a path in an error message, in characters. The longest Linux file name (255
 /// bytes) still fits.
@@ -27,8 +27,8 @@ pub struct File {
 }
 
 /// Formats a path for a one-line error message. File names may contain line breaks and the like.
-fn shown(path: &Path) -> String {
-    Shown::new(&path.to_string_lossy(), PATH_CHARS_MAX).to_string()
+fn display_path(path: &Path) -> String {
+    Sanitized::new(&path.to_string_lossy(), PATH_CHARS_MAX).to_string()
 }
 
 /// Why a file could not be read.
@@ -36,13 +36,13 @@ fn shown(path: &Path) -> String {
 #[non_exhaustive]
 pub enum FileError {
     /// The file does not exist.
-    #[error("no file {}", shown(path))]
+    #[error("no file {}", display_path(path))]
     Absent {
         /// The file.
         path: PathBuf,
     },
     /// The file is larger than the limit.
-    #[error("{} has more than {bytes_max} bytes", shown(path))]
+    #[error("{} has more than {bytes_max} bytes", display_path(path))]
     TooLarge {
         /// The file.
         path: PathBuf,
@@ -50,7 +50,7 @@ pub enum FileError {
         bytes_max: usize,
     },
     /// The system refuses access, or reading failed.
-    #[error("reading {}", shown(path))]
+    #[error("reading {}", display_path(path))]
     Failed {
         /// The file or directory.
         path: PathBuf,
@@ -99,7 +99,7 @@ impl Files for SystemFiles {
                 .saturating_add(1);
             let mut bounded = file.take(one_more);
             bounded.read_to_end(&mut bytes).await.map_err(failed)?;
-            within(path, bytes, bytes_max).map(|bytes| File { bytes, modified })
+            limit_size(path, bytes, bytes_max).map(|bytes| File { bytes, modified })
         })
     }
 
@@ -128,7 +128,7 @@ fn failed(path: &Path, source: io::Error) -> FileError {
     FileError::Failed { path, source }
 }
 
-fn within(path: &Path, bytes: Vec<u8>, bytes_max: usize) -> Result<Vec<u8>, FileError> {
+fn limit_size(path: &Path, bytes: Vec<u8>, bytes_max: usize) -> Result<Vec<u8>, FileError> {
     if bytes.len() > bytes_max {
         let path = path.to_owned();
         return Err(FileError::TooLarge { path, bytes_max });
@@ -158,7 +158,7 @@ impl Files for FakeFiles {
         bytes_max: usize,
     ) -> BoxFuture<'a, Result<File, FileError>> {
         let found = match self.files.get(path) {
-            Some(bytes) => within(path, bytes.clone(), bytes_max),
+            Some(bytes) => limit_size(path, bytes.clone(), bytes_max),
             None => Err(FileError::Absent {
                 path: path.to_owned(),
             }),
@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_file_is_read_up_to_a_bound_and_not_beyond() {
+    async fn file_size_is_limited() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
         let whole = SystemFiles.read(&path, 1 << 20).await.unwrap();
         assert!(whole.bytes.starts_with(b"[package]"));
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_pipe_in_place_of_a_file_is_refused_and_not_waited_for() {
+    async fn fifo_is_rejected_without_blocking() {
         let name = format!("quorate-pipe-{}", std::process::id());
         let path = std::env::temp_dir().join(name);
         let made = std::process::Command::new("mkfifo").arg(&path).status();

@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn each_answer_to_the_asking_port_is_taken_in_until_the_time_is_over() {
+    async fn responses_are_collected_until_timeout() {
         let responder = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let nobody = SocketAddr::from((Ipv4Addr::BROADCAST, 9));
         let groups = vec![nobody, responder.local_addr().unwrap()];

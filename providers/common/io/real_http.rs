@@ -49,7 +49,10 @@ struct Cached {
 
 impl Http for RealHttp {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
-        Box::pin(async { self.exchange(Mode::of(&request, None)?, request).await })
+        Box::pin(async {
+            self.exchange(Mode::for_request(&request, None)?, request)
+                .await
+        })
     }
 
     fn send_with_server_name<'a>(
@@ -58,7 +61,7 @@ impl Http for RealHttp {
         server_name: &'a str,
     ) -> BoxFuture<'a, Result<Reply, HttpError>> {
         Box::pin(async move {
-            self.exchange(Mode::of(&request, Some(server_name))?, request)
+            self.exchange(Mode::for_request(&request, Some(server_name))?, request)
                 .await
         })
     }
@@ -173,17 +176,17 @@ fn build(route: &Route, mode: &Mode) -> Result<Client, HttpError> {
         .connect_timeout(CONNECT_MAX)
         .user_agent(concat!("quorate-providers/", env!("CARGO_PKG_VERSION")))
         .no_proxy();
-    let wrong = |what, error| tls::wrong(what, &causes(error));
+    let invalid = |what, error| tls::wrong(what, &causes(error));
     let except = || NoProxy::from_string(&route.no_proxy);
     if let Some(url) = &route.https_proxy {
-        let proxy = Proxy::https(url).map_err(|error| wrong("the proxy", error))?;
+        let proxy = Proxy::https(url).map_err(|error| invalid("the proxy", error))?;
         builder = builder.proxy(proxy.no_proxy(except()));
     }
     if let Some(url) = &route.http_proxy {
-        let proxy = Proxy::http(url).map_err(|error| wrong("the proxy", error))?;
+        let proxy = Proxy::http(url).map_err(|error| invalid("the proxy", error))?;
         builder = builder.proxy(proxy.no_proxy(except()));
     }
-    builder.build().map_err(|error| wrong("the route", error))
+    builder.build().map_err(|error| invalid("the route", error))
 }
 
 async fn read(mut response: Response, bytes_max: usize) -> Result<Reply, HttpError> {
@@ -223,7 +226,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_systems_roots_are_read_again_after_some_minutes_and_not_for_each_call() {
+    async fn system_roots_are_cached_for_five_minutes() {
         let (http, route) = (RealHttp::default(), Route::default());
         let built = || {
             http.client(&route, &Mode::Standard).unwrap();

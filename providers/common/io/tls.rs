@@ -33,7 +33,10 @@ pub(super) enum Mode {
 }
 
 impl Mode {
-    pub(super) fn of(request: &Request, server_name: Option<&str>) -> Result<Self, HttpError> {
+    pub(super) fn for_request(
+        request: &Request,
+        server_name: Option<&str>,
+    ) -> Result<Self, HttpError> {
         let parse = |what, text: &str| {
             let bare = text.trim_matches(['[', ']']).to_owned();
             ServerName::try_from(bare).map_err(|error| wrong(what, &error))

@@ -51,7 +51,7 @@ const NAMES: [(Cloud, &str, &str); 19] = [
 
 impl Cloud {
     /// Parses the value of `cloud=`.
-    pub(crate) fn from_word(word: &str) -> Option<Self> {
+    pub(crate) fn from_name(word: &str) -> Option<Self> {
         let mut all = NAMES.into_iter();
         all.find(|(_, known, _)| *known == word)
             .map(|(cloud, ..)| cloud)

@@ -76,10 +76,10 @@ impl Facts {
 
     /// The vendor and product names of the machine, for errors.
     pub(crate) fn shown(&self) -> String {
-        let shown = |name| Some(format!("{name} \"{}\"", self.text(name)?));
+        let rendered = |name| Some(format!("{name} \"{}\"", self.text(name)?));
         let all: Vec<String> = ["sys_vendor", "product_name"]
             .into_iter()
-            .filter_map(shown)
+            .filter_map(rendered)
             .collect();
         if all.is_empty() {
             "no firmware strings".to_owned()

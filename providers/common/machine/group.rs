@@ -46,7 +46,7 @@ pub(crate) fn absent(rest: &Rest<'_>, id: &str, kind: &str) -> ResolveError {
 
 /// Marks the instance as excluded unless its id is in `members`, the machines of the selected
 /// instance group. If `members` is `None`, nothing is excluded.
-pub(crate) fn within(members: Option<&[String]>, instance: Instance) -> Instance {
+pub(crate) fn restrict(members: Option<&[String]>, instance: Instance) -> Instance {
     let has = |all: &[String]| instance.id.as_ref().is_some_and(|id| all.contains(id));
     if members.is_none_or(has) {
         instance

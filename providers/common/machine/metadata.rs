@@ -18,7 +18,7 @@ use super::endpoints::{Auth, ipv6_url, is_token_optional, metadata_url, service}
 use crate::common::io::Reply;
 use crate::{Kind, ResolveError, Rest, Secret};
 
-const ASK: &str = "ask the machine's metadata service";
+const OPERATION: &str = "ask the machine's metadata service";
 
 /// Maximum length of an id or name. Azure and Oracle ids reach 200 characters.
 const TEXT_BYTES_MAX: usize = 512;
@@ -108,7 +108,7 @@ impl<'a> Metadata<'a> {
             let rest = self.ipv6.as_ref().filter(|_| is_ipv6).unwrap_or(&self.rest);
             let (rest, method) = (rest.clone().within(time), method.clone());
             async move {
-                let mut call = rest.call(method, ASK, path);
+                let mut call = rest.call(method, OPERATION, path);
                 for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
                     call = call.query(name, value);
                 }
@@ -139,7 +139,7 @@ impl<'a> Metadata<'a> {
     }
 
     fn accept(&self, reply: Reply) -> Result<Reply, ResolveError> {
-        let accepted = self.rest.get(ASK, "").accept(reply);
+        let accepted = self.rest.get(OPERATION, "").accept(reply);
         accepted.map_err(|error| explain(error, self.cloud))
     }
 
@@ -150,7 +150,9 @@ impl<'a> Metadata<'a> {
         path: &str,
     ) -> Result<Secret, ResolveError> {
         let asked = self.rest.clone().within(TIMEOUT);
-        let call = asked.call(method, ASK, path).query("version", IBM_VERSION);
+        let call = asked
+            .call(method, OPERATION, path)
+            .query("version", IBM_VERSION);
         let call = call.header("metadata-flavor", "ibm").body(&json!({}))?;
         let issued: Issued = call
             .json()
@@ -186,23 +188,23 @@ impl<'a> Metadata<'a> {
 
     async fn ibm_field(&self, pointer: &str) -> Result<String, ResolveError> {
         let path = format!("metadata/v1/instance?version={IBM_VERSION}");
-        let own: Value = self.json(&path).await?;
-        let text = own
+        let local: Value = self.json(&path).await?;
+        let text = local
             .pointer(pointer)
             .and_then(Value::as_str)
             .map(str::to_owned);
-        text.ok_or_else(|| self.wrong(&path, "unexpected format"))
+        text.ok_or_else(|| self.malformed(&path, "unexpected format"))
     }
 
     /// Fetches the raw value at `path`; `None` if it does not exist.
     pub(crate) async fn bytes(&self, path: &str) -> Result<Option<Vec<u8>>, ResolveError> {
-        let reply = self.ask(path).await?;
+        let reply = self.request(path).await?;
         Ok(reply.map(|reply| reply.body))
     }
 
     /// Fetches a short single-line value, such as an id or name; `None` if it does not exist.
     pub(crate) async fn text(&self, path: &str) -> Result<Option<String>, ResolveError> {
-        let Some(reply) = self.ask(path).await? else {
+        let Some(reply) = self.request(path).await? else {
             return Ok(None);
         };
         let text = String::from_utf8(reply.body).unwrap_or_default();
@@ -211,24 +213,24 @@ impl<'a> Metadata<'a> {
         if is_text && !text.is_empty() && !text.starts_with('<') {
             return Ok(Some(text.to_owned()));
         }
-        Err(self.wrong(path, "no id or name"))
+        Err(self.malformed(path, "no id or name"))
     }
 
     /// Like [`Self::text`], but a missing value is an error.
     pub(crate) async fn needed(&self, path: &str) -> Result<String, ResolveError> {
         let text = self.text(path).await?;
-        text.ok_or_else(|| self.wrong(path, "a required value is missing"))
+        text.ok_or_else(|| self.malformed(path, "a required value is missing"))
     }
 
     /// Fetches and parses the JSON document at `path`.
     pub(crate) async fn json<T: DeserializeOwned>(&self, path: &str) -> Result<T, ResolveError> {
-        let reply = self.ask(path).await?;
+        let reply = self.request(path).await?;
         let body = reply.map(|reply| reply.body).unwrap_or_default();
         // Discard the parse error, because it could quote credentials.
-        serde_json::from_slice(&body).map_err(|_shape| self.wrong(path, "unexpected format"))
+        serde_json::from_slice(&body).map_err(|_shape| self.malformed(path, "unexpected format"))
     }
 
-    async fn ask(&self, path: &str) -> Result<Option<Reply>, ResolveError> {
+    async fn request(&self, path: &str) -> Result<Option<Reply>, ResolveError> {
         let header = match service(self.cloud).1 {
             Auth::Header(name, value) => Some((name, value)),
             // Ask for JSON, because this service responds with plain text by default.
@@ -238,7 +240,7 @@ impl<'a> Metadata<'a> {
         let reply = self.exchange(Method::GET, path, header, true).await?;
         let is_google = reply.header("metadata-flavor") == Some("Google");
         if self.cloud == Cloud::Google && !is_google {
-            return Err(self.wrong(path, "not from Google's metadata service"));
+            return Err(self.malformed(path, "not from Google's metadata service"));
         }
         if reply.status == 404 {
             return Ok(None);
@@ -246,8 +248,8 @@ impl<'a> Metadata<'a> {
         self.accept(reply).map(Some)
     }
 
-    fn wrong(&self, path: &str, what: &str) -> ResolveError {
-        let error = self.rest.error(Kind::Answer, ASK);
+    fn malformed(&self, path: &str, what: &str) -> ResolveError {
+        let error = self.rest.error(Kind::Answer, OPERATION);
         error.with("path", path).with("reply", what)
     }
 }

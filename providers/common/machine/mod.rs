@@ -56,11 +56,11 @@ pub(crate) async fn region(
     let region = if let Some(given) = lookup.query.value(key) {
         given.to_owned()
     } else if let Some(metadata) = inside(rest, cloud).await? {
-        let own = metadata.region().await?;
+        let local = metadata.region().await?;
         lookup
             .io
-            .searched(&format!("{key} {own} (from the instance)"));
-        own
+            .searched(&format!("{key} {local} (from the instance)"));
+        local
     } else {
         let cause = format!("give `{key}`: this machine is not in {}", cloud.title());
         let missing = || region_error(rest, &cause);

@@ -29,7 +29,7 @@ impl Network {
     }
 
     /// The requests so far, each with the headers that the client did not add itself.
-    pub(crate) fn asked(&self) -> Vec<String> {
+    pub(crate) fn requests(&self) -> Vec<String> {
         self.asked.lock().unwrap().clone()
     }
 
@@ -61,8 +61,8 @@ impl Http for Network {
         let line = format!("{} {}", request.method, request.url);
         let headers = request.headers.iter();
         let headers = headers.map(|(name, value)| format!(" {name}={}", value.to_str().unwrap()));
-        let told = format!("{line}{}", headers.collect::<String>());
-        self.asked.lock().unwrap().push(told);
+        let message = format!("{line}{}", headers.collect::<String>());
+        self.asked.lock().unwrap().push(message);
         let reply = self.replies.get(&line).map(|(status, body)| {
             let mut headers = HeaderMap::new();
             let google = HeaderName::from_static("metadata-flavor");
@@ -344,18 +344,18 @@ const MACHINES: &[Machine] = &[
 ];
 
 #[test]
-fn each_machine_is_recognised_for_what_it_is() {
+fn cloud_is_detected_from_machine_facts() {
     for (name, facts, wanted) in MACHINES {
-        let found = recognise(&Facts::of(facts)).map(|(cloud, _)| cloud);
-        assert_eq!(found, *wanted, "{name}");
+        let actual = recognise(&Facts::of(facts)).map(|(cloud, _)| cloud);
+        assert_eq!(actual, *wanted, "{name}");
     }
 }
 
 #[test]
-fn every_cloud_has_a_row_above_and_a_word_of_its_own() {
+fn every_cloud_has_sample_and_unique_name() {
     for (_, _, cloud) in MACHINES {
         let Some(cloud) = cloud else { continue };
-        assert_eq!(Cloud::from_word(cloud.word()), Some(*cloud));
+        assert_eq!(Cloud::from_name(cloud.word()), Some(*cloud));
         assert!(!cloud.title().is_empty());
     }
     for (cloud, _sign) in super::signs::SIGNS {
@@ -365,22 +365,22 @@ fn every_cloud_has_a_row_above_and_a_word_of_its_own() {
 }
 
 #[tokio::test]
-async fn the_facts_are_read_from_where_linux_shows_them() {
+async fn facts_are_read_from_sysfs_and_environment() {
     let files = FakeFiles::default()
         .with("/sys/class/dmi/id/sys_vendor", "Hetzner\n")
         .with("/sys/class/dmi/id/product_name", "vServer\n")
         .with("/proc/cmdline", "quiet\n");
     let io = Network::default().io(&files, &[("KUBERNETES_SERVICE_HOST", "10.0.0.1")]);
-    let found = Facts::read(&io).await;
+    let actual = Facts::read(&io).await;
     let wanted = [
         ("sys_vendor", "Hetzner"),
         ("product_name", "vServer"),
         ("/proc/cmdline", "quiet"),
         ("KUBERNETES_SERVICE_HOST", "10.0.0.1"),
     ];
-    assert_eq!(found, Facts::of(&wanted));
+    assert_eq!(actual, Facts::of(&wanted));
     assert_eq!(
-        found.shown(),
+        actual.shown(),
         "sys_vendor \"Hetzner\", product_name \"vServer\""
     );
 }
@@ -403,15 +403,15 @@ async fn ask(
         limits: &limits,
     };
     let rest = Rest::open(lookup, "http://api.example").await.unwrap();
-    let found = match Metadata::open(&rest, cloud).await {
+    let actual = match Metadata::open(&rest, cloud).await {
         Ok(metadata) => metadata.text(path).await,
         Err(error) => Err(error),
     };
-    (found.map_err(|error| error.kind()), network.asked())
+    (actual.map_err(|error| error.kind()), network.requests())
 }
 
 #[tokio::test]
-async fn a_service_that_wants_a_token_gets_one() {
+async fn metadata_token_is_fetched_if_required() {
     let network = Network::default()
         .with("PUT http://169.254.169.254/latest/api/token", 200, "t0k\n")
         .with(
@@ -431,7 +431,7 @@ async fn a_service_that_wants_a_token_gets_one() {
 }
 
 #[tokio::test]
-async fn what_a_machine_has_not_is_none_and_a_page_to_log_in_is_an_error() {
+async fn missing_metadata_is_none_and_login_page_is_error() {
     let network = Network::default()
         .with("GET http://169.254.169.254/a?b=c", 404, "no")
         .with("GET http://169.254.169.254/login", 200, "<html>");

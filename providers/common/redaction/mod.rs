@@ -43,7 +43,7 @@ pub(crate) fn value(provider: &str, key: &str, value: &str, all: &[Table]) -> St
 
 /// Redacts the secrets in the value of one `key=value` option. `keys` are the provider's option
 /// definitions, which say what is secret.
-pub(crate) fn own_value(keys: Keys, key: &str, value: &str) -> String {
+pub(crate) fn redact_option(keys: Keys, key: &str, value: &str) -> String {
     let redactor = Redactor {
         own: Some(keys),
         all: &[],
@@ -56,8 +56,8 @@ pub(crate) fn own_value(keys: Keys, key: &str, value: &str) -> String {
 pub(crate) fn redacted(text: &str, mask: &str, all: &[Table]) -> String {
     let Reading { pairs, .. } = grammar::read(text);
     let masks = for_pairs(&pairs, all).masks(text, &pairs);
-    let shown = scan::replaced(text, &masks, mask);
-    shown.chars().map(visible).collect()
+    let rendered = scan::replaced(text, &masks, mask);
+    rendered.chars().map(visible).collect()
 }
 
 /// Redacts a key name that an error is about to quote, if the name could be part of a secret. For
@@ -66,8 +66,8 @@ pub(crate) fn redacted(text: &str, mask: &str, all: &[Table]) -> String {
 /// `name` stays visible if it is a known key, or if the redacted form of `text` shows it anyway.
 fn mask_name(name: &mut String, text: &str, pairs: &[Pair], all: &[Table]) {
     let redactor = for_pairs(pairs, all);
-    let shown = scan::replaced(text, &redactor.masks(text, pairs), MASK);
-    let is_shown = scan::words(&shown).any(|word| word.is_key && word.text == name);
+    let rendered = scan::replaced(text, &redactor.masks(text, pairs), MASK);
+    let is_shown = scan::words(&rendered).any(|word| word.is_key && word.text == name);
     if !(name.is_empty() || is_shown || redactor.is_known(name)) {
         MASK.clone_into(name);
     }

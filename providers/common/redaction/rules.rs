@@ -31,7 +31,7 @@ const SECRETS: &[&str] = &[
 
 /// Substrings that make a key name look secret, such as `token` in `my_token`. They catch keys that
 /// neither a provider nor `SECRETS` lists.
-const SECRET_WORDS: &[&str] = &[
+const SECRET_NAMES: &[&str] = &[
     "_secret",
     "secret_",
     "password",
@@ -57,7 +57,7 @@ pub(super) struct Redactor<'a> {
 }
 
 impl Redactor<'_> {
-    fn own_keys(&self) -> impl Iterator<Item = &'static Key> {
+    fn provider_keys(&self) -> impl Iterator<Item = &'static Key> {
         self.own.into_iter().flatten().copied().flatten()
     }
 
@@ -71,14 +71,14 @@ impl Redactor<'_> {
 
     /// Returns `true` if `name` is a valid option for the provider selected by `provider=`.
     pub(super) fn accepts(&self, name: &str) -> bool {
-        name == "provider" || self.own_keys().any(|key| key.name == name)
+        name == "provider" || self.provider_keys().any(|key| key.name == name)
     }
 
     /// Returns `true` if the option `name` holds a secret. If the selected provider defines the
     /// option, that definition decides. Any other option is secret if some provider marks it as
     /// secret, or if the option's name suggests a secret.
     pub(super) fn is_secret(&self, name: &str) -> bool {
-        match self.own_keys().find(|key| key.name == name) {
+        match self.provider_keys().find(|key| key.name == name) {
             Some(key) => key.secret,
             None => self.all_keys().any(|key| key.secret && key.name == name) || looks_secret(name),
         }
@@ -93,7 +93,9 @@ impl Redactor<'_> {
         matches!(word, "provider" | "addr_type")
             || SECRETS.contains(&word)
             || self.all_keys().any(|key| key.name == word)
-            || self.own_keys().any(|key| is_similar(word, key.name, typos))
+            || self
+                .provider_keys()
+                .any(|key| is_similar(word, key.name, typos))
     }
 
     fn mentions_secret(&self, text: &str) -> bool {
@@ -112,7 +114,7 @@ impl Redactor<'_> {
             // The text is not a provider query; it may be an address. Show it up to the first `=`
             // or the first word that names a secret, such as `token`.
             _ => {
-                let urls = Urls::of(text);
+                let urls = Urls::find(text);
                 let mut outside = words(text).filter(|word| !urls.overlap(&word.at));
                 let last = outside.find(|word| word.is_key || self.mentions_secret(word.text));
                 let end = last.map_or(text.len(), |word| word.at.end);
@@ -162,12 +164,12 @@ impl Redactor<'_> {
 
     /// The byte ranges to redact in an otherwise public value, such as the password in a URL.
     fn value_masks(&self, name: &str, value: &str) -> Vec<Range<usize>> {
-        let urls = Urls::of(value);
+        let urls = Urls::find(value);
         // If the value is invalid, hide everything after its first `=`. For example, a user may
         // write `NAME=secret` where only the name of an environment variable is expected.
         let is_invalid = self
-            .own_keys()
-            .any(|key| key.name == name && key.judge(value).is_err());
+            .provider_keys()
+            .any(|key| key.name == name && key.check_value(value).is_err());
         let equals = value
             .find('=')
             .filter(|at| is_invalid && !urls.contains(*at));
@@ -214,7 +216,7 @@ fn looks_secret(name: &str) -> bool {
     }
     let lower = name.to_lowercase();
     let is_misspelt = |secret: &&str| is_similar(name, secret, secret.len() / 4);
-    SECRET_WORDS.iter().any(|part| lower.contains(part)) || SECRETS.iter().any(is_misspelt)
+    SECRET_NAMES.iter().any(|part| lower.contains(part)) || SECRETS.iter().any(is_misspelt)
 }
 
 fn is_similar(word: &str, name: &str, typos: usize) -> bool {

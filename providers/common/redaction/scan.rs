@@ -18,7 +18,7 @@ pub(super) struct Urls {
 impl Urls {
     /// Finds the URLs in `text` by searching for `://`. If `://` does not occur, treats all of
     /// `text` as a URL without a scheme, such as `user:password@host`.
-    pub(super) fn of(text: &str) -> Self {
+    pub(super) fn find(text: &str) -> Self {
         let mut urls = Self::default();
         let mut from = 0;
         while let Some(at) = text.get(from..).and_then(|rest| rest.find("://")) {
@@ -133,15 +133,15 @@ pub(super) fn merged(mut masks: Vec<Range<usize>>) -> Vec<Range<usize>> {
 
 /// Replaces each range of a string by the mask. The ranges are in order and do not overlap.
 pub(super) fn replaced(text: &str, masks: &[Range<usize>], mask: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
+    let mut rendered = String::with_capacity(text.len());
     let mut from = 0;
     for range in masks {
-        shown.push_str(text.get(from..range.start).unwrap_or_default());
-        shown.push_str(mask);
+        rendered.push_str(text.get(from..range.start).unwrap_or_default());
+        rendered.push_str(mask);
         from = range.end;
     }
-    shown.push_str(text.get(from..).unwrap_or_default());
-    shown
+    rendered.push_str(text.get(from..).unwrap_or_default());
+    rendered
 }
 
 /// A piece of text delimited by whitespace or `=`. For example, `a=b c` has three words.

@@ -29,7 +29,7 @@ fn drawn(text: &str) -> String {
 }
 
 #[test]
-fn a_mistake_is_pointed_at_and_secrets_are_masked() {
+fn error_picture_masks_secrets() {
     let rows = [
         (
             "provider=cloud foo",
@@ -76,14 +76,17 @@ fn a_mistake_is_pointed_at_and_secrets_are_masked() {
         ("token_file=/a b", "token_file=**** ****\n                ^"),
     ];
     for (text, wanted) in rows {
-        let found = drawn(text);
-        assert!(found.starts_with(&format!("{wanted}\n")), "{text}\n{found}");
-        assert!(!found.contains("hu") && !found.contains("sh"), "{found}");
+        let actual = drawn(text);
+        assert!(
+            actual.starts_with(&format!("{wanted}\n")),
+            "{text}\n{actual}"
+        );
+        assert!(!actual.contains("hu") && !actual.contains("sh"), "{actual}");
     }
 }
 
 #[test]
-fn a_name_tells_a_secret_where_no_table_does() {
+fn unknown_key_is_secret_by_its_name() {
     let secret = [
         ("cloud", "password"),
         ("other", "pin"),
@@ -111,7 +114,7 @@ fn a_name_tells_a_secret_where_no_table_does() {
 }
 
 #[test]
-fn an_error_of_a_key_or_value_has_a_place_too() {
+fn key_and_value_errors_have_positions() {
     let text = "tag=1 provider=nobody region=mars";
     let at = |error| picture(text, &error, TABLES).map(|picture| picture.column());
     let (provider, why) = ("cloud", String::new());
@@ -142,7 +145,7 @@ fn an_error_of_a_key_or_value_has_a_place_too() {
 
 proptest! {
     #[test]
-    fn no_broken_string_shows_its_secret(
+    fn invalid_string_never_leaks_secret(
         before in "(provider=cloud )?([a-c]=[x-z\" ]{0,3}[ \t\",])?",
         key in "password|pin|secret_access_key",
         between in " ?= ?",
@@ -162,7 +165,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_can_be_drawn(text in any::<String>()) {
+    fn picture_has_no_control_characters(text in any::<String>()) {
         if let Err(error) = read(&text, TABLES) {
             let at = error.at();
             let picture = picture(&text, &QueryError::Grammar(error), TABLES).unwrap();

@@ -71,10 +71,10 @@ impl TransientFailure {
     /// 0 to 1.
     fn pause(&self, attempt: u32, left: Duration, chance: f64) -> Duration {
         let chance = chance.clamp(0.0, 1.0);
-        let own = doubled(BACKOFF_INITIAL, attempt).min(BACKOFF_MAX);
+        let backoff = doubled(BACKOFF_INITIAL, attempt).min(BACKOFF_MAX);
         let least = self
             .pause
-            .unwrap_or_else(|| own.mul_f64(0.5 + chance / 2.0));
+            .unwrap_or_else(|| backoff.mul_f64(0.5 + chance / 2.0));
         if self.error.kind() != Kind::Throttled {
             return least;
         }

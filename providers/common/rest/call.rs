@@ -141,25 +141,25 @@ impl<'r> Call<'r> {
     /// # Errors
     /// [`Kind::Answer`] for an empty body, a web page, or JSON with an unexpected structure.
     pub fn parse<T: DeserializeOwned>(&self, reply: &Reply) -> Result<T, ResolveError> {
-        let wrong = |what: &str| {
+        let invalid = |what: &str| {
             let error = self.rest.error(Kind::Answer, self.operation);
             error.with("reply", &self.rest.scrub(what))
         };
         if reply.body.trim_ascii().is_empty() {
-            return Err(wrong("with an empty body"));
+            return Err(invalid("with an empty body"));
         }
         let kind = reply.header(CONTENT_TYPE.as_str()).unwrap_or_default();
         if kind.to_ascii_lowercase().contains("html") {
-            return Err(wrong("a web page, not JSON"));
+            return Err(invalid("a web page, not JSON"));
         }
         let parsed = if text::is_marked(&reply.body) {
             let body = decode_text(&reply.body);
-            let body = body.map_err(|error| wrong(&format!("a text that {error}")))?;
+            let body = body.map_err(|error| invalid(&format!("a text that {error}")))?;
             serde_json::from_str(&body)
         } else {
             serde_json::from_slice(&reply.body)
         };
-        let unexpected = |error| wrong(&format!("unexpected format: {error}"));
+        let unexpected = |error| invalid(&format!("unexpected format: {error}"));
         parsed.or_else(|error| {
             let (parsed, skipped) = lenient::parse(&reply.body).ok_or_else(|| unexpected(error))?;
             for (line, error) in skipped {

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn only_odd_records_are_skipped() {
+    fn only_malformed_records_are_skipped() {
         let many = format!(
             r#"{{"items":[{}{{"id":1}}]}}"#,
             "7,".repeat(SKIPPED_MAX + 1)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::{Pages, Rest, escape};
-use crate::tests::mock::{Hostile, Take, Tape};
+use crate::tests::mock::{BadResponse, Exchange, MockServer};
 use crate::{FakeFiles, Kind, Lookup, Query, ResolveError, Retry, Secret};
 
 #[derive(Debug, Deserialize)]
@@ -15,86 +15,86 @@ struct Page {
 }
 
 /// Reads all pages, as a provider does.
-async fn items(tape: &Tape) -> Result<Vec<String>, ResolveError> {
+async fn items(mock: &MockServer) -> Result<Vec<String>, ResolveError> {
     let query = Query::parse("provider=http url=http://unused").unwrap();
-    let (io, limits) = (tape.io(), tape.limits);
+    let (io, limits) = (mock.io(), mock.limits);
     let lookup = Lookup {
         query: &query,
         io: &io,
         limits: &limits,
     };
     let token = Secret::new("hush");
-    let rest = Rest::open(lookup, &format!("{}/prefix", tape.url())).await?;
+    let rest = Rest::open(lookup, &format!("{}/prefix", mock.url())).await?;
     let rest = rest.with_bearer(&token);
     let mut pages = Pages::new(&rest, "list");
     let mut call = rest.get("list", "/items").query("q", "a b&c");
-    let mut found = Vec::new();
+    let mut actual = Vec::new();
     loop {
         let page: Page = call.json().await?;
-        found.extend(page.items);
+        actual.extend(page.items);
         let Some(next) = page.next else {
-            return Ok(found);
+            return Ok(actual);
         };
         call = pages.follow(&next)?;
     }
 }
 
-fn first() -> Take {
-    Take::get("/prefix/items?q=a+b%26c").header("authorization", "Bearer hush")
+fn first() -> Exchange {
+    Exchange::get("/prefix/items?q=a+b%26c").header("authorization", "Bearer hush")
 }
 
 const LAST: &str = r#"{"items":["z"]}"#;
 
 #[tokio::test]
-async fn one_call_survives_throttling_a_5xx_and_a_reset() {
-    let tape = Tape::play([
+async fn call_retries_throttling_5xx_and_reset() {
+    let mock = MockServer::expecting([
         first().status(503).reply_header("retry-after", "3"),
         first()
             .status(429)
             .reply_header("retry-after", "Thu, 01 Jan 2026 00:00:10 GMT"),
-        first().hostile(Hostile::Broken),
-        first().hostile(Hostile::Reset),
-        first().hostile(Hostile::HalfBody),
+        first().bad_response(BadResponse::Broken),
+        first().bad_response(BadResponse::Reset),
+        first().bad_response(BadResponse::HalfBody),
         first().json(LAST),
     ])
     .await;
-    assert_eq!(items(&tape).await.unwrap(), ["z"]);
+    assert_eq!(items(&mock).await.unwrap(), ["z"]);
     assert!(
-        tape.waited() >= Duration::from_secs(10),
+        mock.waited() >= Duration::from_secs(10),
         "{:?}",
-        tape.waited()
+        mock.waited()
     );
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn only_the_page_that_failed_is_asked_for_again() {
-    let second = || Take::get("/prefix/items?page=2").header("authorization", "Bearer hush");
-    let tape = Tape::play([
+async fn only_failed_page_is_retried() {
+    let second = || Exchange::get("/prefix/items?page=2").header("authorization", "Bearer hush");
+    let mock = MockServer::expecting([
         first().json(r#"{"items":["a"],"next":"items?page=2"}"#),
         second().status(502),
         second().json(r#"{"items":["b"],"next":"http://{addr}/other?page=3"}"#),
-        Take::get("/other?page=3").json(LAST),
+        Exchange::get("/other?page=3").json(LAST),
     ])
     .await;
-    assert_eq!(items(&tape).await.unwrap(), ["a", "b", "z"]);
-    tape.finish();
+    assert_eq!(items(&mock).await.unwrap(), ["a", "b", "z"]);
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_pause_that_outlives_the_lookup_is_the_callers() {
-    let tape = Tape::always(Hostile::Busy).await;
-    let error = items(&tape).await.unwrap_err();
+async fn long_retry_after_is_returned_to_caller() {
+    let mock = MockServer::always(BadResponse::Busy).await;
+    let error = items(&mock).await.unwrap_err();
     assert_eq!(error.retry(), Retry::After(Duration::from_mins(30)));
-    assert_eq!(tape.asked().len(), 1);
+    assert_eq!(mock.requests().len(), 1);
 }
 
 #[tokio::test]
-async fn a_vendors_own_header_says_a_pause_in_milliseconds() {
+async fn millisecond_retry_headers_take_precedence() {
     for name in ["retry-after-ms", "x-ms-retry-after-ms", "x-amz-retry-after"] {
         let busy = first().status(503).reply_header("retry-after", "1");
-        let tape = Tape::play([busy.reply_header(name, "1200000")]).await;
-        let error = items(&tape).await.unwrap_err();
+        let mock = MockServer::expecting([busy.reply_header(name, "1200000")]).await;
+        let error = items(&mock).await.unwrap_err();
         assert_eq!(
             error.retry(),
             Retry::After(Duration::from_mins(20)),
@@ -104,22 +104,22 @@ async fn a_vendors_own_header_says_a_pause_in_milliseconds() {
 }
 
 #[tokio::test]
-async fn those_that_are_throttled_together_do_not_come_back_together() {
+async fn throttled_retries_have_jitter() {
     let throttled = |seconds| first().status(429).reply_header("retry-after", seconds);
     // The random number of the fake clock is always one: the requested pause, and the longest
     // random part.
     for (seconds, least, most) in [("3", 3, 13), ("28", 28, 29)] {
-        let tape = Tape::play([throttled(seconds), first().json(LAST)]).await;
-        assert_eq!(items(&tape).await.unwrap(), ["z"], "{seconds}");
-        let waited = tape.waited();
+        let mock = MockServer::expecting([throttled(seconds), first().json(LAST)]).await;
+        assert_eq!(items(&mock).await.unwrap(), ["z"], "{seconds}");
+        let waited = mock.waited();
         assert!(waited > Duration::from_secs(least), "{waited:?}");
         assert!(waited <= Duration::from_secs(most), "{waited:?}");
-        tape.finish();
+        mock.finish();
     }
 }
 
 #[tokio::test]
-async fn a_page_that_points_to_itself_or_elsewhere_is_an_error() {
+async fn link_to_same_page_or_other_host_is_error() {
     for next in [
         "http://{addr}/prefix/items?page=2",
         "http://127.0.0.2:9/prefix/items?page=2",
@@ -128,62 +128,62 @@ async fn a_page_that_points_to_itself_or_elsewhere_is_an_error() {
         "//evil.example/items",
     ] {
         let page = format!(r#"{{"items":["a"],"next":"{next}"}}"#);
-        let tape = Tape::play([
+        let mock = MockServer::expecting([
             first().json(&page),
-            Take::get("/prefix/items?page=2").json(&page),
+            Exchange::get("/prefix/items?page=2").json(&page),
         ]);
-        let tape = tape.await;
-        let error = items(&tape).await.unwrap_err();
+        let mock = mock.await;
+        let error = items(&mock).await.unwrap_err();
         assert_eq!(error.kind(), Kind::Answer, "{next}");
         let of_self = usize::from(next.starts_with("http://{addr}"));
-        assert_eq!(tape.asked().len(), 1 + of_self, "{next}");
+        assert_eq!(mock.requests().len(), 1 + of_self, "{next}");
     }
 }
 
 #[tokio::test]
-async fn pages_without_end_stop_at_the_limit() {
+async fn endless_pages_stop_at_limit() {
     let page = |n: usize| {
         let json = format!(r#"{{"items":[],"next":"/p?n={n}"}}"#);
         let target = format!("/p?n={}", n.wrapping_sub(1));
         if n == 0 {
             first().json(&json)
         } else {
-            Take::get(&target).json(&json)
+            Exchange::get(&target).json(&json)
         }
     };
-    let tape = Tape::play((0..30).map(page)).await;
-    let error = items(&tape).await.unwrap_err();
+    let mock = MockServer::expecting((0..30).map(page)).await;
+    let error = items(&mock).await.unwrap_err();
     assert!(
         error.to_string().contains("more pages than the limit"),
         "{error}"
     );
-    assert_eq!(tape.asked().len(), tape.limits.pages);
+    assert_eq!(mock.requests().len(), mock.limits.pages);
 }
 
 #[tokio::test]
-async fn a_redirect_on_the_same_server_is_followed_and_no_other() {
+async fn only_same_host_redirect_is_followed() {
     let moved = |to: &str| first().status(307).reply_header("location", to);
-    let tape = Tape::play([
+    let mock = MockServer::expecting([
         moved("/there?x=1"),
-        Take::get("/there?x=1")
+        Exchange::get("/there?x=1")
             .header("authorization", "Bearer hush")
             .json(LAST),
     ]);
-    let tape = tape.await;
-    assert_eq!(items(&tape).await.unwrap(), ["z"]);
-    tape.finish();
-    let tape = Tape::play([moved("https://{addr}/there")]).await;
-    let error = items(&tape).await.unwrap_err();
+    let mock = mock.await;
+    assert_eq!(items(&mock).await.unwrap(), ["z"]);
+    mock.finish();
+    let mock = MockServer::expecting([moved("https://{addr}/there")]).await;
+    let error = items(&mock).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Answer);
     assert!(error.to_string().contains("another server"), "{error}");
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_vendors_message_is_told_without_our_secret() {
+async fn vendor_message_is_redacted() {
     let json = r#"{"error":{"message":"token hush may not do this","code":"x"}}"#;
-    let tape = Tape::play([first().status(403).json(json)]).await;
-    let error = items(&tape).await.unwrap_err();
+    let mock = MockServer::expecting([first().status(403).json(json)]).await;
+    let error = items(&mock).await.unwrap_err();
     assert_eq!(
         error.to_string(),
         "http: list: not permitted (status: 403, code: x, message: token **** may not do this)"
@@ -191,18 +191,19 @@ async fn a_vendors_message_is_told_without_our_secret() {
 }
 
 #[test]
-fn a_segment_of_a_path_is_escaped() {
+fn path_segment_is_escaped() {
     assert_eq!(escape("a/b c.é-_~"), "a%2Fb%20c%2E%C3%A9-_~");
 }
 
 #[tokio::test]
-async fn a_form_goes_to_another_server_of_the_lookup_without_the_token() {
+async fn form_to_login_server_omits_token() {
     let form = "grant_type=client_credentials&scope=a+b";
-    let login = Take::post("/token").body(form).json(LAST);
-    let tape =
-        Tape::play([login.header("content-type", "application/x-www-form-urlencoded")]).await;
+    let login = Exchange::post("/token").body(form).json(LAST);
+    let mock =
+        MockServer::expecting([login.header("content-type", "application/x-www-form-urlencoded")])
+            .await;
     let query = Query::parse("provider=http url=http://unused").unwrap();
-    let (io, limits) = (tape.io(), tape.limits);
+    let (io, limits) = (mock.io(), mock.limits);
     let lookup = Lookup {
         query: &query,
         io: &io,
@@ -210,7 +211,7 @@ async fn a_form_goes_to_another_server_of_the_lookup_without_the_token() {
     };
     let rest = Rest::open(lookup, "https://api.example").await.unwrap();
     let rest = rest.with_bearer(&Secret::new("hush"));
-    let issuer = rest.at(&tape.url()).unwrap();
+    let issuer = rest.at(&mock.url()).unwrap();
     let pairs = [("grant_type", "client_credentials"), ("scope", "a b")];
     let page: Page = issuer
         .post("log in", "token")
@@ -219,26 +220,26 @@ async fn a_form_goes_to_another_server_of_the_lookup_without_the_token() {
         .await
         .unwrap();
     assert_eq!(page.items, ["z"]);
-    assert!(!tape.asked()[0].headers.contains_key("authorization"));
-    tape.finish();
+    assert!(!mock.requests()[0].headers.contains_key("authorization"));
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_proxy_of_the_environment_is_used_unless_the_query_or_no_proxy_says_otherwise() {
-    let tape = Tape::play([first().json(LAST)]).await;
-    let tape = tape.with_variables(&[("http_proxy", "http://127.0.0.1:1")]);
-    assert_eq!(items(&tape).await.unwrap_err().kind(), Kind::Unavailable);
+async fn proxy_variable_applies_unless_overridden() {
+    let mock = MockServer::expecting([first().json(LAST)]).await;
+    let mock = mock.with_variables(&[("http_proxy", "http://127.0.0.1:1")]);
+    assert_eq!(items(&mock).await.unwrap_err().kind(), Kind::Unavailable);
     let both = [
         ("HTTP_PROXY", "http://127.0.0.1:1"),
         ("NO_PROXY", "127.0.0.0/8"),
     ];
-    let tape = tape.with_variables(&both);
-    assert_eq!(items(&tape).await.unwrap(), ["z"]);
-    tape.finish();
+    let mock = mock.with_variables(&both);
+    assert_eq!(items(&mock).await.unwrap(), ["z"]);
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_file_of_roots_counts_and_one_that_is_none_is_named() {
+async fn invalid_ca_file_is_reported() {
     for (keys, wanted) in [
         (
             "ca_file=/ca",
@@ -250,20 +251,20 @@ async fn a_file_of_roots_counts_and_one_that_is_none_is_named() {
             "the client certificate cannot be used",
         ),
     ] {
-        let tape = Tape::play([]).await;
-        let tape = tape.with_files(FakeFiles::default().with("/ca", "no PEM"));
-        let error = tape
+        let mock = MockServer::expecting([]).await;
+        let mock = mock.with_files(FakeFiles::default().with("/ca", "no PEM"));
+        let error = mock
             .resolve(&format!("provider=http url=http://h {keys}"))
             .await
             .unwrap_err();
         let source = std::error::Error::source(&error).unwrap().to_string();
         assert!(source.starts_with(wanted), "{keys}: {source}");
-        assert!(tape.asked().is_empty());
+        assert!(mock.requests().is_empty());
     }
-    let tape = Tape::play([])
+    let mock = MockServer::expecting([])
         .await
         .with_variables(&[("SSL_CERT_FILE", "/none")]);
-    let error = tape
+    let error = mock
         .resolve("provider=http url=http://h")
         .await
         .unwrap_err();

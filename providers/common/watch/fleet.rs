@@ -205,7 +205,7 @@ async fn agent(number: u32, api: Arc<Mutex<Api>>, start: Instant) -> Duration {
 }
 
 #[tokio::test(start_paused = true)]
-async fn two_hundred_agents_at_an_api_of_twenty_calls_a_second_all_know_all_within_a_minute() {
+async fn throttled_fleet_resolves_within_a_minute() {
     let api = Arc::new(Mutex::new(Api {
         tokens: RATE,
         counted: Instant::now(),

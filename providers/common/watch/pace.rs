@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_complete_answer_is_asked_for_again_when_it_may_have_changed() {
+    fn refresh_delay_follows_ttl() {
         let rows = [
             (None, 0.0, 300.0),
             (None, 1.0, 375.0),
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_followed_by_what_it_says_and_never_sooner() {
+    fn retry_delay_follows_error() {
         let error = |kind| ResolveError::new(kind, "http", "list");
         let wait = error(Kind::Throttled).with_pause(Duration::from_mins(1));
         let rows = [
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn no_query_is_looked_up_more_often_than_its_provider_wants() {
+    fn delay_respects_provider_minimum() {
         let bounds = Bounds {
             min: Duration::from_mins(1),
             ..REFRESH
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_tried_again_later_than_an_error() {
+    fn gap_is_retried_later_than_error() {
         let error = ResolveError::new(Kind::Unavailable, "http", "list");
         let gap = Gap {
             part: "zone b".to_owned(),

@@ -67,14 +67,14 @@ impl Update {
 }
 
 /// Returns the key that identifies a contact across lookups: its host and port.
-fn place(contact: &Contact) -> (Host, Option<u16>) {
+fn contact_key(contact: &Contact) -> (Host, Option<u16>) {
     (contact.host.clone(), contact.port)
 }
 
 /// Returns the contacts in `list` that are missing from `other`, comparing only host and port.
 pub(super) fn missing_in(list: &[Contact], other: &[Contact]) -> Vec<Contact> {
-    let known: BTreeSet<_> = other.iter().map(place).collect();
-    let is_new = |contact: &&Contact| !known.contains(&place(contact));
+    let known: BTreeSet<_> = other.iter().map(contact_key).collect();
+    let is_new = |contact: &&Contact| !known.contains(&contact_key(contact));
     list.iter().filter(is_new).cloned().collect()
 }
 

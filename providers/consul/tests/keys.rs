@@ -1,75 +1,75 @@
 //! Which agent is asked, with which token, and which queries are refused.
 
-use crate::tests::mock::{Take, Tape};
+use crate::tests::mock::{Exchange, MockServer};
 use crate::{Answer, FakeDns, FakeFiles, Io, Kind, Query, RealHttp, ResolveError, resolve_within};
 
 /// Resolves a query without `endpoint=`, as users write it.
-async fn ask(tape: &Tape, keys: &str) -> Result<Answer, ResolveError> {
+async fn ask(mock: &MockServer, keys: &str) -> Result<Answer, ResolveError> {
     let query = Query::parse(&format!("provider=consul {keys}")).unwrap();
-    let io = Io::new(tape.environment.clone(), FakeDns::default());
+    let io = Io::new(mock.environment.clone(), FakeDns::default());
     let io = io
         .with_http(RealHttp::default())
-        .with_files(tape.files.clone());
-    resolve_within(&query, &io, &tape.limits).await
+        .with_files(mock.files.clone());
+    resolve_within(&query, &io, &mock.limits).await
 }
 
 #[tokio::test]
-async fn the_agent_and_the_token_come_from_the_query_else_from_consuls_variables() {
+async fn address_and_token_come_from_query_or_variables() {
     let with = |token: &str| {
-        Take::get("/v1/catalog/nodes?stale=")
+        Exchange::get("/v1/catalog/nodes?stale=")
             .header("x-consul-token", token)
             .json("[]")
     };
     let tokens = ["of-query", "of-file", "of-variable", "of-file"];
-    let tape = Tape::play(tokens.map(with)).await;
-    let tape = tape.with_files(FakeFiles::default().with("/run/token", "of-file\n"));
-    let addr = tape.url().replace("http://", "");
-    let tape = tape.with_variables(&[
+    let mock = MockServer::expecting(tokens.map(with)).await;
+    let mock = mock.with_files(FakeFiles::default().with("/run/token", "of-file\n"));
+    let addr = mock.url().replace("http://", "");
+    let mock = mock.with_variables(&[
         ("CONSUL_HTTP_ADDR", &addr),
         ("CONSUL_HTTP_TOKEN", "of-variable"),
     ]);
     for keys in ["token=of-query", "token_file=/run/token", ""] {
-        ask(&tape, keys).await.unwrap();
+        ask(&mock, keys).await.unwrap();
     }
-    let url = tape.url();
-    let tape = tape.with_variables(&[
+    let url = mock.url();
+    let mock = mock.with_variables(&[
         ("CONSUL_HTTP_ADDR", &url),
         ("CONSUL_HTTP_TOKEN_FILE", "/run/token"),
     ]);
-    ask(&tape, "").await.unwrap();
-    tape.finish();
+    ask(&mock, "").await.unwrap();
+    mock.finish();
 }
 
 #[tokio::test(start_paused = true)]
-async fn tls_and_certificates_come_from_consuls_variables_too() {
-    let tape = Tape::play([]).await;
-    let addr = tape.url().replace("http://", "");
+async fn tls_settings_come_from_variables() {
+    let mock = MockServer::expecting([]).await;
+    let addr = mock.url().replace("http://", "");
     for (variables, keys) in [
         (vec![("CONSUL_HTTP_SSL", "true")], ""),
         (vec![("CONSUL_HTTP_SSL", "1")], ""),
         (vec![], "scheme=https"),
     ] {
-        let tape = Tape::play([]).await.with_variables(&variables);
+        let mock = MockServer::expecting([]).await.with_variables(&variables);
         // The test server does not support TLS, and a plain request would be one that was not
         // recorded.
-        let error = ask(&tape, &format!("server={addr} {keys}"))
+        let error = ask(&mock, &format!("server={addr} {keys}"))
             .await
             .unwrap_err();
         assert_eq!(error.kind(), Kind::Timeout, "{variables:?} {keys}");
-        assert!(tape.asked().is_empty());
+        assert!(mock.requests().is_empty());
     }
-    let tape = Tape::play([]).await;
+    let mock = MockServer::expecting([]).await;
     for variable in ["CONSUL_CACERT", "CONSUL_CLIENT_CERT"] {
         let both = [
             (variable, "/run/absent.pem"),
             ("CONSUL_CLIENT_KEY", "/run/absent.pem"),
         ];
-        let tape = Tape::play([]).await.with_variables(&both);
-        let error = ask(&tape, &format!("server={addr}")).await.unwrap_err();
+        let mock = MockServer::expecting([]).await.with_variables(&both);
+        let error = ask(&mock, &format!("server={addr}")).await.unwrap_err();
         assert_eq!(error.kind(), Kind::Credentials, "{variable}");
         assert!(error.to_string().contains("/run/absent.pem"), "{error}");
     }
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
@@ -88,14 +88,14 @@ async fn socket_in_the_environment_is_used() {
 }
 
 #[test]
-fn no_secret_of_a_query_is_shown() {
+fn query_secrets_are_redacted() {
     let query = "provider=consul token=hush proxy=http://u:hush@h:1 server=h";
-    let shown = Query::parse(query).unwrap().to_string();
-    assert_eq!(shown, "provider=consul proxy=**** server=h token=****");
+    let rendered = Query::parse(query).unwrap().to_string();
+    assert_eq!(rendered, "provider=consul proxy=**** server=h token=****");
 }
 
 #[test]
-fn what_cannot_be_right_is_refused_when_the_query_is_parsed() {
+fn invalid_query_is_rejected() {
     for keys in [
         "source=health",
         "source=catalog",

@@ -3,7 +3,7 @@
 mod keys;
 
 use crate::Kind;
-use crate::tests::mock::{Hostile, Take, Tape, gaps, shown};
+use crate::tests::mock::{BadResponse, Exchange, MockServer, contact_list, gaps};
 
 /// From the API's documentation, shortened. The second service has its own address, and the third
 /// one is failing.
@@ -34,11 +34,12 @@ const NODES: &str = r#"[
 ]"#;
 
 #[tokio::test]
-async fn a_service_gives_its_own_address_else_its_nodes_and_its_port() {
-    let tape = Tape::play([Take::get("/v1/health/service/web?stale=").json(HEALTH)]).await;
-    let answer = tape.resolve("provider=consul service=web").await.unwrap();
+async fn service_address_falls_back_to_node_address() {
+    let mock =
+        MockServer::expecting([Exchange::get("/v1/health/service/web?stale=").json(HEALTH)]).await;
+    let answer = mock.resolve("provider=consul service=web").await.unwrap();
     assert_eq!(
-        shown(&answer),
+        contact_list(&answer),
         ["10.0.0.1:8301", "172.16.0.2", "n3.example:8303"]
     );
     assert!(answer.is_complete());
@@ -56,20 +57,20 @@ async fn a_service_gives_its_own_address_else_its_nodes_and_its_port() {
         .filter_map(|(one, _)| one.state.as_deref())
         .collect();
     assert_eq!(states, ["passing", "critical", "passing"]);
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn all_that_narrows_a_list_is_asked_for() {
+async fn filters_are_sent_in_request() {
     let target = "/v1/health/service/web%2Fa?dc=dc2&ns=team&partition=p&filter=Node.Meta.os+%3D%3D+%22linux%22\
         &node-meta=rack%3Ar1&node-meta=os%3Al&tag=blue&tag=v2&passing=true";
-    let one = Take::get(target)
+    let one = Exchange::get(target)
         .header("x-consul-token", "hush")
         .json("[]");
-    let tape = Tape::play([one])
+    let mock = MockServer::expecting([one])
         .await
         .with_variables(&[("CONSUL_PARTITION", "p")]);
-    let answer = tape
+    let answer = mock
         .resolve(
             "provider=consul service=web/a datacenter=dc2 namespace=team tags=blue,v2 passing_only=true \
              node_meta=\"rack:r1, os:l\" filter=\"Node.Meta.os == \\\"linux\\\"\" allow_stale=false token=hush",
@@ -77,16 +78,16 @@ async fn all_that_narrows_a_list_is_asked_for() {
         .await
         .unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn the_catalogue_the_nodes_and_the_servers_are_lists_too() {
-    let tape = Tape::play([
-        Take::get("/v1/catalog/service/web?stale=").json(CATALOG),
-        Take::get("/v1/catalog/nodes?stale=").json(NODES),
-        Take::get("/v1/catalog/nodes?stale=").json(NODES),
-        Take::get("/v1/status/peers?dc=dc2").json(r#"["10.0.0.1:8300","[fd00::2]:8300"]"#),
+async fn catalog_nodes_and_peers_sources_resolve() {
+    let mock = MockServer::expecting([
+        Exchange::get("/v1/catalog/service/web?stale=").json(CATALOG),
+        Exchange::get("/v1/catalog/nodes?stale=").json(NODES),
+        Exchange::get("/v1/catalog/nodes?stale=").json(NODES),
+        Exchange::get("/v1/status/peers?dc=dc2").json(r#"["10.0.0.1:8300","[fd00::2]:8300"]"#),
     ])
     .await;
     let rows: [(&str, &[&str]); 4] = [
@@ -99,27 +100,27 @@ async fn the_catalogue_the_nodes_and_the_servers_are_lists_too() {
         ("source=peers datacenter=dc2", &["10.0.0.1", "fd00::2"]),
     ];
     for (keys, wanted) in rows {
-        let answer = tape
+        let answer = mock
             .resolve(&format!("provider=consul {keys}"))
             .await
             .unwrap();
-        assert_eq!(shown(&answer), wanted, "{keys}");
+        assert_eq!(contact_list(&answer), wanted, "{keys}");
         assert!(answer.is_complete(), "{keys}");
     }
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn one_service_that_cannot_be_read_is_a_gap_among_others() {
-    let tape = Tape::play([
-        Take::get("/v1/health/service/web?stale=").json(HEALTH),
-        Take::get("/v1/health/service/db?stale=")
+async fn unreadable_service_is_gap() {
+    let mock = MockServer::expecting([
+        Exchange::get("/v1/health/service/web?stale=").json(HEALTH),
+        Exchange::get("/v1/health/service/db?stale=")
             .status(403)
             .reply_header("content-type", "text/plain")
             .json("Permission denied: token with AccessorID 'x' lacks permission 'service:read'"),
     ])
     .await;
-    let answer = tape
+    let answer = mock
         .resolve("provider=consul service=web,db")
         .await
         .unwrap();
@@ -127,13 +128,13 @@ async fn one_service_that_cannot_be_read_is_a_gap_among_others() {
     assert_eq!(gaps(&answer), [("service db", Kind::Denied)]);
     let text = answer.gaps[0].error.to_string();
     assert!(text.contains("lacks permission"), "{text}");
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_list_that_the_agent_itself_doubts_is_never_complete() {
+async fn filtered_or_leaderless_response_is_incomplete() {
     let nodes = |name: &str, value: &str, body: &str| {
-        Take::get("/v1/catalog/nodes?stale=")
+        Exchange::get("/v1/catalog/nodes?stale=")
             .reply_header(name, value)
             .json(body)
     };
@@ -142,23 +143,24 @@ async fn a_list_that_the_agent_itself_doubts_is_never_complete() {
         ("x-consul-knownleader", "false", Kind::Unavailable),
     ];
     for (name, value, kind) in rows {
-        let tape = Tape::play([nodes(name, value, NODES), nodes(name, value, "[]")]).await;
-        let answer = tape.resolve("provider=consul").await.unwrap();
+        let mock =
+            MockServer::expecting([nodes(name, value, NODES), nodes(name, value, "[]")]).await;
+        let answer = mock.resolve("provider=consul").await.unwrap();
         assert_eq!(answer.gaps.len(), 1, "{name}");
         assert_eq!(answer.gaps[0].error.kind(), kind);
-        let error = tape.resolve("provider=consul").await.unwrap_err();
+        let error = mock.resolve("provider=consul").await.unwrap_err();
         assert_eq!(error.kind(), kind, "an empty list with {name} is unknown");
-        tape.finish();
+        mock.finish();
     }
-    let sound = Take::get("/v1/catalog/nodes?stale=")
+    let sound = Exchange::get("/v1/catalog/nodes?stale=")
         .reply_header("x-consul-results-filtered-by-acls", "false")
         .reply_header("x-consul-knownleader", "true");
-    let tape = Tape::play([sound.json("[]")]).await;
-    assert!(tape.resolve("provider=consul").await.unwrap().is_complete());
+    let mock = MockServer::expecting([sound.json("[]")]).await;
+    assert!(mock.resolve("provider=consul").await.unwrap().is_complete());
 }
 
 #[tokio::test]
-async fn an_agent_that_shows_nothing_without_a_token_gives_no_complete_list() {
+async fn default_deny_without_token_is_incomplete() {
     let (new, old) = (Some("blocking-query"), None);
     for (more, policy, backend, list, gaps) in [
         ("", "deny", new, "[]", 1),
@@ -169,26 +171,26 @@ async fn an_agent_that_shows_nothing_without_a_token_gives_no_complete_list() {
         ("token=t", "deny", old, NODES, 0),
         ("token=t", "allow", old, "[]", 0),
     ] {
-        let mut list_nodes = Take::get("/v1/catalog/nodes?stale=")
+        let mut list_nodes = Exchange::get("/v1/catalog/nodes?stale=")
             .reply_header("x-consul-default-acl-policy", policy)
             .json(list);
         if let Some(backend) = backend {
             list_nodes = list_nodes.reply_header("x-consul-query-backend", backend);
         }
-        let tape = Tape::play([list_nodes]).await;
-        let found = match tape.resolve(&format!("provider=consul {more}")).await {
+        let mock = MockServer::expecting([list_nodes]).await;
+        let actual = match mock.resolve(&format!("provider=consul {more}")).await {
             Ok(answer) => answer.gaps.len(),
             Err(error) => {
                 assert_eq!((error.kind(), list), (Kind::Denied, "[]"), "{error}");
                 1
             }
         };
-        assert_eq!(found, gaps, "{more} {policy} {backend:?} {list}");
+        assert_eq!(actual, gaps, "{more} {policy} {backend:?} {list}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_words_of_an_error_say_what_it_is() {
+async fn error_text_determines_kind() {
     let rows = [
         (403, "ACL not found", Kind::Credentials),
         (
@@ -211,20 +213,20 @@ async fn the_words_of_an_error_say_what_it_is() {
     ];
     for (status, words, kind) in rows {
         let refused = || {
-            Take::get("/v1/catalog/nodes?stale=")
+            Exchange::get("/v1/catalog/nodes?stale=")
                 .status(status)
                 .reply_header("content-type", "text/plain; charset=utf-8")
                 .json(words)
         };
-        let tape = Tape::play((0..6).map(|_| refused())).await;
-        let error = tape.resolve("provider=consul").await.unwrap_err();
+        let mock = MockServer::expecting((0..6).map(|_| refused())).await;
+        let error = mock.resolve("provider=consul").await.unwrap_err();
         assert_eq!(error.kind(), kind, "{words}");
         assert!(error.to_string().contains(words), "{error}");
     }
 }
 
 #[tokio::test]
-async fn lists_of_another_shape_are_errors() {
+async fn unexpected_json_is_error() {
     let node = |address: &str| format!(r#"[{{"Node":"n1","Address":"{address}"}}]"#);
     let rows = [
         ("", "null".to_owned()),
@@ -245,32 +247,37 @@ async fn lists_of_another_shape_are_errors() {
             "service=web" => "/v1/health/service/web?stale=",
             _ => "/v1/catalog/service/web?stale=",
         };
-        let tape = Tape::play([Take::get(target).json(&list)]).await;
-        let error = tape
+        let mock = MockServer::expecting([Exchange::get(target).json(&list)]).await;
+        let error = mock
             .resolve(&format!("provider=consul {keys}"))
             .await
             .unwrap_err();
         assert_eq!(error.kind(), Kind::Answer, "{keys} {list}");
     }
     // A node without an address is left out.
-    let tape = Tape::play([Take::get("/v1/catalog/nodes?stale=").json(&node(""))]).await;
-    let answer = tape.resolve("provider=consul").await.unwrap();
+    let mock =
+        MockServer::expecting([Exchange::get("/v1/catalog/nodes?stale=").json(&node(""))]).await;
+    let answer = mock.resolve("provider=consul").await.unwrap();
     assert!(answer.is_complete() && answer.contacts.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_hostile_answer_becomes_an_empty_list() {
-    for hostile in Hostile::ALL {
+async fn bad_response_is_error() {
+    for bad_response in BadResponse::ALL {
         for keys in [
             "",
             "service=web",
             "service=web source=catalog",
             "source=peers",
         ] {
-            let tape = Tape::always(hostile).await;
+            let mock = MockServer::always(bad_response).await;
             let query = format!("provider=consul {keys} token=hush");
-            let error = tape.resolve(&query).await.unwrap_err();
-            assert_eq!(error.kind(), hostile.kind(), "{hostile:?} {keys}: {error}");
+            let error = mock.resolve(&query).await.unwrap_err();
+            assert_eq!(
+                error.kind(),
+                bad_response.kind(),
+                "{bad_response:?} {keys}: {error}"
+            );
             assert!(!format!("{error} {error:?}").contains("hush"), "{error:?}");
         }
     }

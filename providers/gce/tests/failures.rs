@@ -2,41 +2,45 @@
 
 use std::time::Duration;
 
-use super::{FIELDS, QUERY, at_home, list, machine, metadata, project, shown, token};
-use crate::tests::mock::{Hostile, Take, Tape, dropped, fate};
+use super::{FIELDS, QUERY, at_home, contact_list, list, machine, metadata, project, token};
+use crate::tests::mock::{BadResponse, Exchange, MockServer, dropped, fate};
 use crate::{Kind, Retry};
 
 #[tokio::test(start_paused = true)]
-async fn no_hostile_answer_of_the_api_becomes_an_empty_list() {
-    for hostile in Hostile::ALL {
-        let bad = || list().hostile(hostile);
-        let renewed = (hostile == Hostile::Unknown).then(|| token("of-md"));
-        let takes = std::iter::once(bad())
+async fn bad_api_response_is_error() {
+    for bad_response in BadResponse::ALL {
+        let bad = || list().bad_response(bad_response);
+        let renewed = (bad_response == BadResponse::Unknown).then(|| token("of-md"));
+        let exchanges = std::iter::once(bad())
             .chain(renewed)
             .chain((0..8).map(|_| bad()));
-        let tape = machine(takes).await;
-        let error = tape.resolve(QUERY).await.unwrap_err();
-        assert_eq!(error.kind(), hostile.kind(), "{hostile:?}: {error}");
+        let mock = machine(exchanges).await;
+        let error = mock.resolve(QUERY).await.unwrap_err();
+        assert_eq!(
+            error.kind(),
+            bad_response.kind(),
+            "{bad_response:?}: {error}"
+        );
         assert!(!format!("{error} {error:?}").contains("of-md"), "{error:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_hostile_answer_of_the_metadata_server_is_believed() {
+async fn bad_metadata_response_is_error() {
     let of_project = "project/project-id";
     let of_token = "instance/service-accounts/default/token";
-    for hostile in Hostile::ALL {
+    for bad_response in BadResponse::ALL {
         for path in [of_project, of_token] {
-            let bad = || metadata(path).hostile(hostile);
+            let bad = || metadata(path).bad_response(bad_response);
             let before = (path == of_token).then(project);
-            let takes = before.into_iter().chain((0..8).map(|_| bad()));
-            let tape = at_home(Tape::play(takes).await);
-            let error = tape.resolve(QUERY).await.unwrap_err();
-            let is_known = match hostile {
-                Hostile::Unknown | Hostile::Forbidden => error.kind() == Kind::Credentials,
-                _ => error.kind() == hostile.kind(),
+            let exchanges = before.into_iter().chain((0..8).map(|_| bad()));
+            let mock = at_home(MockServer::expecting(exchanges).await);
+            let error = mock.resolve(QUERY).await.unwrap_err();
+            let is_known = match bad_response {
+                BadResponse::Unknown | BadResponse::Forbidden => error.kind() == Kind::Credentials,
+                _ => error.kind() == bad_response.kind(),
             };
-            assert!(is_known, "{hostile:?} {path}: {error}");
+            assert!(is_known, "{bad_response:?} {path}: {error}");
             let is_told = error.to_string().contains("metadata server");
             // The simulated clock advances during pauses but not while a reply hangs, so the lookup
             // may reach its time limit instead.
@@ -46,25 +50,25 @@ async fn no_hostile_answer_of_the_metadata_server_is_believed() {
 }
 
 #[tokio::test]
-async fn a_network_that_answers_for_every_name_is_no_metadata_server() {
-    let captive = |take: Take| take.reply_header("metadata-flavor", "None");
+async fn captive_portal_is_not_metadata_server() {
+    let captive = |take: Exchange| take.reply_header("metadata-flavor", "None");
     // Everything except the identifying header is as expected.
-    let takes = [captive(project()), captive(token("of-md")), list()];
-    let tape = at_home(Tape::play(takes).await);
-    let error = tape.resolve(QUERY).await.unwrap_err();
+    let exchanges = [captive(project()), captive(token("of-md")), list()];
+    let mock = at_home(MockServer::expecting(exchanges).await);
+    let error = mock.resolve(QUERY).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Answer);
     assert!(
         error.to_string().contains("not from a metadata server"),
         "{error}"
     );
-    assert_eq!(tape.asked().len(), 1);
+    assert_eq!(mock.requests().len(), 1);
 }
 
 #[tokio::test]
-async fn a_machine_without_a_service_account_has_no_credentials() {
+async fn machine_without_a_service_account_has_no_credentials() {
     let absent = metadata("instance/service-accounts/default/token").status(404);
-    let tape = at_home(Tape::play([project(), absent.json("")]).await);
-    let error = tape.resolve(QUERY).await.unwrap_err();
+    let mock = at_home(MockServer::expecting([project(), absent.json("")]).await);
+    let error = mock.resolve(QUERY).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials);
     assert!(
         error.to_string().contains("no default service account"),
@@ -73,11 +77,11 @@ async fn a_machine_without_a_service_account_has_no_credentials() {
 }
 
 #[tokio::test]
-async fn outside_the_cloud_the_error_says_what_to_set() {
-    let tape = Tape::play([])
+async fn error_outside_cloud_suggests_credentials_file() {
+    let mock = MockServer::expecting([])
         .await
         .with_variables(&[("GCE_METADATA_HOST", "127.0.0.1:1")]);
-    let error = tape.resolve(QUERY).await.unwrap_err();
+    let error = mock.resolve(QUERY).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Unavailable);
     assert!(
         error.to_string().contains("set `credentials_file`"),
@@ -86,12 +90,12 @@ async fn outside_the_cloud_the_error_says_what_to_set() {
 }
 
 #[tokio::test]
-async fn the_metadata_server_is_asked_past_a_proxy() {
-    let tape = at_home(Tape::play([project(), token("of-md")]).await);
+async fn metadata_request_bypasses_proxy() {
+    let mock = at_home(MockServer::expecting([project(), token("of-md")]).await);
     let query = format!("{QUERY} proxy=http://127.0.0.1:1");
-    let error = tape.resolve(&query).await.unwrap_err();
+    let error = mock.resolve(&query).await.unwrap_err();
     assert_eq!(error.operation(), "instances.aggregatedList");
-    tape.finish();
+    mock.finish();
 }
 
 fn failure(status: u16, reason: &str) -> String {
@@ -101,7 +105,7 @@ fn failure(status: u16, reason: &str) -> String {
 }
 
 #[tokio::test]
-async fn the_vendors_reason_says_what_a_status_means() {
+async fn error_reason_determines_kind() {
     for (status, reason, wanted) in [
         (403, "rateLimitExceeded", Kind::Throttled),
         (403, "userRateLimitExceeded", Kind::Throttled),
@@ -111,52 +115,52 @@ async fn the_vendors_reason_says_what_a_status_means() {
         (404, "notFound", Kind::Absent),
     ] {
         let bad = || list().status(status).json(&failure(status, reason));
-        let tape = machine((0..8).map(|_| bad())).await;
-        let error = tape.resolve(QUERY).await.unwrap_err();
+        let mock = machine((0..8).map(|_| bad())).await;
+        let error = mock.resolve(QUERY).await.unwrap_err();
         assert_eq!(error.kind(), wanted, "{reason}");
     }
 }
 
 #[tokio::test]
-async fn a_full_quota_of_reads_is_waited_for() {
-    let tape = machine([
+async fn rate_limit_is_retried() {
+    let mock = machine([
         list().status(403).json(&failure(403, "rateLimitExceeded")),
         list().status(403).json(&failure(403, "rateLimitExceeded")),
         list().status(503),
-        list().hostile(Hostile::Reset),
+        list().bad_response(BadResponse::Reset),
         list().json(super::TWO_ZONES),
     ])
     .await;
-    assert_eq!(shown(&tape.resolve(QUERY).await.unwrap()).len(), 2);
+    assert_eq!(contact_list(&mock.resolve(QUERY).await.unwrap()).len(), 2);
     assert!(
-        tape.waited() >= Duration::from_secs(1),
+        mock.waited() >= Duration::from_secs(1),
         "{:?}",
-        tape.waited()
+        mock.waited()
     );
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_pause_beyond_the_lookup_is_the_callers() {
-    let tape = machine([list().hostile(Hostile::Busy)]).await;
-    let error = tape.resolve(QUERY).await.unwrap_err();
+async fn long_retry_after_is_returned_to_caller() {
+    let mock = machine([list().bad_response(BadResponse::Busy)]).await;
+    let error = mock.resolve(QUERY).await.unwrap_err();
     assert_eq!(error.retry(), Retry::After(Duration::from_mins(30)));
 }
 
 #[tokio::test]
-async fn pages_that_run_in_a_circle_are_an_error() {
+async fn pagination_loop_is_error() {
     let page = r#"{"kind":"compute#instanceAggregatedList","nextPageToken":"t"}"#;
     let target = format!(
         "/compute/v1/projects/my-project-1/aggregated/instances?maxResults=500&returnPartialSuccess=true&fields={FIELDS}&filter=tags.items%3A%22consul%22&pageToken=t"
     );
-    let tape = machine([list().json(page), Take::get(&target).json(page)]).await;
-    let error = tape.resolve(QUERY).await.unwrap_err();
+    let mock = machine([list().json(page), Exchange::get(&target).json(page)]).await;
+    let error = mock.resolve(QUERY).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Answer);
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn null_values_and_other_lists_are_errors_and_no_panics() {
+async fn null_values_and_wrong_kind_are_errors() {
     let machine_with = |fields: &str| {
         format!(
             r#"{{"kind":"compute#instanceAggregatedList","items":{{"zones/z":{{"instances":[{{{fields}}}]}}}}}}"#
@@ -175,20 +179,20 @@ async fn null_values_and_other_lists_are_errors_and_no_panics() {
             r#""id":"1","name":"a","status":"RUNNING","networkInterfaces":[{"networkIP":"x"}]"#,
         ),
     ] {
-        let tape = machine([list().json(&reply)]).await;
-        let error = tape.resolve(QUERY).await.unwrap_err();
+        let mock = machine([list().json(&reply)]).await;
+        let error = mock.resolve(QUERY).await.unwrap_err();
         assert_eq!(error.kind(), Kind::Answer, "{reply}");
     }
 }
 
 #[tokio::test]
-async fn an_instance_without_an_address_is_left_out() {
+async fn instance_without_address_is_dropped() {
     let page = r#"{"kind":"compute#instanceAggregatedList","items":{"zones/z":{"instances":[
         {"id":"1","name":"a","status":"RUNNING","tags":{"items":["consul"]},"networkInterfaces":[{"networkIP":""}]},
         {"id":"2","name":"b","status":"RUNNING","tags":{"items":["consul"]},"networkInterfaces":[{"networkIP":"10.0.0.2"}]}]}}}"#;
-    let tape = machine([list().json(page)]).await;
-    let answer = tape.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.2"]);
+    let mock = machine([list().json(page)]).await;
+    let answer = mock.resolve(QUERY).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.0.0.2"]);
     assert_eq!(fate(&answer, "a"), dropped("has no address"));
     assert!(answer.is_complete());
 }

@@ -6,7 +6,7 @@ mod groups;
 mod projects;
 mod zones;
 
-use crate::tests::mock::{Take, Tape, parts, shown};
+use crate::tests::mock::{Exchange, MockServer, contact_list, parts};
 
 const TWO_ZONES: &str = include_str!("two_zones.json");
 
@@ -21,52 +21,53 @@ const QUERY: &str = "provider=gce tag_value=consul";
 const FIELDS: &str = "kind%2CnextPageToken%2Cunreachables%2Cwarning%2Citems%2F*%2Fwarning%2Citems%2F*%2Finstances%28id%2Cname%2Cstatus%2Clabels%2Ctags%2Fitems%2CnetworkInterfaces%28network%2Csubnetwork%2CnetworkIP%2Cipv6Address%2CaccessConfigs%2FnatIP%2Cipv6AccessConfigs%2FexternalIpv6%29%29";
 
 /// The list of a project with a filter. `rest` is the end of the URL.
-fn list_of(project: &str, rest: &str) -> Take {
+fn list_of(project: &str, rest: &str) -> Exchange {
     let target = format!(
         "/compute/v1/projects/{project}/aggregated/instances?maxResults=500&returnPartialSuccess=true&fields={FIELDS}{rest}"
     );
-    Take::get(&target)
+    Exchange::get(&target)
 }
 
-fn list() -> Take {
+fn list() -> Exchange {
     list_of("my-project-1", "&filter=tags.items%3A%22consul%22")
         .header("authorization", "Bearer of-md")
 }
 
-fn metadata(path: &str) -> Take {
-    Take::get(&format!("/computeMetadata/v1/{path}"))
+fn metadata(path: &str) -> Exchange {
+    Exchange::get(&format!("/computeMetadata/v1/{path}"))
         .header("metadata-flavor", "Google")
         .reply_header("metadata-flavor", "Google")
 }
 
-fn project() -> Take {
+fn project() -> Exchange {
     let project = metadata("project/project-id").reply_header("content-type", "application/text");
     project.json("my-project-1")
 }
 
-fn token(text: &str) -> Take {
+fn token(text: &str) -> Exchange {
     let json = format!(r#"{{"access_token":"{text}","expires_in":3599,"token_type":"Bearer"}}"#);
     metadata("instance/service-accounts/default/token").json(&json)
 }
 
 /// A lookup on a machine in the cloud, with its metadata server.
-async fn machine(takes: impl IntoIterator<Item = Take>) -> Tape {
-    let tape = Tape::play([project(), token("of-md")].into_iter().chain(takes)).await;
-    at_home(tape)
+async fn machine(exchanges: impl IntoIterator<Item = Exchange>) -> MockServer {
+    let mock =
+        MockServer::expecting([project(), token("of-md")].into_iter().chain(exchanges)).await;
+    at_home(mock)
 }
 
 /// Directs the metadata server's name to the test server.
-fn at_home(tape: Tape) -> Tape {
-    let url = tape.url();
+fn at_home(mock: MockServer) -> MockServer {
+    let url = mock.url();
     let host = url.trim_start_matches("http://").to_owned();
-    tape.with_variables(&[("GCE_METADATA_HOST", &host)])
+    mock.with_variables(&[("GCE_METADATA_HOST", &host)])
 }
 
 #[tokio::test]
-async fn project_and_token_come_from_the_machine_and_one_call_reads_all_zones() {
-    let tape = machine([list().json(TWO_ZONES)]).await;
-    let answer = tape.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.128.0.4", "10.132.0.2"]);
+async fn defaults_use_metadata_and_one_aggregated_call() {
+    let mock = machine([list().json(TWO_ZONES)]).await;
+    let answer = mock.resolve(QUERY).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.128.0.4", "10.132.0.2"]);
     assert!(answer.is_complete());
     let [_, contact] = answer.contacts.try_into().unwrap();
     assert_eq!(contact.instance.as_deref(), Some("4172895120034528871"));
@@ -74,19 +75,19 @@ async fn project_and_token_come_from_the_machine_and_one_call_reads_all_zones() 
     assert_eq!(contact.zone.as_deref(), Some("europe-west1-b"));
     assert_eq!(contact.tags["role"], "server");
     assert_eq!(contact.tags["tags.items"], "consul,ssh");
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_stopped_instance_is_left_out_unless_asked_for() {
+async fn stopped_instance_is_dropped_by_default() {
     for (key, wanted) in [
         ("", vec!["10.128.0.4", "10.132.0.2"]),
         ("status=TERMINATED", vec!["10.132.0.3"]),
         ("status=any", vec!["10.128.0.4", "10.132.0.2", "10.132.0.3"]),
     ] {
-        let tape = machine([list().json(TWO_ZONES)]).await;
-        let answer = tape.resolve(&format!("{QUERY} {key}")).await.unwrap();
-        assert_eq!(shown(&answer), wanted, "{key}");
+        let mock = machine([list().json(TWO_ZONES)]).await;
+        let answer = mock.resolve(&format!("{QUERY} {key}")).await.unwrap();
+        assert_eq!(contact_list(&answer), wanted, "{key}");
         assert_eq!(answer.seen.len(), 3, "every instance is told of");
     }
 }
@@ -102,19 +103,22 @@ async fn every_interface_and_kind_of_address_can_be_chosen() {
         ("network=10.200.0.0/16", "10.200.0.2"),
         ("network=10.128.0.0/16 port=8301", "10.128.0.4:8301"),
     ] {
-        let tape = machine([list().json(TWO_ZONES)]).await;
-        let answer = tape.resolve(&format!("{QUERY} {keys}")).await.unwrap();
-        assert_eq!(shown(&answer), [wanted], "{keys}");
+        let mock = machine([list().json(TWO_ZONES)]).await;
+        let answer = mock.resolve(&format!("{QUERY} {keys}")).await.unwrap();
+        assert_eq!(contact_list(&answer), [wanted], "{keys}");
         assert!(answer.is_complete(), "{keys}");
     }
 }
 
 #[tokio::test]
-async fn an_instance_with_ipv6_alone_is_found() {
+async fn ipv6_only_instance_is_found() {
     let one = r#"{"kind":"compute#instanceAggregatedList","items":{"zones/z-a":{"instances":[
         {"id":"1","name":"a","status":"RUNNING","tags":{"items":["consul"]},"networkInterfaces":[{"ipv6Address":"fd20::1"}]}]}}}"#;
-    let tape = machine([list().json(one)]).await;
-    assert_eq!(shown(&tape.resolve(QUERY).await.unwrap()), ["fd20::1"]);
+    let mock = machine([list().json(one)]).await;
+    assert_eq!(
+        contact_list(&mock.resolve(QUERY).await.unwrap()),
+        ["fd20::1"]
+    );
 }
 
 #[tokio::test]
@@ -131,45 +135,45 @@ async fn every_page_is_read() {
             &format!("&filter=tags.items%3A%22consul%22&pageToken={token}"),
         )
     };
-    let tape = machine([
+    let mock = machine([
         list().json(&page(1, r#","nextPageToken":"ClQ+a=/b""#)),
         after("ClQ%2Ba%3D%2Fb").json(&page(2, r#","nextPageToken":"two""#)),
         after("two").json(&page(3, r#","nextPageToken":"""#)),
     ])
     .await;
-    let answer = tape.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
-    tape.finish();
+    let answer = mock.resolve(QUERY).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_project_without_such_instances_is_an_empty_and_complete_answer() {
-    let tape = machine([list().json(NONE)]).await;
-    let answer = tape.resolve(QUERY).await.unwrap();
+async fn no_instances_is_complete_empty_result() {
+    let mock = machine([list().json(NONE)]).await;
+    let answer = mock.resolve(QUERY).await.unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());
 }
 
 #[tokio::test]
-async fn zones_that_could_not_be_read_are_gaps_once() {
+async fn unreadable_zone_is_one_gap() {
     let text = include_str!("failing_zones.json");
-    let tape = machine([list().json(text)]).await;
-    let answer = tape.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.132.0.2"]);
+    let mock = machine([list().json(text)]).await;
+    let answer = mock.resolve(QUERY).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.132.0.2"]);
     assert_eq!(parts(&answer), ["zone us-east1-c", "zone us-west4-a"]);
-    let told = answer.gaps[0].error.to_string();
-    assert!(told.contains("is not reachable"), "{told}");
+    let message = answer.gaps[0].error.to_string();
+    assert!(message.contains("is not reachable"), "{message}");
 }
 
 #[tokio::test]
-async fn an_instance_with_a_tag_that_only_begins_like_the_wanted_one_is_left_out() {
+async fn tag_prefix_does_not_match() {
     let old = TWO_ZONES.replacen(
         r#""items": ["consul", "ssh"]"#,
         r#""items": ["consul-old"]"#,
         1,
     );
-    let tape = machine([list().json(&old)]).await;
-    let answer = tape.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.128.0.4"]);
-    let why = "does not have exactly the tag `consul`";
-    assert_eq!(answer.seen[0].0.dropped.as_deref(), Some(why));
+    let mock = machine([list().json(&old)]).await;
+    let answer = mock.resolve(QUERY).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.128.0.4"]);
+    let reason = "does not have exactly the tag `consul`";
+    assert_eq!(answer.seen[0].0.dropped.as_deref(), Some(reason));
 }

@@ -1,28 +1,28 @@
 //! Reading zones one by one: with a pattern, and if the call for all zones takes too long.
 
-use super::{FIELDS, QUERY, TWO_ZONES, list, machine, parts, shown};
+use super::{FIELDS, QUERY, TWO_ZONES, contact_list, list, machine, parts};
 use crate::Kind;
-use crate::tests::mock::{Hostile, Take};
+use crate::tests::mock::{BadResponse, Exchange};
 
 const BELOW: &str = "/compute/v1/projects/my-project-1/zones";
 
-fn zones(names: &[&str]) -> Take {
+fn zones(names: &[&str]) -> Exchange {
     let items: Vec<String> = names
         .iter()
         .map(|name| format!(r#"{{"name":"{name}"}}"#))
         .collect();
     let target = format!("{BELOW}?maxResults=500&fields=items%2Fname%2CnextPageToken");
-    Take::get(&target)
+    Exchange::get(&target)
         .header("authorization", "Bearer of-md")
         .json(&format!(r#"{{"items":[{}]}}"#, items.join(",")))
 }
 
-fn zone(name: &str) -> Take {
+fn zone(name: &str) -> Exchange {
     let (_, fields) = FIELDS.split_once("instances%28").unwrap();
     let target = format!(
         "{BELOW}/{name}/instances?maxResults=500&returnPartialSuccess=true&fields=kind%2CnextPageToken%2Cwarning%2Citems%28{fields}&filter=tags.items%3A%22consul%22"
     );
-    Take::get(&target).header("authorization", "Bearer of-md")
+    Exchange::get(&target).header("authorization", "Bearer of-md")
 }
 
 /// The list of a zone with one instance or none.
@@ -39,29 +39,29 @@ fn page(ip: Option<&str>) -> String {
 const FOUR: [&str; 4] = ["europe-west1-b", "us-east1-b", "us-east1-c", "asia-east1-a"];
 
 #[tokio::test]
-async fn only_the_zones_of_a_pattern_are_read() {
-    let takes = [
+async fn only_matching_zones_are_read() {
+    let exchanges = [
         zones(&FOUR),
         zone("us-east1-b").json(&page(Some("10.0.0.1"))),
     ];
-    let tape = machine(takes).await;
+    let mock = machine(exchanges).await;
     let query = format!("{QUERY} zone_pattern=us-east1-b");
-    let answer = tape.resolve(&query).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1"]);
+    let answer = mock.resolve(&query).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.0.0.1"]);
     assert_eq!(answer.contacts[0].zone.as_deref(), Some("us-east1-b"));
     assert!(answer.is_complete());
-    tape.finish();
+    mock.finish();
 
-    let tape = machine([zones(&FOUR), zone("us-east1-b").json(&page(None))]).await;
-    let answer = tape.resolve(&query).await.unwrap();
+    let mock = machine([zones(&FOUR), zone("us-east1-b").json(&page(None))]).await;
+    let answer = mock.resolve(&query).await.unwrap();
     assert_eq!(
-        answer.why_empty(&tape.notes).unwrap(),
+        answer.why_empty(&mock.notes).unwrap(),
         "nothing was found in project my-project-1 (from the machine), zones us-east1-b (by `zone_pattern`)"
     );
 }
 
 #[tokio::test]
-async fn a_zone_that_cannot_be_read_is_a_gap_and_alone_an_error() {
+async fn unreadable_zone_is_gap_or_error() {
     let unreachable = r#"{"kind":"compute#instanceList","warning":{"code":"UNREACHABLE","message":"it is down"}}"#;
     let denied = r#"{"error":{"code":403,"message":"no","errors":[{"reason":"forbidden"}]}}"#;
     for (take, kind) in [
@@ -73,8 +73,8 @@ async fn a_zone_that_cannot_be_read_is_a_gap_and_alone_an_error() {
             Kind::Answer,
         ),
     ] {
-        let tape = machine([zones(&FOUR), take]).await;
-        let error = tape
+        let mock = machine([zones(&FOUR), take]).await;
+        let error = mock
             .resolve(&format!("{QUERY} zone_pattern=us-east1-b"))
             .await
             .unwrap_err();
@@ -83,45 +83,45 @@ async fn a_zone_that_cannot_be_read_is_a_gap_and_alone_an_error() {
 }
 
 #[tokio::test]
-async fn a_pattern_that_matches_no_zone_is_told_the_nearest_ones() {
-    let tape = machine([zones(&FOUR)]).await;
+async fn unmatched_zone_pattern_suggests_similar_zones() {
+    let mock = machine([zones(&FOUR)]).await;
     let query = format!("{QUERY} zone_pattern=eu-west-*");
-    let error = tape.resolve(&query).await.unwrap_err();
+    let error = mock.resolve(&query).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Absent);
-    let told = error.to_string();
-    let is_named = told.contains("`zone_pattern` matches none of the 4 zones");
-    assert!(is_named && told.contains("us-east1-b"), "{told}");
-    tape.finish();
+    let message = error.to_string();
+    let is_named = message.contains("`zone_pattern` matches none of the 4 zones");
+    assert!(is_named && message.contains("us-east1-b"), "{message}");
+    mock.finish();
 }
 
 #[tokio::test]
-async fn many_zones_or_no_right_to_list_them_take_one_call_and_tell_what_the_pattern_leaves_out() {
+async fn many_zones_or_denied_list_use_aggregated_call() {
     let names: Vec<String> = (0..11).map(|n| format!("asia-east{n}-a")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     for first in [zones(&names), zones(&[]).status(403)] {
-        let tape = machine([first, list().json(TWO_ZONES)]).await;
+        let mock = machine([first, list().json(TWO_ZONES)]).await;
         let query = format!("{QUERY} zone_pattern=asia-.*");
-        let answer = tape.resolve(&query).await.unwrap();
-        let told = answer.why_empty(&tape.notes).unwrap();
-        let why = "is in europe-west1-b, which does not match `zone_pattern` (and 1 other)";
+        let answer = mock.resolve(&query).await.unwrap();
+        let message = answer.why_empty(&mock.notes).unwrap();
+        let reason = "is in europe-west1-b, which does not match `zone_pattern` (and 1 other)";
         assert!(
-            told.starts_with("3 found in project") && told.contains(why),
-            "{told}"
+            message.starts_with("3 found in project") && message.contains(reason),
+            "{message}"
         );
-        tape.finish();
+        mock.finish();
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_call_over_all_zones_that_takes_too_long_is_followed_by_one_for_each() {
-    let slow = (0..3).map(|_| list().hostile(Hostile::Hang));
+async fn aggregated_timeout_falls_back_to_single_zones() {
+    let slow = (0..3).map(|_| list().bad_response(BadResponse::Hang));
     let then = [
         zones(&["us-east1-b"]),
         zone("us-east1-b").json(&page(Some("10.0.0.1"))),
     ];
-    let tape = machine(slow.chain(then)).await;
-    let answer = tape.resolve_in_time(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.0.0.1"]);
+    let mock = machine(slow.chain(then)).await;
+    let answer = mock.resolve_in_time(QUERY).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.0.0.1"]);
     assert_eq!(parts(&answer), [""; 0]);
-    tape.finish();
+    mock.finish();
 }

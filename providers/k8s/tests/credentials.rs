@@ -42,7 +42,7 @@ impl Exec for Recorder {
 
 /// The server, credentials and TLS settings of a request.
 #[derive(Debug, PartialEq, Eq)]
-struct Asked {
+struct Received {
     url: String,
     authorization: Option<String>,
     roots: Option<String>,
@@ -55,7 +55,7 @@ impl Recorder {
         more: &str,
         variables: &[(&str, &str)],
         files: &FakeFiles,
-    ) -> Result<Asked, ResolveError> {
+    ) -> Result<Received, ResolveError> {
         let query = Query::parse(&format!("provider=k8s {more}")).unwrap();
         let io = Io::new(
             Environment::fixed(variables.iter().copied()),
@@ -69,7 +69,7 @@ impl Recorder {
         let text = |bytes: &Vec<u8>| String::from_utf8(bytes.clone()).unwrap();
         let authorization = request.headers.get("authorization");
         let identity = request.route.identity.as_ref();
-        Ok(Asked {
+        Ok(Received {
             url: request.url.to_string(),
             authorization: authorization.map(|value| value.to_str().unwrap().to_owned()),
             roots: request.route.roots_pem.as_ref().map(text),
@@ -104,83 +104,83 @@ fn config() -> FakeFiles {
 const ME: &[(&str, &str)] = &[("HOME", "/home/me"), ("PATH", "/bin")];
 
 #[tokio::test]
-async fn a_pod_asks_with_its_account_and_reads_the_token_anew_each_time() {
+async fn service_account_token_is_reread() {
     let recorder = Recorder::default();
     let variables = &POD[..3];
-    let wanted = |token: &str| Asked {
+    let wanted = |token: &str| Received {
         url: "https://10.96.0.1/api/v1/namespaces/consul/pods?limit=500".to_owned(),
         authorization: Some(format!("Bearer {token}")),
         roots: Some("roots".to_owned()),
         identity: None,
     };
     for token in ["first", "second"] {
-        let asked = recorder
+        let received = recorder
             .ask("namespace=own", variables, &account(token))
             .await;
-        assert_eq!(asked.unwrap(), wanted(token));
+        assert_eq!(received.unwrap(), wanted(token));
     }
     let v6 = [
         ("KUBERNETES_SERVICE_HOST", "fd00::1"),
         ("KUBERNETES_SERVICE_PORT_HTTPS", "6443"),
     ];
-    let asked = recorder.ask("", &v6, &account("t")).await.unwrap();
+    let received = recorder.ask("", &v6, &account("t")).await.unwrap();
     assert_eq!(
-        asked.url,
+        received.url,
         "https://[fd00::1]:6443/api/v1/namespaces/default/pods?limit=500"
     );
 }
 
 #[tokio::test]
-async fn the_clusters_own_ca_goes_before_the_systems_and_the_querys_before_both() {
+async fn ca_precedence_is_query_cluster_system() {
     let recorder = Recorder::default();
     let files = account("t")
         .with("/not/for/the/cluster", "roots of the system")
         .with("/mine", "my roots");
-    let asked = recorder.ask("", POD, &files).await.unwrap();
-    assert_eq!(asked.roots.as_deref(), Some("roots"));
-    let asked = recorder.ask("ca_file=/mine", POD, &files).await.unwrap();
-    assert_eq!(asked.roots.as_deref(), Some("my roots"));
+    let received = recorder.ask("", POD, &files).await.unwrap();
+    assert_eq!(received.roots.as_deref(), Some("roots"));
+    let received = recorder.ask("ca_file=/mine", POD, &files).await.unwrap();
+    assert_eq!(received.roots.as_deref(), Some("my roots"));
 }
 
 #[tokio::test]
-async fn a_kubeconfig_gives_server_namespace_token_and_ca() {
-    let asked = Recorder::default()
+async fn kubeconfig_gives_server_namespace_token_and_ca() {
+    let received = Recorder::default()
         .ask("namespace=own", ME, &config())
         .await;
-    let wanted = Asked {
+    let wanted = Received {
         url: "https://192.168.10.190:6443/api/v1/namespaces/chisel-ns/pods?limit=500".to_owned(),
         authorization: Some("Bearer 0123".to_owned()),
         roots: Some("roots of file".to_owned()),
         identity: None,
     };
-    assert_eq!(asked.unwrap(), wanted);
+    assert_eq!(received.unwrap(), wanted);
 }
 
 #[tokio::test]
 async fn client_certificates_come_inline_or_from_files() {
     let recorder = Recorder::default();
-    let asked = recorder
+    let received = recorder
         .ask("context=federal", ME, &config())
         .await
         .unwrap();
-    let wanted = Asked {
+    let wanted = Received {
         url: "https://horse.example:4443/path/api/v1/namespaces/default/pods?limit=500".to_owned(),
         authorization: None,
         roots: Some("-----roots-----".to_owned()),
         identity: Some(("-----chain-----".to_owned(), "-----key-----".to_owned())),
     };
-    assert_eq!(asked, wanted);
-    let asked = recorder
+    assert_eq!(received, wanted);
+    let received = recorder
         .ask("context=of-file", ME, &config())
         .await
         .unwrap();
     let of_file = ("chain of file".to_owned(), "key of file".to_owned());
-    assert_eq!(asked.identity, Some(of_file));
-    assert_eq!(asked.authorization.as_deref(), Some("Bearer of-file"));
+    assert_eq!(received.identity, Some(of_file));
+    assert_eq!(received.authorization.as_deref(), Some("Bearer of-file"));
 }
 
 #[tokio::test]
-async fn a_program_issues_the_credential_and_is_told_of_the_cluster() {
+async fn credential_plugin_gets_cluster_info() {
     let issued = r#"{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","status":{"token":"issued","expirationTimestamp":"2026-07-01T12:00:00Z"}}"#;
     let recorder = Recorder {
         output: Output {
@@ -190,20 +190,20 @@ async fn a_program_issues_the_credential_and_is_told_of_the_cluster() {
         },
         ..Recorder::default()
     };
-    let asked = recorder
+    let received = recorder
         .ask("context=of-program", ME, &config())
         .await
         .unwrap();
-    assert_eq!(asked.authorization.as_deref(), Some("Bearer issued"));
+    assert_eq!(received.authorization.as_deref(), Some("Bearer issued"));
     let ran = recorder.ran.lock().unwrap().pop().unwrap();
     assert_eq!(
         ran.argv,
         ["/home/me/.kube/./get-token", "--cluster", "horse"]
     );
-    let told = r#"{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","spec":{"cluster":{"certificate-authority-data":"LS0tLS1yb290cy0tLS0t","server":"https://horse.example:4443/path"},"interactive":false}}"#;
+    let message = r#"{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","spec":{"cluster":{"certificate-authority-data":"LS0tLS1yb290cy0tLS0t","server":"https://horse.example:4443/path"},"interactive":false}}"#;
     let wanted = [
         ("HOME", "/home/me"),
-        ("KUBERNETES_EXEC_INFO", told),
+        ("KUBERNETES_EXEC_INFO", message),
         ("PATH", "/bin"),
         ("PROFILE", "prod"),
     ];
@@ -212,7 +212,7 @@ async fn a_program_issues_the_credential_and_is_told_of_the_cluster() {
 }
 
 #[tokio::test]
-async fn a_program_that_speaks_to_the_cluster_itself_gets_all_that_it_needs() {
+async fn credential_plugin_gets_all_cluster_fields() {
     let config = "
         current-context: c
         contexts: [{name: c, context: {cluster: c, user: u}}]
@@ -251,7 +251,7 @@ async fn a_program_that_speaks_to_the_cluster_itself_gets_all_that_it_needs() {
     );
     assert!(recorder.asked.lock().unwrap().is_empty());
     let ran = recorder.ran.lock().unwrap().pop().unwrap();
-    let told: Value = serde_json::from_str(&ran.environment["KUBERNETES_EXEC_INFO"]).unwrap();
+    let message: Value = serde_json::from_str(&ran.environment["KUBERNETES_EXEC_INFO"]).unwrap();
     let wanted = json!({
         "server": "https://horse.example",
         "certificate-authority-data": "cm9vdHM=",
@@ -260,11 +260,11 @@ async fn a_program_that_speaks_to_the_cluster_itself_gets_all_that_it_needs() {
         "proxy-url": "http://proxy.example",
         "config": {"audience": "a", "port": 7},
     });
-    assert_eq!(told["spec"]["cluster"], wanted);
+    assert_eq!(message["spec"]["cluster"], wanted);
 }
 
 #[tokio::test]
-async fn a_list_of_kubeconfigs_counts_as_one_and_the_first_of_a_name_wins() {
+async fn kubeconfig_list_merges_with_first_name_winning() {
     let files = FakeFiles::default()
         .with(
             "/a/config",
@@ -280,9 +280,9 @@ async fn a_list_of_kubeconfigs_counts_as_one_and_the_first_of_a_name_wins() {
         .with("/b/ca", "roots of b");
     let recorder = Recorder::default();
     let list = [("KUBECONFIG", "/a/config:/gone::/b/config")];
-    let asked = recorder.ask("", &list, &files).await.unwrap();
-    assert_eq!(asked.authorization.as_deref(), Some("Bearer of-a"));
-    assert_eq!(asked.roots.as_deref(), Some("roots of b"));
+    let received = recorder.ask("", &list, &files).await.unwrap();
+    assert_eq!(received.authorization.as_deref(), Some("Bearer of-a"));
+    assert_eq!(received.roots.as_deref(), Some("roots of b"));
     for (list, told) in [
         ("/gone:/lost", "/lost"),
         ("/a/config:/gone", "has no context `c`"),
@@ -294,7 +294,7 @@ async fn a_list_of_kubeconfigs_counts_as_one_and_the_first_of_a_name_wins() {
 }
 
 #[tokio::test]
-async fn a_program_that_fails_is_told_with_its_words_and_without_its_secrets() {
+async fn plugin_failure_is_reported_without_secrets() {
     let rows = [
         (Some(7), "", "log in first", "cause: log in first"),
         (Some(0), "hush", "", "no ExecCredential"),
@@ -342,7 +342,7 @@ async fn a_program_that_fails_is_told_with_its_words_and_without_its_secrets() {
 }
 
 #[tokio::test]
-async fn a_kubeconfig_that_is_named_and_broken_never_becomes_the_pods_account() {
+async fn broken_kubeconfig_does_not_fall_back_to_service_account() {
     let files = account("t")
         .with("/broken", "users: [hush")
         .with("/home/me/.kube/config", "hush");
@@ -362,10 +362,10 @@ async fn a_kubeconfig_that_is_named_and_broken_never_becomes_the_pods_account() 
 }
 
 #[tokio::test]
-async fn neither_home_nor_kubeconfig_is_needed_in_a_pod() {
+async fn pod_needs_no_home_or_kubeconfig() {
     let recorder = Recorder::default();
-    let asked = recorder.ask("", &POD[..2], &account("t")).await.unwrap();
-    assert_eq!(asked.authorization.as_deref(), Some("Bearer t"));
+    let received = recorder.ask("", &POD[..2], &account("t")).await.unwrap();
+    assert_eq!(received.authorization.as_deref(), Some("Bearer t"));
     let error = recorder.ask("", &[], &account("t")).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Credentials);
     assert!(
@@ -375,7 +375,7 @@ async fn neither_home_nor_kubeconfig_is_needed_in_a_pod() {
 }
 
 #[tokio::test]
-async fn the_check_of_certificates_is_never_turned_off() {
+async fn certificate_check_cannot_be_disabled() {
     let recorder = Recorder::default();
     let files = config().with("/mine", "my roots");
     let error = recorder.ask("context=blind", ME, &files).await.unwrap_err();
@@ -385,31 +385,31 @@ async fn the_check_of_certificates_is_never_turned_off() {
             .contains("set `ca_file` to the server's CA"),
         "{error}"
     );
-    let asked = recorder
+    let received = recorder
         .ask("context=blind ca_file=/mine", ME, &files)
         .await
         .unwrap();
-    assert_eq!(asked.roots.as_deref(), Some("my roots"));
+    assert_eq!(received.roots.as_deref(), Some("my roots"));
 }
 
 #[tokio::test]
-async fn a_token_of_the_query_goes_before_the_kubeconfigs() {
+async fn query_token_overrides_kubeconfig() {
     let recorder = Recorder::default();
     let files = config().with("/run/token", "mine\n");
     for more in ["token=mine", "token_file=/run/token"] {
-        let asked = recorder
+        let received = recorder
             .ask(&format!("context=of-file {more}"), ME, &files)
             .await;
-        let asked = asked.unwrap();
-        assert_eq!(asked.authorization.as_deref(), Some("Bearer mine"));
-        assert_eq!(asked.identity, None);
+        let received = received.unwrap();
+        assert_eq!(received.authorization.as_deref(), Some("Bearer mine"));
+        assert_eq!(received.identity, None);
     }
-    let asked = recorder.ask("context=plain", ME, &files).await.unwrap();
-    assert_eq!(asked.authorization, None);
+    let received = recorder.ask("context=plain", ME, &files).await.unwrap();
+    assert_eq!(received.authorization, None);
     assert!(
-        asked.url.starts_with("http://127.0.0.1:8001/api"),
+        received.url.starts_with("http://127.0.0.1:8001/api"),
         "{}",
-        asked.url
+        received.url
     );
     assert_eq!(format!("{:?}", Secret::new("mine")), "****");
 }

@@ -6,7 +6,7 @@ mod names;
 mod pods;
 mod server_name;
 
-use crate::tests::mock::{Hostile, Take, Tape, dropped, fate, shown};
+use crate::tests::mock::{BadResponse, Exchange, MockServer, contact_list, dropped, fate};
 use crate::{Kind, Query};
 
 const PODS_1: &str = include_str!("../testdata/pods_1.json");
@@ -18,12 +18,12 @@ const FIRST: &str =
     "/api/v1/namespaces/consul/pods?limit=500&labelSelector=app%3Dconsul%2Ctier%21%3Dx";
 const SECOND: &str = "/api/v1/namespaces/consul/pods?limit=500&labelSelector=app%3Dconsul%2Ctier%21%3Dx&continue=ENCODED_CONTINUE_TOKEN%2B%2F%3D";
 
-fn take(target: &str) -> Take {
-    Take::get(target).header("authorization", "Bearer hush")
+fn get(target: &str) -> Exchange {
+    Exchange::get(target).header("authorization", "Bearer hush")
 }
 
 #[test]
-fn keys_that_cannot_be_right_are_refused_offline() {
+fn invalid_query_is_rejected() {
     for wrong in [
         "host_network=yes",
         "namespace=a/b",
@@ -48,29 +48,33 @@ fn keys_that_cannot_be_right_are_refused_offline() {
     }
     for good in ["", "host_network=F", "hostname=1", "namespace=*", QUERY] {
         let text = format!("{} {good}", if good == QUERY { "" } else { "provider=k8s" });
-        let shown = Query::parse(&text).unwrap().to_string();
-        assert!(!shown.contains("hush"), "{shown}");
+        let rendered = Query::parse(&text).unwrap().to_string();
+        assert!(!rendered.contains("hush"), "{rendered}");
     }
 }
 
 #[tokio::test]
-async fn a_selector_that_the_api_refuses_is_a_mistake_of_the_query() {
+async fn rejected_selector_is_query_error() {
     let refused = r#"{"kind":"Status","apiVersion":"v1","metadata":{},"status":"Failure","message":"found '=', expected: ',' or 'end of string'","reason":"BadRequest","code":400}"#;
     for (body, wanted) in [(refused, Kind::Query), ("{}", Kind::Answer)] {
-        let tape = Tape::play([take(FIRST).status(400).json(body)]).await;
-        let error = tape.resolve(QUERY).await.unwrap_err();
+        let mock = MockServer::expecting([get(FIRST).status(400).json(body)]).await;
+        let error = mock.resolve(QUERY).await.unwrap_err();
         assert_eq!(error.kind(), wanted, "{error}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_hostile_answer_becomes_an_empty_list() {
+async fn bad_response_is_error() {
     let slices = "provider=k8s source=endpointslice service=a token=hush";
-    for hostile in Hostile::ALL {
+    for bad_response in BadResponse::ALL {
         for query in [QUERY, slices] {
-            let tape = Tape::always(hostile).await;
-            let error = tape.resolve(query).await.unwrap_err();
-            assert_eq!(error.kind(), hostile.kind(), "{hostile:?}: {error}");
+            let mock = MockServer::always(bad_response).await;
+            let error = mock.resolve(query).await.unwrap_err();
+            assert_eq!(
+                error.kind(),
+                bad_response.kind(),
+                "{bad_response:?}: {error}"
+            );
             assert!(!format!("{error} {error:?}").contains("hush"), "{error:?}");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::shown;
+use super::contact_list;
 use crate::{
     Answer, Environment, FakeDns, Io, Kind, Query, Question, Record, RecordData, RecordKind,
     ResolveError, resolve,
@@ -18,12 +18,12 @@ async fn ask(dns: &FakeDns, text: &str) -> Result<Answer, ResolveError> {
 }
 
 #[tokio::test]
-async fn ordinals_name_the_pods_of_a_stateful_set_without_a_call() {
+async fn ordinal_source_builds_names_without_request() {
     let none = FakeDns::default();
     let text =
         "source=ordinal stateful_set=consul service=peers replicas=2 namespace=own port=8301";
     assert_eq!(
-        shown(&ask(&none, text).await.unwrap()),
+        contact_list(&ask(&none, text).await.unwrap()),
         [
             "consul-0.peers.consul.svc.cluster.local.:8301",
             "consul-1.peers.consul.svc.cluster.local.:8301",
@@ -31,7 +31,7 @@ async fn ordinals_name_the_pods_of_a_stateful_set_without_a_call() {
     );
     let text = "source=ordinal stateful_set=db replicas=1 start=5 cluster_domain=example.org";
     assert_eq!(
-        shown(&ask(&none, text).await.unwrap()),
+        contact_list(&ask(&none, text).await.unwrap()),
         ["db-5.db.default.svc.example.org."]
     );
 }
@@ -55,24 +55,27 @@ fn address(ip: &str) -> RecordData {
 }
 
 #[tokio::test]
-async fn a_services_name_gives_one_family_unless_both_are_asked_for() {
+async fn service_dns_returns_one_family_by_default() {
     let v6 = vec![address("fd00::5")];
     let only = with(FakeDns::default(), NAME, RecordKind::Aaaa, v6);
-    assert_eq!(shown(&ask(&only, SERVICE).await.unwrap()), ["fd00::5"]);
+    assert_eq!(
+        contact_list(&ask(&only, SERVICE).await.unwrap()),
+        ["fd00::5"]
+    );
     let v4 = vec![address("10.1.0.6"), address("10.1.0.5")];
     let both = with(only, NAME, RecordKind::A, v4);
     let answer = ask(&both, SERVICE).await.unwrap();
-    assert_eq!(shown(&answer), ["10.1.0.5", "10.1.0.6"]);
+    assert_eq!(contact_list(&answer), ["10.1.0.5", "10.1.0.6"]);
     let answer = ask(&both, &format!("{SERVICE} addr=private_v6"))
         .await
         .unwrap();
-    assert_eq!(shown(&answer), ["fd00::5"]);
+    assert_eq!(contact_list(&answer), ["fd00::5"]);
     let error = ask(&FakeDns::default(), SERVICE).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Answer);
 }
 
 #[tokio::test]
-async fn a_named_port_gives_each_pod_with_it_and_a_lost_name_is_a_gap() {
+async fn srv_source_reports_unresolved_pod_as_gap() {
     let pod = |ordinal: u8| format!("consul-{ordinal}.{NAME}");
     let srv = |ordinal| RecordData::Srv {
         priority: 0,
@@ -90,7 +93,7 @@ async fn a_named_port_gives_each_pod_with_it_and_a_lost_name_is_a_gap() {
     let dns = with(dns, &pod(0), RecordKind::A, vec![address("10.1.0.5")]);
     let answer = ask(&dns, &format!("{SERVICE} port_name=serflan")).await;
     let answer = answer.unwrap();
-    assert_eq!(shown(&answer), ["10.1.0.5:8301"]);
+    assert_eq!(contact_list(&answer), ["10.1.0.5:8301"]);
     assert_eq!(answer.contacts[0].name, Some(pod(0)));
     assert_eq!(answer.gaps[0].part, format!("name {}", pod(1)));
     let error = ask(&dns, &format!("{SERVICE} port_name=grpc")).await;

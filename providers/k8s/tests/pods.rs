@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::super::keys::Wanted;
 use super::super::pods::Pod;
-use super::{FIRST, PODS_1, PODS_2, QUERY, SECOND, dropped, fate, shown, take};
-use crate::tests::mock::{Hostile, Tape};
+use super::{FIRST, PODS_1, PODS_2, QUERY, SECOND, contact_list, dropped, fate, get};
+use crate::tests::mock::{BadResponse, MockServer};
 use crate::{Answer, Instance, Kind, Query};
 
 const EXPIRED: &str = include_str!("../testdata/expired.json");
@@ -14,16 +14,16 @@ const NONE: &str =
     r#"{"kind":"PodList","apiVersion":"v1","metadata":{"resourceVersion":"1"},"items":[]}"#;
 
 async fn two_pages(more: &str) -> Answer {
-    let tape = Tape::play([take(FIRST).json(PODS_1), take(SECOND).json(PODS_2)]).await;
-    let answer = tape.resolve(&format!("{QUERY} {more}")).await.unwrap();
-    tape.finish();
+    let mock = MockServer::expecting([get(FIRST).json(PODS_1), get(SECOND).json(PODS_2)]).await;
+    let answer = mock.resolve(&format!("{QUERY} {more}")).await.unwrap();
+    mock.finish();
     answer
 }
 
 #[tokio::test]
-async fn both_pages_give_the_first_address_of_each_ready_pod_and_its_port() {
+async fn ready_pods_give_first_address_and_port() {
     let answer = two_pages("").await;
-    assert_eq!(shown(&answer), ["10.244.1.5", "10.244.2.9:8301"]);
+    assert_eq!(contact_list(&answer), ["10.244.1.5", "10.244.2.9:8301"]);
     assert!(answer.is_complete());
     let first = &answer.contacts[0];
     assert_eq!(first.instance.as_deref(), Some("consul/consul-0"));
@@ -33,10 +33,10 @@ async fn both_pages_give_the_first_address_of_each_ready_pod_and_its_port() {
 }
 
 #[tokio::test]
-async fn pods_that_are_pending_or_being_deleted_never_count() {
+async fn pending_and_deleted_pods_are_dropped() {
     let answer = two_pages("include_not_ready=true").await;
     assert_eq!(
-        shown(&answer),
+        contact_list(&answer),
         ["10.244.1.5", "10.244.2.7", "10.244.2.9:8301"]
     );
     assert_eq!(fate(&answer, "consul-2"), dropped("is Pending"));
@@ -44,27 +44,30 @@ async fn pods_that_are_pending_or_being_deleted_never_count() {
 }
 
 #[tokio::test]
-async fn the_policy_chooses_the_other_family_and_the_port() {
+async fn policy_chooses_the_other_family_and_the_port() {
     let answer = two_pages("addr=private_v6 port_name=serflan").await;
-    assert_eq!(shown(&answer), ["[fd00:10:244:1::5]:8301"]);
+    assert_eq!(contact_list(&answer), ["[fd00:10:244:1::5]:8301"]);
     let answer = two_pages("network=10.244.1.0/24 port=7").await;
-    assert_eq!(shown(&answer), ["10.244.1.5:7"]);
+    assert_eq!(contact_list(&answer), ["10.244.1.5:7"]);
 }
 
 #[tokio::test]
-async fn the_nodes_address_and_port_come_with_host_network() {
+async fn host_network_uses_node_address_and_port() {
     let answer = two_pages("host_network=true port_name=serflan").await;
-    assert_eq!(shown(&answer), ["172.18.0.2:18301", "172.18.0.4:18301"]);
+    assert_eq!(
+        contact_list(&answer),
+        ["172.18.0.2:18301", "172.18.0.4:18301"]
+    );
     let answer = two_pages("host_network=true port_name=http").await;
-    assert_eq!(shown(&answer), ["172.18.0.4:18301"]);
+    assert_eq!(contact_list(&answer), ["172.18.0.4:18301"]);
     assert_eq!(fate(&answer, "consul-0"), dropped("has no port `http`"));
 }
 
 #[tokio::test]
-async fn names_come_with_hostname_and_a_pod_without_one_is_left_out() {
+async fn hostname_key_drops_pod_without_name() {
     let answer = two_pages("hostname=true").await;
     assert_eq!(
-        shown(&answer),
+        contact_list(&answer),
         ["consul-0.consul-headless.consul.svc.cluster.local."]
     );
     assert_eq!(fate(&answer, "consul-4"), dropped("has no address"));
@@ -72,98 +75,97 @@ async fn names_come_with_hostname_and_a_pod_without_one_is_left_out() {
 }
 
 #[tokio::test]
-async fn a_list_that_expires_begins_anew_once_and_keeps_nothing_of_before() {
+async fn expired_list_restarts_once() {
     let first_of_before = PODS_1.replace("10.244.1.5", "10.244.9.9");
-    let takes = [
-        take(FIRST).json(&first_of_before),
-        take(SECOND).status(410).json(EXPIRED),
-        take(FIRST).json(PODS_1),
-        take(SECOND).json(PODS_2),
+    let exchanges = [
+        get(FIRST).json(&first_of_before),
+        get(SECOND).status(410).json(EXPIRED),
+        get(FIRST).json(PODS_1),
+        get(SECOND).json(PODS_2),
     ];
-    let tape = Tape::play(takes).await;
-    let answer = tape.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.244.1.5", "10.244.2.9:8301"]);
-    tape.finish();
+    let mock = MockServer::expecting(exchanges).await;
+    let answer = mock.resolve(QUERY).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.244.1.5", "10.244.2.9:8301"]);
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_list_that_expires_twice_is_partial_and_says_so() {
+async fn list_expiring_twice_is_partial() {
     let twice = || {
         [
-            take(FIRST).json(PODS_1),
-            take(SECOND).status(410).json(EXPIRED),
+            get(FIRST).json(PODS_1),
+            get(SECOND).status(410).json(EXPIRED),
         ]
     };
-    let tape = Tape::play(twice().into_iter().chain(twice())).await;
-    let answer = tape.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.244.1.5"]);
+    let mock = MockServer::expecting(twice().into_iter().chain(twice())).await;
+    let answer = mock.resolve(QUERY).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.244.1.5"]);
     assert_eq!(answer.gaps[0].error.kind(), Kind::Unavailable);
-    tape.finish();
-    let tape = Tape::play([take(FIRST).status(410).json(EXPIRED)]).await;
-    assert_eq!(tape.resolve(QUERY).await.unwrap_err().kind(), Kind::Answer);
-    tape.finish();
+    mock.finish();
+    let mock = MockServer::expecting([get(FIRST).status(410).json(EXPIRED)]).await;
+    assert_eq!(mock.resolve(QUERY).await.unwrap_err().kind(), Kind::Answer);
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_continue_token_that_comes_again_is_an_error() {
-    let tape = Tape::play([take(FIRST).json(PODS_1), take(SECOND).json(PODS_1)]).await;
-    assert_eq!(tape.resolve(QUERY).await.unwrap_err().kind(), Kind::Answer);
-    tape.finish();
+async fn repeated_continue_token_is_error() {
+    let mock = MockServer::expecting([get(FIRST).json(PODS_1), get(SECOND).json(PODS_1)]).await;
+    assert_eq!(mock.resolve(QUERY).await.unwrap_err().kind(), Kind::Answer);
+    mock.finish();
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_page_that_hangs_leaves_those_before_it_and_a_gap() {
-    let hanging = std::iter::repeat_with(|| take(SECOND).hostile(Hostile::Hang)).take(6);
-    let tape = Tape::play(std::iter::once(take(FIRST).json(PODS_1)).chain(hanging)).await;
-    let answer = tape.resolve(QUERY).await.unwrap();
-    assert_eq!(shown(&answer), ["10.244.1.5"]);
+async fn hung_page_gives_partial_result() {
+    let hanging = std::iter::repeat_with(|| get(SECOND).bad_response(BadResponse::Hang)).take(6);
+    let mock = MockServer::expecting(std::iter::once(get(FIRST).json(PODS_1)).chain(hanging)).await;
+    let answer = mock.resolve(QUERY).await.unwrap();
+    assert_eq!(contact_list(&answer), ["10.244.1.5"]);
     assert_eq!(answer.gaps[0].error.kind(), Kind::Timeout);
 }
 
 #[tokio::test]
-async fn a_throttled_page_is_asked_for_again_after_its_pause() {
+async fn throttled_page_is_retried_after_delay() {
     let busy = r#"{"kind":"Status","apiVersion":"v1","metadata":{},"status":"Failure","message":"Too many requests, please try again later.","reason":"TooManyRequests","code":429}"#;
-    let throttled = take(SECOND).status(429).reply_header("retry-after", "2");
-    let takes = [
-        take(FIRST).json(PODS_1),
+    let throttled = get(SECOND).status(429).reply_header("retry-after", "2");
+    let exchanges = [
+        get(FIRST).json(PODS_1),
         throttled.json(busy),
-        take(SECOND).json(PODS_2),
+        get(SECOND).json(PODS_2),
     ];
-    let tape = Tape::play(takes).await;
-    assert_eq!(tape.resolve(QUERY).await.unwrap().contacts.len(), 2);
-    assert!(tape.waited().as_secs() >= 2, "{:?}", tape.waited());
-    tape.finish();
+    let mock = MockServer::expecting(exchanges).await;
+    assert_eq!(mock.resolve(QUERY).await.unwrap().contacts.len(), 2);
+    assert!(mock.waited().as_secs() >= 2, "{:?}", mock.waited());
+    mock.finish();
 }
 
 #[tokio::test]
-async fn a_missing_right_is_told_in_the_vendors_words() {
-    let tape = Tape::play([take(FIRST).status(403).json(FORBIDDEN)]).await;
-    let error = tape.resolve(QUERY).await.unwrap_err();
+async fn denied_error_includes_vendor_message() {
+    let mock = MockServer::expecting([get(FIRST).status(403).json(FORBIDDEN)]).await;
+    let error = mock.resolve(QUERY).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Denied);
     assert!(
         error.to_string().contains("cannot list resource \"pods\""),
         "{error}"
     );
-    tape.finish();
+    mock.finish();
 }
 
 #[tokio::test]
 async fn namespaces_and_selectors_go_into_the_request() {
-    let takes = [
-        take("/api/v1/namespaces/default/pods?limit=500&fieldSelector=spec.nodeName%3Da")
-            .json(NONE),
+    let exchanges = [
+        get("/api/v1/namespaces/default/pods?limit=500&fieldSelector=spec.nodeName%3Da").json(NONE),
         // Older servers write an empty list like this.
-        take("/api/v1/pods?limit=500").json(&NONE.replace("[]", "null")),
+        get("/api/v1/pods?limit=500").json(&NONE.replace("[]", "null")),
     ];
-    let tape = Tape::play(takes).await;
+    let mock = MockServer::expecting(exchanges).await;
     for more in ["field_selector=\"spec.nodeName=a\"", "namespace=*"] {
-        let answer = tape
+        let answer = mock
             .resolve(&format!("provider=k8s token=hush {more}"))
             .await;
         let answer = answer.unwrap();
         assert!(answer.contacts.is_empty() && answer.is_complete(), "{more}");
     }
-    tape.finish();
+    mock.finish();
 }
 
 /// A pod with the ports from go-discover's own tests.
@@ -188,7 +190,7 @@ fn pod(annotation: Option<&str>, more: &str) -> Instance {
 }
 
 #[test]
-fn an_annotation_names_a_port_or_is_one() {
+fn port_annotation_is_name_or_number() {
     let rows = [
         (None, "", Some(None)),
         (Some("my-port"), "", Some(Some(8500))),
@@ -212,18 +214,18 @@ fn an_annotation_names_a_port_or_is_one() {
         (None, "port_name=nobody", None),
     ];
     for (annotation, more, port) in rows {
-        let found = pod(annotation, more);
+        let actual = pod(annotation, more);
         assert_eq!(
-            found.dropped.is_none(),
+            actual.dropped.is_none(),
             port.is_some(),
             "{annotation:?} {more}"
         );
-        assert_eq!(found.port, port.flatten(), "{annotation:?} {more}");
+        assert_eq!(actual.port, port.flatten(), "{annotation:?} {more}");
     }
 }
 
 #[test]
-fn nothing_in_a_pod_has_to_be_there_but_its_name() {
+fn pod_with_only_name_parses() {
     let query = Query::parse("provider=k8s").unwrap();
     for text in [
         r#"{"metadata":{"name":"a"}}"#,
@@ -231,7 +233,7 @@ fn nothing_in_a_pod_has_to_be_there_but_its_name() {
         r#"{"metadata":{"name":"a"},"spec":{"containers":null},"status":{"phase":"Running","podIP":"","podIPs":[{}]}}"#,
     ] {
         let pod: Pod = serde_json::from_str(text).unwrap();
-        let found = pod.instance(&Wanted::from_query(&query));
-        assert!(found.addresses.is_empty(), "{text}");
+        let actual = pod.instance(&Wanted::from_query(&query));
+        assert!(actual.addresses.is_empty(), "{text}");
     }
 }

@@ -86,7 +86,7 @@ async fn list(certified: &str, server_name: &str, keys: &str) -> Result<String, 
 }
 
 #[tokio::test]
-async fn the_server_is_verified_against_the_name_and_reached_at_its_address() {
+async fn tls_server_name_is_verified() {
     for (certified, name, keys, wanted) in [
         ("api.test", "api.test", "", "SNI api.test"),
         ("api.test", "api.test", "proxy=http://ADDR", "CONNECT ADDR"),
@@ -99,7 +99,7 @@ async fn the_server_is_verified_against_the_name_and_reached_at_its_address() {
 }
 
 #[tokio::test]
-async fn a_certificate_for_another_name_or_of_another_ca_is_refused() {
+async fn wrong_name_or_ca_is_rejected() {
     let mismatch = "not valid for name";
     for (certified, name, keys, wanted) in [
         ("127.0.0.1", "api.test", "", mismatch),

@@ -3,13 +3,13 @@
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-use super::Asked;
+use super::Received;
 
 use crate::Kind;
 
 /// A bad response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Hostile {
+pub(crate) enum BadResponse {
     /// No response.
     Hang,
     /// Starts to send a body, but never finishes it.
@@ -47,7 +47,7 @@ pub(crate) enum Hostile {
     TooMany,
 }
 
-impl Hostile {
+impl BadResponse {
     /// Returns the error kind that a provider must report for this response. A provider that
     /// interprets vendor-specific error codes may differ.
     pub(crate) const fn kind(self) -> Kind {
@@ -83,8 +83,12 @@ impl Hostile {
     ];
 }
 
-/// Sends the faulty response that `hostile` describes. Returns `true` if the connection stays open.
-pub(super) async fn play_hostile(stream: &mut TcpStream, hostile: Hostile, asked: &Asked) -> bool {
+/// Sends the faulty response that `bad_response` describes. Returns `true` if the connection stays open.
+pub(super) async fn send_bad_response(
+    stream: &mut TcpStream,
+    bad_response: BadResponse,
+    asked: &Received,
+) -> bool {
     let json = "content-type: application/json\r\n";
     let whole = |status: u16, headers: &str, body: &str| {
         format!(
@@ -92,44 +96,46 @@ pub(super) async fn play_hostile(stream: &mut TcpStream, hostile: Hostile, asked
             body.len()
         )
     };
-    let text = match hostile {
-        Hostile::Hang => std::future::pending().await,
-        Hostile::Reset => return false,
-        Hostile::Endless | Hostile::Oversize => return write_chunks(stream, hostile).await,
-        Hostile::Announced => {
+    let text = match bad_response {
+        BadResponse::Hang => std::future::pending().await,
+        BadResponse::Reset => return false,
+        BadResponse::Endless | BadResponse::Oversize => {
+            return write_chunks(stream, bad_response).await;
+        }
+        BadResponse::Announced => {
             format!("HTTP/1.1 200 -\r\n{json}content-length: 99999999999\r\n\r\n[")
         }
-        Hostile::HalfBody => {
+        BadResponse::HalfBody => {
             let half = format!("HTTP/1.1 200 -\r\n{json}content-length: 1000\r\n\r\n[{{\"a\":");
             let _sent = stream.write_all(half.as_bytes()).await;
             return false;
         }
-        Hostile::HalfJson => whole(200, json, "[{\"a\":"),
-        Hostile::Empty => whole(200, json, ""),
-        Hostile::LoginPage => whole(200, "content-type: text/html\r\n", "<html>Log in</html>"),
-        Hostile::OtherShape => whole(200, json, "{\"hello\":\"world\"}"),
-        Hostile::Elsewhere => whole(302, "location: http://127.0.0.2:9/list\r\n", ""),
-        Hostile::Circle => whole(302, &format!("location: {}\r\n", asked.target), ""),
-        Hostile::Broken => whole(500, json, "{\"message\":\"oops\"}"),
-        Hostile::Busy => whole(503, "retry-after: 3600\r\n", ""),
-        Hostile::Unknown => whole(401, json, "{\"message\":\"who are you\"}"),
-        Hostile::Forbidden => whole(403, json, "{\"message\":\"not you\"}"),
-        Hostile::TooMany => whole(429, json, "{\"message\":\"slow down\"}"),
+        BadResponse::HalfJson => whole(200, json, "[{\"a\":"),
+        BadResponse::Empty => whole(200, json, ""),
+        BadResponse::LoginPage => whole(200, "content-type: text/html\r\n", "<html>Log in</html>"),
+        BadResponse::OtherShape => whole(200, json, "{\"hello\":\"world\"}"),
+        BadResponse::Elsewhere => whole(302, "location: http://127.0.0.2:9/list\r\n", ""),
+        BadResponse::Circle => whole(302, &format!("location: {}\r\n", asked.target), ""),
+        BadResponse::Broken => whole(500, json, "{\"message\":\"oops\"}"),
+        BadResponse::Busy => whole(503, "retry-after: 3600\r\n", ""),
+        BadResponse::Unknown => whole(401, json, "{\"message\":\"who are you\"}"),
+        BadResponse::Forbidden => whole(403, json, "{\"message\":\"not you\"}"),
+        BadResponse::TooMany => whole(429, json, "{\"message\":\"slow down\"}"),
     };
     stream.write_all(text.as_bytes()).await.is_ok()
 }
 
-/// Sends a chunked response whose body never finishes. `Hostile::Endless` sends one chunk and then
-/// hangs forever. `Hostile::Oversize` keeps sending chunks until the client closes the connection.
+/// Sends a chunked response whose body never finishes. `BadResponse::Endless` sends one chunk and then
+/// hangs forever. `BadResponse::Oversize` keeps sending chunks until the client closes the connection.
 /// The return value is always `false`, meaning that the connection cannot be reused.
-async fn write_chunks(stream: &mut TcpStream, hostile: Hostile) -> bool {
+async fn write_chunks(stream: &mut TcpStream, bad_response: BadResponse) -> bool {
     let head =
         "HTTP/1.1 200 -\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n";
     let chunk = format!("10000\r\n{}\r\n", " ".repeat(0x1_0000));
     let mut is_read = stream.write_all(head.as_bytes()).await.is_ok();
     while is_read {
         is_read = stream.write_all(chunk.as_bytes()).await.is_ok();
-        if hostile == Hostile::Endless {
+        if bad_response == BadResponse::Endless {
             std::future::pending::<()>().await;
         }
     }

@@ -1,47 +1,47 @@
 //! A recorded request with its response.
 
-use super::Hostile;
+use super::BadResponse;
 
 /// An expected request and its response.
 #[derive(Debug, Clone)]
-pub(crate) struct Take {
+pub(crate) struct Exchange {
     pub(super) method: &'static str,
     pub(super) target: String,
     pub(super) headers: Vec<(String, String)>,
     pub(super) body: Option<String>,
-    pub(super) answer: Play,
+    pub(super) response: Response,
 }
 
 /// The kind of response.
 #[derive(Debug, Clone)]
-pub(super) enum Play {
+pub(super) enum Response {
     Reply {
         status: u16,
         headers: Vec<(String, String)>,
         body: String,
     },
-    Hostile(Hostile),
+    BadResponse(BadResponse),
 }
 
-impl Take {
+impl Exchange {
     /// A GET of exactly this path and query. By default, the response is an empty JSON object.
     pub(crate) fn get(target: &str) -> Self {
-        Self::of("GET", target)
+        Self::new("GET", target)
     }
 
     /// A POST to exactly this path and query.
     pub(crate) fn post(target: &str) -> Self {
-        Self::of("POST", target)
+        Self::new("POST", target)
     }
 
     /// An expected request with the given method and target.
-    pub(crate) fn of(method: &'static str, target: &str) -> Self {
+    pub(crate) fn new(method: &'static str, target: &str) -> Self {
         Self {
             method,
             target: target.to_owned(),
             headers: Vec::new(),
             body: None,
-            answer: Play::Reply {
+            response: Response::Reply {
                 status: 200,
                 headers: vec![("content-type".to_owned(), "application/json".to_owned())],
                 body: "{}".to_owned(),
@@ -63,7 +63,7 @@ impl Take {
 
     /// Replies with status 200 and this JSON.
     pub(crate) fn json(mut self, json: &str) -> Self {
-        if let Play::Reply { body, .. } = &mut self.answer {
+        if let Response::Reply { body, .. } = &mut self.response {
             json.clone_into(body);
         }
         self
@@ -71,7 +71,7 @@ impl Take {
 
     /// Replies with this status.
     pub(crate) fn status(mut self, code: u16) -> Self {
-        if let Play::Reply { status, .. } = &mut self.answer {
+        if let Response::Reply { status, .. } = &mut self.response {
             *status = code;
         }
         self
@@ -79,7 +79,7 @@ impl Take {
 
     /// Adds a header to the response.
     pub(crate) fn reply_header(mut self, name: &str, value: &str) -> Self {
-        if let Play::Reply { headers, .. } = &mut self.answer {
+        if let Response::Reply { headers, .. } = &mut self.response {
             headers.retain(|(known, _)| known != name);
             headers.push((name.to_owned(), value.to_owned()));
         }
@@ -87,8 +87,8 @@ impl Take {
     }
 
     /// Replies with a bad response.
-    pub(crate) fn hostile(mut self, hostile: Hostile) -> Self {
-        self.answer = Play::Hostile(hostile);
+    pub(crate) fn bad_response(mut self, bad_response: BadResponse) -> Self {
+        self.response = Response::BadResponse(bad_response);
         self
     }
 }

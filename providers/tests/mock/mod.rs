@@ -1,20 +1,20 @@
 //! A mock HTTP server for provider tests.
 //!
-//! A `Take` is one expected request and the response to send. A `Tape` is a server that works
-//! through a list of `Take`s in order. It can also send faulty responses.
+//! An `Exchange` is one expected request and the response to send. A `MockServer` is a server that works
+//! through a list of `Exchange`s in order. It can also send faulty responses.
 //!
 //! ```ignore
-//! let tape = Tape::play([
-//!     Take::get("/v1/servers?per_page=50").header("authorization", "Bearer t").json(PAGE_1),
-//!     Take::get("/v1/servers?page=2").json(PAGE_2),
+//! let mock = MockServer::expecting([
+//!     Exchange::get("/v1/servers?per_page=50").header("authorization", "Bearer t").json(PAGE_1),
+//!     Exchange::get("/v1/servers?page=2").json(PAGE_2),
 //! ]).await;
-//! let answer = tape.resolve("provider=hetzner api_token=t").await; // adds endpoint=
-//! tape.finish(); // checks that every recorded request came
+//! let answer = mock.resolve("provider=hetzner api_token=t").await; // adds endpoint=
+//! mock.finish(); // checks that every recorded request came
 //! ```
 //!
 //! If a request differs from the recorded one, it gets status 418, and `finish` fails the test.
-//! Lookups use a [`FakeClock`], so delays between attempts take no time. With [`Tape::always`],
-//! every request gets the same bad response; each provider must handle all of [`Hostile::ALL`].
+//! Lookups use a [`FakeClock`], so delays between attempts take no time. With [`MockServer::always`],
+//! every request gets the same bad response; each provider must handle all of [`BadResponse::ALL`].
 
 mod bad;
 #[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
@@ -23,11 +23,11 @@ mod exchange;
 mod server;
 mod summary;
 
-pub(crate) use bad::Hostile;
+pub(crate) use bad::BadResponse;
 #[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
 pub(crate) use clock::RuntimeClock;
-pub(crate) use exchange::Take;
-pub(crate) use summary::{dropped, fate, gaps, parts, shown};
+pub(crate) use exchange::Exchange;
+pub(crate) use summary::{contact_list, dropped, fate, gaps, parts};
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -52,17 +52,17 @@ pub(crate) const LIMITS: Limits = Limits {
 
 #[derive(Debug, Default)]
 struct State {
-    takes: VecDeque<Take>,
-    always: Option<Hostile>,
+    exchanges: VecDeque<Exchange>,
+    always: Option<BadResponse>,
     /// The end of a target, and the response for it unless it is the next of `takes`.
-    fallback: Option<Take>,
-    asked: Vec<Asked>,
-    wrong: Vec<String>,
+    fallback: Option<Exchange>,
+    asked: Vec<Received>,
+    mismatches: Vec<String>,
 }
 
 /// A received request.
 #[derive(Debug, Clone)]
-pub(crate) struct Asked {
+pub(crate) struct Received {
     pub(crate) method: String,
     pub(crate) target: String,
     pub(crate) headers: BTreeMap<String, String>,
@@ -71,7 +71,7 @@ pub(crate) struct Asked {
 
 /// A mock HTTP server on loopback, and the environment for lookups against it.
 #[derive(Debug)]
-pub(crate) struct Tape {
+pub(crate) struct MockServer {
     addr: SocketAddr,
     state: Arc<Mutex<State>>,
     task: JoinHandle<()>,
@@ -83,27 +83,27 @@ pub(crate) struct Tape {
     pub(crate) notes: Notes,
 }
 
-impl Drop for Tape {
+impl Drop for MockServer {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl Tape {
+impl MockServer {
     /// Starts a mock server that expects exactly the requests in `takes`, in order, and sends their
     /// responses.
-    pub(crate) async fn play(takes: impl IntoIterator<Item = Take>) -> Self {
-        let takes = takes.into_iter().collect();
+    pub(crate) async fn expecting(exchanges: impl IntoIterator<Item = Exchange>) -> Self {
+        let exchanges = exchanges.into_iter().collect();
         Self::start(State {
-            takes,
+            exchanges,
             ..State::default()
         })
         .await
     }
 
     /// Answers every request with one bad response.
-    pub(crate) async fn always(hostile: Hostile) -> Self {
-        let always = Some(hostile);
+    pub(crate) async fn always(bad_response: BadResponse) -> Self {
+        let always = Some(bad_response);
         Self::start(State {
             always,
             ..State::default()
@@ -141,10 +141,10 @@ impl Tape {
     }
 
     /// Responds to unrecorded requests whose target ends with that of `take`, and does not list
-    /// them in [`Tape::asked`].
+    /// them in [`MockServer::requests`].
     #[cfg(feature = "azure")]
-    pub(crate) fn with_fallback(self, take: Take) -> Self {
-        self.state.lock().unwrap().fallback = Some(take);
+    pub(crate) fn with_fallback(self, exchange: Exchange) -> Self {
+        self.state.lock().unwrap().fallback = Some(exchange);
         self
     }
 
@@ -174,7 +174,7 @@ impl Tape {
         resolve_within(&query, &self.io(), &self.limits).await
     }
 
-    /// Like [`Tape::resolve`], but uses tokio's clock. The default fake clock would not count the
+    /// Like [`MockServer::resolve`], but uses tokio's clock. The default fake clock would not count the
     /// time spent waiting for a response.
     #[cfg(any(feature = "azure", feature = "gce"))]
     pub(crate) async fn resolve_in_time(&self, text: &str) -> Result<Answer, ResolveError> {
@@ -189,7 +189,7 @@ impl Tape {
     }
 
     /// The requests so far.
-    pub(crate) fn asked(&self) -> Vec<Asked> {
+    pub(crate) fn requests(&self) -> Vec<Received> {
         self.state.lock().unwrap().asked.clone()
     }
 
@@ -197,11 +197,15 @@ impl Tape {
     /// extra request, or if a recorded request never arrived.
     pub(crate) fn finish(self) {
         let state = self.state.lock().unwrap();
-        assert!(state.wrong.is_empty(), "{}", state.wrong.join("\n"));
+        assert!(
+            state.mismatches.is_empty(),
+            "{}",
+            state.mismatches.join("\n")
+        );
         let left: Vec<&str> = state
-            .takes
+            .exchanges
             .iter()
-            .map(|take| take.target.as_str())
+            .map(|exchange| exchange.target.as_str())
             .collect();
         assert!(left.is_empty(), "never asked for: {left:?}");
     }

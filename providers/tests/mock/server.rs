@@ -9,15 +9,15 @@ use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::bad::play_hostile;
-use super::exchange::Play;
-use super::{Asked, State};
+use super::bad::send_bad_response;
+use super::exchange::Response;
+use super::{Received, State};
 
 pub(super) async fn serve(mut stream: TcpStream, addr: SocketAddr, state: Arc<Mutex<State>>) {
     while let Some(asked) = read_request(&mut stream).await {
         let play = match_request(&mut state.lock().unwrap(), &asked);
         let goes_on = match play {
-            Play::Reply {
+            Response::Reply {
                 status,
                 headers,
                 body,
@@ -35,7 +35,9 @@ pub(super) async fn serve(mut stream: TcpStream, addr: SocketAddr, state: Arc<Mu
                 text = format!("{text}\r\n{body}");
                 stream.write_all(text.as_bytes()).await.is_ok()
             }
-            Play::Hostile(hostile) => play_hostile(&mut stream, hostile, &asked).await,
+            Response::BadResponse(bad_response) => {
+                send_bad_response(&mut stream, bad_response, &asked).await
+            }
         };
         if !goes_on {
             return;
@@ -43,64 +45,64 @@ pub(super) async fn serve(mut stream: TcpStream, addr: SocketAddr, state: Arc<Mu
     }
 }
 
-fn match_request(state: &mut State, asked: &Asked) -> Play {
+fn match_request(state: &mut State, asked: &Received) -> Response {
     let is_next = state
-        .takes
+        .exchanges
         .front()
-        .is_some_and(|take| take.target == asked.target);
+        .is_some_and(|exchange| exchange.target == asked.target);
     let fallback = state.fallback.as_ref().filter(|_| !is_next);
-    if let Some(take) = fallback.filter(|take| asked.target.ends_with(&take.target)) {
-        return take.answer.clone();
+    if let Some(exchange) = fallback.filter(|exchange| asked.target.ends_with(&exchange.target)) {
+        return exchange.response.clone();
     }
     state.asked.push(asked.clone());
-    if let Some(hostile) = state.always {
-        return Play::Hostile(hostile);
+    if let Some(bad_response) = state.always {
+        return Response::BadResponse(bad_response);
     }
-    let Some(take) = state.takes.pop_front() else {
-        state.wrong.push(format!(
+    let Some(exchange) = state.exchanges.pop_front() else {
+        state.mismatches.push(format!(
             "one request too many: {} {}",
             asked.method, asked.target
         ));
         return unexpected();
     };
-    let mut wrong = Vec::new();
-    if (asked.method.as_str(), &asked.target) != (take.method, &take.target) {
-        wrong.push(format!(
+    let mut mismatches = Vec::new();
+    if (asked.method.as_str(), &asked.target) != (exchange.method, &exchange.target) {
+        mismatches.push(format!(
             "asked {} {}, recorded {} {}",
-            asked.method, asked.target, take.method, take.target
+            asked.method, asked.target, exchange.method, exchange.target
         ));
     }
-    for (name, value) in &take.headers {
-        let found = asked.headers.get(name);
-        if found != Some(value) {
-            wrong.push(format!(
-                "{}: header {name} is {found:?}, not {value}",
-                take.target
+    for (name, value) in &exchange.headers {
+        let actual = asked.headers.get(name);
+        if actual != Some(value) {
+            mismatches.push(format!(
+                "{}: header {name} is {actual:?}, not {value}",
+                exchange.target
             ));
         }
     }
-    if let Some(body) = take.body.as_ref().filter(|body| **body != asked.body) {
-        wrong.push(format!(
+    if let Some(body) = exchange.body.as_ref().filter(|body| **body != asked.body) {
+        mismatches.push(format!(
             "{}: body is {}, not {body}",
-            take.target, asked.body
+            exchange.target, asked.body
         ));
     }
-    if wrong.is_empty() {
-        return take.answer;
+    if mismatches.is_empty() {
+        return exchange.response;
     }
-    state.wrong.append(&mut wrong);
+    state.mismatches.append(&mut mismatches);
     unexpected()
 }
 
-fn unexpected() -> Play {
-    Play::Reply {
+fn unexpected() -> Response {
+    Response::Reply {
         status: 418,
         headers: Vec::new(),
         body: "not what was recorded".to_owned(),
     }
 }
 
-async fn read_request(stream: &mut TcpStream) -> Option<Asked> {
+async fn read_request(stream: &mut TcpStream) -> Option<Received> {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         head.push(stream.read_u8().await.ok()?);
@@ -119,7 +121,7 @@ async fn read_request(stream: &mut TcpStream) -> Option<Asked> {
         .map_or(0, |text| text.parse().unwrap());
     let mut body = vec![0; length];
     stream.read_exact(&mut body).await.ok()?;
-    Some(Asked {
+    Some(Received {
         method,
         target,
         headers,

@@ -3,7 +3,7 @@
 use crate::{Answer, Fate, Kind};
 
 /// The contacts as text.
-pub(crate) fn shown(answer: &Answer) -> Vec<String> {
+pub(crate) fn contact_list(answer: &Answer) -> Vec<String> {
     answer.contacts.iter().map(ToString::to_string).collect()
 }
 
@@ -21,8 +21,8 @@ pub(crate) fn gaps(answer: &Answer) -> Vec<(&str, Kind)> {
 /// Whether the lookup included the named instance in its result, and if not, why.
 pub(crate) fn fate(answer: &Answer, name: &str) -> Fate {
     let mut all = answer.seen.iter();
-    let found = all.find(|(one, _)| one.name.as_deref() == Some(name));
-    found.unwrap().1.clone()
+    let actual = all.find(|(one, _)| one.name.as_deref() == Some(name));
+    actual.unwrap().1.clone()
 }
 
 /// Shorthand for `Fate::Dropped`, the outcome for an instance that the lookup excluded.

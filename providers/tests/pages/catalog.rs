@@ -198,7 +198,7 @@ fn root() -> PathBuf {
 }
 
 #[test]
-fn the_table_for_those_who_choose_is_that_of_the_providers() {
+fn readme_table_is_up_to_date() {
     let path = root().join("README.md");
     let text = std::fs::read_to_string(&path).unwrap();
     let (before, rest) = text.split_once(BEGIN).expect("the README has the table");
@@ -213,7 +213,7 @@ fn the_table_for_those_who_choose_is_that_of_the_providers() {
 }
 
 #[test]
-fn each_cloud_has_a_file_to_start_from() {
+fn cloud_example_files_are_up_to_date() {
     let folder = root().join("../config/clouds");
     for row in ROWS.into_iter().filter(|(_, name, _)| !name.is_empty()) {
         let path = folder.join(format!("{}.hcl", row.1));
@@ -226,14 +226,14 @@ fn each_cloud_has_a_file_to_start_from() {
             std::fs::write(&path, wanted).unwrap();
             continue;
         }
-        let found = std::fs::read_to_string(&path).unwrap_or_default();
+        let actual = std::fs::read_to_string(&path).unwrap_or_default();
         let hint = "is old: UPDATE=1 cargo test -p quorate-providers catalog";
-        assert_eq!(found, wanted, "{} {hint}", path.display());
+        assert_eq!(actual, wanted, "{} {hint}", path.display());
     }
 }
 
 #[test]
-fn every_string_is_right_and_every_provider_has_one() {
+fn every_provider_has_valid_example_string() {
     for (place, _, string) in ROWS {
         if about(string).is_some() {
             assert!(Query::parse(string).is_ok(), "{place}: {string}");

@@ -87,15 +87,15 @@ fn section(provider: &dyn Provider) -> String {
 /// The sections of a string by title.
 fn sections(text: &str) -> BTreeMap<String, String> {
     let parts = text.split("\n## ").skip(1);
-    let of = |part: &str| {
+    let make = |part: &str| {
         let (title, body) = part.split_once('\n').unwrap();
         (title.to_owned(), format!("{}\n", body.trim()))
     };
-    parts.map(of).collect()
+    parts.map(make).collect()
 }
 
 #[test]
-fn the_reference_of_providers_is_that_of_the_tables() {
+fn key_reference_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("keys.md");
     let text = std::fs::read_to_string(&path).unwrap();
     let (before, rest) = text.split_once(BEGIN).expect("the page has a reference");

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::tests::mock::{Hostile, Take, Tape};
+use crate::tests::mock::{BadResponse, Exchange, MockServer};
 use crate::{
     Answer, Environment, FakeDns, Io, Query, Question, Record, RecordData, RecordKind,
     ResolveError, Retry, picture, resolve,
@@ -29,7 +29,7 @@ fn chain(what: &str, error: &(dyn Error + 'static)) -> String {
     format!("{what}: {}", causes.join("\n  because: "))
 }
 
-fn shown(outcome: &Result<Answer, ResolveError>) -> String {
+fn contact_list(outcome: &Result<Answer, ResolveError>) -> String {
     let mut text = String::new();
     match outcome {
         Ok(answer) => {
@@ -95,11 +95,11 @@ fn names() -> Io {
 
 /// Returns example responses from a web server that was asked for an address list, each with a
 /// title.
-fn replies() -> Vec<(&'static str, Take)> {
+fn replies() -> Vec<(&'static str, Exchange)> {
     let expired =
         r#"{"error":"invalid_token","error_description":"The access token hush expired"}"#;
     let denied = r#"{"message":"role `reader` is needed"}"#;
-    let take = || Take::get("/list");
+    let take = || Exchange::get("/list");
     vec![
         ("An expired token", take().status(401).json(expired)),
         (
@@ -109,15 +109,15 @@ fn replies() -> Vec<(&'static str, Take)> {
         ("An empty list", take().json("[]")),
         (
             "A login page in place of the list",
-            take().hostile(Hostile::LoginPage),
+            take().bad_response(BadResponse::LoginPage),
         ),
         (
             "An answer that breaks off",
-            take().hostile(Hostile::HalfJson),
+            take().bad_response(BadResponse::HalfJson),
         ),
         (
             "Throttled for longer than the lookup lasts",
-            take().hostile(Hostile::Busy),
+            take().bad_response(BadResponse::Busy),
         ),
     ]
 }
@@ -142,11 +142,11 @@ async fn of_vendors(page: &mut String) {
         ),
     ];
     for (title, query, target, body) in rows {
-        let tape = Tape::play([Take::get(target).status(401).json(body)]).await;
-        let outcome = tape.resolve(query).await;
-        tape.finish();
+        let mock = MockServer::expecting([Exchange::get(target).status(401).json(body)]).await;
+        let outcome = mock.resolve(query).await;
+        mock.finish();
         let query = Query::parse(query).unwrap().to_string();
-        block(page, title, &query, &shown(&outcome));
+        block(page, title, &query, &contact_list(&outcome));
     }
 }
 
@@ -174,16 +174,21 @@ async fn page() -> String {
     let mut page = HEAD.to_owned();
     let query = Query::parse(QUERY).unwrap().to_string();
     for (title, take) in replies() {
-        let tape = Tape::play([take]).await;
-        block(&mut page, title, &query, &shown(&tape.resolve(QUERY).await));
+        let mock = MockServer::expecting([take]).await;
+        block(
+            &mut page,
+            title,
+            &query,
+            &contact_list(&mock.resolve(QUERY).await),
+        );
     }
     of_vendors(&mut page).await;
-    let tape = Tape::always(Hostile::Broken).await;
+    let mock = MockServer::always(BadResponse::Broken).await;
     block(
         &mut page,
         "An API that fails",
         &query,
-        &shown(&tape.resolve(QUERY).await),
+        &contact_list(&mock.resolve(QUERY).await),
     );
     let query = "provider=dns name=a.example,b.example type=A";
     let outcome = resolve(&Query::parse(query).unwrap(), &names()).await;
@@ -191,7 +196,7 @@ async fn page() -> String {
         &mut page,
         "A list with a part missing",
         query,
-        &shown(&outcome),
+        &contact_list(&outcome),
     );
     for (title, text) in REFUSED {
         block(&mut page, title, text, &refused(text));
@@ -200,7 +205,7 @@ async fn page() -> String {
 }
 
 #[tokio::test]
-async fn the_page_shows_what_lookups_say() {
+async fn operator_page_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("operator.md");
     let page = page().await;
     assert!(!page.contains("hush"), "{page}");
@@ -208,9 +213,9 @@ async fn the_page_shows_what_lookups_say() {
         std::fs::write(&path, page).unwrap();
         return;
     }
-    let found = std::fs::read_to_string(&path).unwrap_or_default();
+    let actual = std::fs::read_to_string(&path).unwrap_or_default();
     assert_eq!(
-        found, page,
+        actual, page,
         "operator.md is old: UPDATE=1 cargo test -p quorate-providers operator"
     );
 }

@@ -8,7 +8,7 @@ use quorate_providers::{
     Dns as _, DnsError, Kind, Question, RecordData, RecordKind, Retry, SystemDns,
 };
 
-use crate::{Program, Sandbox, ask, gaps, program, shown};
+use crate::{Program, Sandbox, ask, contact_list, gaps, program};
 
 /// Number of records for one name. They do not fit into a UDP response, which forces a retry over
 /// TCP.
@@ -100,13 +100,13 @@ async fn records(
         kind,
         server: Some(at.into()),
     };
-    let found = SystemDns.ask(question).await?;
-    Ok(found.into_iter().map(|record| record.data).collect())
+    let actual = SystemDns.ask(question).await?;
+    Ok(actual.into_iter().map(|record| record.data).collect())
 }
 
 #[tokio::test]
 #[ignore = "needs BIND: just stand-ins"]
-async fn bind_gives_both_families_aliases_and_the_shortest_life() {
+async fn bind_resolves_families_aliases_and_ttl() {
     let bind = Bind::start().await;
     let both = ["10.0.0.1", "10.0.0.2", "fd00::1"];
     let rows = [
@@ -122,7 +122,7 @@ async fn bind_gives_both_families_aliases_and_the_shortest_life() {
     ];
     for (keys, wanted, life) in rows {
         let answer = ask(&bind.string(&format!("dns {keys}"))).await.unwrap();
-        assert_eq!(shown(&answer), wanted, "{keys}");
+        assert_eq!(contact_list(&answer), wanted, "{keys}");
         assert!(answer.is_complete(), "{keys}: {:?}", answer.gaps);
         assert_eq!(answer.fresh_for, Some(Duration::from_secs(life)), "{keys}");
     }
@@ -130,7 +130,7 @@ async fn bind_gives_both_families_aliases_and_the_shortest_life() {
 
 #[tokio::test]
 #[ignore = "needs BIND: just stand-ins"]
-async fn bind_cuts_an_answer_that_is_too_long_and_all_of_it_comes_over_tcp() {
+async fn bind_truncated_response_is_retried_over_tcp() {
     let bind = Bind::start().await;
     let answer = ask(&bind.string("dns name=many.peers.test")).await.unwrap();
     assert_eq!(answer.contacts.len(), usize::from(MANY));
@@ -139,7 +139,7 @@ async fn bind_cuts_an_answer_that_is_too_long_and_all_of_it_comes_over_tcp() {
     assert_eq!(answer.contacts.len(), usize::from(MANY));
     assert!(answer.is_complete(), "{:?}", answer.gaps);
     let wanted = (1..=MANY).map(|n| format!("10.9.1.{n}:{}", 7_000 + u16::from(n)));
-    assert!(wanted.eq(sorted_by_port(shown(&answer))));
+    assert!(wanted.eq(sorted_by_port(contact_list(&answer))));
 }
 
 fn sorted_by_port(mut shown: Vec<String>) -> Vec<String> {
@@ -149,7 +149,7 @@ fn sorted_by_port(mut shown: Vec<String>) -> Vec<String> {
 
 #[tokio::test]
 #[ignore = "needs BIND: just stand-ins"]
-async fn bind_says_what_is_not_there_and_what_it_does_not_know() {
+async fn bind_nxdomain_differs_from_failure() {
     let bind = Bind::start().await;
     let absent = ["nobody.peers.test", "text.peers.test", "bad.peers.test"];
     for name in absent {
@@ -160,7 +160,7 @@ async fn bind_says_what_is_not_there_and_what_it_does_not_know() {
         assert!(empty.contacts.is_empty() && empty.is_complete(), "{name}");
         let more = format!("dns name=a.peers.test,{name}");
         let partial = ask(&bind.string(&more)).await.unwrap();
-        assert_eq!(shown(&partial), ["10.0.1.1"], "{name}");
+        assert_eq!(contact_list(&partial), ["10.0.1.1"], "{name}");
         assert_eq!(gaps(&partial), [format!("name {name}")]);
     }
     // REFUSED and SERVFAIL do not say whether the name exists, whatever `min_records` is.
@@ -174,13 +174,13 @@ async fn bind_says_what_is_not_there_and_what_it_does_not_know() {
 
 #[tokio::test]
 #[ignore = "needs BIND: just stand-ins"]
-async fn bind_gives_services_with_ports_and_a_target_that_is_gone_is_a_gap() {
+async fn bind_srv_resolves_with_gap_for_missing_target() {
     let bind = Bind::start().await;
     let answer = ask(&bind.string("srv service=raft domain=peers.test"))
         .await
         .unwrap();
     let wanted = ["10.0.1.1:8300", "10.0.1.2:8301", "[fd00::b]:8301"];
-    assert_eq!(shown(&answer), wanted);
+    assert_eq!(contact_list(&answer), wanted);
     assert_eq!(gaps(&answer), ["target gone.peers.test"]);
     assert_eq!(answer.fresh_for, Some(Duration::from_secs(20)));
     let priorities: Vec<&str> = answer
@@ -197,7 +197,7 @@ async fn bind_gives_services_with_ports_and_a_target_that_is_gone_is_a_gap() {
         "b.peers.test.:8301",
         "gone.peers.test.:8302",
     ];
-    assert_eq!(shown(&answer), wanted);
+    assert_eq!(contact_list(&answer), wanted);
 
     let none = ask(&bind.string("srv service=none domain=peers.test"))
         .await

@@ -17,7 +17,7 @@ use quorate_providers::{
 };
 use tokio::net::TcpListener;
 
-use crate::{Program, Sandbox, client, gaps, program, shown};
+use crate::{Program, Sandbox, client, contact_list, gaps, program};
 
 /// The instance count and page size for the pagination test. The real page size is 1,000, but moto
 /// would take minutes to create that many instances.
@@ -80,11 +80,11 @@ impl Moto {
             ("TagSpecification.1.Tag.2.Value", "a <&> b"),
         ];
         let xml = self.call(region, &form).await;
-        let of = |tag: &str| {
+        let make = |tag: &str| {
             let rest = xml.split(&format!("<{tag}>")).nth(1).unwrap();
             rest.split('<').next().unwrap().to_owned()
         };
-        (of("instanceId"), of("privateIpAddress"))
+        (make("instanceId"), make("privateIpAddress"))
     }
 
     async fn ask(&self, keys: &str) -> Result<Answer, ResolveError> {
@@ -104,7 +104,7 @@ async fn ask_at(url: &str, keys: &str) -> Result<Answer, ResolveError> {
 
 #[tokio::test]
 #[ignore = "needs moto: just stand-ins"]
-async fn moto_gives_the_running_instances_with_the_tag_of_one_region() {
+async fn moto_lists_tagged_running_instances() {
     let moto = Moto::start().await;
     let region = "eu-west-1";
     let mut wanted = Vec::new();
@@ -121,7 +121,7 @@ async fn moto_gives_the_running_instances_with_the_tag_of_one_region() {
     }
     let keys = "region=eu-west-1 tag_key=role tag_value=server";
     let answer = moto.ask(keys).await.unwrap();
-    assert_eq!(shown(&answer), wanted);
+    assert_eq!(contact_list(&answer), wanted);
     assert!(answer.is_complete(), "{:?}", gaps(&answer));
     for contact in &answer.contacts {
         assert_eq!(contact.name.as_deref(), Some("a <&> b"));
@@ -137,7 +137,7 @@ async fn moto_gives_the_running_instances_with_the_tag_of_one_region() {
         .ask("region=eu-west-1 tag_key=role tag_value=*")
         .await
         .unwrap();
-    assert_eq!(all.contacts.len(), 4, "{:?}", shown(&all));
+    assert_eq!(all.contacts.len(), 4, "{:?}", contact_list(&all));
     let none = moto
         .ask("region=eu-west-1 tag_key=role tag_value=nobody")
         .await
@@ -147,7 +147,12 @@ async fn moto_gives_the_running_instances_with_the_tag_of_one_region() {
         .ask("region=us-east-2 tag_key=role tag_value=server")
         .await
         .unwrap();
-    assert_eq!(elsewhere.contacts.len(), 1, "{:?}", shown(&elsewhere));
+    assert_eq!(
+        elsewhere.contacts.len(),
+        1,
+        "{:?}",
+        contact_list(&elsewhere)
+    );
 }
 
 /// A proxy that forwards requests to moto with a smaller page size. Returns its URL and the number
@@ -162,9 +167,9 @@ async fn smaller_pages(moto: &Moto) -> (String, Arc<AtomicUsize>) {
         let form = form.replace("MaxResults=1000", &format!("MaxResults={PAGE}"));
         let request = client.post(&url).body(form);
         async move {
-            let of = |name: HeaderName| headers[name].clone();
-            let request = request.header(CONTENT_TYPE, of(CONTENT_TYPE));
-            let request = request.header(AUTHORIZATION, of(AUTHORIZATION));
+            let make = |name: HeaderName| headers[name].clone();
+            let request = request.header(CONTENT_TYPE, make(CONTENT_TYPE));
+            let request = request.header(AUTHORIZATION, make(AUTHORIZATION));
             request.send().await.unwrap().text().await.unwrap()
         }
     };
@@ -192,15 +197,15 @@ async fn every_page_of_moto_is_read() {
         .seen
         .iter()
         .map(|(instance, _fate)| instance.id.clone());
-    let mut found: Vec<String> = ids.map(Option::unwrap).collect();
-    found.sort();
-    assert_eq!(found, wanted);
+    let mut actual: Vec<String> = ids.map(Option::unwrap).collect();
+    actual.sort();
+    assert_eq!(actual, wanted);
     assert_eq!(count.load(Ordering::Relaxed), MANY.div_ceil(PAGE));
 }
 
 #[tokio::test]
 #[ignore = "needs moto: just stand-ins"]
-async fn an_error_of_moto_is_an_error() {
+async fn moto_error_is_unavailable() {
     let moto = Moto::start().await;
     let error = moto
         .ask("region=eu-nowhere-9 tag_key=role tag_value=server")

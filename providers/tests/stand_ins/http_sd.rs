@@ -7,7 +7,7 @@ use std::net::SocketAddrV4;
 use quorate_providers::Contact;
 use serde_json::Value;
 
-use crate::{Program, Sandbox, ask, client, eventually, program, shown};
+use crate::{Program, Sandbox, ask, client, contact_list, eventually, program};
 
 /// Typical target groups.
 const GROUPS: &str = r#"[
@@ -61,7 +61,7 @@ async fn server(path: &std::path::Path, sandbox: &Sandbox) -> (Program, SocketAd
 
 #[tokio::test]
 #[ignore = "needs Prometheus and prometheus-http-sd: just stand-ins"]
-async fn a_server_of_http_sd_gives_what_prometheus_reads_from_it() {
+async fn http_sd_result_matches_prometheus() {
     let path = program("prometheus-http-sd");
     let sandbox = Sandbox::new();
     let (_server, at) = server(&path, &sandbox).await;
@@ -74,10 +74,10 @@ async fn a_server_of_http_sd_gives_what_prometheus_reads_from_it() {
         "[fd00::1]:8301",
         "peer.example.com:8301",
     ];
-    assert_eq!(shown(&all), wanted);
+    assert_eq!(contact_list(&all), wanted);
     assert!(all.is_complete(), "{:?}", all.gaps);
     let part = ask(&list("targets/other")).await.unwrap();
-    assert_eq!(shown(&part), ["10.0.0.9:8301"]);
+    assert_eq!(contact_list(&part), ["10.0.0.9:8301"]);
     let none = ask(&list("targets/none")).await.unwrap();
     assert!(none.contacts.is_empty() && none.is_complete(), "{none:?}");
     for wrong in ["nowhere", "targets/nowhere", "metrics"] {

@@ -32,7 +32,7 @@ async fn ask(string: &str) -> Result<Answer, ResolveError> {
 }
 
 /// The contacts as text.
-fn shown(answer: &Answer) -> Vec<String> {
+fn contact_list(answer: &Answer) -> Vec<String> {
     answer.contacts.iter().map(ToString::to_string).collect()
 }
 

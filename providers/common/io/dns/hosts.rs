@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_has_all_addresses_of_its_lines_in_their_order() {
+    fn hosts_file_gives_all_addresses_in_order() {
         let text = "\
             # 10.0.0.9 node1\n\
             127.0.0.1\tlocalhost # node1\n\

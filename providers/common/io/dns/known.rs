@@ -42,7 +42,7 @@ impl Known {
     }
 
     /// Filters a lookup's addresses by record type: A keeps IPv4, and AAAA keeps IPv6.
-    pub(super) fn of_kinds(kept: Kept, kinds: &[RecordKind]) -> Self {
+    pub(super) fn filtered(kept: Kept, kinds: &[RecordKind]) -> Self {
         let (mut ips, ttl) = match kept {
             Ok(kept) => kept,
             Err(error) => {
@@ -61,7 +61,7 @@ impl Known {
     }
 
     /// The addresses, or the error if there are none.
-    pub(super) fn into_kept(self) -> Kept {
+    pub(super) fn into_result(self) -> Kept {
         match self.error {
             Some(error) if self.ips.is_empty() => Err(error),
             _ => Ok((self.ips, self.ttl)),

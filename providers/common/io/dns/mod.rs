@@ -168,7 +168,7 @@ pub trait Dns: fmt::Debug + Send + Sync {
             let known = Known::merged(join_all(kinds.iter().map(ask)).await);
             match known.error {
                 Some(DnsError::Shut { .. }) if server.is_none() => {
-                    Known::of_kinds(self.addresses_kept(host).await, kinds)
+                    Known::filtered(self.addresses_kept(host).await, kinds)
                 }
                 _ => known,
             }

@@ -136,9 +136,9 @@ fn extract_records(reply: &Message, kind: RecordType) -> Result<Vec<Record>, Mis
         ResponseCode::NXDomain => return Err(Miss::NoName),
         code => return Err(Miss::Unknown(NetError::Dns(Fault::ResponseCode(code)))),
     }
-    let found = records(reply, kind);
-    if !found.is_empty() {
-        return Ok(found);
+    let matching = records(reply, kind);
+    if !matching.is_empty() {
+        return Ok(matching);
     }
     // Treat a referral to other servers as a failure: it does not prove that the record is absent.
     let head = &reply.metadata;

@@ -95,7 +95,7 @@ impl DnsServer {
     }
 
     /// The queries so far, such as `udp A a.example.`.
-    pub(crate) fn asked(&self) -> Vec<String> {
+    pub(crate) fn requests(&self) -> Vec<String> {
         self.state.lock().unwrap().asked.clone()
     }
 }

@@ -32,22 +32,22 @@ pub(super) struct Settings {
 
 impl Settings {
     /// Reads `resolv.conf`. If it is missing or lists no name server, localhost is used.
-    pub(super) fn of_system() -> Self {
+    pub(super) fn from_system() -> Self {
         let text = std::fs::read(PATH).unwrap_or_default();
-        Self::of_text(&String::from_utf8_lossy(&text), &Environment::Process)
+        Self::from_text(&String::from_utf8_lossy(&text), &Environment::Process)
     }
 
     /// Settings for one server, without a search list.
-    pub(super) fn of_server(server: SocketAddr) -> Self {
+    pub(super) fn for_server(server: SocketAddr) -> Self {
         Self {
             servers: vec![server],
             search: Vec::new(),
-            ..Self::of_config(Config::default())
+            ..Self::from_config(Config::default())
         }
     }
 
     /// Parses the content of `resolv.conf`, with overrides from environment variables.
-    pub(super) fn of_text(text: &str, environment: &Environment) -> Self {
+    pub(super) fn from_text(text: &str, environment: &Environment) -> Self {
         let mut text = text.to_owned();
         for (keyword, variable) in [("search", "LOCALDOMAIN"), ("options", "RES_OPTIONS")] {
             if let Some(value) = environment.value(variable) {
@@ -56,10 +56,10 @@ impl Settings {
         }
         // Invalid lines are ignored, as by the C library.
         let (config, _mistakes) = Config::parse_with_errors(text.as_bytes());
-        Self::of_config(config)
+        Self::from_config(config)
     }
 
-    fn of_config(mut config: Config) -> Self {
+    fn from_config(mut config: Config) -> Self {
         // Apply the limits that resolv.conf(5) documents.
         config.ndots = config.ndots.min(15);
         config.attempts = config.attempts.clamp(1, 5);
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     fn settings(text: &str) -> Settings {
-        Settings::of_text(text, &Environment::fixed([]))
+        Settings::from_text(text, &Environment::fixed([]))
     }
 
     fn shown(names: &[Name]) -> Vec<String> {
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_domain_of_the_hosts_name_counts_only_without_a_search_list() {
+    fn host_domain_is_used_only_without_search_list() {
         let rows: [(&str, &[&str]); 5] = [
             ("search staging.example corp", &["staging.example", "corp"]),
             ("domain corp\nsearch staging.example", &["staging.example"]),
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_are_those_of_the_file_in_their_order_else_that_of_the_machine() {
+    fn name_servers_default_to_localhost() {
         let rows: [(&str, &[&str]); 4] = [
             ("", &["127.0.0.1:53", "[::1]:53"]),
             (
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn options_are_those_of_the_last_word_on_them() {
+    fn last_resolver_option_wins() {
         let usual = settings("");
         assert_eq!((usual.options.ndots, usual.options.attempts), (1, 2));
         assert_eq!(usual.timeout, Duration::from_secs(5));
@@ -171,7 +171,7 @@ mod tests {
             ("LOCALDOMAIN", "a.example b.example"),
             ("RES_OPTIONS", "ndots:2"),
         ];
-        let own = Settings::of_text(
+        let own = Settings::from_text(
             "search corp\noptions ndots:5",
             &Environment::fixed(variables),
         );

@@ -28,7 +28,7 @@ impl Dns for SystemDns {
     }
 
     fn addresses_kept<'a>(&'a self, host: &'a str) -> BoxFuture<'a, Kept> {
-        Box::pin(async move { self.known(host, &ADDRESSES, None).await.into_kept() })
+        Box::pin(async move { self.known(host, &ADDRESSES, None).await.into_result() })
     }
 
     fn known<'a>(
@@ -56,27 +56,27 @@ async fn answers(
     server: Option<SocketAddr>,
 ) -> Vec<Result<Vec<Record>, DnsError>> {
     match server {
-        Some(server) => of_servers(host, kinds, &Settings::of_server(server)).await,
-        None => of_machine(&hosts::text(), host, kinds, Settings::of_system).await,
+        Some(server) => via_servers(host, kinds, &Settings::for_server(server)).await,
+        None => via_system(&hosts::text(), host, kinds, Settings::from_system).await,
     }
 }
 
 /// Looks up `host` in the hosts file first, then asks the name servers. `file` is the content of
 /// the hosts file.
-pub(super) async fn of_machine(
+pub(super) async fn via_system(
     file: &str,
     host: &str,
     kinds: &[RecordKind],
     settings: impl FnOnce() -> Settings,
 ) -> Vec<Result<Vec<Record>, DnsError>> {
-    let ips = own(file, host);
+    let ips = local_addresses(file, host);
     if !ips.is_empty() && kinds.iter().all(|kind| ADDRESSES.contains(kind)) {
         return vec![chosen(host, &ips, kinds)];
     }
-    of_servers(host, kinds, &settings()).await
+    via_servers(host, kinds, &settings()).await
 }
 
-async fn of_servers(
+async fn via_servers(
     host: &str,
     kinds: &[RecordKind],
     settings: &Settings,
@@ -87,7 +87,7 @@ async fn of_servers(
 
 /// Resolves `host` without a name server. Returns no addresses unless `host` is in the hosts file,
 /// is `localhost` or ends in `.localhost`.
-fn own(file: &str, host: &str) -> Vec<IpAddr> {
+fn local_addresses(file: &str, host: &str) -> Vec<IpAddr> {
     let ips = hosts::addresses(file, host);
     let last = host.trim_end_matches('.').rsplit('.').next();
     if ips.is_empty() && last.is_some_and(|label| label.eq_ignore_ascii_case("localhost")) {

@@ -8,7 +8,7 @@ use hickory_proto::rr::{Name, RecordType};
 
 use super::server::{DnsServer, Response, address, srv};
 use super::settings::Settings;
-use super::system::of_machine;
+use super::system::via_system;
 use super::{
     Dns as _, DnsError, Known, Question, Record, RecordData, RecordKind, SystemDns, search,
 };
@@ -28,7 +28,7 @@ fn searching(servers: &[SocketAddr], domains: &[&str]) -> Settings {
         search: names(domains),
         // Keeps the test short when a server does not answer.
         timeout: Duration::from_millis(100),
-        ..Settings::of_server(servers[0])
+        ..Settings::for_server(servers[0])
     }
 }
 
@@ -46,39 +46,42 @@ async fn ask(server: SocketAddr, name: &str, kind: RecordKind) -> Result<Vec<Rec
 }
 
 #[tokio::test]
-async fn the_hosts_file_is_read() {
-    let found = SystemDns.addresses("localhost").await.unwrap();
-    assert!(found.iter().all(IpAddr::is_loopback), "{found:?}");
+async fn hosts_file_is_read() {
+    let actual = SystemDns.addresses("localhost").await.unwrap();
+    assert!(actual.iter().all(IpAddr::is_loopback), "{actual:?}");
     let (kept, ttl) = SystemDns.addresses_kept("localhost").await.unwrap();
-    assert_eq!((kept, ttl), (found, Some(Duration::ZERO)));
+    assert_eq!((kept, ttl), (actual, Some(Duration::ZERO)));
 }
 
 #[tokio::test]
-async fn the_addresses_of_a_name_may_be_kept_for_the_shortest_of_their_times() {
+async fn ttl_is_minimum_of_records() {
     let records = |ttl, ip| Response::Records(ttl, vec![address(ip)]);
     let server = DnsServer::start([
         ("a.example.", RecordType::A, records(60, "10.0.0.1")),
         ("a.example.", RecordType::AAAA, records(9, "2001:db8::1")),
     ])
     .await;
-    let found = known("a.example", &Settings::of_server(server.addr)).await;
-    assert_eq!(shown(&found), ["10.0.0.1", "2001:db8::1"]);
-    assert_eq!(found.ttl, Some(Duration::from_secs(9)));
+    let actual = known("a.example", &Settings::for_server(server.addr)).await;
+    assert_eq!(shown(&actual), ["10.0.0.1", "2001:db8::1"]);
+    assert_eq!(actual.ttl, Some(Duration::from_secs(9)));
 }
 
 #[tokio::test]
-async fn a_name_of_the_hosts_file_may_change_at_any_time() {
+async fn hosts_file_entry_has_zero_ttl() {
     let question = Question {
         name: "localhost".to_owned(),
         kind: RecordKind::A,
         server: None,
     };
-    let found = SystemDns.ask(question).await.unwrap();
-    assert!(found.iter().all(|record| record.ttl.is_zero()), "{found:?}");
+    let actual = SystemDns.ask(question).await.unwrap();
+    assert!(
+        actual.iter().all(|record| record.ttl.is_zero()),
+        "{actual:?}"
+    );
 }
 
 #[tokio::test]
-async fn no_name_no_record_and_a_server_that_fails_are_told_apart() {
+async fn no_name_no_record_and_server_failure_differ() {
     let server = DnsServer::start([
         (
             "a.example.",
@@ -89,12 +92,12 @@ async fn no_name_no_record_and_a_server_that_fails_are_told_apart() {
         ("gone.example.", RecordType::A, Response::NoName),
     ])
     .await;
-    let found = ask(server.addr, "a.example", RecordKind::A).await.unwrap();
+    let actual = ask(server.addr, "a.example", RecordKind::A).await.unwrap();
     let wanted = Record {
         ttl: Duration::from_secs(9),
         data: RecordData::Address("10.0.0.1".parse().unwrap()),
     };
-    assert_eq!(found, [wanted]);
+    assert_eq!(actual, [wanted]);
     let none = ask(server.addr, "a.example", RecordKind::Aaaa).await;
     assert!(matches!(none, Err(DnsError::NoAddress { .. })), "{none:?}");
     let none = ask(server.addr, "gone.example", RecordKind::A).await;
@@ -107,7 +110,7 @@ async fn no_name_no_record_and_a_server_that_fails_are_told_apart() {
 }
 
 #[tokio::test]
-async fn a_truncated_reply_is_asked_for_again_over_tcp() {
+async fn truncated_response_is_retried_over_tcp() {
     let many = (1..=200)
         .map(|n| srv(1, 1, n, &format!("node-{n}.example.")))
         .collect();
@@ -117,13 +120,13 @@ async fn a_truncated_reply_is_asked_for_again_over_tcp() {
         Response::Truncated(9, many),
     )];
     let server = DnsServer::start(zone).await;
-    let found = ask(server.addr, "_s._tcp.example", RecordKind::Srv)
+    let actual = ask(server.addr, "_s._tcp.example", RecordKind::Srv)
         .await
         .unwrap();
-    assert_eq!(found.len(), 200);
-    let asked = server.asked();
+    assert_eq!(actual.len(), 200);
+    let received = server.requests();
     assert_eq!(
-        asked,
+        received,
         ["udp SRV _s._tcp.example.", "tcp SRV _s._tcp.example."]
     );
 }
@@ -139,10 +142,10 @@ fn names(names: &[&str]) -> Vec<Name> {
 type Row = (&'static str, &'static str, &'static [&'static str]);
 
 #[test]
-fn the_search_list_counts_for_names_without_a_dot_at_the_end() {
+fn search_list_applies_to_relative_names() {
     let with = |options: &str| {
         let text = format!("search a.example b.example\noptions {options}");
-        Settings::of_text(&text, &Environment::fixed([]))
+        Settings::from_text(&text, &Environment::fixed([]))
     };
     let rows: [Row; 5] = [
         ("peers.", "", &["peers."]),
@@ -168,13 +171,13 @@ fn the_search_list_counts_for_names_without_a_dot_at_the_end() {
         ),
     ];
     for (name, options, wanted) in rows {
-        let found = search::candidates(&Name::from_utf8(name).unwrap(), &with(options));
-        assert_eq!(found, names(wanted), "{name} {options}");
+        let actual = search::candidates(&Name::from_utf8(name).unwrap(), &with(options));
+        assert_eq!(actual, names(wanted), "{name} {options}");
     }
 }
 
 #[tokio::test]
-async fn a_name_that_nobody_vouches_for_ends_the_search_and_one_that_is_not_there_does_not() {
+async fn server_failure_ends_search_but_nxdomain_does_not() {
     let records = |ip| Response::Records(9, vec![address(ip)]);
     let server = DnsServer::start([
         ("q.broken.example.", RecordType::A, Response::Fails),
@@ -183,25 +186,25 @@ async fn a_name_that_nobody_vouches_for_ends_the_search_and_one_that_is_not_ther
         ("q.empty.example.", RecordType::TXT, Response::Fails),
     ])
     .await;
-    let of = async |domains: &[&str]| known("q", &searching(&[server.addr], domains)).await;
-    let found = of(&["gone.example.", "empty.example.", "other.example."]).await;
-    assert_eq!(shown(&found), ["10.0.0.1"]);
-    assert!(found.error.is_none(), "{found:?}");
+    let make = async |domains: &[&str]| known("q", &searching(&[server.addr], domains)).await;
+    let actual = make(&["gone.example.", "empty.example.", "other.example."]).await;
+    assert_eq!(shown(&actual), ["10.0.0.1"]);
+    assert!(actual.error.is_none(), "{actual:?}");
     // These names may belong to other companies' machines.
     for ends in ["broken.example.", "silent.example."] {
-        let unknown = of(&[ends, "other.example."]).await;
+        let unknown = make(&[ends, "other.example."]).await;
         assert!(unknown.ips.is_empty(), "{ends}: {unknown:?}");
         let error = unknown.error.unwrap();
         assert!(matches!(error, DnsError::Unavailable { .. }), "{error:?}");
     }
-    let none = of(&["empty.example.", "gone.example."]).await.error;
+    let none = make(&["empty.example.", "gone.example."]).await.error;
     assert!(matches!(none, Some(DnsError::NoAddress { .. })), "{none:?}");
-    let none = of(&["gone.example.", "away.example."]).await.error;
+    let none = make(&["gone.example.", "away.example."]).await.error;
     assert!(matches!(none, Some(DnsError::NoName { .. })), "{none:?}");
 }
 
 #[tokio::test]
-async fn both_families_come_from_one_name_of_the_search_list() {
+async fn both_families_come_from_same_search_name() {
     let records = |ip| Response::Records(9, vec![address(ip)]);
     let server = DnsServer::start([
         ("q.a.example.", RecordType::A, records("10.0.0.1")),
@@ -213,7 +216,7 @@ async fn both_families_come_from_one_name_of_the_search_list() {
 }
 
 #[tokio::test]
-async fn a_name_of_the_hosts_file_is_answered_from_it_alone_and_no_server_is_asked() {
+async fn hosts_file_entry_skips_name_servers() {
     let records = || Response::Records(9, vec![address("127.77.1.4")]);
     let server = DnsServer::start([
         ("node1.corp.", RecordType::A, records()),
@@ -224,21 +227,21 @@ async fn a_name_of_the_hosts_file_is_answered_from_it_alone_and_no_server_is_ask
     let both: &[RecordKind] = &[RecordKind::A, RecordKind::Aaaa];
     let ask = async |host, kinds| {
         let settings = || searching(&[server.addr], &["corp."]);
-        Known::merged(of_machine(file, host, kinds, settings).await)
+        Known::merged(via_system(file, host, kinds, settings).await)
     };
-    let found = ask("node1", both).await;
+    let actual = ask("node1", both).await;
     assert_eq!(
-        (shown(&found), found.ttl),
+        (shown(&actual), actual.ttl),
         (vec!["127.77.1.3".to_owned()], Some(Duration::ZERO))
     );
     let none = ask("node1", &[RecordKind::Aaaa]).await.error;
     assert!(matches!(none, Some(DnsError::NoAddress { .. })), "{none:?}");
-    assert_eq!(server.asked(), Vec::<String>::new());
+    assert_eq!(server.requests(), Vec::<String>::new());
     assert_eq!(shown(&ask("node2", both).await), ["127.77.1.4"]);
 }
 
 #[tokio::test]
-async fn a_family_that_is_silent_leaves_the_other_and_is_told() {
+async fn timeout_of_one_family_is_reported() {
     let server = DnsServer::start([
         ("a.example.", RecordType::A, Response::Nothing),
         (
@@ -248,59 +251,59 @@ async fn a_family_that_is_silent_leaves_the_other_and_is_told() {
         ),
     ])
     .await;
-    let found = known("a.example.", &searching(&[server.addr], &[])).await;
-    assert_eq!(shown(&found), ["fd00::1"]);
-    let error = found.error.unwrap();
+    let actual = known("a.example.", &searching(&[server.addr], &[])).await;
+    assert_eq!(shown(&actual), ["fd00::1"]);
+    let error = actual.error.unwrap();
     assert!(matches!(error, DnsError::Unavailable { .. }), "{error:?}");
 }
 
 #[tokio::test]
-async fn servers_are_asked_in_their_order_and_the_next_one_only_if_one_does_not_know() {
-    let of = async |said: Response| DnsServer::start([("a.example.", RecordType::A, said)]).await;
-    let knows = of(Response::Records(9, vec![address("10.0.0.1")])).await;
-    let denies = of(Response::NoName).await;
+async fn next_server_is_tried_only_after_failure() {
+    let make = async |said: Response| DnsServer::start([("a.example.", RecordType::A, said)]).await;
+    let knows = make(Response::Records(9, vec![address("10.0.0.1")])).await;
+    let denies = make(Response::NoName).await;
     for silent in [Response::Nothing, Response::Fails, Response::Refuses] {
-        let first = of(silent.clone()).await;
+        let first = make(silent.clone()).await;
         let settings = searching(&[first.addr, knows.addr, denies.addr], &[]);
-        let found = known("a.example.", &settings).await;
-        assert_eq!(shown(&found), ["10.0.0.1"], "{silent:?}");
+        let actual = known("a.example.", &settings).await;
+        assert_eq!(shown(&actual), ["10.0.0.1"], "{silent:?}");
     }
-    assert_eq!(denies.asked(), Vec::<String>::new());
-    let found = known("a.example.", &searching(&[denies.addr, knows.addr], &[])).await;
+    assert_eq!(denies.requests(), Vec::<String>::new());
+    let actual = known("a.example.", &searching(&[denies.addr, knows.addr], &[])).await;
     assert!(
-        found.ips.is_empty(),
-        "a server that knows ends it: {found:?}"
+        actual.ips.is_empty(),
+        "a server that knows ends it: {actual:?}"
     );
 }
 
 #[tokio::test]
-async fn options_choose_the_way_and_an_old_server_is_asked_without_extensions() {
+async fn options_select_transport_and_edns_falls_back() {
     let server = DnsServer::start([(
         "a.example.",
         RecordType::A,
         Response::Plain(9, vec![address("10.0.0.1")]),
     )])
     .await;
-    let of = |options: &str| {
+    let make = |options: &str| {
         let text = format!("options {options}");
         Settings {
             servers: vec![server.addr],
-            ..Settings::of_text(&text, &Environment::fixed([]))
+            ..Settings::from_text(&text, &Environment::fixed([]))
         }
     };
-    let mut told = 0;
+    let mut message = 0;
     for (settings, wanted) in [
-        (of(""), vec!["udp A a.example."]),
-        (of("use-vc"), vec!["tcp A a.example."]),
-        (of("edns0"), vec!["udp A a.example."; 2]),
+        (make(""), vec!["udp A a.example."]),
+        (make("use-vc"), vec!["tcp A a.example."]),
+        (make("edns0"), vec!["udp A a.example."; 2]),
     ] {
-        let found = search::ask("a.example.", &[RecordType::A], &settings).await;
-        assert_eq!(found[0].as_ref().unwrap().len(), 1, "{settings:?}");
-        let asked = server.asked();
-        assert_eq!(asked[told..], wanted, "{settings:?}");
-        told = asked.len();
+        let actual = search::ask("a.example.", &[RecordType::A], &settings).await;
+        assert_eq!(actual[0].as_ref().unwrap().len(), 1, "{settings:?}");
+        let received = server.requests();
+        assert_eq!(received[message..], wanted, "{settings:?}");
+        message = received.len();
     }
-    let families = search::ask("a.example.", &BOTH, &of("no-aaaa")).await;
+    let families = search::ask("a.example.", &BOTH, &make("no-aaaa")).await;
     assert_eq!(families.iter().filter(|answer| answer.is_ok()).count(), 1);
-    assert_eq!(server.asked()[told..], ["udp A a.example."]);
+    assert_eq!(server.requests()[message..], ["udp A a.example."]);
 }

@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
-use super::{Act, played, shown, watch};
+use super::{Act, contact_list, scripted, watch};
 use crate::Kind;
 
 fn folder(name: &str) -> PathBuf {
@@ -13,9 +13,9 @@ fn folder(name: &str) -> PathBuf {
 }
 
 #[tokio::test]
-async fn the_last_answer_is_told_at_the_start_as_old() {
+async fn cached_result_is_reported_as_old_at_start() {
     let folder = folder("kept");
-    let first = played("a", [Act::Finds(&["10.0.0.1", "2001:db8::1"])]);
+    let first = scripted("a", [Act::Finds(&["10.0.0.1", "2001:db8::1"])]);
     let mut changes = watch(&[first], Some(folder.clone()));
     let before = changes.next().await.unwrap();
     assert!(before.cache_error.is_none(), "{:?}", before.cache_error);
@@ -30,7 +30,7 @@ async fn the_last_answer_is_told_at_the_start_as_old() {
     let text = std::fs::read_to_string(&files[0]).unwrap();
     assert!(!text.contains("hush") && !text.contains("role"), "{text}");
 
-    let second = played(
+    let second = scripted(
         "a",
         [
             Act::Fails(Kind::Unavailable, None),
@@ -40,7 +40,7 @@ async fn the_last_answer_is_told_at_the_start_as_old() {
     let mut changes = watch(&[second], Some(folder.clone()));
     let cached = changes.next().await.unwrap();
     assert!(cached.is_cached && cached.is_old());
-    assert_eq!(shown(&cached.added), ["10.0.0.1", "2001:db8::1"]);
+    assert_eq!(contact_list(&cached.added), ["10.0.0.1", "2001:db8::1"]);
     assert_eq!(cached.contacts[0].name.as_deref(), Some("n-10.0.0.1"));
     assert!(cached.since.is_some());
     let failed = changes.next().await.unwrap();
@@ -48,14 +48,14 @@ async fn the_last_answer_is_told_at_the_start_as_old() {
     assert!(failed.is_cached && failed.error.is_some());
     let fresh = changes.next().await.unwrap();
     assert!(!fresh.is_old());
-    assert_eq!(shown(&fresh.removed), ["2001:db8::1"]);
+    assert_eq!(contact_list(&fresh.removed), ["2001:db8::1"]);
     std::fs::remove_dir_all(&folder).unwrap();
 }
 
 #[tokio::test]
-async fn a_damaged_file_is_taken_for_none_and_replaced() {
+async fn corrupt_cache_file_is_replaced() {
     let folder = folder("damaged");
-    let source = played("a", [Act::Finds(&["10.0.0.1"])]);
+    let source = scripted("a", [Act::Finds(&["10.0.0.1"])]);
     drop(watch(&[source], Some(folder.clone())).next().await.unwrap());
     let file = std::fs::read_dir(&folder)
         .unwrap()
@@ -92,12 +92,12 @@ async fn a_damaged_file_is_taken_for_none_and_replaced() {
 }
 
 #[tokio::test]
-async fn a_disk_that_refuses_costs_the_cache_and_no_answer() {
+async fn cache_write_failure_keeps_result() {
     let folder = folder("refused");
     std::fs::write(&folder, "a file where the folder should be").unwrap();
-    let source = played("a", [Act::Finds(&["10.0.0.1"])]);
+    let source = scripted("a", [Act::Finds(&["10.0.0.1"])]);
     let update = watch(&[source], Some(folder.clone())).next().await.unwrap();
-    assert_eq!(shown(&update.contacts), ["10.0.0.1"]);
+    assert_eq!(contact_list(&update.contacts), ["10.0.0.1"]);
     assert!(update.cache_error.is_some());
     std::fs::remove_file(&folder).unwrap();
 }

@@ -25,13 +25,13 @@ enum Act {
 
 /// A provider with these results in order; the last one repeats.
 #[derive(Debug)]
-struct Played {
+struct Scripted {
     name: &'static str,
     acts: Mutex<VecDeque<Act>>,
     times: Mutex<Vec<Duration>>,
 }
 
-impl Provider for Played {
+impl Provider for Scripted {
     fn name(&self) -> &'static str {
         self.name
     }
@@ -90,8 +90,8 @@ impl Provider for Played {
     }
 }
 
-fn played(name: &'static str, acts: impl IntoIterator<Item = Act>) -> &'static Played {
-    Box::leak(Box::new(Played {
+fn scripted(name: &'static str, acts: impl IntoIterator<Item = Act>) -> &'static Scripted {
+    Box::leak(Box::new(Scripted {
         name,
         acts: Mutex::new(acts.into_iter().collect()),
         times: Mutex::default(),
@@ -125,7 +125,7 @@ fn io() -> Io {
         .with_clock(PausedClock(tokio::time::Instant::now()))
 }
 
-fn watch(providers: &[&'static Played], cache: Option<PathBuf>) -> Changes {
+fn watch(providers: &[&'static Scripted], cache: Option<PathBuf>) -> Changes {
     let mut registry = Registry::empty();
     for provider in providers {
         registry = registry.with(*provider);
@@ -141,27 +141,27 @@ fn watch(providers: &[&'static Played], cache: Option<PathBuf>) -> Changes {
     watch.start()
 }
 
-fn shown(contacts: &[crate::Contact]) -> Vec<String> {
+fn contact_list(contacts: &[crate::Contact]) -> Vec<String> {
     contacts.iter().map(ToString::to_string).collect()
 }
 
 /// Contacts, added ones, removed ones, and whether the update is old.
-type Told = (Vec<String>, Vec<String>, Vec<String>, bool);
+type Summary = (Vec<String>, Vec<String>, Vec<String>, bool);
 
-fn told(update: &Update) -> Told {
+fn summary(update: &Update) -> Summary {
     let [contacts, added, removed] =
-        [&update.contacts, &update.added, &update.removed].map(|list| shown(list));
+        [&update.contacts, &update.added, &update.removed].map(|list| contact_list(list));
     (contacts, added, removed, update.is_old())
 }
 
-fn row(all: &[&str], added: &[&str], removed: &[&str], is_old: bool) -> Told {
+fn row(all: &[&str], added: &[&str], removed: &[&str], is_old: bool) -> Summary {
     let own = |list: &[&str]| list.iter().map(|ip| (*ip).to_owned()).collect();
     (own(all), own(added), own(removed), is_old)
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_complete_answer_takes_a_contact_away() {
-    let source = played(
+async fn only_complete_result_removes_contact() {
+    let source = scripted(
         "a",
         [
             Act::Finds(&["10.0.0.1", "10.0.0.2"]),
@@ -184,7 +184,7 @@ async fn only_a_complete_answer_takes_a_contact_away() {
     let mut sinces = Vec::new();
     for wanted in rows {
         let update = changes.next().await.unwrap();
-        assert_eq!(told(&update), wanted);
+        assert_eq!(summary(&update), wanted);
         sinces.push(update.since.unwrap());
     }
     assert_eq!(sinces[1], sinces[2], "an old answer keeps its time");
@@ -192,17 +192,17 @@ async fn only_a_complete_answer_takes_a_contact_away() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_hangs_or_is_denied_delays_no_other() {
-    let hangs = played("hangs", [Act::Hangs]);
-    let denied = played("denied", [Act::Fails(Kind::Denied, None)]);
-    let good = played("good", [Act::Finds(&["10.0.0.1"])]);
+async fn failing_source_does_not_delay_others() {
+    let hangs = scripted("hangs", [Act::Hangs]);
+    let denied = scripted("denied", [Act::Fails(Kind::Denied, None)]);
+    let good = scripted("good", [Act::Finds(&["10.0.0.1"])]);
     let started = tokio::time::Instant::now();
     let mut changes = watch(&[hangs, denied, good], None);
     let mut first = [changes.next().await.unwrap(), changes.next().await.unwrap()];
     first.sort_by_key(|update| update.source);
     assert_eq!(started.elapsed(), Duration::ZERO);
     assert_eq!(first[0].error.as_ref().unwrap().kind(), Kind::Denied);
-    assert_eq!(shown(&first[1].contacts), ["10.0.0.1"]);
+    assert_eq!(contact_list(&first[1].contacts), ["10.0.0.1"]);
     let late = changes.next().await.unwrap();
     assert_eq!(
         (late.source, late.error.unwrap().kind()),
@@ -212,8 +212,8 @@ async fn one_that_hangs_or_is_denied_delays_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_query_that_is_refused_for_good_ends_and_the_stream_with_it() {
-    let source = played("a", [Act::Fails(Kind::Query, None)]);
+async fn permanent_error_ends_stream() {
+    let source = scripted("a", [Act::Fails(Kind::Query, None)]);
     let mut changes = watch(&[source], None);
     let update = changes.next().await.unwrap();
     assert_eq!(update.error.unwrap().retry(), Retry::Never);
@@ -222,9 +222,9 @@ async fn a_query_that_is_refused_for_good_ends_and_the_stream_with_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pauses_are_those_that_the_error_asks_for() {
+async fn retry_delays_follow_errors() {
     let minute = Some(Duration::from_mins(1));
-    let source = played(
+    let source = scripted(
         "a",
         [
             Act::Fails(Kind::Throttled, minute),
@@ -265,7 +265,7 @@ async fn dropping_the_stream_ends_every_lookup() {
             0.0
         }
     }
-    let source = played("a", [Act::Finds(&["10.0.0.1"])]);
+    let source = scripted("a", [Act::Finds(&["10.0.0.1"])]);
     let registry = Registry::empty().with(source);
     let io = io().with_clock(Counted(Arc::default()));
     let query = registry.parse("provider=a").unwrap();

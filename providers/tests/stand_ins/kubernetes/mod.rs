@@ -10,7 +10,7 @@ use quorate_providers::{
 };
 use serde_json::{Value, json};
 
-use crate::{gaps, shown};
+use crate::{contact_list, gaps};
 
 /// Running pods with the label, more than fit on a page of 500.
 const MANY: u16 = 520;
@@ -42,7 +42,7 @@ async fn create_pods(cluster: &Cluster) {
 
 #[tokio::test]
 #[ignore = "needs etcd and kube-apiserver: just stand-ins"]
-async fn an_api_server_gives_the_running_pods_by_their_labels() {
+async fn api_server_lists_running_pods_by_label() {
     let cluster = Cluster::start().await;
     create_pods(&cluster).await;
     let rows: [(&str, &[&str]); 6] = [
@@ -70,7 +70,7 @@ async fn an_api_server_gives_the_running_pods_by_their_labels() {
     ];
     for (keys, wanted) in rows {
         let answer = cluster.ask("list", keys).await.unwrap();
-        assert_eq!(shown(&answer), wanted, "{keys}");
+        assert_eq!(contact_list(&answer), wanted, "{keys}");
         assert!(answer.is_complete(), "{keys}: {:?}", gaps(&answer));
     }
     let answer = cluster
@@ -79,8 +79,8 @@ async fn an_api_server_gives_the_running_pods_by_their_labels() {
         .unwrap();
     let fates = ["three", "four", "five", "six"].map(|name| {
         let mut all = answer.seen.iter();
-        let found = all.find(|(one, _fate)| one.name.as_deref() == Some(name));
-        match &found.unwrap().1 {
+        let actual = all.find(|(one, _fate)| one.name.as_deref() == Some(name));
+        match &actual.unwrap().1 {
             Fate::Dropped(why) => why.clone(),
             other => panic!("{name}: {other:?}"),
         }
@@ -98,7 +98,7 @@ async fn an_api_server_gives_the_running_pods_by_their_labels() {
 
 #[tokio::test]
 #[ignore = "needs etcd and kube-apiserver: just stand-ins"]
-async fn an_api_server_gives_more_pods_than_a_page_holds() {
+async fn api_server_pages_are_all_read() {
     let cluster = Cluster::start().await;
     let one = |n: u16| {
         let ip = format!("10.2.{}.{}", n / 250, n % 250 + 1);
@@ -123,7 +123,7 @@ async fn an_api_server_gives_more_pods_than_a_page_holds() {
 
 #[tokio::test]
 #[ignore = "needs etcd and kube-apiserver: just stand-ins"]
-async fn an_api_server_gives_the_endpoints_of_a_service_from_all_its_slices() {
+async fn api_server_lists_all_endpoint_slices() {
     let cluster = Cluster::start().await;
     let slice = |name: &str, family: &str, endpoints: Value| {
         json!({
@@ -132,7 +132,7 @@ async fn an_api_server_gives_the_endpoints_of_a_service_from_all_its_slices() {
             "ports": [{"name": "gossip", "port": 8301, "protocol": "TCP"}],
         })
     };
-    let of = |ip: &str, ready: bool| {
+    let make = |ip: &str, ready: bool| {
         let pod = json!({"kind": "Pod", "namespace": "peers", "name": ip.replace([':', '.'], "-")});
         json!({"addresses": [ip], "conditions": {"ready": ready}, "targetRef": pod})
     };
@@ -140,14 +140,14 @@ async fn an_api_server_gives_the_endpoints_of_a_service_from_all_its_slices() {
         slice(
             "peer-a",
             "IPv4",
-            json!([of("10.3.0.1", true), of("10.3.0.2", true)]),
+            json!([make("10.3.0.1", true), make("10.3.0.2", true)]),
         ),
         slice(
             "peer-b",
             "IPv4",
-            json!([of("10.3.0.3", true), of("10.3.0.4", false)]),
+            json!([make("10.3.0.3", true), make("10.3.0.4", false)]),
         ),
-        slice("peer-c", "IPv6", json!([of("fd00::3", true)])),
+        slice("peer-c", "IPv6", json!([make("fd00::3", true)])),
     ];
     let path = "/apis/discovery.k8s.io/v1/namespaces/peers/endpointslices";
     for slice in slices {
@@ -161,11 +161,11 @@ async fn an_api_server_gives_the_endpoints_of_a_service_from_all_its_slices() {
         "10.3.0.3:8301",
         "[fd00::3]:8301",
     ];
-    assert_eq!(shown(&answer), wanted);
+    assert_eq!(contact_list(&answer), wanted);
     assert!(answer.is_complete(), "{:?}", gaps(&answer));
     let more = format!("{keys} include_not_ready=true addr=private_v4");
     let answer = cluster.ask("list", &more).await.unwrap();
-    assert_eq!(answer.contacts.len(), 4, "{:?}", shown(&answer));
+    assert_eq!(answer.contacts.len(), 4, "{:?}", contact_list(&answer));
     let none = cluster
         .ask("list", "source=endpointslice service=nobody")
         .await;
@@ -178,7 +178,7 @@ async fn an_api_server_gives_the_endpoints_of_a_service_from_all_its_slices() {
 
 #[tokio::test]
 #[ignore = "needs etcd and kube-apiserver: just stand-ins"]
-async fn an_api_server_that_refuses_is_an_error_of_its_kind() {
+async fn api_server_rejections_map_to_kinds() {
     let cluster = Cluster::start().await;
     let rows = [
         ("wrong", "label_selector=\"app=peer\"", Kind::Credentials),
@@ -207,7 +207,7 @@ async fn an_api_server_that_refuses_is_an_error_of_its_kind() {
 
 #[tokio::test]
 #[ignore = "needs etcd and kube-apiserver: just stand-ins"]
-async fn an_api_server_knows_a_pod_by_its_token_and_a_person_by_a_kubeconfig() {
+async fn api_server_accepts_token_and_kubeconfig() {
     let cluster = Cluster::start().await;
     cluster.pod("one", json!({}), running("10.1.0.1")).await;
     let accounts = "/api/v1/namespaces/peers/serviceaccounts";
@@ -233,7 +233,10 @@ async fn an_api_server_knows_a_pod_by_its_token_and_a_person_by_a_kubeconfig() {
         .with_http(RealHttp::default())
         .with_files(files);
     let query = Query::parse("provider=k8s namespace=own label_selector=\"app=peer\"").unwrap();
-    assert_eq!(shown(&resolve(&query, &io).await.unwrap()), ["10.1.0.1"]);
+    assert_eq!(
+        contact_list(&resolve(&query, &io).await.unwrap()),
+        ["10.1.0.1"]
+    );
 
     let kubeconfig = json!({
         "clusters": [{"name": "c", "cluster": {
@@ -247,5 +250,5 @@ async fn an_api_server_knows_a_pod_by_its_token_and_a_person_by_a_kubeconfig() {
     let answer = resolve(&Query::parse(&text).unwrap(), &Io::real())
         .await
         .unwrap();
-    assert_eq!(shown(&answer), ["10.1.0.1"]);
+    assert_eq!(contact_list(&answer), ["10.1.0.1"]);
 }
