@@ -125,7 +125,7 @@ pub(super) struct Timers {
 }
 
 impl Timers {
-    pub(super) fn of(multiplier: u32) -> Self {
+    pub(super) fn new(multiplier: u32) -> Self {
         let scale = multiplier.clamp(MULTIPLIER_MIN, MULTIPLIER_MAX);
         Self {
             lease: (100 * scale).max(LEASE_MIN),
@@ -212,7 +212,7 @@ impl Timers {
 
 impl RaftConfig {
     pub(super) fn timers(&self) -> Timers {
-        Timers::of(self.multiplier)
+        Timers::new(self.multiplier)
     }
 
     /// Translates to openraft's configuration.
@@ -261,9 +261,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn round_trips_as_long_as_the_guide_says_fit_between_a_heartbeat_and_its_answer() {
+    fn documented_round_trips_fit_in_lease() {
         for (multiplier, round_trip) in [(1, 75), (5, 300)] {
-            let timers = Timers::of(multiplier);
+            let timers = Timers::new(multiplier);
             let round_trip = Duration::from_millis(round_trip);
             assert!(timers.heartbeat_timeout() > round_trip + timers.skew());
             // The next heartbeat may be sent up to one interval later.
@@ -273,16 +273,16 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_was_started_again_waits_for_longer_than_a_read_relies_on_it() {
+    fn restart_delay_exceeds_read_lease() {
         for multiplier in MULTIPLIER_MIN..=MULTIPLIER_MAX {
-            let timers = Timers::of(multiplier);
+            let timers = Timers::new(multiplier);
             assert!(timers.restart() > timers.read_lease());
             assert!(timers.read_lease() > timers.heartbeat());
         }
     }
 
     #[test]
-    fn every_multiplier_of_the_reference_is_taken_by_openraft() {
+    fn all_multipliers_are_valid_for_openraft() {
         for multiplier in MULTIPLIER_MIN..=MULTIPLIER_MAX {
             let config = RaftConfig {
                 multiplier,

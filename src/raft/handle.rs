@@ -98,7 +98,7 @@ impl Raft {
     /// `Config`, `Log`, `Snapshot`, `Restore`. Nothing runs after an error.
     pub async fn start(
         config: RaftConfig,
-        own: RaftId,
+        local_id: RaftId,
         storage: Storage,
         transport: Arc<dyn Transport>,
     ) -> Result<Self, RaftError> {
@@ -106,20 +106,22 @@ impl Raft {
         let settings = Arc::new(config.to_openraft()?);
         let timers = config.timers();
         let on_worker = storage.clone();
-        let opened = storage.work(move || open_stores(&on_worker, own)).await;
+        let opened = storage
+            .work(move || open_stores(&on_worker, local_id))
+            .await;
         let (log, closed, snapshots) = opened?;
         let log_failure = log.failure().map_err(|error| RaftError::restore(&error))?;
         let voted = log.voted();
         let snapshots = Arc::new(snapshots);
         let (machine, published, machine_ended) = Machine::new(Arc::clone(&snapshots));
-        let connector = Connector::new(own, timers, transport, Arc::clone(&snapshots));
-        let starting = openraft::Raft::new(own, settings, connector.clone(), log, machine);
+        let connector = Connector::new(local_id, timers, transport, Arc::clone(&snapshots));
+        let starting = openraft::Raft::new(local_id, settings, connector.clone(), log, machine);
         let raft = Box::pin(starting)
             .await
             .map_err(|fatal| RaftError::restore(&root_cause(&fatal)))?;
         connector.quorum.set_metrics(raft.metrics());
         let votes_from = began + wait_to_vote(&raft, timers).await?;
-        let inbox = Arc::new(Inbox::new(own, raft.clone(), snapshots, votes_from));
+        let inbox = Arc::new(Inbox::new(local_id, raft.clone(), snapshots, votes_from));
         let pace = Pace {
             raft: raft.clone(),
             inbox: Arc::clone(&inbox),
@@ -139,7 +141,7 @@ impl Raft {
             inbox,
             metrics: raft.metrics(),
             raft,
-            id: own,
+            id: local_id,
             timers,
             published,
             book: connector.book,

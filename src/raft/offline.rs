@@ -217,7 +217,7 @@ struct Data {
 impl Data {
     fn read(dir: &Path, own: RaftId) -> Result<Self, OfflineError> {
         let scan = if log_dir(dir).is_dir() {
-            Scan::of(&log_dir(dir))?
+            Scan::read(&log_dir(dir))?
         } else {
             Scan::default()
         };
@@ -225,17 +225,17 @@ impl Data {
             let dir = dir.to_owned();
             return Err(OfflineError::Foreign { dir, owner, own });
         }
-        let found = if snapshot_dir(dir).is_dir() {
+        let stored_snapshot = if snapshot_dir(dir).is_dir() {
             snapshot::look(&snapshot_dir(dir), scan.purged)?.0
         } else {
             snapshot::check_covers_purged(&snapshot_dir(dir), None, scan.purged, &[])?;
             None
         };
-        let start = match found {
-            Some(found) => Replay {
-                state: found.snapshot.into_state()?,
-                applied: found.meta.last_log_id,
-                membership: found.meta.last_membership,
+        let start = match stored_snapshot {
+            Some(stored_snapshot) => Replay {
+                state: stored_snapshot.snapshot.into_state()?,
+                applied: stored_snapshot.meta.last_log_id,
+                membership: stored_snapshot.meta.last_membership,
             },
             None => Replay::default(),
         };

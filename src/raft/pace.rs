@@ -199,11 +199,11 @@ mod tests {
     use super::*;
 
     fn after(timer: ElectionTimer, turn: u32) -> Duration {
-        timer.expires_at(Timers::of(5), turn) - timer.since
+        timer.expires_at(Timers::new(5), turn) - timer.since
     }
 
     #[test]
-    fn a_leader_that_is_gone_is_replaced_when_its_lease_is_over_and_a_silent_one_later() {
+    fn dead_leader_is_replaced_sooner_than_silent_one() {
         let since = Instant::now();
         let mut timer = ElectionTimer {
             since,
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn who_gave_a_vote_lets_it_have_its_effect() {
+    fn granted_vote_delays_own_election() {
         let since = Instant::now();
         let voted = Some(since + Duration::from_millis(500));
         let timer = ElectionTimer {
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn voters_that_never_heard_a_leader_take_turns_from_the_start() {
+    fn voters_without_leader_start_elections_in_turn() {
         let timer = ElectionTimer {
             since: Instant::now(),
             heard: None,

@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cancelled_read_does_not_block_its_batch() {
+    fn cancelled_read_does_not_block_its_batch() {
         let batches = ReadBatches::default();
         let [mut first, mut second] = [(); 2].map(|()| Box::pin(batches.join(pending)));
         let mut third = pin!(batches.join(|| ready(Ok(()))));

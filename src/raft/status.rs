@@ -240,8 +240,10 @@ impl Contact {
             });
             answering * 2 > all
         } else {
-            let heard = inbox.last_contact().map(|heard| heard.elapsed());
-            is_fresh(heard) && !inbox.leader_lacks_quorum()
+            let since_contact = inbox
+                .last_contact()
+                .map(|since_contact| since_contact.elapsed());
+            is_fresh(since_contact) && !inbox.leader_lacks_quorum()
         };
         let leader = metrics.current_leader.filter(|_| has_leader);
         let leader = leader.and_then(|id| Some(membership.get_node(&id)?.rpc_addr));
@@ -297,12 +299,12 @@ fn state(metrics: &RaftMetrics<TypeConfig>) -> ServerState {
 fn peers(metrics: &RaftMetrics<TypeConfig>) -> Vec<PeerStatus> {
     let configs = metrics.membership_config.get_joint_config();
     let matched = |id: &RaftId| Some(metrics.replication.as_ref()?.get(id)?.as_ref()?.index());
-    let of = |(id, peer): (&RaftId, &Peer)| PeerStatus {
+    let peer_status = |(id, peer): (&RaftId, &Peer)| PeerStatus {
         id: *id,
         peer: peer.clone(),
         is_voter: configs.iter().any(|voters| voters.contains(id)),
         matched: matched(id),
         last_answer: last_answer(metrics, *id),
     };
-    metrics.membership_config.nodes().map(of).collect()
+    metrics.membership_config.nodes().map(peer_status).collect()
 }

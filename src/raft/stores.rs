@@ -16,7 +16,7 @@ use crate::types::RaftId;
 /// missing.
 pub(super) fn open_stores(
     storage: &Storage,
-    own: RaftId,
+    local_id: RaftId,
 ) -> Result<(LogStore, Closed, SnapshotStore), RaftError> {
     let dir = match storage {
         Storage::Directory(dir) => dir.join("raft"),
@@ -27,7 +27,7 @@ pub(super) fn open_stores(
             return Ok((log, closed, snapshots));
         }
         Storage::Nowhere => {
-            let (log, closed) = LogStore::open(None, own)?;
+            let (log, closed) = LogStore::open(None, local_id)?;
             return Ok((log, closed, SnapshotStore::open(None, None)?));
         }
     };
@@ -35,7 +35,7 @@ pub(super) fn open_stores(
     if !LogStore::is_on_disk(&log)? && SnapshotStore::is_on_disk(&snapshots)? {
         return Err(LogError::Gone { path: log }.into());
     }
-    let (log, closed) = LogStore::open(Some(&log), own)?;
+    let (log, closed) = LogStore::open(Some(&log), local_id)?;
     let bounds = log.bounds().map_err(|error| RaftError::restore(&error))?;
     let snapshots = SnapshotStore::open(Some(snapshots), bounds.purged)?;
     Ok((log, closed, snapshots))

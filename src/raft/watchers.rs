@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_wakes_those_who_wait_for_it_and_nobody_else() {
+    fn change_wakes_only_matching_watchers() {
         let watchers = Arc::new(Watchers::default());
         let own = watchers.register(Interest::Topics(vec![Topic::Key("a/b".into())]));
         let (above, beside, all) = (
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_left_of_those_who_went() {
+    fn dropped_watchers_are_unregistered() {
         let watchers = Arc::new(Watchers::default());
         let waiting = [below("a"), below("a"), Interest::Topics(vec![Topic::Nodes])];
         let entered = waiting.map(|interest| watchers.register(interest));

@@ -197,7 +197,7 @@ mod tests {
     async fn sessions_created_after_election_expire_together() {
         let cluster = crate::raft::tests::Cluster::in_memory();
         let nodes = cluster
-            .found(&[1, 2, 3].map(crate::types::RaftId::new))
+            .bootstrap(&[1, 2, 3].map(crate::types::RaftId::new))
             .await;
         let raft = crate::raft::tests::leader(&nodes).await;
         tokio::spawn(run(raft.clone(), raft.view(), Arc::default()));

@@ -65,8 +65,8 @@ pub(super) fn prepare(dir: &Path, own: RaftId) -> Result<Position, LogError> {
     if let Some((file, bytes, contents)) = &tail
         && mark.is_none_or(|mark| mark.bytes < file.end())
     {
-        let kept = bytes.get(..contents.end).unwrap_or(bytes);
-        rewrite(dir, file, kept).map_err(open)?;
+        let intact = bytes.get(..contents.end).unwrap_or(bytes);
+        rewrite(dir, file, intact).map_err(open)?;
         report_truncation(file, contents);
     }
     Ok(end)

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_of_the_log_are_pinned() {
+    fn bytes_of_the_log_are_pinned() {
         fn bytes(value: &impl Encode) -> Vec<u8> {
             let mut bytes = Vec::new();
             value.encode(&mut bytes).unwrap();

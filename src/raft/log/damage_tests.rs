@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::super::type_config::{LogId, Vote};
 use super::mark::{Mark, Position};
-use super::tests::{OWN, append, entry};
+use super::tests::{LOCAL, append, entry};
 use super::*;
 
 type Files = BTreeMap<OsString, Vec<u8>>;
@@ -50,10 +50,10 @@ async fn close(log: LogStore, mut closed: Closed) {
 /// the entries end.
 async fn synced() -> (Files, Vec<u64>) {
     let dir = tempfile::tempdir().unwrap();
-    let (mut log, closed) = LogStore::open(Some(dir.path()), OWN).unwrap();
+    let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
     let end = || Mark::read(dir.path()).unwrap().unwrap().bytes;
     let mut ends = Vec::new();
-    log.save_vote(&Vote::new_committed(1, OWN)).await.unwrap();
+    log.save_vote(&Vote::new_committed(1, LOCAL)).await.unwrap();
     ends.push(end());
     for index in 0..2 {
         append(&mut log, vec![entry(1, index, 10)]).await;
@@ -81,7 +81,7 @@ fn cut(files: &Files, end: u64) -> Files {
 }
 
 #[tokio::test]
-async fn the_mark_follows_every_sync_and_a_clean_end() {
+async fn mark_tracks_syncs_and_clean_close() {
     let (files, ends) = synced().await;
     assert!(ends.is_sorted_by(|a, b| a < b), "{ends:?}");
     let dir = put_down(&files);
@@ -92,12 +92,12 @@ async fn the_mark_follows_every_sync_and_a_clean_end() {
 }
 
 #[tokio::test]
-async fn a_log_cut_anywhere_before_its_mark_is_refused_and_not_touched() {
+async fn truncation_before_mark_is_rejected() {
     let (files, ends) = synced().await;
     for end in 0..*ends.last().unwrap() {
         let files = cut(&files, end);
         let dir = put_down(&files);
-        match LogStore::open(Some(dir.path()), OWN).unwrap_err() {
+        match LogStore::open(Some(dir.path()), LOCAL).unwrap_err() {
             LogError::Shortened {
                 synced, end: at, ..
             } => assert!(at <= end && end < synced),
@@ -108,7 +108,7 @@ async fn a_log_cut_anywhere_before_its_mark_is_refused_and_not_touched() {
     let mut gone = files.clone();
     gone.remove(&wals(&files)[0]);
     let dir = put_down(&gone);
-    let refused = LogStore::open(Some(dir.path()), OWN).unwrap_err();
+    let refused = LogStore::open(Some(dir.path()), LOCAL).unwrap_err();
     assert!(
         matches!(refused, LogError::Shortened { end: 0, .. }),
         "{refused:?}"
@@ -116,7 +116,7 @@ async fn a_log_cut_anywhere_before_its_mark_is_refused_and_not_touched() {
 }
 
 #[tokio::test]
-async fn a_log_cut_anywhere_behind_its_mark_keeps_all_that_was_synced() {
+async fn truncation_after_mark_keeps_synced_entries() {
     let (files, ends) = synced().await;
     let [name] = wals(&files).try_into().unwrap();
     for (kept, synced) in ends.iter().enumerate() {
@@ -129,9 +129,9 @@ async fn a_log_cut_anywhere_behind_its_mark_keeps_all_that_was_synced() {
         );
         for end in *synced..len_of(&files, &name) {
             let dir = put_down(&cut(&files, end));
-            let (mut log, closed) = LogStore::open(Some(dir.path()), OWN).unwrap();
+            let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
             let vote = log.read_vote().await.unwrap();
-            assert_eq!(vote, Some(Vote::new_committed(1, OWN)), "cut at {end}");
+            assert_eq!(vote, Some(Vote::new_committed(1, LOCAL)), "cut at {end}");
             let entries = log.try_get_log_entries(..).await.unwrap();
             assert!(entries.len() >= kept, "cut at {end}");
             let written = [entry(1, 0, 10), entry(1, 1, 10)];
@@ -142,7 +142,7 @@ async fn a_log_cut_anywhere_behind_its_mark_keeps_all_that_was_synced() {
 }
 
 #[tokio::test]
-async fn what_was_not_known_to_be_synced_is_written_anew_before_it_is_read() {
+async fn unsynced_tail_is_rewritten_on_open() {
     use std::os::unix::fs::MetadataExt;
     let (files, ends) = synced().await;
     let [name] = wals(&files).try_into().unwrap();
@@ -162,7 +162,7 @@ async fn what_was_not_known_to_be_synced_is_written_anew_before_it_is_read() {
     ] {
         let dir = put_down(&files);
         let before = inode(dir.path());
-        let (log, closed) = LogStore::open(Some(dir.path()), OWN).unwrap();
+        let (log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
         assert_eq!(inode(dir.path()) != before, is_anew);
         let now = files_in(dir.path());
         assert_eq!(now[&name], files[&name]);
@@ -183,13 +183,13 @@ async fn long(owner: RaftId) -> Files {
 }
 
 #[tokio::test]
-async fn a_missing_swapped_or_foreign_file_is_said_and_nothing_is_touched() {
-    let files = long(OWN).await;
+async fn missing_swapped_or_foreign_file_is_rejected() {
+    let files = long(LOCAL).await;
     let names = wals(&files);
     assert_eq!(names.len(), 4, "{names:?}");
     let refuse = |files: &Files, what: &str| {
         let dir = put_down(files);
-        let refused = LogStore::open(Some(dir.path()), OWN).unwrap_err();
+        let refused = LogStore::open(Some(dir.path()), LOCAL).unwrap_err();
         let wal_bytes = |files: &Files| -> Vec<Vec<u8>> {
             wals(files).iter().map(|name| files[name].clone()).collect()
         };
@@ -245,13 +245,13 @@ async fn a_missing_swapped_or_foreign_file_is_said_and_nothing_is_touched() {
 }
 
 #[tokio::test]
-async fn a_bit_flipped_in_a_closed_file_is_said_with_file_and_position() {
-    let files = long(OWN).await;
+async fn bit_flip_in_closed_file_reports_position() {
+    let files = long(LOCAL).await;
     let name = &wals(&files)[1];
     let mut damaged = files;
     damaged.get_mut(name).unwrap()[1024 * 1024] ^= 4;
     let dir = put_down(&damaged);
-    match LogStore::open(Some(dir.path()), OWN).unwrap_err() {
+    match LogStore::open(Some(dir.path()), LOCAL).unwrap_err() {
         LogError::Damaged { file, at, .. } => {
             assert_eq!(file, dir.path().join(name));
             assert!(at < 1024 * 1024);
@@ -261,7 +261,7 @@ async fn a_bit_flipped_in_a_closed_file_is_said_with_file_and_position() {
 }
 
 #[tokio::test]
-async fn no_bit_flipped_in_the_last_record_makes_it_look_torn() {
+async fn bit_flip_in_last_record_is_not_torn_write() {
     let (files, _) = synced().await;
     let [name] = wals(&files).try_into().unwrap();
     let bytes = &files[&name];
@@ -270,7 +270,7 @@ async fn no_bit_flipped_in_the_last_record_makes_it_look_torn() {
         let mut damaged = files.clone();
         damaged.get_mut(&name).unwrap()[bit / 8] ^= 1 << (bit % 8);
         let dir = put_down(&damaged);
-        let opened = LogStore::open(Some(dir.path()), OWN);
+        let opened = LogStore::open(Some(dir.path()), LOCAL);
         assert!(opened.is_err(), "bit {bit}");
         assert_eq!(files_in(dir.path()), damaged, "bit {bit}");
     }
@@ -289,14 +289,14 @@ fn flipped(files: &Files, at: prop::sample::Index) -> Files {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
     #[test]
-    fn a_flipped_bit_in_what_was_synced_is_never_taken_for_less(
+    fn bit_flip_in_synced_data_is_corruption(
         at in any::<prop::sample::Index>(),
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let (files, _) = runtime.block_on(synced());
         let files = flipped(&files, at);
         let dir = put_down(&files);
-        let refused = LogStore::open(Some(dir.path()), OWN).unwrap_err();
+        let refused = LogStore::open(Some(dir.path()), LOCAL).unwrap_err();
         prop_assert!(
             matches!(refused, LogError::Damaged { .. } | LogError::Shortened { .. }),
             "{refused:?}"

@@ -151,21 +151,21 @@ impl DiskLog {
         bytes_max: usize,
     ) -> io::Result<Vec<Entry>> {
         let mut bytes = 0_usize;
-        let mut found = Vec::new();
+        let mut entries = Vec::new();
         if start >= end {
-            return Ok(found);
+            return Ok(entries);
         }
         for read in self.log.read(start, end) {
             let (StoredLogId(log_id), StoredPayload(payload)) = read?;
             if bytes_max != usize::MAX {
                 bytes = bytes.saturating_add(encoded_len(&payload));
             }
-            if bytes > bytes_max && !found.is_empty() {
+            if bytes > bytes_max && !entries.is_empty() {
                 break;
             }
-            found.push(Entry { log_id, payload });
+            entries.push(Entry { log_id, payload });
         }
-        Ok(found)
+        Ok(entries)
     }
 
     /// Writes a vote. The returned channel reports when the vote is on disk.

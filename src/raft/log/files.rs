@@ -130,20 +130,20 @@ pub(super) fn records(bytes: &[u8]) -> impl Iterator<Item = Result<Record, Damag
 
 /// Summarizes a file's records, stopping at the first unreadable record.
 pub(super) fn read(bytes: &[u8]) -> Contents {
-    let mut found = Contents {
+    let mut contents = Contents {
         end: bytes.len(),
         ..Contents::default()
     };
     for read in records(bytes) {
         match read {
-            Ok(record) => apply(&mut found, record),
+            Ok(record) => apply(&mut contents, record),
             Err(damage) => {
-                found.end = damage.at;
-                found.damage = Some(damage);
+                contents.end = damage.at;
+                contents.damage = Some(damage);
             }
         }
     }
-    found
+    contents
 }
 
 fn apply(found: &mut Contents, record: Record) {

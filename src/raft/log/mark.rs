@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_reads_back_and_no_flipped_bit_or_other_length_is_one() {
+    fn mark_round_trips_and_rejects_corruption() {
         let bytes = encode(position());
         assert_eq!(decode(&bytes), Some(position()));
         assert_eq!(
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_that_was_removed_takes_nothing_more() {
+    fn removed_mark_fails_next_write() {
         let dir = tempfile::tempdir().unwrap();
         let mark = Mark::open(dir.path(), Position::default()).unwrap();
         mark.set(position()).unwrap();
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_the_mark_are_pinned() {
+    fn bytes_of_the_mark_are_pinned() {
         crate::formats::pin_as("log-mark", |(bytes, last)| {
             encode(Position { bytes, last }).to_vec()
         });

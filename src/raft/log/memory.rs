@@ -33,18 +33,18 @@ impl MemoryLog {
 
     pub(super) fn read(&self, (start, end): (u64, u64), bytes_max: usize) -> Vec<Entry> {
         let mut bytes = 0_usize;
-        let mut found = Vec::new();
+        let mut entries = Vec::new();
         if start >= end {
-            return found;
+            return entries;
         }
         for entry in self.entries.range(start..end).map(|(_, entry)| entry) {
             bytes = bytes.saturating_add(encoded_len(&entry.payload));
-            if bytes > bytes_max && !found.is_empty() {
+            if bytes > bytes_max && !entries.is_empty() {
                 break;
             }
-            found.push(entry.clone());
+            entries.push(entry.clone());
         }
-        found
+        entries
     }
 
     pub(super) const fn save_vote(&mut self, vote: &Vote) {

@@ -43,7 +43,7 @@ impl Scan {
     ///
     /// # Errors
     /// Any error that would prevent the server from opening this log.
-    pub(in crate::raft) fn of(dir: &Path) -> Result<Self, LogError> {
+    pub(in crate::raft) fn read(dir: &Path) -> Result<Self, LogError> {
         check::check(dir)?;
         let mut scan = Self::default();
         let mut torn = None;

@@ -33,7 +33,7 @@ impl Default for Peer {
     }
 }
 
-pub(super) const OWN: RaftId = RaftId::new(7);
+pub(super) const LOCAL: RaftId = RaftId::new(7);
 
 enum Builder {
     Memory,
@@ -49,7 +49,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, Option<TempDir>> for Builder {
             Self::Disk => Some(tempfile::tempdir().unwrap()),
         };
         let below = |name: &str| dir.as_ref().map(|dir| dir.path().join(name));
-        let (log, _closed) = LogStore::open(below("log").as_deref(), OWN).unwrap();
+        let (log, _closed) = LogStore::open(below("log").as_deref(), LOCAL).unwrap();
         let snapshots = SnapshotStore::open(below("snapshots"), None).unwrap();
         let (machine, _published, _ended) = Machine::new(Arc::new(snapshots));
         Ok((dir, log, machine))
@@ -57,12 +57,12 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, Option<TempDir>> for Builder {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_log_in_memory_passes_the_suite_of_openraft() {
+async fn log_in_memory_passes_the_suite_of_openraft() {
     Suite::test_all(Builder::Memory).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_log_on_disk_passes_the_suite_of_openraft() {
+async fn log_on_disk_passes_the_suite_of_openraft() {
     Suite::test_all(Builder::Disk).await.unwrap();
 }
 
@@ -89,13 +89,13 @@ pub(super) async fn append(log: &mut LogStore, entries: Vec<Entry>) {
 async fn reopen(log: LogStore, mut closed: Closed, dir: &Path) -> (LogStore, Closed) {
     drop(log);
     closed.wait().await;
-    LogStore::open(Some(dir), OWN).unwrap()
+    LogStore::open(Some(dir), LOCAL).unwrap()
 }
 
 #[tokio::test]
-async fn what_was_synced_is_there_after_reopening() {
+async fn synced_data_survives_reopen() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut log, closed) = LogStore::open(Some(dir.path()), OWN).unwrap();
+    let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
     let vote = Vote::new_committed(3, RaftId::new(u128::MAX));
     log.save_vote(&vote).await.unwrap();
     append(
@@ -128,33 +128,33 @@ async fn what_was_synced_is_there_after_reopening() {
 }
 
 #[tokio::test]
-async fn a_log_is_opened_by_one_process_at_a_time() {
+async fn log_is_opened_by_one_process_at_a_time() {
     let dir = tempfile::tempdir().unwrap();
-    let (_log, _closed) = LogStore::open(Some(dir.path()), OWN).unwrap();
-    let second = LogStore::open(Some(dir.path()), OWN).unwrap_err();
+    let (_log, _closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
+    let second = LogStore::open(Some(dir.path()), LOCAL).unwrap_err();
     assert!(matches!(second, LogError::Open { .. }), "{second:?}");
 }
 
 #[tokio::test]
-async fn the_log_of_another_raft_node_is_not_opened() {
+async fn log_of_another_raft_node_is_not_opened() {
     let dir = tempfile::tempdir().unwrap();
-    let (log, mut closed) = LogStore::open(Some(dir.path()), OWN).unwrap();
+    let (log, mut closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
     drop(log);
     closed.wait().await;
     let before = only_file(dir.path());
     let other = RaftId::new(8);
     match LogStore::open(Some(dir.path()), other).unwrap_err() {
-        LogError::Foreign { owner, own, .. } => assert_eq!((owner, own), (OWN, other)),
+        LogError::Foreign { owner, own, .. } => assert_eq!((owner, own), (LOCAL, other)),
         refused => panic!("{refused:?}"),
     }
     assert_eq!(only_file(dir.path()), before);
 }
 
 #[tokio::test]
-async fn a_message_takes_no_more_bytes_than_its_bound_but_at_least_one_entry() {
+async fn batch_is_limited_by_bytes_but_never_empty() {
     let dir = tempfile::tempdir().unwrap();
     for dir in [None, Some(dir.path())] {
-        let (mut log, _closed) = LogStore::open(dir, OWN).unwrap();
+        let (mut log, _closed) = LogStore::open(dir, LOCAL).unwrap();
         let half = READ_BYTES_MAX / 2;
         append(&mut log, vec![entry(1, 0, 3 * half), entry(1, 1, half / 2)]).await;
         append(&mut log, vec![entry(1, 2, half / 2), entry(1, 3, half)]).await;
@@ -168,9 +168,9 @@ async fn a_message_takes_no_more_bytes_than_its_bound_but_at_least_one_entry() {
 }
 
 #[tokio::test]
-async fn purged_entries_leave_the_disk_file_by_file() {
+async fn purge_deletes_whole_files() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut log, closed) = LogStore::open(Some(dir.path()), OWN).unwrap();
+    let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
     for index in 0..40 {
         append(&mut log, vec![entry(1, index, 1024 * 1024)]).await;
     }
@@ -197,9 +197,9 @@ fn size_on_disk(dir: &Path) -> u64 {
 }
 
 #[tokio::test]
-async fn a_log_cut_anywhere_in_its_last_entry_opens_without_it() {
+async fn log_cut_anywhere_in_its_last_entry_opens_without_it() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut log, closed) = LogStore::open(Some(dir.path()), OWN).unwrap();
+    let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
     append(&mut log, vec![entry(1, 0, 10)]).await;
     let whole = only_file_len(dir.path());
     append(&mut log, vec![entry(1, 1, 10)]).await;
@@ -211,7 +211,7 @@ async fn a_log_cut_anywhere_in_its_last_entry_opens_without_it() {
         let copy = tempfile::tempdir().unwrap();
         std::fs::write(copy.path().join(&name), &bytes[..end]).unwrap();
         // Without the sync mark, the entry looks as if it had never been synced.
-        let (mut log, _closed) = LogStore::open(Some(copy.path()), OWN).unwrap();
+        let (mut log, _closed) = LogStore::open(Some(copy.path()), LOCAL).unwrap();
         assert_eq!(
             log.bounds().unwrap().last,
             Some(LogId::new_term_index(1, 0)),
@@ -222,9 +222,9 @@ async fn a_log_cut_anywhere_in_its_last_entry_opens_without_it() {
 }
 
 #[tokio::test]
-async fn no_flipped_bit_is_taken_for_a_torn_end() {
+async fn bit_flip_is_never_torn_write() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut log, mut closed) = LogStore::open(Some(dir.path()), OWN).unwrap();
+    let (mut log, mut closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
     let begin = only_file_len(dir.path());
     append(&mut log, vec![entry(1, 0, 10)]).await;
     let end = only_file_len(dir.path());
@@ -237,7 +237,7 @@ async fn no_flipped_bit_is_taken_for_a_torn_end() {
         let mut damaged = bytes.clone();
         damaged[bit / 8] ^= 1 << (bit % 8);
         std::fs::write(copy.path().join(&name), &damaged).unwrap();
-        let opened = LogStore::open(Some(copy.path()), OWN);
+        let opened = LogStore::open(Some(copy.path()), LOCAL);
         assert!(opened.is_err(), "bit {bit} of {}..{}", begin * 8, end * 8);
     }
 }
@@ -294,7 +294,7 @@ impl Store for NeverSynced {
 }
 
 #[tokio::test]
-async fn a_truncation_is_not_done_before_it_is_on_disk() {
+async fn truncation_waits_for_sync() {
     let (mut log, _closed) = LogStore::open_journal(Arc::new(NeverSynced)).unwrap();
     assert!(log.truncate_after(None).now_or_never().is_none());
 }

@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn every_address_that_was_left_leads_to_the_last_one() {
+    fn former_addresses_redirect_to_latest() {
         let book = AddressBook::default();
         book.moved(ID, at(1), at(2));
         book.moved(ID, at(1), at(3));
@@ -77,14 +77,14 @@ mod tests {
     }
 
     #[test]
-    fn a_configured_address_that_is_not_known_as_left_is_kept() {
+    fn unknown_address_is_not_redirected() {
         let book = AddressBook::default();
         book.moved(ID, at(1), at(2));
         assert_eq!(book.redirect(ID, at(9)), None);
     }
 
     #[test]
-    fn a_peer_that_returns_is_found_where_it_began() {
+    fn return_to_first_address_clears_redirect() {
         let book = AddressBook::default();
         book.moved(ID, at(1), at(2));
         book.moved(ID, at(1), at(1));
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_keeps_moving_takes_bounded_memory() {
+    fn former_addresses_are_limited() {
         let book = AddressBook::default();
         for port in 1..1_000 {
             book.moved(ID, at(port), at(port + 1));

@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_piece_twice_or_too_early_changes_nothing() {
+    fn duplicate_or_early_piece_is_ignored() {
         let mut assembly = Assembly::default();
         add(&mut assembly, &piece(1, 0, b"ab")).unwrap_err();
         add(&mut assembly, &piece(1, 2, b"cd")).unwrap_err();
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_begins_anew_and_the_old_one_cannot_go_on() {
+    fn new_leader_restarts_transfer() {
         let mut assembly = Assembly::default();
         add(&mut assembly, &piece(1, 0, b"ab")).unwrap_err();
         assert_eq!(add(&mut assembly, &piece(2, 0, b"AB")), Err(2));
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_was_announced_is_not_taken() {
+    fn piece_beyond_announced_size_is_rejected() {
         let mut assembly = Assembly::default();
         add(&mut assembly, &piece(1, 0, b"abcd")).unwrap_err();
         assert_eq!(add(&mut assembly, &piece(1, 4, b"efg")), Err(4));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_that_went_silent_is_forgotten() {
+    fn idle_transfer_is_dropped() {
         let mut assembly = Assembly::default();
         let began = Instant::now();
         assembly.add(&piece(1, 0, b"ab"), began, spool).unwrap();

@@ -32,7 +32,7 @@ pub(super) type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 /// Creates a [`Client`] for each peer.
 #[derive(Clone)]
 pub(in crate::raft) struct Connector {
-    pub(in crate::raft) own: RaftId,
+    pub(in crate::raft) local_id: RaftId,
     pub(in crate::raft) timers: Timers,
     pub(in crate::raft) transport: Arc<dyn Transport>,
     pub(in crate::raft) book: Arc<AddressBook>,
@@ -59,13 +59,13 @@ impl RaftNetworkFactory<TypeConfig> for Connector {
 
 impl Connector {
     pub(in crate::raft) fn new(
-        own: RaftId,
+        local_id: RaftId,
         timers: Timers,
         transport: Arc<dyn Transport>,
         snapshots: Arc<SnapshotStore>,
     ) -> Self {
         Self {
-            own,
+            local_id,
             timers,
             transport,
             book: Arc::default(),
@@ -109,7 +109,7 @@ impl Client {
     pub(in crate::raft) async fn is_gone(&self, deadline: Duration) -> bool {
         // Probe with a pre-vote request that claims an empty log. No node votes for such a
         // candidate, so the probe has no side effects.
-        let probe = VoteRequest::new(Vote::new(0, self.shared.own), None);
+        let probe = VoteRequest::new(Vote::new(0, self.shared.local_id), None);
         let response = self.send(RPCTypes::Vote, Request::PreVote(probe), deadline);
         match response.await {
             Ok(Reply::Vote(VoteResponse { vote, .. })) => {
@@ -146,7 +146,7 @@ impl Client {
             Ok(answer) => decode(&answer).map_err(network_error),
             Err(TransportError::TimedOut) => Err(RPCError::Timeout(Timeout {
                 action: kind,
-                id: self.shared.own,
+                id: self.shared.local_id,
                 target,
                 timeout: deadline,
             })),

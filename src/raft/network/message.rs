@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_reads_back_and_a_byte_more_or_less_does_not() {
+    fn message_round_trips_and_rejects_wrong_length() {
         let envelope = Envelope {
             target: RaftId::new(7),
             request: Request::Vote(VoteRequest::new(Vote::new(3, RaftId::new(9)), None)),
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_above_the_bound_is_neither_written_nor_read() {
+    fn oversized_message_is_rejected() {
         let large = vec![0_u8; MESSAGE_BYTES_MAX + 1];
         assert!(decode::<Envelope>(&large).is_err());
         assert!(encode(&Bytes::from(large)).is_err());
@@ -137,14 +137,14 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn no_bytes_make_the_reader_panic(bytes: Vec<u8>) {
+        fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>) {
             drop(decode::<Envelope>(&bytes));
             drop(decode::<Reply>(&bytes));
         }
     }
 
     #[test]
-    fn the_bytes_of_raft_messages_are_pinned() {
+    fn bytes_of_raft_messages_are_pinned() {
         crate::formats::pin_as("raft-request", |it: Envelope| encode(&it).unwrap().to_vec());
         crate::formats::pin_as("raft-reply", |it: Reply| encode(&it).unwrap().to_vec());
     }

@@ -68,9 +68,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_without_a_quorum_is_silent_for_longer_than_an_election_takes_and_speaks_again() {
+    fn leader_without_quorum_pauses_heartbeats_for_an_election() {
         for multiplier in [1, 5, 10] {
-            let timers = Timers::of(multiplier);
+            let timers = Timers::new(multiplier);
             let (grace_period, turn) = (timers.lease() * 2, timers.heartbeat_pause());
             let soon = Duration::from_millis(1);
             assert!(sends_heartbeats_after(

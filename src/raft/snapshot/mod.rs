@@ -35,7 +35,7 @@ use file::encode;
 /// The name of the snapshot file in a [`Store`].
 const IN_STORE: &str = "raft/snapshot";
 /// How many snapshot files are kept. The older is a fallback if the newer is corrupt.
-const KEPT: usize = 2;
+const FILES_MAX: usize = 2;
 
 /// The newest valid snapshot, and the paths of any newer, corrupt files.
 type ScanResult = (Option<Snapshot>, Vec<PathBuf>);
@@ -320,7 +320,7 @@ pub(super) fn check_covers_purged(
     }
 }
 
-/// Renames corrupt files, so that they are not read again and do not count towards [`KEPT`].
+/// Renames corrupt files, so that they are not read again and do not count towards [`FILES_MAX`].
 fn quarantine(damaged: &[PathBuf]) -> Result<(), SnapshotError> {
     for path in damaged {
         let aside = path.with_extension("damaged");
@@ -331,7 +331,7 @@ fn quarantine(damaged: &[PathBuf]) -> Result<(), SnapshotError> {
 
 /// Removes all but the newest snapshots.
 fn prune(dir: &Path) -> Result<(), SnapshotError> {
-    let old = file::newest_first(dir)?.into_iter().skip(KEPT);
+    let old = file::newest_first(dir)?.into_iter().skip(FILES_MAX);
     for path in old {
         fs::remove_file(&path).map_err(io_error("remove", &path))?;
     }

@@ -43,13 +43,13 @@ fn damage(path: &Path) {
 }
 
 #[test]
-fn a_snapshot_reads_back_what_was_written() {
+fn snapshot_round_trips() {
     let bytes = encode(&meta(7), &state(7)).unwrap();
     assert_eq!(decode(&bytes).unwrap(), (meta(7), state(7)));
 }
 
 #[test]
-fn a_snapshot_is_written_in_the_lowest_version_that_has_room_for_the_state() {
+fn snapshot_uses_lowest_sufficient_version() {
     let version = |bytes: &[u8]| u16::from_be_bytes([bytes[6], bytes[7]]);
     let removal = Command::RemoveServer(Removal {
         raft_id: RaftId::new(3),
@@ -78,7 +78,7 @@ fn a_snapshot_is_written_in_the_lowest_version_that_has_room_for_the_state() {
 }
 
 #[test]
-fn a_snapshot_with_any_bit_flipped_or_any_end_cut_is_not_read() {
+fn corrupt_or_truncated_snapshot_is_rejected() {
     let bytes = encode(&meta(7), &state(7)).unwrap();
     for end in 0..bytes.len() {
         assert!(decode(&bytes[..end]).is_err(), "cut at {end}");
@@ -91,7 +91,7 @@ fn a_snapshot_with_any_bit_flipped_or_any_end_cut_is_not_read() {
 }
 
 #[test]
-fn the_newest_two_are_kept_and_the_newest_is_read_at_the_next_start() {
+fn newest_two_are_kept_and_newest_is_loaded() {
     let dir = tempfile::tempdir().unwrap();
     let open = || SnapshotStore::open(Some(dir.path().to_owned()), None).unwrap();
     let store = open();
@@ -109,7 +109,7 @@ fn the_newest_two_are_kept_and_the_newest_is_read_at_the_next_start() {
 }
 
 #[test]
-fn an_older_snapshot_does_not_replace_a_newer_one() {
+fn older_snapshot_does_not_replace_a_newer_one() {
     let store = SnapshotStore::open(None, None).unwrap();
     save(&store, 5);
     save(&store, 4);
@@ -117,7 +117,7 @@ fn an_older_snapshot_does_not_replace_a_newer_one() {
 }
 
 #[test]
-fn an_older_snapshot_serves_if_the_log_covers_the_rest() {
+fn older_snapshot_is_used_if_log_covers_rest() {
     let dir = tempfile::tempdir().unwrap();
     let open = |purged: u64| {
         let purged = Some(LogId::new_term_index(1, purged));
@@ -142,7 +142,7 @@ fn an_older_snapshot_serves_if_the_log_covers_the_rest() {
 }
 
 #[test]
-fn what_an_interrupted_writing_left_is_neither_read_nor_kept() {
+fn partial_snapshot_file_is_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let left = dir
         .path()
@@ -154,7 +154,7 @@ fn what_an_interrupted_writing_left_is_neither_read_nor_kept() {
 }
 
 #[test]
-fn the_bytes_of_snapshots_are_pinned() {
+fn bytes_of_snapshots_are_pinned() {
     crate::formats::pin_as("snapshot", |(meta, state)| encode(&meta, &state).unwrap());
     crate::formats::pin::<crate::state::Removals>("snapshot-removals");
     crate::formats::pin::<crate::state::Autopilot>("snapshot-autopilot");

@@ -9,7 +9,7 @@ const CUT_OFF: Duration = Duration::from_secs(20);
 #[tokio::test(start_paused = true)]
 async fn isolated_leader_and_its_follower_report_the_time_since_the_quorum() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[1, 2, 3, 4, 5].map(id)).await;
+    let nodes = cluster.bootstrap(&[1, 2, 3, 4, 5].map(id)).await;
     let old = leader(&nodes).await;
     put(&old, "before").await;
     assert_eq!(old.state_age(), Some(Duration::ZERO));
@@ -37,7 +37,7 @@ async fn isolated_leader_and_its_follower_report_the_time_since_the_quorum() {
 async fn lost_quorum_resolves_after_a_partition_but_not_after_a_transfer() {
     let cluster = Cluster::in_memory();
     let ids = [1, 2, 3].map(id);
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let old = leader(&nodes).await;
     sleep(CUT_OFF).await;
     let lost = futures_util::future::select_all(nodes.iter().map(|it| it.lost_quorum().boxed()));
@@ -54,7 +54,7 @@ async fn lost_quorum_resolves_after_a_partition_but_not_after_a_transfer() {
 #[tokio::test]
 async fn restarted_server_without_contact_reports_an_unknown_age() {
     let cluster = Cluster::on_disk();
-    let nodes = cluster.found(&[id(1), id(2)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2)]).await;
     put(&leader(&nodes).await, "before").await;
     shows(&nodes[0], "before").await;
     for node in nodes {

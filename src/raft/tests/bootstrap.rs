@@ -4,9 +4,9 @@ use super::*;
 use crate::raft::RaftError;
 
 #[tokio::test]
-async fn a_founding_of_three_takes_writes_that_all_show() {
+async fn bootstrap_of_three_replicates_writes() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     put(&leader(&nodes).await, "a").await;
     for node in &nodes {
         shows(node, "a").await;
@@ -14,10 +14,10 @@ async fn a_founding_of_three_takes_writes_that_all_show() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_founding_elects_at_once_and_not_after_a_timeout() {
+async fn bootstrap_elects_without_timeout() {
     let cluster = Cluster::in_memory();
     let began = tokio::time::Instant::now();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     assert_eq!(nodes[0].status().term, 1, "one election");
     assert!(
         began.elapsed() < Duration::from_millis(100),
@@ -27,7 +27,7 @@ async fn a_founding_elects_at_once_and_not_after_a_timeout() {
 }
 
 #[tokio::test]
-async fn a_node_is_pristine_until_raft_speaks_to_it() {
+async fn node_is_pristine_until_first_raft_message() {
     let cluster = Cluster::on_disk();
     let (one, two) = (cluster.start(id(1)).await, cluster.start(id(2)).await);
     assert!(one.is_pristine().await.unwrap());
@@ -42,7 +42,7 @@ async fn a_node_is_pristine_until_raft_speaks_to_it() {
 }
 
 #[tokio::test]
-async fn a_node_that_never_spoke_is_pristine_after_a_restart() {
+async fn unused_node_is_pristine_after_restart() {
     let cluster = Cluster::on_disk();
     let node = cluster.start(id(1)).await;
     cluster.stop(node).await;
@@ -50,9 +50,9 @@ async fn a_node_that_never_spoke_is_pristine_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_second_founding_on_the_same_node_is_refused() {
+async fn second_initialize_is_rejected() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     let again = nodes[0].initialize(voters(&[id(1)])).await;
     assert!(
         matches!(again, Err(RaftError::Initialize { .. })),
@@ -61,7 +61,7 @@ async fn a_second_founding_on_the_same_node_is_refused() {
 }
 
 #[tokio::test]
-async fn a_founding_without_oneself_is_refused_and_leaves_the_node_pristine() {
+async fn initialize_without_local_node_is_rejected() {
     let cluster = Cluster::in_memory();
     let node = cluster.start(id(1)).await;
     for set in [voters(&[id(2)]), BTreeMap::new()] {
@@ -75,9 +75,9 @@ async fn a_founding_without_oneself_is_refused_and_leaves_the_node_pristine() {
 }
 
 #[tokio::test]
-async fn the_status_tells_who_votes_and_who_leads() {
+async fn status_lists_voters_and_leader() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let leading = leader(&nodes).await.status();
     assert_eq!(leading.voters().count(), 3);
     assert_eq!(leading.last_contact, Some(Duration::ZERO));

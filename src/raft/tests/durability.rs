@@ -5,10 +5,10 @@ use crate::raft::{LogError, RaftError, SnapshotError};
 use crate::state::{KvVerb, TxnOp};
 
 #[tokio::test]
-async fn a_restart_of_all_keeps_every_acknowledged_write() {
+async fn restart_of_all_keeps_every_acknowledged_write() {
     let cluster = Cluster::on_disk();
     let ids = [id(1), id(2), id(3)];
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let leading = leader(&nodes).await;
     for number in 0..50 {
         put(&leading, &format!("k{number}")).await;
@@ -32,9 +32,9 @@ async fn a_restart_of_all_keeps_every_acknowledged_write() {
 }
 
 #[tokio::test]
-async fn a_single_server_shows_its_writes_after_a_restart_from_snapshot_and_log() {
+async fn single_server_shows_its_writes_after_a_restart_from_snapshot_and_log() {
     let cluster = Cluster::on_disk();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     put(&nodes[0], "in the snapshot").await;
     nodes[0].snapshot_now().await.unwrap();
     put(&nodes[0], "in the log").await;
@@ -51,11 +51,11 @@ async fn a_single_server_shows_its_writes_after_a_restart_from_snapshot_and_log(
 }
 
 #[tokio::test]
-async fn a_snapshot_is_made_when_the_threshold_is_reached_and_the_log_is_purged() {
+async fn snapshot_is_made_when_the_threshold_is_reached_and_the_log_is_purged() {
     let mut cluster = Cluster::on_disk();
     cluster.config.snapshot_threshold = 20;
     cluster.config.trailing_logs = 5;
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     for number in 0..30 {
         put(&nodes[0], &format!("k{number}")).await;
     }
@@ -70,10 +70,10 @@ async fn a_snapshot_is_made_when_the_threshold_is_reached_and_the_log_is_purged(
 }
 
 #[tokio::test]
-async fn a_large_state_waits_for_more_entries_than_the_threshold() {
+async fn snapshot_threshold_grows_with_state() {
     let mut cluster = Cluster::on_disk();
     cluster.config.snapshot_threshold = 20;
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     let key = |number| TxnOp::Kv {
         verb: KvVerb::Set,
         key: format!("k{number}"),
@@ -93,10 +93,10 @@ async fn a_large_state_waits_for_more_entries_than_the_threshold() {
 }
 
 #[tokio::test]
-async fn a_learner_behind_the_purged_log_gets_the_snapshot_in_pieces() {
+async fn learner_behind_the_purged_log_gets_the_snapshot_in_pieces() {
     let mut cluster = Cluster::on_disk();
     cluster.config.trailing_logs = 0;
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     // More than two pieces of 1 MiB.
     for number in 0..5 {
         let large = set(&format!("large{number}"), vec![number; 512 * 1024]);
@@ -119,9 +119,9 @@ async fn a_learner_behind_the_purged_log_gets_the_snapshot_in_pieces() {
 }
 
 #[tokio::test]
-async fn a_log_that_lost_an_acknowledged_end_starts_only_once_the_mark_is_taken_away() {
+async fn truncated_log_starts_only_after_mark_is_removed() {
     let cluster = Cluster::on_disk();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     put(&nodes[0], "kept").await;
     put(&nodes[0], "cut").await;
     let [node] = nodes.try_into().unwrap();
@@ -155,9 +155,9 @@ async fn a_log_that_lost_an_acknowledged_end_starts_only_once_the_mark_is_taken_
 }
 
 #[tokio::test]
-async fn a_log_that_is_gone_beside_its_snapshots_does_not_start() {
+async fn snapshots_without_log_fail_to_start() {
     let cluster = Cluster::on_disk();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     put(&nodes[0], "a").await;
     nodes[0].snapshot_now().await.unwrap();
     let [node] = nodes.try_into().unwrap();
@@ -174,9 +174,9 @@ async fn a_log_that_is_gone_beside_its_snapshots_does_not_start() {
 }
 
 #[tokio::test]
-async fn a_damaged_log_does_not_start_and_is_not_touched() {
+async fn damaged_log_does_not_start_and_is_not_touched() {
     let cluster = Cluster::on_disk();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     put(&nodes[0], "damaged").await;
     put(&nodes[0], "behind").await;
     let [node] = nodes.try_into().unwrap();
@@ -197,10 +197,10 @@ async fn a_damaged_log_does_not_start_and_is_not_touched() {
 }
 
 #[tokio::test]
-async fn a_damaged_snapshot_that_the_log_does_not_cover_stops_the_start_and_is_named() {
+async fn corrupt_snapshot_not_covered_by_log_fails_start() {
     let mut cluster = Cluster::on_disk();
     cluster.config.trailing_logs = 0;
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     put(&nodes[0], "a").await;
     nodes[0].snapshot_now().await.unwrap();
     // Write another entry: once it is durable, so is the purge.

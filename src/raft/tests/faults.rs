@@ -4,9 +4,9 @@ use super::*;
 use crate::raft::HandleError;
 
 #[tokio::test]
-async fn a_message_for_another_raft_node_is_refused_unread() {
+async fn message_for_other_raft_id_is_rejected() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     let stranger = cluster.start(id(2)).await;
     // Announce node 2's address as the address of node 3.
     let wrong = Peer {
@@ -29,7 +29,7 @@ async fn a_message_for_another_raft_node_is_refused_unread() {
 }
 
 #[tokio::test]
-async fn bytes_that_are_no_message_are_refused() {
+async fn malformed_message_is_rejected() {
     let cluster = Cluster::in_memory();
     let node = cluster.start(id(1)).await;
     let refused = node
@@ -43,10 +43,10 @@ async fn bytes_that_are_no_message_are_refused() {
 }
 
 #[tokio::test]
-async fn a_wiped_voter_comes_back_under_a_new_id_and_hurts_nobody() {
+async fn wiped_voter_rejoins_with_new_id() {
     let cluster = Cluster::on_disk();
     let ids = [id(1), id(2), id(3)];
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let leading = leader(&nodes).await;
     put(&leading, "before").await;
     let wiped = without(&nodes, &leading).remove(0);
@@ -82,9 +82,9 @@ async fn a_wiped_voter_comes_back_under_a_new_id_and_hurts_nobody() {
 }
 
 #[tokio::test]
-async fn a_core_that_panics_is_seen() {
+async fn core_panic_is_reported() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     let failed = tokio::spawn({
         let node = nodes[0].clone();
         async move { node.failed().await }
@@ -104,9 +104,9 @@ async fn a_core_that_panics_is_seen() {
 }
 
 #[tokio::test]
-async fn a_state_machine_that_panics_is_seen() {
+async fn state_machine_panic_is_reported() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     let panicking = nodes[0]
         .inner
         .raft
@@ -118,9 +118,9 @@ async fn a_state_machine_that_panics_is_seen() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_shutdown_is_no_failure() {
+async fn shutdown_is_no_failure() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     nodes[0].shutdown().await;
     let failed = tokio::time::timeout(Duration::from_secs(1), nodes[0].failed());
     assert!(failed.await.is_err());
@@ -132,10 +132,10 @@ async fn a_shutdown_is_no_failure() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_sends_but_does_not_hear_is_replaced() {
+async fn leader_without_incoming_traffic_is_replaced() {
     let cluster = Cluster::in_memory();
     let ids = [id(1), id(2), id(3)];
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let deaf = leader(&nodes).await;
     let deaf_id = deaf.status().id;
     for other in ids.into_iter().filter(|other| *other != deaf_id) {
@@ -149,10 +149,10 @@ async fn a_leader_that_sends_but_does_not_hear_is_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_was_cut_off_does_not_raise_the_term_when_it_returns() {
+async fn returning_node_does_not_raise_term() {
     let cluster = Cluster::in_memory();
     let ids = [id(1), id(2), id(3)];
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let leading = leader(&nodes).await;
     let lone = without(&nodes, &leading).remove(0);
     let term = leading.status().term;
@@ -168,10 +168,10 @@ async fn a_node_that_was_cut_off_does_not_raise_the_term_when_it_returns() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_that_no_quorum_confirms_ends_as_uncertain() {
+async fn write_without_quorum_is_uncertain() {
     let cluster = Cluster::in_memory();
     let ids = [id(1), id(2), id(3)];
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let old = leader(&nodes).await;
     cluster.net.isolate(old.status().id, &ids);
     let written = within(old.write(set("lost", "x"))).await;
@@ -179,9 +179,9 @@ async fn a_write_that_no_quorum_confirms_ends_as_uncertain() {
 }
 
 #[tokio::test]
-async fn a_command_that_is_too_large_is_refused_and_the_next_one_is_taken() {
+async fn oversized_command_is_rejected() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     let large = set("large", vec![0; 5 * 1024 * 1024]);
     let refused = within(nodes[0].write(large)).await;
     assert!(

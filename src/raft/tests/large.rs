@@ -20,7 +20,7 @@ fn purged(raft: &Raft) -> Option<u64> {
 /// A cluster of three in which one follower receives `rate` bytes per second. Returns the leader
 /// and that follower.
 async fn with_slow_follower(cluster: &Cluster, rate: u32) -> (Raft, Raft) {
-    let nodes = cluster.found(&[1, 2, 3].map(id)).await;
+    let nodes = cluster.bootstrap(&[1, 2, 3].map(id)).await;
     let leading = leader(&nodes).await;
     let slow = without(&nodes, &leading).remove(0);
     put(&leading, "before").await;
@@ -58,7 +58,7 @@ async fn follower_on_a_slow_link_catches_up() {
 #[tokio::test(start_paused = true)]
 async fn flood_of_large_writes_waits_and_a_small_write_overtakes_it() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[1, 2, 3].map(id)).await;
+    let nodes = cluster.bootstrap(&[1, 2, 3].map(id)).await;
     let leading = leader(&nodes).await;
     cluster.net.set_round_trip(Duration::from_millis(20));
     let value = Bytes::from(vec![0; 500 * KIB]);

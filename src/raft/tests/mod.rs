@@ -242,7 +242,7 @@ impl Cluster {
     }
 
     /// Starts the nodes, and has the first one bootstrap a cluster of all of them.
-    pub(crate) async fn found(&self, ids: &[RaftId]) -> Vec<Raft> {
+    pub(crate) async fn bootstrap(&self, ids: &[RaftId]) -> Vec<Raft> {
         let mut nodes = Vec::new();
         for id in ids {
             nodes.push(self.start(*id).await);
@@ -269,9 +269,9 @@ pub(crate) async fn leader(nodes: &[Raft]) -> Raft {
     let leading = nodes.iter().map(|node| {
         async move {
             until(node, "leads", |status| {
-                let own_term = status.last_log.is_some_and(|(_, term)| term == status.term);
+                let local_term = status.last_log.is_some_and(|(_, term)| term == status.term);
                 let all = status.last_log.map(|(index, _)| index);
-                status.is_leader() && own_term && status.applied >= all
+                status.is_leader() && local_term && status.applied >= all
             })
             .await;
             node.clone()

@@ -17,7 +17,7 @@ fn alone(number: u8) -> Vec<StoredPeer> {
 
 /// Bootstraps a cluster of three, writes some keys, and stops it.
 async fn stopped(cluster: &Cluster, keys: u8) {
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let leading = leader(&nodes).await;
     for number in 0..keys {
         put(&leading, &format!("k{number}")).await;
@@ -46,7 +46,7 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[tokio::test]
-async fn a_look_tells_what_is_there_and_changes_nothing() {
+async fn inspection_reports_state_without_writing() {
     let mut cluster = Cluster::on_disk();
     cluster.config.snapshot_threshold = 10;
     cluster.config.trailing_logs = 3;
@@ -69,7 +69,7 @@ async fn a_look_tells_what_is_there_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn the_last_of_three_leads_alone_with_every_write() {
+async fn recovered_single_server_keeps_all_writes() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 15).await;
     let dir = cluster.dir(id(2)).unwrap();
@@ -81,7 +81,7 @@ async fn the_last_of_three_leads_alone_with_every_write() {
     assert_eq!((after.term, after.last), (before.term, before.last));
     assert_eq!(after.snapshot, before.last);
     // A new server that replayed the old log would use the old voter set for a while.
-    let log = Scan::of(&dir.join("raft/log")).unwrap();
+    let log = Scan::read(&dir.join("raft/log")).unwrap();
     assert_eq!(log.purged, log.last());
 
     let last = cluster.start(id(2)).await;
@@ -106,7 +106,7 @@ async fn the_last_of_three_leads_alone_with_every_write() {
 }
 
 #[tokio::test]
-async fn either_half_done_again_comes_to_the_same() {
+async fn recovery_steps_are_idempotent() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 5).await;
     let dir = cluster.dir(id(3)).unwrap();
@@ -125,7 +125,7 @@ async fn either_half_done_again_comes_to_the_same() {
 }
 
 #[tokio::test]
-async fn what_may_not_be_committed_stays_in_the_log_if_asked() {
+async fn uncommitted_entries_can_stay_in_log() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 5).await;
     let dir = cluster.dir(id(1)).unwrap();
@@ -139,7 +139,7 @@ async fn what_may_not_be_committed_stays_in_the_log_if_asked() {
 }
 
 #[tokio::test]
-async fn a_torn_tail_is_told_and_left_alone() {
+async fn torn_tail_is_reported_and_kept() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 5).await;
     let dir = cluster.dir(id(1)).unwrap();
@@ -190,7 +190,7 @@ async fn data_of_another_node_and_no_data_are_refused() {
 }
 
 #[tokio::test]
-async fn a_purged_log_without_its_snapshot_directory_is_refused() {
+async fn purged_log_without_its_snapshot_directory_is_refused() {
     let cluster = Cluster::on_disk();
     stopped(&cluster, 1).await;
     let dir = cluster.dir(id(1)).unwrap();

@@ -4,9 +4,9 @@ use super::*;
 use crate::raft::{MembershipError, ServerState, TransferError};
 
 #[tokio::test]
-async fn a_learner_catches_up_is_promoted_and_counts() {
+async fn learner_catches_up_is_promoted_and_counts() {
     let cluster = Cluster::in_memory();
-    let mut nodes = cluster.found(&[id(1)]).await;
+    let mut nodes = cluster.bootstrap(&[id(1)]).await;
     put(&nodes[0], "before").await;
     nodes.push(cluster.start(id(2)).await);
     nodes[0].add_learner(id(2), peer(id(2))).await.unwrap();
@@ -33,9 +33,9 @@ async fn a_learner_catches_up_is_promoted_and_counts() {
 }
 
 #[tokio::test]
-async fn a_learner_that_does_not_exist_is_added_but_not_promoted() {
+async fn unreachable_learner_is_not_promoted() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     nodes[0].add_learner(id(9), peer(id(9))).await.unwrap();
     let promoted = within(nodes[0].promote(id(9))).await;
     assert!(
@@ -47,9 +47,9 @@ async fn a_learner_that_does_not_exist_is_added_but_not_promoted() {
 }
 
 #[tokio::test]
-async fn a_removed_voter_is_gone_and_does_not_disturb() {
+async fn removed_voter_is_gone_and_does_not_disturb() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let leading = leader(&nodes).await;
     let removed = without(&nodes, &leading).remove(0);
     within(leading.remove(removed.status().id)).await.unwrap();
@@ -62,9 +62,9 @@ async fn a_removed_voter_is_gone_and_does_not_disturb() {
 }
 
 #[tokio::test]
-async fn a_leader_that_removes_itself_hands_over() {
+async fn leader_that_removes_itself_hands_over() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let old = leader(&nodes).await;
     within(old.remove(old.status().id)).await.unwrap();
     let rest = without(&nodes, &old);
@@ -78,9 +78,9 @@ async fn a_leader_that_removes_itself_hands_over() {
 }
 
 #[tokio::test]
-async fn the_last_voter_cannot_be_removed() {
+async fn last_voter_cannot_be_removed() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     let removed = within(nodes[0].remove(id(1))).await;
     assert!(
         matches!(removed, Err(MembershipError::Refused { .. })),
@@ -92,7 +92,7 @@ async fn the_last_voter_cannot_be_removed() {
 #[tokio::test(start_paused = true)]
 async fn leadership_is_handed_over_without_waiting_for_a_timeout() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let old = leader(&nodes).await;
     put(&old, "before").await;
     until(&old, "all answer", |status| {
@@ -119,9 +119,9 @@ async fn leadership_is_handed_over_without_waiting_for_a_timeout() {
 }
 
 #[tokio::test]
-async fn leadership_goes_only_to_a_voter_that_answers() {
+async fn transfer_needs_responsive_voter() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1)]).await;
+    let nodes = cluster.bootstrap(&[id(1)]).await;
     for to in [None, Some(id(1)), Some(id(9))] {
         let handed = within(nodes[0].transfer_leader(to)).await;
         assert_eq!(handed, Err(TransferError::NoTarget), "{to:?}");
@@ -130,9 +130,9 @@ async fn leadership_goes_only_to_a_voter_that_answers() {
 }
 
 #[tokio::test]
-async fn who_is_named_and_dies_at_that_moment_is_not_said_to_have_taken_over() {
+async fn transfer_to_dying_voter_does_not_report_success() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let old = leader(&nodes).await;
     put(&old, "before").await;
     let named = without(&nodes, &old)[0].status().id;
@@ -153,9 +153,9 @@ async fn who_is_named_and_dies_at_that_moment_is_not_said_to_have_taken_over() {
 }
 
 #[tokio::test]
-async fn a_peer_that_moved_is_found_at_its_new_address() {
+async fn peer_that_moved_is_found_at_its_new_address() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let leading = leader(&nodes).await;
     let moved = without(&nodes, &leading).remove(0);
     let moved_id = moved.status().id;
@@ -183,9 +183,9 @@ fn relocate(cluster: &Cluster, node: &Raft, number: u8) -> SocketAddr {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_whose_addresses_all_changed_elects_once_they_are_learned() {
+async fn cluster_whose_addresses_all_changed_elects_once_they_are_learned() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     put(&leader(&nodes).await, "before").await;
     let moved = [(0, 71), (1, 72), (2, 73)].map(|(at, number)| {
         let node: &Raft = &nodes[at];
@@ -203,9 +203,9 @@ async fn a_cluster_whose_addresses_all_changed_elects_once_they_are_learned() {
 }
 
 #[tokio::test]
-async fn a_follower_refuses_changes_and_names_the_leader() {
+async fn follower_refuses_changes_and_names_the_leader() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let leading = leader(&nodes).await;
     let follower = without(&nodes, &leading).remove(0);
     until(&follower, "knows the leader", |status| {

@@ -9,9 +9,9 @@ use crate::raft::type_config::Vote;
 use crate::raft::{Freshness, ReadError};
 
 #[tokio::test]
-async fn a_barrier_on_the_leader_shows_what_was_acknowledged() {
+async fn read_barrier_shows_acknowledged_writes() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let leading = leader(&nodes).await;
     for (number, freshness) in [Freshness::Lease, Freshness::Quorum]
         .into_iter()
@@ -25,9 +25,9 @@ async fn a_barrier_on_the_leader_shows_what_was_acknowledged() {
 }
 
 #[tokio::test]
-async fn a_follower_refuses_a_barrier_and_names_the_leader() {
+async fn follower_refuses_a_barrier_and_names_the_leader() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let leading = leader(&nodes).await;
     let follower = without(&nodes, &leading).remove(0);
     until(&follower, "knows the leader", |status| {
@@ -42,10 +42,10 @@ async fn a_follower_refuses_a_barrier_and_names_the_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_without_its_quorum_refuses_reads_before_another_can_lead() {
+async fn leader_without_its_quorum_refuses_reads_before_another_can_lead() {
     let cluster = Cluster::in_memory();
     let ids = [id(1), id(2), id(3)];
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let old = leader(&nodes).await;
     cluster.net.isolate(old.status().id, &ids);
     let new = leader(&without(&nodes, &old)).await;
@@ -57,10 +57,10 @@ async fn a_leader_without_its_quorum_refuses_reads_before_another_can_lead() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_read_sends_nothing_while_the_lease_runs() {
+async fn lease_read_sends_nothing_while_the_lease_runs() {
     let cluster = Cluster::in_memory();
     let ids = [id(1), id(2), id(3)];
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let leading = leader(&nodes).await;
     leading.read_barrier(Freshness::Quorum).await.unwrap();
     // The isolated leader can only answer locally. No time passes, so its lease stays valid.
@@ -69,9 +69,9 @@ async fn a_lease_read_sends_nothing_while_the_lease_runs() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_given_away_ends_lease_reads_at_once() {
+async fn leadership_transfer_revokes_lease() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let old = leader(&nodes).await;
     old.read_barrier(Freshness::Quorum).await.unwrap();
     old.revoke_lease(old.status().term);
@@ -84,10 +84,10 @@ async fn leadership_given_away_ends_lease_reads_at_once() {
 }
 
 #[tokio::test]
-async fn voters_that_were_started_again_elect_nobody_while_a_leader_relies_on_their_word() {
+async fn restarted_voter_waits_out_read_lease() {
     let cluster = Cluster::on_disk();
     let ids = [id(1), id(2), id(3)];
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let old = leader(&nodes).await;
     put(&old, "before").await;
     for voter in without(&nodes, &old) {

@@ -21,9 +21,9 @@ async fn taken_up(
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_steps_down_waits_for_the_word_on_the_writes_that_it_took_up() {
+async fn step_down_waits_for_pending_writes() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let old = leader(&nodes).await;
     put(&old, "before").await;
     cluster.net.remove_far(old.status().id);
@@ -34,10 +34,10 @@ async fn who_steps_down_waits_for_the_word_on_the_writes_that_it_took_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_word_on_the_last_writes_is_not_awaited_for_ever() {
+async fn wait_for_pending_writes_times_out() {
     let cluster = Cluster::in_memory();
     let ids = [id(1), id(2), id(3)];
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let old = leader(&nodes).await;
     cluster.net.isolate(old.status().id, &ids);
     let _writing = taken_up(&old, "lost").await;
@@ -51,10 +51,10 @@ async fn the_word_on_the_last_writes_is_not_awaited_for_ever() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn that_the_last_writes_are_gone_is_a_word_too() {
+async fn discarded_pending_writes_end_wait() {
     let cluster = Cluster::in_memory();
     let ids = [id(1), id(2), id(3)];
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let old = leader(&nodes).await;
     cluster.net.isolate(old.status().id, &ids);
     let mut writing = Vec::new();

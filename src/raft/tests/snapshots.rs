@@ -5,7 +5,7 @@ use super::*;
 /// A leader whose log is purged, and the path of its snapshot.
 async fn purged(cluster: &mut Cluster) -> (Raft, PathBuf) {
     cluster.config.trailing_logs = 0;
-    let leading = cluster.found(&[id(1)]).await.remove(0);
+    let leading = cluster.bootstrap(&[id(1)]).await.remove(0);
     put(&leading, "a").await;
     leading.snapshot_now().await.unwrap();
     let dir = cluster.dir(id(1)).unwrap().join("raft/snapshots");

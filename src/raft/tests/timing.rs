@@ -12,7 +12,7 @@ async fn replaced(lose: impl AsyncFn(&Cluster, Raft)) -> Vec<Duration> {
     let mut took = Vec::new();
     for round in 0..10 {
         let cluster = Cluster::in_memory();
-        let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+        let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
         let old = leader(&nodes).await;
         put(&old, "before").await;
         // Some time after the last heartbeat.
@@ -28,14 +28,14 @@ async fn replaced(lose: impl AsyncFn(&Cluster, Raft)) -> Vec<Duration> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_whose_process_is_gone_is_replaced_within_half_a_second() {
+async fn dead_leader_is_replaced_within_half_a_second() {
     let took = replaced(async |cluster, old| cluster.stop(old).await).await;
     assert!(took[9] <= Duration::from_millis(530), "{took:?}");
     assert!(took[5] <= Duration::from_millis(500), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_is_cut_off_is_replaced_within_a_second() {
+async fn leader_that_is_cut_off_is_replaced_within_a_second() {
     let ids = [id(1), id(2), id(3)];
     let cut = async |cluster: &Cluster, old: Raft| cluster.net.isolate(old.status().id, &ids);
     let took = replaced(cut).await;
@@ -43,9 +43,11 @@ async fn a_leader_that_is_cut_off_is_replaced_within_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn where_the_first_in_line_is_gone_too_the_next_one_leads() {
+async fn second_candidate_leads_if_first_is_dead() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3), id(4), id(5)]).await;
+    let nodes = cluster
+        .bootstrap(&[id(1), id(2), id(3), id(4), id(5)])
+        .await;
     let old = leader(&nodes).await;
     put(&old, "before").await;
     let mut rest = without(&nodes, &old);
@@ -61,7 +63,7 @@ async fn where_the_first_in_line_is_gone_too_the_next_one_leads() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_holds_and_serves_over_the_slowest_links_that_a_multiplier_is_for() {
+async fn leader_is_stable_at_maximum_round_trip() {
     for (multiplier, round_trip) in [(5, 300), (1, 75)] {
         let cluster = Cluster {
             config: RaftConfig {
@@ -73,7 +75,7 @@ async fn a_leader_holds_and_serves_over_the_slowest_links_that_a_multiplier_is_f
         cluster
             .net
             .set_round_trip(Duration::from_millis(round_trip));
-        let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+        let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
         let leading = leader(&nodes).await;
         let term = leading.status().term;
         for n in 0..50 {
@@ -94,10 +96,10 @@ async fn a_leader_holds_and_serves_over_the_slowest_links_that_a_multiplier_is_f
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_is_lost_on_slow_links_is_replaced() {
+async fn leader_that_is_lost_on_slow_links_is_replaced() {
     let cluster = Cluster::in_memory();
     cluster.net.set_round_trip(Duration::from_millis(300));
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let old = leader(&nodes).await;
     put(&old, "before").await;
     let rest = without(&nodes, &old);
@@ -112,9 +114,9 @@ async fn a_leader_that_is_lost_on_slow_links_is_replaced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_nobody_disturbs_keeps_its_leader() {
+async fn idle_cluster_keeps_its_leader() {
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&[id(1), id(2), id(3)]).await;
+    let nodes = cluster.bootstrap(&[id(1), id(2), id(3)]).await;
     let before = leader(&nodes).await.status();
     tokio::time::sleep(Duration::from_mins(2)).await;
     for node in &nodes {
@@ -125,10 +127,10 @@ async fn a_cluster_that_nobody_disturbs_keeps_its_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_hears_a_leader_that_no_quorum_answers_names_none_until_one_answers_again() {
+async fn follower_reports_no_leader_while_leader_lacks_quorum() {
     let ids = [id(1), id(2), id(3), id(4), id(5)];
     let cluster = Cluster::in_memory();
-    let nodes = cluster.found(&ids).await;
+    let nodes = cluster.bootstrap(&ids).await;
     let old = leader(&nodes).await;
     put(&old, "before").await;
     let others = without(&nodes, &old);

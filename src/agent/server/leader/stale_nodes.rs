@@ -136,7 +136,7 @@ mod tests {
     /// A leader whose catalogue has `s1` and the stale node, and a follower with the same state.
     async fn two() -> (Raft, Raft) {
         let cluster = Cluster::in_memory();
-        let nodes = cluster.found(&[RaftId::new(1), RaftId::new(2)]).await;
+        let nodes = cluster.bootstrap(&[RaftId::new(1), RaftId::new(2)]).await;
         let leading = leader(&nodes).await;
         for n in [1, STALE_NODE] {
             leading.write(register(n)).await.unwrap();
