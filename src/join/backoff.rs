@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn quick_attempts_end_where_the_cap_is_the_interval() {
+    fn quick_attempts_end_when_cap_reaches_interval() {
         for (seconds, quick) in [(0, 0), (1, 2), (30, 7), (u64::MAX, 66)] {
             let interval = Duration::from_secs(seconds);
             assert_eq!(quick_attempts(interval), quick, "{seconds}");
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cap_doubles_from_a_quarter_second_to_the_interval() {
+    fn cap_doubles_from_a_quarter_second_to_the_interval() {
         let caps = [1, 2, 3, 4, 5, 6, 7, 8, 9, u32::MAX].map(cap_millis);
         let expected = [
             250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000, 30_000,
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interval_below_the_first_cap_wins() {
+    fn short_interval_overrides_first_cap() {
         let policy = Policy {
             interval: Duration::from_millis(100),
             ..Policy::default()
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_vendors_word_moves_the_window() {
+    fn retry_after_shifts_window() {
         let policy = Policy::default();
         let window = after_attempt(&policy, 1, Retry::After(Duration::from_secs(7)));
         assert_eq!(window.from, Duration::from_secs(7));
@@ -163,18 +163,18 @@ mod tests {
     }
 
     #[test]
-    fn a_refresh_comes_five_to_seven_minutes_after_the_one_before() {
+    fn refresh_window_is_five_to_seven_minutes() {
         let window = refresh(&Policy::default());
         assert_eq!(window.from, Duration::from_mins(5));
         assert_eq!(window.to, Duration::from_mins(7));
     }
 
     #[test]
-    fn an_answer_outlasts_the_refreshes_that_come_before_its_end() {
+    fn fresh_result_skips_refreshes() {
         let rows = [(0, 0), (1, 0), (300, 0), (301, 1), (600, 1), (3_600, 11)];
         for (seconds, refreshes) in rows {
-            let found = refreshes_within(&Policy::default(), Duration::from_secs(seconds));
-            assert_eq!(found, refreshes, "{seconds}");
+            let actual = refreshes_within(&Policy::default(), Duration::from_secs(seconds));
+            assert_eq!(actual, refreshes, "{seconds}");
         }
         let policy = Policy {
             refresh: Duration::ZERO,
@@ -194,7 +194,7 @@ mod tests {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
         #[test]
-        fn every_window_is_a_window_and_none_shrinks_with_the_attempt(
+        fn windows_are_ordered_and_never_shrink(
             interval in any_duration(),
             refresh_every in any_duration(),
             pause in any_duration(),

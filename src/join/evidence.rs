@@ -60,7 +60,7 @@ impl Listing {
         }
     }
 
-    pub(super) const fn note_own(&mut self) {
+    pub(super) const fn note_local(&mut self) {
         self.has_own = true;
     }
 

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_of_a_cluster_looks_more_often_and_no_shorter() {
+    fn member_retries_more_often_for_same_total_time() {
         let max = NonZeroU32::new;
         let rows = [
             (1, Some(5), 1, Some(7)),

@@ -31,12 +31,12 @@ impl Engine {
             return;
         }
         match answer {
-            Ok(found) => self.on_found(id, attempt, found, actions),
+            Ok(found) => self.on_addresses(id, attempt, found, actions),
             Err(failure) => self.fail(id, attempt, failure, actions),
         }
     }
 
-    fn on_found(&mut self, id: SourceId, attempt: u32, found: Found, actions: &mut Actions) {
+    fn on_addresses(&mut self, id: SourceId, attempt: u32, found: Found, actions: &mut Actions) {
         let spare_members = self.is_joined_with_leader();
         let refreshes = self.refreshes_of(&found);
         let Some(source) = self.source_mut(id) else {
@@ -90,7 +90,7 @@ impl Engine {
             return;
         };
         if let (Some(source), false) = (self.source_mut(id), own.is_empty()) {
-            source.listing.note_own();
+            source.listing.note_local();
         }
         let (count, only_self) = (reached.len(), !own.is_empty());
         self.contacts.note(reached, own);

@@ -40,7 +40,7 @@ fn answers(token: Token) -> [Vec<Event>; 3] {
 }
 
 #[test]
-fn only_the_awaited_answer_has_an_effect_on_a_source() {
+fn only_awaited_event_affects_source() {
     for (name, start, awaited) in every_activity() {
         for number in 0..6 {
             for (kind, events) in answers(work(A, number)).into_iter().enumerate() {
@@ -56,14 +56,14 @@ fn only_the_awaited_answer_has_an_effect_on_a_source() {
 }
 
 #[test]
-fn an_answer_for_a_source_that_is_not_there_has_no_effect() {
+fn event_for_unknown_source_is_ignored() {
     let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
     let answer = found(work(SourceId(7), 1), &["10.0.0.1"]);
     assert_eq!(start.clone().handle(answer), (start, NOTHING));
 }
 
 #[test]
-fn every_failed_attempt_is_followed_by_a_longer_window() {
+fn backoff_window_grows_after_each_failure() {
     let mut engine = after(engine(&[Kind::Retry], 0), [Event::Started]);
     for (attempt, cap, next) in [(1, 250, 2), (2, 500, 3), (3, 1_000, 4)] {
         let token = work(A, u64::from(attempt));
@@ -80,14 +80,14 @@ fn every_failed_attempt_is_followed_by_a_longer_window() {
 }
 
 #[test]
-fn a_vendor_who_asks_for_patience_gets_it() {
+fn retry_after_is_honoured() {
     let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
     let (_, done) = start.handle(unresolved(work(A, 1), Retry::After(Duration::from_secs(7))));
     assert_eq!(done[1], sleep(work(A, 1), 7_000, 7_250));
 }
 
 #[test]
-fn a_join_without_a_leader_is_repeated_with_backoff() {
+fn join_without_a_leader_is_repeated_with_backoff() {
     let (engine, done) = last(
         waiting_for_a_leader(),
         [
@@ -105,7 +105,7 @@ fn a_join_without_a_leader_is_repeated_with_backoff() {
 }
 
 #[test]
-fn every_address_is_tried_once_in_the_order_of_the_answer() {
+fn addresses_are_deduplicated_in_order() {
     let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
     let answer = found(work(A, 1), &["10.0.0.2", "10.0.0.1", "10.0.0.2"]);
     let (_, done) = start.handle(answer);
@@ -114,14 +114,14 @@ fn every_address_is_tried_once_in_the_order_of_the_answer() {
 }
 
 #[test]
-fn an_answer_with_gaps_is_tried_at_once() {
+fn partial_result_is_joined_immediately() {
     let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
     let (_, done) = start.handle(answered(work(A, 1), &["10.0.0.1"], false, false));
     assert_eq!(done, [resolved(A, 1, false), join(A, 1, &["10.0.0.1"])]);
 }
 
 #[test]
-fn an_answer_without_an_address_fails_and_says_why() {
+fn empty_result_fails_with_reason() {
     let rows = [
         (false, true, Reason::DiscoveryEmpty),
         (false, false, Reason::DiscoveryGaps),
@@ -142,7 +142,7 @@ fn an_answer_without_an_address_fails_and_says_why() {
 }
 
 #[test]
-fn a_join_that_reached_nobody_else_is_none() {
+fn join_without_other_member_fails() {
     let rows: [(&[&str], Reason); 2] = [
         (&[], Reason::PeersUnreachable),
         (&["10.0.0.1"], Reason::OnlySelf),
@@ -162,7 +162,7 @@ fn a_join_that_reached_nobody_else_is_none() {
 }
 
 #[test]
-fn a_misconfigured_source_ends_and_the_others_go_on() {
+fn misconfigured_source_does_not_stop_others() {
     let start = after(engine(&[Kind::Retry, Kind::Retry], 0), [Event::Started]);
     let (engine, done) = start.handle(unresolved(work(A, 1), Retry::Never));
     let notice = Notice::Ended {
@@ -197,7 +197,7 @@ fn backoff_failure(token: Token) -> Event {
 }
 
 #[test]
-fn retry_max_of_n_makes_n_plus_one_attempts_and_gives_up() {
+fn retry_max_allows_one_more_attempt() {
     for max in 1..4 {
         let start = after(engine(&[Kind::Retry], max), [Event::Started]);
         let (engine, attempts, done) = exhaust(start, A, backoff_failure);
@@ -214,7 +214,7 @@ fn retry_max_of_n_makes_n_plus_one_attempts_and_gives_up() {
 }
 
 #[test]
-fn retry_max_of_n_lasts_n_intervals_even_if_every_pause_is_the_shortest() {
+fn retry_max_lasts_its_intervals_with_shortest_pauses() {
     for (seconds, max) in [(3, 10), (30, 1), (30, 5), (1, 100)] {
         let interval = Duration::from_secs(seconds);
         let policy = Policy::configured(interval, NonZeroU32::new(max));
@@ -234,7 +234,7 @@ fn retry_max_of_n_lasts_n_intervals_even_if_every_pause_is_the_shortest() {
 }
 
 #[test]
-fn the_engine_gives_up_only_when_every_source_has_ended() {
+fn engine_gives_up_only_when_every_source_has_ended() {
     let start = after(engine(&[Kind::Retry, Kind::Retry], 1), [Event::Started]);
     let (engine, _, _) = exhaust(start, A, backoff_failure);
     assert_eq!(engine.phase(), Phase::Seeking);
@@ -244,14 +244,14 @@ fn the_engine_gives_up_only_when_every_source_has_ended() {
 }
 
 #[test]
-fn without_retry_max_nothing_makes_the_engine_give_up() {
+fn engine_never_gives_up_without_retry_max() {
     let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
     let engine = after(start, [unresolved(work(A, 1), Retry::Never)]);
     assert_eq!(engine.phase(), Phase::Seeking);
 }
 
 #[test]
-fn what_was_joined_once_is_never_given_up() {
+fn joined_engine_never_gives_up() {
     let met_then_alone = [Event::Started, Event::Met, Event::Isolated];
     let mut engine = after(engine(&[Kind::Retry], 1), met_then_alone);
     for number in [1, 2, 3, 4] {
@@ -262,14 +262,14 @@ fn what_was_joined_once_is_never_given_up() {
 }
 
 #[test]
-fn a_source_misconfigured_after_a_join_does_not_end_the_agent() {
+fn source_misconfigured_after_a_join_does_not_end_the_agent() {
     let start = after(engine(&[Kind::Retry], 1), [Event::Started, Event::Met]);
     let engine = after(start, [unresolved(work(A, 1), Retry::Never)]);
     assert_eq!(engine.phase(), Phase::Seeking);
 }
 
 #[test]
-fn an_exhausted_source_begins_again_once_others_are_there() {
+fn exhausted_source_restarts_after_meeting_member() {
     let start = after(engine(&[Kind::Retry, Kind::Retry], 1), [Event::Started]);
     let (engine, _, _) = exhaust(start, A, backoff_failure);
     let (_, done) = engine.clone().handle(Event::Met);
@@ -279,7 +279,7 @@ fn an_exhausted_source_begins_again_once_others_are_there() {
 }
 
 #[test]
-fn a_source_that_lists_this_agent_itself_is_never_exhausted() {
+fn source_listing_local_agent_is_never_exhausted() {
     fn only_self(token: Token) -> Event {
         answered(token, &[], true, true)
     }
@@ -301,7 +301,7 @@ fn a_source_that_lists_this_agent_itself_is_never_exhausted() {
 }
 
 #[test]
-fn a_first_failure_of_a_once_source_ends_the_agent() {
+fn failed_start_join_stops_agent() {
     let start = after(
         engine(&[Kind::Once, Kind::Retry], 0),
         [Event::Started, Event::Met],
@@ -334,7 +334,7 @@ fn a_first_failure_of_a_once_source_ends_the_agent() {
 }
 
 #[test]
-fn a_once_source_that_worked_or_found_only_this_agent_is_tried_again() {
+fn start_join_is_retried_after_first_success() {
     let token = work(A, 1);
     for contact in [
         joined(token, &["10.0.0.1"], &[]),

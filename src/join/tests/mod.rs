@@ -3,10 +3,10 @@
 //! The tokens of a source count its attempts from 1.
 
 mod attempts;
-mod grounds;
-mod hour;
+mod evidence;
+mod fast_retries;
 mod phases;
-mod soon;
+mod refresh_rate;
 
 use std::num::NonZeroU32;
 use std::time::Duration;

@@ -47,19 +47,19 @@ fn check_only(start: &Engine, token: Token, cells: Vec<Cell>) {
     check(start, cells);
 }
 
-const TOLD: Phase = Phase::Stopped(Outcome::Told);
+const STOPPED: Phase = Phase::Stopped(Outcome::Told);
 
 #[test]
-fn a_new_engine_begins_when_started_and_notes_facts() {
+fn new_engine_waits_for_start() {
     let cells = vec![
         (Event::Started, Phase::Seeking, vec![resolve(A, 1)]),
-        (Event::Stop, TOLD, NOTHING),
+        (Event::Stop, STOPPED, NOTHING),
     ];
     check_only(&engine(&[Kind::Retry], 0), work(A, 1), cells);
 }
 
 #[test]
-fn facts_noted_before_the_start_count_after_it() {
+fn events_before_start_are_remembered() {
     let facts = [Event::Met, Event::LeaderKnown, Event::Started];
     let events = facts
         .into_iter()
@@ -69,7 +69,7 @@ fn facts_noted_before_the_start_count_after_it() {
 }
 
 #[test]
-fn facts_withdrawn_before_the_start_do_not_count_after_it() {
+fn events_withdrawn_before_start_are_forgotten() {
     let met = [Event::Met, Event::LeaderKnown];
     for withdrawn in [Event::Isolated, Event::LeaderLost] {
         let events = met.clone().into_iter().chain([
@@ -83,7 +83,7 @@ fn facts_withdrawn_before_the_start_do_not_count_after_it() {
 }
 
 #[test]
-fn a_source_that_is_resolved_goes_on_whatever_else_happens() {
+fn resolving_source_ignores_other_events() {
     let start = after(engine(&[Kind::Retry], 0), [Event::Started]);
     let answer = found(work(A, 1), &["10.0.0.1"]);
     let cells = vec![
@@ -98,13 +98,13 @@ fn a_source_that_is_resolved_goes_on_whatever_else_happens() {
             vec![woken(Waker::BelowFloor)],
         ),
         (Event::Asked, Phase::Seeking, vec![woken(Waker::Asked)]),
-        (Event::Stop, TOLD, NOTHING),
+        (Event::Stop, STOPPED, NOTHING),
     ];
     check_only(&start, work(A, 1), cells);
 }
 
 #[test]
-fn a_sleeping_source_that_has_joined_waits_for_a_leader_and_can_be_woken() {
+fn joined_source_awaits_leader_and_can_be_woken() {
     let again = |waker| vec![woken(waker), resolve(A, 2)];
     let cells = vec![
         (Event::Woke(work(A, 1)), Phase::Seeking, vec![resolve(A, 2)]),
@@ -117,13 +117,13 @@ fn a_sleeping_source_that_has_joined_waits_for_a_leader_and_can_be_woken() {
         (Event::BelowFloor, Phase::Seeking, again(Waker::BelowFloor)),
         (Event::Asked, Phase::Seeking, again(Waker::Asked)),
         (Event::Changed(A), Phase::Seeking, again(Waker::Changed(A))),
-        (Event::Stop, TOLD, NOTHING),
+        (Event::Stop, STOPPED, NOTHING),
     ];
     check_only(&waiting_for_a_leader(), work(A, 1), cells);
 }
 
 #[test]
-fn a_resting_engine_is_moved_by_its_refresh_and_by_alarms_only() {
+fn resting_engine_wakes_on_refresh_and_alarms() {
     let again = |waker| (Phase::Seeking, vec![woken(waker), resolve(A, 2)]);
     let cell = |event, waker| {
         let (phase, actions) = again(waker);
@@ -136,13 +136,13 @@ fn a_resting_engine_is_moved_by_its_refresh_and_by_alarms_only() {
         cell(Event::BelowFloor, Waker::BelowFloor),
         cell(Event::Asked, Waker::Asked),
         cell(Event::Changed(A), Waker::Changed(A)),
-        (Event::Stop, TOLD, NOTHING),
+        (Event::Stop, STOPPED, NOTHING),
     ];
     check_only(&resting(), refresh(1), cells);
 }
 
 #[test]
-fn what_moves_a_resting_engine_not_leaves_it_as_it_was() {
+fn resting_engine_ignores_stale_events() {
     for token in [work(A, 0), work(A, 1), refresh(0), refresh(2)] {
         let still = every_event(token);
         for event in still.iter().take(6).chain([&Event::Met]) {
@@ -153,7 +153,7 @@ fn what_moves_a_resting_engine_not_leaves_it_as_it_was() {
 }
 
 #[test]
-fn a_stopped_engine_does_nothing() {
+fn stopped_engine_does_nothing() {
     let stopped = after(resting(), [Event::Stop]);
     for event in every_event(refresh(1))
         .into_iter()
@@ -165,7 +165,7 @@ fn a_stopped_engine_does_nothing() {
 }
 
 #[test]
-fn a_leader_alone_is_not_enough_to_rest() {
+fn leader_alone_is_not_enough_to_rest() {
     let start = after(
         engine(&[Kind::Retry], 0),
         [Event::Started, Event::LeaderKnown],
@@ -180,7 +180,7 @@ fn a_leader_alone_is_not_enough_to_rest() {
 }
 
 #[test]
-fn a_slower_source_is_heard_before_the_engine_rests() {
+fn engine_awaits_slow_source_before_resting() {
     let start = after(
         engine(&[Kind::Retry, Kind::Retry], 0),
         [
@@ -205,7 +205,7 @@ fn a_slower_source_is_heard_before_the_engine_rests() {
 }
 
 #[test]
-fn an_alarm_while_one_source_is_awaited_begins_the_others_again() {
+fn alarm_restarts_sources_that_are_not_busy() {
     let events = [
         Event::Started,
         found(work(A, 1), &["10.0.0.1"]),
@@ -223,7 +223,7 @@ fn an_alarm_while_one_source_is_awaited_begins_the_others_again() {
 }
 
 #[test]
-fn a_refresh_asks_one_source_in_turn_and_rests_whatever_it_says() {
+fn refresh_resolves_sources_in_turn() {
     let mut engine = after(
         engine(&[Kind::Retry, Kind::Retry], 0),
         [Event::Met, Event::LeaderKnown, Event::Started],
@@ -245,7 +245,7 @@ fn a_refresh_asks_one_source_in_turn_and_rests_whatever_it_says() {
 }
 
 #[test]
-fn an_answer_with_gaps_is_asked_for_again_however_long_it_is_said_to_stay_true() {
+fn partial_result_is_refreshed_despite_ttl() {
     for (complete, is_asked) in [(true, false), (false, true)] {
         let answer = Ok(Found {
             addresses: addresses(&["10.0.0.1"]),
@@ -267,7 +267,7 @@ fn an_answer_with_gaps_is_asked_for_again_however_long_it_is_said_to_stay_true()
 }
 
 #[test]
-fn an_alarm_in_a_refresh_begins_every_source() {
+fn alarm_during_refresh_starts_all_sources() {
     let events = [
         Event::Met,
         Event::LeaderKnown,
@@ -286,7 +286,7 @@ fn an_alarm_in_a_refresh_begins_every_source() {
 }
 
 #[test]
-fn an_engine_without_sources_rests_when_others_joined_it() {
+fn engine_without_sources_rests_when_others_joined_it() {
     let events = [Event::Started, Event::LeaderKnown, Event::Met];
     let engine = after(engine(&[], 3), events);
     assert_eq!(engine.phase(), Phase::Resting { token: refresh(1) });
@@ -301,14 +301,14 @@ fn an_engine_without_sources_rests_when_others_joined_it() {
 }
 
 #[test]
-fn an_engine_without_sources_never_gives_up() {
+fn engine_without_sources_never_gives_up() {
     let (engine, done) = last(engine(&[], 1), [Event::Started]);
     assert_eq!((engine.phase(), done), (Phase::Seeking, NOTHING));
     assert_eq!(engine.reason(), Some(Reason::NoSources));
 }
 
 #[test]
-fn members_that_are_alive_are_left_alone_only_while_all_is_well() {
+fn alive_members_are_skipped_only_on_refresh() {
     let refreshing = after(resting(), [Event::Woke(refresh(1))]);
     let alone = after(resting(), [Event::Isolated]);
     for (engine, is_spared) in [(refreshing, true), (alone, false)] {

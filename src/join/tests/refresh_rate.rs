@@ -15,7 +15,7 @@ const REFRESH_MAX: Duration = Duration::from_mins(7);
 
 /// A source that always says the same.
 #[derive(Debug, Clone, Copy)]
-struct Says {
+struct FakeSource {
     cost: Cost,
     /// How long its answer stays true, in seconds.
     fresh_for: Option<u64>,
@@ -23,21 +23,21 @@ struct Says {
     is_right: bool,
 }
 
-const fn says(cost: Cost, fresh_for: Option<u64>) -> Says {
-    Says {
+const fn fake(cost: Cost, fresh_for: Option<u64>) -> FakeSource {
+    FakeSource {
         cost,
         fresh_for,
         is_right: true,
     }
 }
 
-const LIST: Says = says(Cost::Light, None);
-const API: Says = says(Cost::Call, None);
+const LIST: FakeSource = fake(Cost::Light, None);
+const API: FakeSource = fake(Cost::Call, None);
 
 /// An engine, its clock, and what it asked.
-struct World {
+struct Simulation {
     engine: Engine,
-    says: Vec<Says>,
+    fake: Vec<FakeSource>,
     now: Duration,
     /// Pending sleeps by wake time, with a sequence number to break ties.
     asleep: BTreeMap<(Duration, usize), Token>,
@@ -45,15 +45,15 @@ struct World {
     chance: u64,
 }
 
-impl World {
-    fn new(says: &[Says], seed: u64) -> Self {
-        let manner = |said: &Says| Manner {
+impl Simulation {
+    fn new(fake: &[FakeSource], seed: u64) -> Self {
+        let manner = |said: &FakeSource| Manner {
             kind: Kind::Retry,
             cost: said.cost,
         };
         Self {
-            engine: Engine::new(Policy::default(), says.iter().map(manner)),
-            says: says.to_vec(),
+            engine: Engine::new(Policy::default(), fake.iter().map(manner)),
+            fake: fake.to_vec(),
             now: START,
             asleep: BTreeMap::new(),
             asked: Vec::new(),
@@ -76,13 +76,13 @@ impl World {
     fn take(&mut self, action: Action) -> Option<Event> {
         match action {
             Action::Resolve { source, token } => {
-                let place = usize::from(source.0);
-                self.asked.push((place, self.now));
+                let index = usize::from(source.0);
+                self.asked.push((index, self.now));
                 let answer = Ok(Found {
-                    addresses: addresses(&[&format!("10.0.0.{place}")]),
+                    addresses: addresses(&[&format!("10.0.0.{index}")]),
                     has_own: false,
                     complete: true,
-                    fresh_for: self.says[place].fresh_for.map(Duration::from_secs),
+                    fresh_for: self.fake[index].fresh_for.map(Duration::from_secs),
                 });
                 Some(Event::Resolved { token, answer })
             }
@@ -92,7 +92,7 @@ impl World {
                 addresses,
                 ..
             } => {
-                let is_right = self.says[usize::from(source.0)].is_right;
+                let is_right = self.fake[usize::from(source.0)].is_right;
                 let reached = if is_right { addresses } else { Vec::new() };
                 let own = Vec::new();
                 Some(Event::Joined {
@@ -136,21 +136,21 @@ impl World {
     }
 
     /// The times at which the matching sources were queried again after the start.
-    fn asked_again(&self, is_it: impl Fn(usize) -> bool) -> Vec<Duration> {
-        let it = self.asked.iter().filter(|(place, _)| is_it(*place));
+    fn later_lookups(&self, is_it: impl Fn(usize) -> bool) -> Vec<Duration> {
+        let it = self.asked.iter().filter(|(index, _)| is_it(*index));
         let times = it.map(|(_, at)| *at);
         times.filter(|at| *at > START).collect()
     }
 }
 
 /// Sources that found others at once, under a leader.
-fn at_peace(says: &[Says], seed: u64) -> World {
-    let mut world = World::new(says, seed);
+fn idle(fake: &[FakeSource], seed: u64) -> Simulation {
+    let mut simulation = Simulation::new(fake, seed);
     for event in [Event::Met, Event::LeaderKnown, Event::Started] {
-        world.happens(event);
+        simulation.happens(event);
     }
-    assert!(matches!(world.engine.phase(), Phase::Resting { .. }));
-    world
+    assert!(matches!(simulation.engine.phase(), Phase::Resting { .. }));
+    simulation
 }
 
 /// The intervals between consecutive times, counting from the start.
@@ -163,122 +163,122 @@ fn gaps(times: &[Duration]) -> Vec<Duration> {
 }
 
 #[test]
-fn an_hour_of_peace_costs_one_call_in_five_minutes_however_many_apis_there_are() {
+fn idle_cluster_calls_one_api_per_refresh() {
     for (count, longest) in [(1, 1), (3, 3), (7, 7)] {
         let mut sources = vec![API; count];
         sources.push(LIST);
-        let mut world = at_peace(&sources, 7);
-        world.pass(Duration::from_hours(1));
-        let calls = world.asked_again(|place| place < count);
+        let mut simulation = idle(&sources, 7);
+        simulation.pass(Duration::from_hours(1));
+        let calls = simulation.later_lookups(|index| index < count);
         assert!((8..=12).contains(&calls.len()), "{count}: {calls:?}");
         assert!(gaps(&calls).iter().all(|gap| *gap >= REFRESH), "{calls:?}");
-        for place in 0..count {
-            let mine = world.asked_again(|other| other == place);
+        for index in 0..count {
+            let mine = simulation.later_lookups(|other| other == index);
             assert!(!mine.is_empty());
             let is_late = |gap: &Duration| *gap > REFRESH_MAX.saturating_mul(longest);
-            assert!(!gaps(&mine).iter().any(is_late), "{place}: {mine:?}");
+            assert!(!gaps(&mine).iter().any(is_late), "{index}: {mine:?}");
         }
     }
 }
 
 #[test]
-fn what_costs_little_is_asked_at_each_refresh() {
-    let mut world = at_peace(&[API, LIST, LIST, API], 3);
-    world.pass(Duration::from_hours(1));
-    for place in [1, 2] {
-        let times = world.asked_again(|other| other == place);
+fn cheap_sources_resolve_at_every_refresh() {
+    let mut simulation = idle(&[API, LIST, LIST, API], 3);
+    simulation.pass(Duration::from_hours(1));
+    for index in [1, 2] {
+        let times = simulation.later_lookups(|other| other == index);
         let is_right = |gap: &Duration| (REFRESH..=REFRESH_MAX).contains(gap);
         assert!(gaps(&times).iter().all(is_right), "{times:?}");
     }
 }
 
 #[test]
-fn a_name_is_asked_for_once_in_its_ttl_and_never_forgotten() {
+fn name_is_resolved_once_per_ttl() {
     for (ttl, most) in [(0, 24), (5, 24), (300, 24), (301, 12), (900, 8), (3_000, 2)] {
-        let mut world = at_peace(&[says(Cost::Light, Some(ttl)), API], ttl);
-        world.pass(Duration::from_hours(2));
-        let times = world.asked_again(|place| place == 0);
+        let mut simulation = idle(&[fake(Cost::Light, Some(ttl)), API], ttl);
+        simulation.pass(Duration::from_hours(2));
+        let times = simulation.later_lookups(|index| index == 0);
         assert!((1..=most).contains(&times.len()), "{ttl}: {times:?}");
         let ttl = Duration::from_secs(ttl);
         assert!(gaps(&times).iter().all(|gap| *gap >= ttl), "{ttl:?}");
         assert!(
-            !world.asked_again(|place| place == 1).is_empty(),
+            !simulation.later_lookups(|index| index == 1).is_empty(),
             "the other source has its turns"
         );
     }
 }
 
 #[test]
-fn an_alarm_asks_every_source_at_once_also_what_is_fresh_and_was_just_asked() {
+fn alarm_resolves_all_sources_immediately() {
     let day = Some(86_400);
-    let sources = [LIST, API, says(Cost::Light, day), says(Cost::Call, day)];
+    let sources = [LIST, API, fake(Cost::Light, day), fake(Cost::Call, day)];
     for alarm in [
         Event::Isolated,
         Event::LeaderLost,
         Event::BelowFloor,
         Event::Asked,
     ] {
-        let mut world = at_peace(&sources, 1);
-        world.pass(Duration::from_mins(1));
-        world.happens(alarm.clone());
-        let asked = world.asked_again(|_| true);
-        assert_eq!(asked, [world.now; 4], "{alarm:?}");
+        let mut simulation = idle(&sources, 1);
+        simulation.pass(Duration::from_mins(1));
+        simulation.happens(alarm.clone());
+        let asked = simulation.later_lookups(|_| true);
+        assert_eq!(asked, [simulation.now; 4], "{alarm:?}");
     }
 }
 
 #[test]
-fn a_source_that_changed_is_asked_at_once_and_alone() {
-    let mut world = at_peace(&[API, LIST], 1);
-    world.pass(Duration::from_mins(1));
-    world.happens(Event::Changed(B));
-    assert_eq!(world.asked[2..], [(1, world.now)]);
-    world.pass(Duration::from_mins(4));
-    assert_eq!(world.asked.len(), 3, "and then comes the usual time");
+fn changed_source_alone_is_resolved_immediately() {
+    let mut simulation = idle(&[API, LIST], 1);
+    simulation.pass(Duration::from_mins(1));
+    simulation.happens(Event::Changed(B));
+    assert_eq!(simulation.asked[2..], [(1, simulation.now)]);
+    simulation.pass(Duration::from_mins(4));
+    assert_eq!(simulation.asked.len(), 3, "and then comes the usual time");
 }
 
 /// No agent answers at the listed addresses for an hour, and then one does.
 #[test]
-fn an_hour_alone_is_bounded_and_who_comes_back_is_found_within_the_interval() {
+fn isolated_agent_has_bounded_calls_and_rejoins_within_interval() {
     for seed in 1..=20 {
-        let wrong = Says {
+        let wrong = FakeSource {
             is_right: false,
             ..API
         };
-        let mut world = World::new(&[wrong], seed);
-        world.happens(Event::Started);
-        world.pass(Duration::from_hours(1));
+        let mut simulation = Simulation::new(&[wrong], seed);
+        simulation.happens(Event::Started);
+        simulation.pass(Duration::from_hours(1));
         // Full jitter: half the interval on average.
-        let calls = world.asked.len();
+        let calls = simulation.asked.len();
         assert!((200..=300).contains(&calls), "{calls}");
-        world.says[0].is_right = true;
-        world.happens(Event::LeaderKnown);
-        world.pass(Duration::from_secs(30));
-        assert!(matches!(world.engine.phase(), Phase::Resting { .. }));
+        simulation.fake[0].is_right = true;
+        simulation.happens(Event::LeaderKnown);
+        simulation.pass(Duration::from_secs(30));
+        assert!(matches!(simulation.engine.phase(), Phase::Resting { .. }));
     }
 }
 
-fn any_source() -> impl Strategy<Value = Says> {
+fn any_source() -> impl Strategy<Value = FakeSource> {
     let cost = prop_oneof![Just(Cost::Light), Just(Cost::Call)];
     let fresh_for = prop_oneof![Just(None), (0..10_000_u64).prop_map(Some)];
-    (cost, fresh_for).prop_map(|(cost, fresh_for)| says(cost, fresh_for))
+    (cost, fresh_for).prop_map(|(cost, fresh_for)| fake(cost, fresh_for))
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn peace_never_costs_more_than_it_may(
+    fn idle_lookups_stay_within_budget(
         sources in proptest::collection::vec(any_source(), 1..6),
         seed in any::<u64>(),
     ) {
-        let mut world = at_peace(&sources, seed);
-        world.pass(Duration::from_hours(1));
-        let calls = world.asked_again(|place| sources[place].cost == Cost::Call);
+        let mut simulation = idle(&sources, seed);
+        simulation.pass(Duration::from_hours(1));
+        let calls = simulation.later_lookups(|index| sources[index].cost == Cost::Call);
         prop_assert!(gaps(&calls).iter().all(|gap| *gap >= REFRESH), "{calls:?}");
-        for (place, said) in sources.iter().enumerate() {
-            let times = world.asked_again(|other| other == place);
+        for (index, said) in sources.iter().enumerate() {
+            let times = simulation.later_lookups(|other| other == index);
             let ttl = Duration::from_secs(said.fresh_for.unwrap_or_default()).max(REFRESH);
-            prop_assert!(gaps(&times).iter().all(|gap| *gap >= ttl), "{place}: {times:?}");
+            prop_assert!(gaps(&times).iter().all(|gap| *gap >= ttl), "{index}: {times:?}");
         }
     }
 }

@@ -65,12 +65,12 @@ fn pauses_of(engine: Engine, ends: impl IntoIterator<Item = End>) -> Vec<u128> {
     pauses
 }
 
-fn founder() -> Policy {
+fn bootstrapping() -> Policy {
     Policy::default().founding(true)
 }
 
 #[test]
-fn a_server_that_awaits_its_founders_looks_again_within_three_seconds() {
+fn bootstrapping_server_retries_within_3_s() {
     for end in [
         End::OnlySelf,
         End::Empty,
@@ -78,9 +78,9 @@ fn a_server_that_awaits_its_founders_looks_again_within_three_seconds() {
         End::Joined,
         End::Unreachable,
     ] {
-        let found = pauses(founder(), [end; 7]);
+        let actual = pauses(bootstrapping(), [end; 7]);
         assert_eq!(
-            found,
+            actual,
             [250, 500, 1_000, 2_000, 3_000, 3_000, 3_000],
             "{end:?}"
         );
@@ -90,43 +90,46 @@ fn a_server_that_awaits_its_founders_looks_again_within_three_seconds() {
 }
 
 #[test]
-fn what_fails_is_left_alone_for_longer_and_longer_as_by_anybody() {
+fn failing_source_gets_normal_backoff() {
     for end in [End::Failed, End::Refused] {
-        let found = pauses(founder(), [end; 6]);
-        assert_eq!(found, [250, 500, 1_000, 2_000, 4_000, 8_000], "{end:?}");
+        let actual = pauses(bootstrapping(), [end; 6]);
+        assert_eq!(actual, [250, 500, 1_000, 2_000, 4_000, 8_000], "{end:?}");
     }
 }
 
 #[test]
-fn a_failure_after_many_answers_begins_its_backoff_anew() {
+fn failure_after_fast_retries_restarts_backoff() {
     let ends = [End::OnlySelf; 20].into_iter().chain([
         End::Failed,
         End::Failed,
         End::Failed,
         End::OnlySelf,
     ]);
-    let found = pauses(founder(), ends);
-    assert_eq!(found[19..], [3_000, 250, 500, 1_000, 3_000]);
+    let actual = pauses(bootstrapping(), ends);
+    assert_eq!(actual[19..], [3_000, 250, 500, 1_000, 3_000]);
 }
 
 #[test]
-fn nobody_is_awaited_for_ever() {
+fn fast_retries_are_limited() {
     let count = usize::try_from(FAST_RETRIES_MAX).unwrap();
-    let found = pauses(founder(), vec![End::OnlySelf; count + 9]);
-    assert!(found[..count].iter().all(|pause| *pause <= 3_000));
-    assert_eq!(found[count..count + 3], [250, 500, 1_000]);
-    assert_eq!(found[count + 8], 30_000);
+    let actual = pauses(bootstrapping(), vec![End::OnlySelf; count + 9]);
+    assert!(actual[..count].iter().all(|pause| *pause <= 3_000));
+    assert_eq!(actual[count..count + 3], [250, 500, 1_000]);
+    assert_eq!(actual[count + 8], 30_000);
 }
 
 #[test]
-fn a_shorter_interval_of_the_operator_wins() {
+fn shorter_configured_interval_wins() {
     let policy = Policy::configured(Duration::from_secs(1), None).founding(true);
     assert_eq!(pauses(policy, [End::OnlySelf; 5])[4], 1_000);
 }
 
 #[test]
-fn with_a_leader_the_waiting_is_over_for_good() {
-    let start = after(Engine::new(founder(), [Kind::Retry]), [Event::Started]);
+fn leader_ends_fast_retries() {
+    let start = after(
+        Engine::new(bootstrapping(), [Kind::Retry]),
+        [Event::Started],
+    );
     let led = after(start, events(End::Joined, 1));
     let led = after(led, [Event::LeaderKnown, Event::LeaderLost]);
     let mut engine = led;
@@ -140,11 +143,11 @@ fn with_a_leader_the_waiting_is_over_for_good() {
 }
 
 #[test]
-fn attempts_that_are_counted_are_not_spent_in_haste() {
+fn counted_attempts_get_no_fast_retries() {
     let limited = |end| {
         let policy = Policy {
             retry_max: NonZeroU32::new(20),
-            ..founder()
+            ..bootstrapping()
         };
         pauses(policy, [end; 9])[8]
     };
