@@ -14,7 +14,7 @@ const LISTENING: &str = "0A";
 pub fn why_not_bound(addr: SocketAddr, error: io::Error) -> io::Error {
     let more = match error.kind() {
         io::ErrorKind::AddrInUse => holder(addr.port()),
-        io::ErrorKind::AddrNotAvailable => Some(format!("this machine has {}", own_addresses())),
+        io::ErrorKind::AddrNotAvailable => Some(format!("this machine has {}", local_addresses())),
         _ => None,
     };
     match more {
@@ -23,9 +23,9 @@ pub fn why_not_bound(addr: SocketAddr, error: io::Error) -> io::Error {
     }
 }
 
-fn own_addresses() -> String {
-    let found = get_if_addrs().unwrap_or_default();
-    let addrs: Vec<String> = found.iter().map(|one| one.ip().to_string()).collect();
+fn local_addresses() -> String {
+    let interfaces = get_if_addrs().unwrap_or_default();
+    let addrs: Vec<String> = interfaces.iter().map(|one| one.ip().to_string()).collect();
     addrs.join(", ")
 }
 
@@ -72,13 +72,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_listens_at_a_port_is_named_and_so_are_the_addresses_there_are() {
+    fn bind_error_names_process_or_available_addresses() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap();
         let error = TcpListener::bind(addr).unwrap_err();
         let message = why_not_bound(addr, error).to_string();
-        let own = format!("(pid {})", std::process::id());
-        assert!(message.ends_with(&own), "{message}");
+        let this_process = format!("(pid {})", std::process::id());
+        assert!(message.ends_with(&this_process), "{message}");
         let elsewhere = "192.0.2.1:0".parse().unwrap();
         let error = io::ErrorKind::AddrNotAvailable.into();
         let message = why_not_bound(elsewhere, error).to_string();

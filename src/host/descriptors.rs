@@ -12,7 +12,7 @@ use super::LogLimiter;
 /// The file descriptor limit is divided into this many equal shares. One share is for HTTP API
 /// clients, and one is for connections from other agents. The third covers gossip, outgoing
 /// connections and files.
-const PARTS: u64 = 3;
+const SHARES: u64 = 3;
 
 /// The minimum time between two log lines about failed accepts on a port.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ pub fn descriptor_share() -> usize {
 
 fn share(descriptors: Option<u64>) -> usize {
     descriptors
-        .and_then(|count| usize::try_from(count / PARTS).ok())
+        .and_then(|count| usize::try_from(count / SHARES).ok())
         .unwrap_or(usize::MAX)
 }
 
@@ -68,13 +68,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_gets_a_third_of_the_descriptors() {
+    fn port_gets_a_third_of_the_descriptors() {
         assert_eq!(share(Some(1_024)), 341);
         assert_eq!(share(None), usize::MAX);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_refused_is_told_at_first_and_then_every_ten_seconds_with_its_count() {
+    async fn rejections_are_logged_every_ten_seconds_with_count() {
         let mut refused = Refused::default();
         assert_eq!(refused.tell(), Some(1));
         for _refusal in 0..99 {

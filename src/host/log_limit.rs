@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_repeated_event_is_logged_once_a_minute_with_its_count() {
+    fn repeated_event_is_logged_once_a_minute_with_its_count() {
         let (mut limiter, start) = (LogLimiter::default(), Instant::now());
         let line = |s| Some((s, limiter.allow("a", start + Duration::from_secs(s))?));
         let lines: Vec<_> = (0..150).filter_map(line).collect();
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_different_events_gets_sixteen_lines_a_minute() {
+    fn flood_of_different_events_gets_sixteen_lines_a_minute() {
         let (mut limiter, start) = (LogLimiter::default(), Instant::now());
         for minute in 0..3 {
             let now = start + Duration::from_mins(minute);
