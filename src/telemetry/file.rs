@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_file_is_recreated_at_the_next_rotation() {
+    fn deleted_file_is_recreated_at_the_next_rotation() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.log");
         let rotation = Rotation {
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_file_is_replaced_and_the_oldest_ones_are_removed() {
+    fn size_rotation_removes_oldest_files() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("other-1.txt"), "").unwrap();
         let rotation = Rotation {
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_gets_the_file_of_consul_and_what_is_there_stays() {
+    fn directory_path_appends_to_default_file() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join(FILE_NAME);
         fs::write(&file, "old\n").unwrap();
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_file_is_replaced_and_none_is_kept_if_none_is_wanted() {
+    fn age_rotation_can_keep_no_files() {
         let dir = tempfile::tempdir().unwrap();
         let rotation = Rotation {
             max_age: Duration::ZERO,

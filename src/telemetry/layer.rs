@@ -51,7 +51,7 @@ where
     }
 
     fn on_event(&self, event: &Event<'_>, ctx: Context<'_, S>) {
-        let (line, metadata) = (line_of(event, &ctx), event.metadata());
+        let (line, metadata) = (format_line(event, &ctx), event.metadata());
         let text = line.render(self.format);
         // There is nowhere to report a failure to write the log.
         drop(
@@ -63,7 +63,7 @@ where
 }
 
 /// Builds the log line for `event`, including the fields of the enclosing spans.
-pub(super) fn line_of<S>(event: &Event<'_>, ctx: &Context<'_, S>) -> Line<'static>
+pub(super) fn format_line<S>(event: &Event<'_>, ctx: &Context<'_, S>) -> Line<'static>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
@@ -74,15 +74,15 @@ where
             fields.extend(recorded.fields.iter().cloned());
         }
     }
-    let mut own = Recorded::default();
-    event.record(&mut own);
-    fields.append(&mut own.fields);
+    let mut event_fields = Recorded::default();
+    event.record(&mut event_fields);
+    fields.append(&mut event_fields.fields);
     let metadata = event.metadata();
     Line {
         time: SystemTime::now(),
         level: (*metadata.level()).into(),
         target: metadata.target(),
-        message: own.message,
+        message: event_fields.message,
         fields,
     }
 }

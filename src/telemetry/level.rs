@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_level_is_read_in_either_case_and_a_wrong_one_is_told_the_names() {
+    fn level_parses_in_any_case_and_error_lists_names() {
         let rows = [
             ("trace", Level::Trace),
             ("DEBUG", Level::Debug),

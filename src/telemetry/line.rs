@@ -90,13 +90,13 @@ impl Line<'_> {
         for (name, value) in self.fields {
             object.insert(name.to_owned(), value);
         }
-        let own = [
+        let standard = [
             ("@level", self.level.as_str().to_owned()),
             ("@message", self.message),
             ("@module", logger(self.target).into_owned()),
             ("@timestamp", time),
         ];
-        for (name, text) in own {
+        for (name, text) in standard {
             object.insert(name.to_owned(), Value::String(text));
         }
         write!(out, "{}", Value::Object(object))

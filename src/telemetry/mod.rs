@@ -175,7 +175,7 @@ mod tests {
     const TEXT_TIME: usize = "2025-01-02T03:04:05.678Z ".len();
 
     #[test]
-    fn a_line_reads_as_consuls() {
+    fn text_line_matches_consul_format() {
         let log = logged(Level::Info, Format::Text, || {
             tracing::info!(target: "agent.server", "cluster leadership acquired");
             tracing::warn!(
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn our_modules_are_named_as_parts_of_the_agent() {
+    fn targets_map_to_agent_module_names() {
         let log = logged(Level::Trace, Format::Text, || {
             tracing::error!("here");
             tracing::debug!(target: "quorate::agent::clock", "b");
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_level_hides_what_is_below_it_and_dependencies_show_from_warn_on() {
+    fn level_filters_and_dependencies_start_at_warn() {
         let all = || {
             tracing::error!(target: "agent", "1");
             tracing::warn!(target: "agent", "2");
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dial_turns_the_log_up_and_down() {
+    fn level_can_be_changed_at_runtime() {
         let log = Captured::default();
         let writer = log.clone();
         let (subscriber, dial) = reloadable(Level::Warn, Format::Text, move || writer.clone());
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_has_the_fields_of_the_spans_around_it() {
+    fn line_has_the_fields_of_the_spans_around_it() {
         let log = logged(Level::Info, Format::Text, || {
             let _in_attempt = tracing::info_span!("attempt", attempt = 2).entered();
             let lookup =
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_json_line_has_consuls_keys_and_typed_fields() {
+    fn json_line_has_consuls_keys_and_typed_fields() {
         let log = logged(Level::Info, Format::Json, || {
             let _in_span = tracing::info_span!("attempt", attempt = 2).entered();
             tracing::warn!(target: "agent.server", count = 3, node = "a \"b\"", on = true, "x y");

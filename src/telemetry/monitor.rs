@@ -15,7 +15,7 @@ use tracing_subscriber::layer::Context;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Layer, reload};
 
-use super::layer::line_of;
+use super::layer::format_line;
 use super::line::Line;
 use super::{Format, Level, targets_for};
 use crate::host::lock;
@@ -131,7 +131,7 @@ struct MonitorLayer;
 
 impl<S: Subscriber + for<'span> LookupSpan<'span>> Layer<S> for MonitorLayer {
     fn on_event(&self, event: &Event<'_>, ctx: Context<'_, S>) {
-        let line = line_of(event, &ctx);
+        let line = format_line(event, &ctx);
         for reader in lock(&READERS).iter().filter(|it| it.level <= line.level) {
             let text = line.clone().render(reader.format);
             if reader.lines.try_send(text).is_err() {

@@ -179,8 +179,8 @@ impl Values {
         let newest_first = older.iter().chain(newer).rev().zip(0..recent);
         let mut values: Vec<f64> = newest_first.map(|(value, _)| *value).collect();
         values.sort_by(f64::total_cmp);
-        let found = values.get(values.len() * percent / 100);
-        found.copied().unwrap_or(f64::NAN)
+        let sample = values.get(values.len() * percent / 100);
+        sample.copied().unwrap_or(f64::NAN)
     }
 }
 
@@ -220,8 +220,8 @@ mod tests {
         }
         values.advance(6);
         let last = values.last_interval().unwrap();
-        let shown = (last.min, last.mean(), last.max, last.deviation());
-        assert_eq!(shown, (2.0, 4.0, 6.0, 2.0));
+        let actual = (last.min, last.mean(), last.max, last.deviation());
+        assert_eq!(actual, (2.0, 4.0, 6.0, 2.0));
         assert_eq!((values.percentile(50), values.percentile(99)), (4.0, 6.0));
         assert_eq!(values.total_count, LATEST + 2);
     }

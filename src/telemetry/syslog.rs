@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_filed_by_facility_and_level_without_its_own_time() {
+    fn line_has_priority_and_no_timestamp() {
         let syslog = Format {
             facility: Facility::from_word("local1").unwrap(),
             tag: "consul[7]".to_owned(),
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_reach_a_daemon_that_was_started_anew() {
+    fn writer_reconnects_to_restarted_daemon() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let mut syslog = Syslog::at(vec![path.clone()], Facility::default());

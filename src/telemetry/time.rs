@@ -62,7 +62,7 @@ mod tests {
 
     /// Expected values from `date -u -d @SECONDS`.
     #[test]
-    fn known_moments_are_written_as_the_world_writes_them() {
+    fn timestamps_match_known_values() {
         let rows = [
             (0, "1970-01-01T00:00:00.000Z"),
             (951_782_399_999, "2000-02-28T23:59:59.999Z"),
@@ -82,7 +82,7 @@ mod tests {
 
     /// Compares with a naive calendar that counts day by day.
     #[test]
-    fn every_day_of_four_centuries_follows_the_one_before() {
+    fn dates_match_naive_calendar_for_400_years() {
         let is_leap = |year| year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
         let mut expected = (1970, 1, 1);
         for days in 0..146_097 {
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_before_1970_does_not_panic() {
+    fn clock_before_1970_does_not_panic() {
         let mut out = String::new();
         let time = SystemTime::UNIX_EPOCH - Duration::from_secs(1);
         write_time(&mut out, time, Precision::Millis).unwrap();
