@@ -35,14 +35,14 @@ impl<'a> Cursor<'a> {
 
     /// Reads the next character.
     pub(super) fn next(&mut self) -> Option<char> {
-        let found = self.rest.next()?;
-        if found == '\n' {
+        let character = self.rest.next()?;
+        if character == '\n' {
             self.pos.line += 1;
             self.pos.column = 1;
         } else {
             self.pos.column += 1;
         }
-        Some(found)
+        Some(character)
     }
 
     /// If the remaining input starts with `text`, consumes `text` and returns true.

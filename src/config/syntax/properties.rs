@@ -17,7 +17,7 @@ fn almost() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn no_text_makes_a_parser_panic_and_every_mistake_has_a_place(
+    fn parsers_never_panic_and_errors_have_positions(
         text in prop_oneof![almost(), ".{0,80}"],
     ) {
         for format in [Format::Hcl, Format::Json, Format::Toml] {
@@ -30,13 +30,13 @@ proptest! {
     }
 
     #[test]
-    fn json_is_what_serde_json_says_it_is(text in almost().prop_map(|text| format!("{{{text}}}"))) {
+    fn json_validity_matches_serde_json(text in almost().prop_map(|text| format!("{{{text}}}"))) {
         let theirs = serde_json::from_str::<serde_json::Value>(&text);
         prop_assert_eq!(Format::Json.parse(&text).is_ok(), theirs.is_ok(), "{}", text);
     }
 
     #[test]
-    fn any_json_value_reads_as_it_was_written(value in json(), is_hcl: bool) {
+    fn json_values_round_trip(value in json(), is_hcl: bool) {
         let text = serde_json::json!({ "a": value }).to_string();
         let format = if is_hcl { Format::Hcl } else { Format::Json };
         let entries = format.parse(&text).unwrap();
@@ -44,7 +44,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_in_quotes_is_read_by_hcl_as_it_was_written(text in "[^$]{0,20}") {
+    fn quoted_hcl_strings_round_trip(text in "[^$]{0,20}") {
         let written = format!("a = {}", serde_json::Value::from(text.clone()));
         let entries = Format::Hcl.parse(&written).unwrap();
         prop_assert!(entries[0].value == Tree::Text(text));

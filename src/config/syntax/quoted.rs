@@ -53,7 +53,7 @@ fn copy_interpolation(
 }
 
 fn hcl_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxError> {
-    let found = match cursor.peek() {
+    let character = match cursor.peek() {
         Some('a') => '\u{7}',
         Some('v') => '\u{b}',
         Some('x') => return hex_escape(cursor, pos, 2),
@@ -63,12 +63,12 @@ fn hcl_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxErro
         Some(_) => return shared_escape(cursor, pos),
     };
     cursor.next();
-    Ok(found)
+    Ok(character)
 }
 
 /// The escapes that HCL 1 and JSON have in common.
 fn shared_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxError> {
-    let found = match cursor.peek() {
+    let character = match cursor.peek() {
         Some('"') => '"',
         Some('\\') => '\\',
         Some('b') => '\u{8}',
@@ -85,7 +85,7 @@ fn shared_escape(cursor: &mut Cursor<'_>, pos: Position) -> Result<char, SyntaxE
         }
     };
     cursor.next();
-    Ok(found)
+    Ok(character)
 }
 
 fn hex_escape(cursor: &mut Cursor<'_>, pos: Position, len: usize) -> Result<char, SyntaxError> {

@@ -3,7 +3,7 @@
 use super::{DEPTH_MAX, Entry, Format, Tree};
 
 /// A tree as text similar to JSON, without positions.
-fn shown(tree: &Tree) -> String {
+fn render(tree: &Tree) -> String {
     match tree {
         Tree::Null => "null".to_owned(),
         Tree::Bool(value) => value.to_string(),
@@ -11,21 +11,21 @@ fn shown(tree: &Tree) -> String {
         Tree::Float(value) => format!("{value:?}"),
         Tree::Text(value) => format!("{value:?}"),
         Tree::List(items) => {
-            let items: Vec<_> = items.iter().map(|(_, item)| shown(item)).collect();
+            let items: Vec<_> = items.iter().map(|(_, item)| render(item)).collect();
             format!("[{}]", items.join(" "))
         }
-        Tree::Block(entries) => format!("{{{}}}", shown_all(entries)),
+        Tree::Block(entries) => format!("{{{}}}", render_all(entries)),
     }
 }
 
-fn shown_all(entries: &[Entry]) -> String {
-    let pair = |entry: &Entry| format!("{}={}", entry.key, shown(&entry.value));
+fn render_all(entries: &[Entry]) -> String {
+    let pair = |entry: &Entry| format!("{}={}", entry.key, render(&entry.value));
     entries.iter().map(pair).collect::<Vec<_>>().join(" ")
 }
 
 fn read(format: Format, text: &str) -> String {
     match format.parse(text) {
-        Ok(entries) => shown_all(&entries),
+        Ok(entries) => render_all(&entries),
         Err(error) => format!("{}:{} {}", error.pos.line, error.pos.column, error.why),
     }
 }
@@ -38,7 +38,7 @@ fn check(format: Format, rows: &[(&str, &str)]) {
 }
 
 #[test]
-fn hcl_takes_what_other_dialects_refuse() {
+fn hcl_accepts_version_1_syntax() {
     check(
         Format::Hcl,
         &[
@@ -112,7 +112,7 @@ fn hcl_values_of_every_kind_are_read() {
 }
 
 #[test]
-fn comments_of_hcl_may_stand_wherever_blanks_may() {
+fn hcl_comments_count_as_whitespace() {
     let text = "# one\n// two\n/* three\n */ a /* x */ = /**/ [ # y\n 1, // z\n 2 ] # end";
     check(
         Format::Hcl,
@@ -128,7 +128,7 @@ fn comments_of_hcl_may_stand_wherever_blanks_may() {
 }
 
 #[test]
-fn a_mistake_in_hcl_is_told_with_its_line_and_column() {
+fn hcl_error_has_line_and_column() {
     const NO_QUOTE: &str = "the string that begins here has no closing quote on its line";
     let rows = [
         ("a = ", "1:5 expected a value, found the end of the file"),
@@ -240,7 +240,7 @@ fn json_is_read_strictly() {
 }
 
 #[test]
-fn toml_is_read_and_its_mistakes_are_told_in_one_line() {
+fn toml_parses_with_one_line_errors() {
     check(
         Format::Toml,
         &[
@@ -262,7 +262,7 @@ fn toml_is_read_and_its_mistakes_are_told_in_one_line() {
 }
 
 #[test]
-fn every_key_and_element_keeps_its_place() {
+fn keys_and_elements_have_positions() {
     let rows = [
         (Format::Hcl, "é = 1\nports {\n  http = [5,\n    6]\n}"),
         (Format::Json, "{\"é\":\n2,\n  \"http\": [5,\n    6]\n}"),
@@ -284,7 +284,7 @@ fn every_key_and_element_keeps_its_place() {
 }
 
 #[test]
-fn nesting_is_bounded_in_every_way_of_nesting() {
+fn nesting_depth_is_limited() {
     let deep = 100_000;
     let texts = [
         (Format::Hcl, format!("a = {}", "[".repeat(deep))),
@@ -308,15 +308,15 @@ fn nesting_is_bounded_in_every_way_of_nesting() {
 }
 
 #[test]
-fn an_error_in_copied_text_names_its_cause() {
+fn error_in_copied_text_names_its_cause() {
     for (format, text, cause) in [
         (Format::Toml, "a = 1\nb =\u{a0}2", "non-breaking"),
         (Format::Hcl, "a = \u{201c}b\u{201d}", "typographic quotes"),
         (Format::Json, "```json\n{}", "Markdown"),
         (Format::Json, "{\n  // note\n}", "no comments"),
     ] {
-        let why = format.parse(text).unwrap_err().why;
-        assert!(why.contains(cause), "{why}");
+        let reason = format.parse(text).unwrap_err().why;
+        assert!(reason.contains(cause), "{reason}");
     }
 }
 

@@ -173,11 +173,11 @@ fn select(
     mut list: Vec<Interface>,
     is_kept: bool,
 ) -> Result<Vec<Interface>, String> {
-    let wrong = || format!("has a template with the invalid selector {by} {what:?}");
+    let invalid = || format!("has a template with the invalid selector {by} {what:?}");
     let words: Vec<String> = what.to_lowercase().split('|').map(str::to_owned).collect();
     let fits: Filter = match by.to_lowercase().as_str() {
         "name" | "address" => {
-            let pattern = Regex::new(what).map_err(|_invalid| wrong())?;
+            let pattern = Regex::new(what).map_err(|_invalid| invalid())?;
             if by.eq_ignore_ascii_case("name") {
                 Box::new(move |one| pattern.is_match(&one.name))
             } else {
@@ -187,13 +187,13 @@ fn select(
         "network" => {
             let is_range = |range: &String| contains(range, IpAddr::from([0, 0, 0, 0])).is_some();
             if !words.iter().all(is_range) {
-                return Err(wrong());
+                return Err(invalid());
             }
             Box::new(move |one| is_in(one.addr, &words))
         }
         "rfc" | "rfcs" => {
             let ranges: Option<Vec<_>> = words.iter().map(|rfc| of_rfc(rfc)).collect();
-            let ranges = ranges.ok_or_else(wrong)?;
+            let ranges = ranges.ok_or_else(invalid)?;
             Box::new(move |one| ranges.iter().any(|ranges| is_in(one.addr, ranges)))
         }
         "type" => {
@@ -201,7 +201,7 @@ fn select(
                 .iter()
                 .all(|word| ["ip", "ipv4", "ipv6"].contains(&word.as_str()))
             {
-                return Err(wrong());
+                return Err(invalid());
             }
             let is = |word: &str, one: &Interface| match word {
                 "ipv4" => one.addr.is_ipv4(),
@@ -211,15 +211,15 @@ fn select(
             Box::new(move |one| words.iter().any(|word| is(word, one)))
         }
         "size" => {
-            let bits: u32 = what.parse().map_err(|_invalid| wrong())?;
+            let bits: u32 = what.parse().map_err(|_invalid| invalid())?;
             Box::new(move |one| one.bits == bits)
         }
         "flag" | "flags" => {
             let flags: Option<Vec<_>> = words.iter().map(|word| flag(word)).collect();
-            let flags = flags.ok_or_else(wrong)?;
+            let flags = flags.ok_or_else(invalid)?;
             Box::new(move |one| has_flags(&flags, one))
         }
-        _ => return Err(wrong()),
+        _ => return Err(invalid()),
     };
     list.retain(|one| fits(one) == is_kept);
     Ok(list)
@@ -314,13 +314,13 @@ fn sort(by: &str, mut list: Vec<Interface>) -> Result<Vec<Interface>, String> {
 /// adds `by` to the IP address, `network` picks the host at offset `by` in the network, and `mask`
 /// keeps the first `by` bits.
 fn math(what: &str, by: &str, one: &Interface) -> Result<Interface, String> {
-    let wrong =
+    let invalid =
         || format!("has a template with invalid math {what} {by:?}; use a number such as +1");
     let (addr, width) = number(one.addr);
-    let own = mask(one.bits, width);
+    let network_bits = mask(one.bits, width);
     let moved = match what.to_lowercase().as_str() {
         "mask" => {
-            let bits: u32 = by.parse().map_err(|_invalid| wrong())?;
+            let bits: u32 = by.parse().map_err(|_invalid| invalid())?;
             let cut = address(addr & mask(bits.min(width), width), width);
             return Ok(Interface {
                 addr: cut,
@@ -328,16 +328,17 @@ fn math(what: &str, by: &str, one: &Interface) -> Result<Interface, String> {
                 ..one.clone()
             });
         }
-        _ if !by.trim_start().starts_with(['+', '-']) => return Err(wrong()),
+        _ if !by.trim_start().starts_with(['+', '-']) => return Err(invalid()),
         "address" => {
-            let by: i64 = by.trim().parse().map_err(|_invalid| wrong())?;
+            let by: i64 = by.trim().parse().map_err(|_invalid| invalid())?;
             addr.wrapping_add_signed(by.into())
         }
         "network" => {
-            let by: i64 = by.trim().parse().map_err(|_invalid| wrong())?;
-            (addr & own) | (0_u128.wrapping_add_signed(by.into()) & !own & mask(width, width))
+            let by: i64 = by.trim().parse().map_err(|_invalid| invalid())?;
+            (addr & network_bits)
+                | (0_u128.wrapping_add_signed(by.into()) & !network_bits & mask(width, width))
         }
-        _ => return Err(wrong()),
+        _ => return Err(invalid()),
     };
     Ok(Interface {
         addr: address(moved, width),

@@ -54,9 +54,9 @@ impl Expander<'_> {
                 Node::Show(pipeline) => match self.pipeline(pipeline, dot)? {
                     Value::Text(text) => expanded.push_str(&text),
                     Value::Interfaces(_) => {
-                        let why = "has a template that returns interfaces; end it with | attr \
+                        let reason = "has a template that returns interfaces; end it with | attr \
                              \"address\"";
-                        return Err(why.to_owned());
+                        return Err(reason.to_owned());
                     }
                 },
                 Node::Each(pipeline, inner) => {

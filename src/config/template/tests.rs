@@ -30,7 +30,7 @@ fn interfaces() -> Vec<Interface> {
 }
 
 #[test]
-fn templates_give_the_addresses_that_go_sockaddr_gives() {
+fn templates_match_go_sockaddr() {
     let rows = [
         ("10.0.0.1", "10.0.0.1"),
         ("{{ GetPrivateIP }}", "10.0.2.15"),
@@ -94,7 +94,7 @@ fn templates_give_the_addresses_that_go_sockaddr_gives() {
 }
 
 #[test]
-fn a_template_that_is_wrong_is_told_with_what_is_wrong() {
+fn invalid_template_is_explained() {
     let rows = [
         ("{{ GetPrivateIP", "not closed by }}"),
         (
@@ -127,8 +127,8 @@ fn a_template_that_is_wrong_is_told_with_what_is_wrong() {
         ),
     ];
     for (text, wanted) in rows {
-        let told = expand(text, &interfaces()).expect_err(text);
-        assert!(told.contains(wanted), "{text}: {told}");
+        let message = expand(text, &interfaces()).expect_err(text);
+        assert!(message.contains(wanted), "{text}: {message}");
     }
     let deep = "{{ range GetAllInterfaces }}".repeat(9);
     assert!(
