@@ -50,14 +50,14 @@ impl Kind {
     /// A short description, such as `throttled`.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Self::Query => "the query cannot be right",
+            Self::Query => "invalid query",
             Self::Credentials => "no usable credentials",
             Self::Denied => "not permitted",
             Self::Absent => "not found",
             Self::Throttled => "throttled",
             Self::Unavailable => "unavailable",
             Self::Timeout => "no answer in time",
-            Self::Answer => "the answer makes no sense",
+            Self::Answer => "invalid data",
             Self::Internal => "internal error",
         }
     }

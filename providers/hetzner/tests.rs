@@ -90,7 +90,7 @@ async fn unknown_network_is_error() {
     let error = mock.resolve(&format!("{QUERY} network=pears")).await;
     assert_eq!(
         error.unwrap_err().to_string(),
-        "hetzner: find the network: the answer makes no sense (network: pears, reply: the project has no network with this name)"
+        "hetzner: find the network: invalid data (network: pears, reply: the project has no network with this name)"
     );
     mock.finish();
 }

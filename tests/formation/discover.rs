@@ -124,7 +124,7 @@ async fn too_few_a_gap_and_a_failure_have_codes_of_their_own() {
         "{partial:?}"
     );
 
-    for (path, why) in [("denied", "not permitted"), ("page", "makes no sense")] {
+    for (path, why) in [("denied", "not permitted"), ("page", "invalid data")] {
         let failed = discover(&[&lists.string(path)]).await;
         assert_eq!(
             (failed.code, failed.stdout.as_str()),

@@ -64,7 +64,7 @@ async fn hears(agent: &Agent, key: &str, from: &Agent) {
     let end = format!("s ago from {}", from.addr());
     eventually(&format!("{} opens with {key}", agent.addr()), || async {
         let text = shown(agent).await.remove(key)?;
-        (text.starts_with("accepted, opened ") && text.ends_with(&end)).then_some(())
+        (text.starts_with("accepted, decrypted ") && text.ends_with(&end)).then_some(())
     })
     .await;
 }
@@ -125,7 +125,7 @@ async fn a_gossip_key_is_changed_by_reloads_and_nobody_is_missed_while_a_client_
     a_bad_key_changes_nothing(&world, &servers[0]).await;
     no_key_at_all_needs_a_restart(&world, &servers[0]).await;
 
-    let old = fingerprint(&servers[0], "seals").await;
+    let old = fingerprint(&servers[0], "primary").await;
     for keys in ROUNDS {
         for (n, agent) in (1..).zip(&agents) {
             set(&world, n, keys);
@@ -133,20 +133,20 @@ async fn a_gossip_key_is_changed_by_reloads_and_nobody_is_missed_while_a_client_
             if (n, keys) == (1, ROUNDS[1]) {
                 // In the middle of the round, both keys are in use.
                 hears(&servers[0], &old, &servers[1]).await;
-                let new = fingerprint(&servers[0], "seals").await;
+                let new = fingerprint(&servers[0], "primary").await;
                 hears(&servers[1], &new, &servers[0]).await;
             }
         }
         writer.more().await;
     }
     assert_eq!(writer.failures().await, Vec::<String>::new());
-    let new = fingerprint(&servers[0], "seals").await;
+    let new = fingerprint(&servers[0], "primary").await;
     let by_both = format!("key={new} accepted={old}");
     for agent in &agents {
         agent.logged(&by_both).await;
         assert_eq!(
             shown(agent).await,
-            BTreeMap::from([(new.clone(), "seals".to_owned())])
+            BTreeMap::from([(new.clone(), "primary".to_owned())])
         );
         agent.sees(4).await;
         says(agent, "ready").await;
@@ -154,7 +154,7 @@ async fn a_gossip_key_is_changed_by_reloads_and_nobody_is_missed_while_a_client_
     }
     let api = format!("{}:8500", servers[0].addr());
     let printed = quorate(&["info"], Some(api)).await.stdout;
-    assert!(printed.contains(&format!("\t{new} = seals")), "{printed}");
+    assert!(printed.contains(&format!("\t{new} = primary")), "{printed}");
 }
 
 #[tokio::test]
@@ -168,7 +168,7 @@ async fn a_server_that_was_down_in_a_change_of_the_key_returns_while_its_key_is_
         set(&world, n, ROUNDS[0]);
         reload(agent).await;
     }
-    let old = fingerprint(&first, "seals").await;
+    let old = fingerprint(&first, "primary").await;
     third.kill().await;
     for (n, agent) in [(1, &first), (2, &second)] {
         set(&world, n, ROUNDS[1]);

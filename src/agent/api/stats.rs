@@ -151,7 +151,7 @@ fn keys(shown: &ShownKeys) -> Group {
     let used = |seen: &KeyUse| {
         let (from, seconds) = (seen.from.ip(), seen.last.elapsed().as_secs());
         format!(
-            "accepted, opened {}, last {seconds}s ago from {from}",
+            "accepted, decrypted {}, last {seconds}s ago from {from}",
             seen.count
         )
     };
@@ -162,7 +162,7 @@ fn keys(shown: &ShownKeys) -> Group {
             .map_or_else(|| "accepted, not used".to_owned(), used);
         group.insert(key.to_string(), text);
     }
-    group.insert(shown.own.to_string(), "seals".to_owned());
+    group.insert(shown.own.to_string(), "primary".to_owned());
     group
 }
 
