@@ -18,7 +18,7 @@ datacenter = "dc1"
 
 # Metadata of this node in the catalogue: at most 64 pairs. Names have up to 128 letters,
 # digits, - and _, and don't begin with consul-. Values have up to 512 characters. The flag
-# takes name:value and may be repeated. A reload takes it. Flag: -node-meta.
+# takes name:value and may be repeated. Reloadable. Flag: -node-meta.
 #node_meta = { rack = "r1" }
 
 # Directory for all data that must survive a restart. Required, except with -dev. Flag:
@@ -88,11 +88,11 @@ reconnect_timeout = "72h"
 # Key that encrypts gossip and joins: 16, 24 or 32 bytes in base64, the same on all members.
 # `quorate keygen` creates one. Set it in a file, because flags are visible in `ps`. It can be
 # changed while the cluster runs, with `quorate keyring` or with encrypt_accept. Turning
-# encryption on or off needs a restart. A reload takes it. Flag: -encrypt.
+# encryption on or off needs a restart. Reloadable. Flag: -encrypt.
 #encrypt = "..."
 
 # Up to 8 additional keys, used only to decrypt. To rotate keys, add the new key here on all
-# members, then swap it with the old key in encrypt. A reload takes it.
+# members, then swap it with the old key in encrypt. Reloadable.
 #encrypt_accept = ["..."]
 
 # If a gossip key is set, refuse unencrypted gossip. Set to false while encryption is turned on
@@ -115,84 +115,84 @@ disable_coordinates = false
 
 tls {
   defaults {
-    # PEM file with the CA certificates that other agents' certificates must be signed by. A
-    # reload takes it.
+    # PEM file with the CA certificates that other agents' certificates must be signed by.
+    # Reloadable.
     #ca_file = "/etc/quorate/ca.pem"
 
-    # Directory of CA certificate files, used if ca_file is not set. A reload takes it.
+    # Directory of CA certificate files, used if ca_file is not set. Reloadable.
     #ca_path = "/etc/quorate/ca"
 
     # PEM file with this agent's certificate, followed by intermediate certificates if there are
-    # any. `quorate tls` creates one. A reload takes it.
+    # any. `quorate tls` creates one. Reloadable.
     #cert_file = "/etc/quorate/own.pem"
 
-    # PEM file with the unencrypted key of cert_file. A reload takes it.
+    # PEM file with the unencrypted key of cert_file. Reloadable.
     #key_file = "/etc/quorate/own-key.pem"
 
-    # Minimum TLS version: TLSv1_2 or TLSv1_3. A reload takes it.
+    # Minimum TLS version: TLSv1_2 or TLSv1_3. Reloadable.
     tls_min_version = "TLSv1_2"
 
     # On the server port, accept only TLS connections with a certificate signed by the CA. Needs
     # ca_file, cert_file and key_file. If false, a server with a certificate accepts connections
-    # with and without TLS. A reload takes it.
+    # with and without TLS. Reloadable.
     verify_incoming = false
 
     # Use TLS for connections to servers, and require a certificate signed by the CA. Needs
-    # ca_file. A reload takes it.
+    # ca_file. Reloadable.
     verify_outgoing = false
 
     # Accept an agent as a server only if its certificate is for server.<datacenter>.<domain>,
     # regardless of its address. With verify_incoming, this also applies to incoming connections
-    # from servers. Implies verify_outgoing. A reload takes it.
+    # from servers. Implies verify_outgoing. Reloadable.
     verify_server_hostname = false
   }
 
   internal_rpc {
-    # Overrides tls.defaults.ca_file for the server port. A reload takes it.
+    # Overrides tls.defaults.ca_file for the server port. Reloadable.
     #ca_file = "/etc/quorate/ca.pem"
 
-    # Overrides tls.defaults.ca_path for the server port. A reload takes it.
+    # Overrides tls.defaults.ca_path for the server port. Reloadable.
     #ca_path = "/etc/quorate/ca"
 
-    # Overrides tls.defaults.cert_file for the server port. A reload takes it.
+    # Overrides tls.defaults.cert_file for the server port. Reloadable.
     #cert_file = "/etc/quorate/own.pem"
 
-    # Overrides tls.defaults.key_file for the server port. A reload takes it.
+    # Overrides tls.defaults.key_file for the server port. Reloadable.
     #key_file = "/etc/quorate/own-key.pem"
 
-    # Overrides tls.defaults.tls_min_version for the server port. A reload takes it.
+    # Overrides tls.defaults.tls_min_version for the server port. Reloadable.
     #tls_min_version = "TLSv1_3"
 
-    # Overrides tls.defaults.verify_incoming for the server port. A reload takes it.
+    # Overrides tls.defaults.verify_incoming for the server port. Reloadable.
     #verify_incoming = true
 
-    # Overrides tls.defaults.verify_outgoing for the server port. A reload takes it.
+    # Overrides tls.defaults.verify_outgoing for the server port. Reloadable.
     #verify_outgoing = true
 
-    # Overrides tls.defaults.verify_server_hostname for the server port. A reload takes it.
+    # Overrides tls.defaults.verify_server_hostname for the server port. Reloadable.
     #verify_server_hostname = true
   }
 
   https {
     # Overrides tls.defaults.ca_file for the HTTPS API: the CA certificates that clients'
-    # certificates must be signed by. A reload takes it.
+    # certificates must be signed by. Reloadable.
     #ca_file = "/etc/quorate/ca.pem"
 
-    # Overrides tls.defaults.ca_path for the HTTPS API. A reload takes it.
+    # Overrides tls.defaults.ca_path for the HTTPS API. Reloadable.
     #ca_path = "/etc/quorate/ca"
 
     # Overrides tls.defaults.cert_file for the HTTPS API. If neither is set, ports.https stays
-    # closed. A reload takes it.
+    # closed. Reloadable.
     #cert_file = "/etc/quorate/own.pem"
 
-    # Overrides tls.defaults.key_file for the HTTPS API. A reload takes it.
+    # Overrides tls.defaults.key_file for the HTTPS API. Reloadable.
     #key_file = "/etc/quorate/own-key.pem"
 
-    # Overrides tls.defaults.tls_min_version for the HTTPS API. A reload takes it.
+    # Overrides tls.defaults.tls_min_version for the HTTPS API. Reloadable.
     #tls_min_version = "TLSv1_3"
 
     # Accept only API clients with a certificate signed by the CA. Defaults to
-    # tls.defaults.verify_incoming. A reload takes it.
+    # tls.defaults.verify_incoming. Reloadable.
     #verify_incoming = true
   }
 }
@@ -234,25 +234,24 @@ acl {
     # A management token that the leader creates if it is missing.
     #initial_management = "..."
 
-    # The token for requests that have none. A reload takes it.
+    # The token for requests that have none. Reloadable.
     #default = "..."
 
-    # The token with which the agent registers its node, and removes services and checks. A
-    # reload takes it.
+    # The token with which the agent registers its node, and removes services and checks.
+    # Reloadable.
     #agent = "..."
 
-    # Former name of acl.tokens.agent_recovery. A reload takes it.
+    # Former name of acl.tokens.agent_recovery. Reloadable.
     #agent_master = "..."
 
     # A token for this agent's own endpoints that needs no server. Defaults to a random one in
-    # the file agent-recovery-token of the data directory. A reload takes it.
+    # the file agent-recovery-token of the data directory. Reloadable.
     #agent_recovery = "..."
 
-    # The token for services and checks in configuration files that have none. A reload takes
-    # it.
+    # The token for services and checks in configuration files that have none. Reloadable.
     #config_file_service_registration = "..."
 
-    # The token for all DNS queries. A reload takes it.
+    # The token for all DNS queries. Reloadable.
     #dns = "..."
   }
 }
@@ -437,7 +436,7 @@ http_config {
 }
 
 limits {
-  # Maximum number of API connections from one address. 0 means no limit. A reload takes it.
+  # Maximum number of API connections from one address. 0 means no limit. Reloadable.
   http_max_conns_per_client = 200
 
   # Time limit for the TLS handshake of an API client.
@@ -486,69 +485,69 @@ domain = "consul."
 
 # Upstream DNS servers for names outside the domain: IP addresses, templates or host names, with
 # a port if it isn't 53. Host names are resolved at start and reload. Without recursors, other
-# names are refused. A reload takes it. Flag: -recursor.
+# names are refused. Reloadable. Flag: -recursor.
 #recursors = ["10.0.0.2"]
 
 dns_config {
-  # Allow any server to answer DNS queries, not only the leader. A reload takes it.
+  # Allow any server to answer DNS queries, not only the leader. Reloadable.
   allow_stale = true
 
-  # Maximum staleness of a follower's data. Beyond it, the query is sent to the leader. A reload
-  # takes it.
+  # Maximum staleness of a follower's data. Beyond it, the query is sent to the leader.
+  # Reloadable.
   max_stale = "87600h"
 
   # Answer DNS queries from the agent's cache, which keeps working while no server can be
-  # reached. A reload takes it.
+  # reached. Reloadable.
   use_cache = false
 
   # Maximum age of a cached result. An older one is read from a server again. 0 means no limit.
-  # A reload takes it.
+  # Reloadable.
   cache_max_age = "0s"
 
-  # TTL of a node's records: how long clients may cache them. A reload takes it.
+  # TTL of a node's records: how long clients may cache them. Reloadable.
   node_ttl = "0s"
 
   # TTL of a service's records, by the name of the service. "web*" means all services whose
-  # names begin with web, and "*" all others. A reload takes it.
+  # names begin with web, and "*" all others. Reloadable.
   #service_ttl = { "*" = "1s" }
 
-  # Exclude instances in the warning state as well as critical ones. A reload takes it.
+  # Exclude instances in the warning state as well as critical ones. Reloadable.
   only_passing = false
 
-  # Maximum number of records in a UDP response to a client without EDNS. A reload takes it.
+  # Maximum number of records in a UDP response to a client without EDNS. Reloadable.
   udp_answer_limit = 3
 
-  # Maximum number of addresses in a response. 0 means no limit. A reload takes it.
+  # Maximum number of addresses in a response. 0 means no limit. Reloadable.
   a_record_limit = 0
 
-  # Mark incomplete answers over UDP as truncated, so that clients repeat the query over TCP. A
-  # reload takes it.
+  # Mark incomplete answers over UDP as truncated, so that clients repeat the query over TCP.
+  # Reloadable.
   enable_truncate = false
 
-  # Disable name compression in DNS responses. A reload takes it.
+  # Disable name compression in DNS responses. Reloadable.
   disable_compression = false
 
-  # How long to wait for a recursor before trying the next one. A reload takes it.
+  # How long to wait for a recursor before trying the next one. Reloadable.
   recursor_timeout = "2s"
 
-  # Which recursor is tried first: sequential (in list order) or random. A reload takes it.
+  # Which recursor is tried first: sequential (in list order) or random. Reloadable.
   recursor_strategy = "sequential"
 
-  # Add node_meta as additional TXT records to answers about nodes and to SRV answers. A reload
-  # takes it.
+  # Add node_meta as additional TXT records to answers about nodes and to SRV answers.
+  # Reloadable.
   enable_additional_node_meta_txt = true
 
   soa {
-    # Refresh time in the SOA record, in seconds. A reload takes it.
+    # Refresh time in the SOA record, in seconds. Reloadable.
     refresh = 3600
 
-    # Retry time in the SOA record, in seconds. A reload takes it.
+    # Retry time in the SOA record, in seconds. Reloadable.
     retry = 600
 
-    # Expiry time in the SOA record, in seconds. A reload takes it.
+    # Expiry time in the SOA record, in seconds. Reloadable.
     expire = 86400
 
-    # How long clients may cache that a name does not exist, in seconds. A reload takes it.
+    # How long clients may cache that a name does not exist, in seconds. Reloadable.
     min_ttl = 0
   }
 }
@@ -557,15 +556,15 @@ dns_config {
 ### Services, checks and sessions
 
 # Services on this node, each a block such as { name = "web" port = 80 }. `service` is an alias.
-# A reload takes it.
+# Reloadable.
 #services = [{ name = "web" port = 80 }]
 
-# Checks of this node, or of the service in service_id, each a block. `check` is an alias. A
-# reload takes it.
+# Checks of this node, or of the service in service_id, each a block. `check` is an alias.
+# Reloadable.
 #checks = [{ name = "ssh" tcp = "127.0.0.1:22" interval = "10s" }]
 
 # Programs to run or URLs to call when data in the cluster changes, each a block such as { type
-# = "key" key = "app/mode" args = ["/bin/reload"] }. A reload takes it.
+# = "key" key = "app/mode" args = ["/bin/reload"] }. Reloadable.
 #watches = [{ type = "nodes" args = ["/usr/local/bin/nodes"] }]
 
 # Allow checks that run programs, including those registered through the API: every client of
@@ -584,14 +583,14 @@ check_update_interval = "5m"
 # Maximum size of a check's stored output, in bytes. Flag: -check_output_max_size.
 check_output_max_size = 4096
 
-# Do not store the output of checks. A reload takes it.
+# Do not store the output of checks. Reloadable.
 discard_check_output = false
 
 # Minimum session TTL.
 session_ttl_min = "10s"
 
 # Checks trust the CA of tls.internal_rpc instead of the operating system's CAs, and send the
-# agent's certificate. A reload takes it.
+# agent's certificate. Reloadable.
 enable_agent_tls_for_checks = false
 
 
@@ -653,8 +652,8 @@ server_rejoin_age_max = "168h"
 
 ### Logging and metrics
 
-# Lowest level that is logged: TRACE, DEBUG, INFO, WARN or ERROR. Defaults to DEBUG with -dev. A
-# reload takes it. Flag: -log-level.
+# Lowest level that is logged: TRACE, DEBUG, INFO, WARN or ERROR. Defaults to DEBUG with -dev.
+# Reloadable. Flag: -log-level.
 log_level = "INFO"
 
 # Log one JSON object per line. Flag: -log-json.

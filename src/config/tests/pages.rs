@@ -31,7 +31,7 @@ fn the_page_of_settings_is_that_of_the_program() {
             write!(page, "\n## {heading}\n\n{columns}\n").unwrap();
         }
         let reload = if setting.is_reloaded {
-            " A reload takes it."
+            " Reloadable."
         } else {
             ""
         };

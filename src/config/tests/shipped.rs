@@ -89,7 +89,7 @@ fn reference() -> String {
             .flag
             .map_or_else(String::new, |flag| format!(" Flag: -{flag}."));
         let reload = if setting.is_reloaded {
-            " A reload takes it."
+            " Reloadable."
         } else {
             ""
         };
