@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn jitter_is_not_written_and_a_move_is() {
+    fn coordinate_is_written_only_after_significant_move() {
         let at = |(x_ms, height_ms): (f64, f64)| {
             let mut it = Coordinate::initial();
             (it.vec[0].0, it.height.0) = (x_ms / 1e3, height_ms / 1e3);

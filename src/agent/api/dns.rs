@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_service_is_found_as_soon_as_it_is_registered() {
+    async fn service_is_found_as_soon_as_it_is_registered() {
         let config = dev_config(&["--dns-port=0", "--http-port=-1"]);
         let agent = Agent::start(config).await.unwrap();
         agent.node().apply(register(5432)).await.unwrap();

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn https_alone_serves_and_a_reload_takes_another_certificate() {
+    async fn https_only_agent_reloads_certificate() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().to_owned();
         let socket = path.join("api.sock");
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_watch_of_a_file_calls_its_address_at_each_change() {
+    async fn configured_watch_calls_http_handler_on_change() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let config = settings(&format!(
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_socket_that_was_left_over_is_replaced_and_nothing_else_is() {
+    async fn only_stale_socket_is_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("api.sock");
         let owner = UnixSockets {
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_socket_for_a_user_that_is_not_there_is_refused_by_name() {
+    async fn unknown_socket_user_is_named() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("api.sock");
         let owner = UnixSockets {

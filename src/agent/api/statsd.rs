@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn values_reach_a_unix_socket() {
+    async fn metrics_reach_unix_socket() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("statsd");
         let server = UnixDatagram::bind(&path).unwrap();
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn values_are_sent_in_datagrams_that_are_not_cut() {
+    async fn datagrams_end_at_line_boundaries() {
         let server = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let metrics = Metrics::of(&crate::http::fake::FakeNode::default());
         let plain = [metrics.statsd(None), metrics.statsd(None)].concat();

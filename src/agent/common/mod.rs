@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cause_is_printed_once() {
+    fn cause_is_printed_once() {
         let error = AgentError::File {
             what: "write the pid file".to_owned(),
             source: std::io::Error::other("disk full"),

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_panic_is_reported_by_the_name_of_the_task() {
+    async fn panic_is_reported_with_task_name() {
         let (tasks, mut died) = Tasks::new();
         tasks.spawn("doomed", async { panic!("on purpose") });
         assert_eq!(died.recv().await.as_deref(), Some("doomed"));
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stop_ends_a_task_that_would_wait_for_ever() {
+    async fn stop_cancels_pending_task() {
         let (tasks, _died) = Tasks::new();
         tasks.spawn("patient", std::future::pending());
         tasks.stop().await;

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_crowd_of_clients_costs_one_write_and_a_server_one_at_once() {
+    async fn client_changes_are_batched_and_server_changes_stored_at_once() {
         let mut memory = StoredAddresses::default();
         let mut members = vec![member(1, true, Alive)];
         assert!(store(&mut memory, &members), "the first to be met");

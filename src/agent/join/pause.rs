@@ -92,7 +92,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_pause_ends_when_somebody_listens_where_nobody_did() {
+    async fn pause_ends_when_address_starts_listening() {
         let (silent, other) = (free(), free());
         let sleeping = sleep(token(), LONG, vec![other, silent], Arc::new(Real));
         let sleeping = timeout(Duration::from_secs(40), sleeping);
@@ -108,7 +108,7 @@ pub(super) mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_pause_without_silent_addresses_and_one_with_lasts_its_time() {
+    async fn pause_lasts_its_time_without_listener() {
         for silent in [Vec::new(), vec![free()]] {
             let begun = Instant::now();
             let pause = Duration::from_secs(20);

@@ -57,7 +57,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn servers_come_first_also_those_that_failed_and_nobody_who_left() {
+    fn stored_addresses_list_servers_first_and_omit_left_members() {
         use MemberStatus::{Alive, Failed, Left};
         let members = [
             member(1, false, Alive),
@@ -74,7 +74,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn many_clients_push_no_server_out() {
+    fn clients_do_not_displace_stored_servers() {
         let mut members: Vec<Member> = (1..=200)
             .map(|n| member(n, false, MemberStatus::Alive))
             .collect();

@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn the_addresses_of_the_last_life_come_first_cost_no_call_and_are_no_evidence() {
+    fn stored_addresses_come_first_and_are_not_bootstrap_evidence() {
         let configured = Sources {
             entries: vec![Entry::Retry(source(API)), Entry::Retry(source("192.0.2.9"))],
         };

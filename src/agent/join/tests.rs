@@ -92,7 +92,7 @@ fn pool(of_server: MemberStatus, of_client: MemberStatus) -> [Member; 2] {
 }
 
 #[test]
-fn a_server_of_a_cluster_looks_more_often_and_one_that_founds_with_others_awaits_them() {
+fn join_policy_depends_on_role_and_cluster_state() {
     let config =
         |expect: &str| test_config(&["--server", "--data-dir=/data", "--bind=127.0.0.1", expect]);
     let (three, one) = (
@@ -120,7 +120,7 @@ fn a_server_of_a_cluster_looks_more_often_and_one_that_founds_with_others_awaits
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_alone_looks_at_once() {
+async fn isolated_agent_starts_join_round() {
     let mut world = World::resting();
     assert!(!world.begins_a_round(|driver| driver.check_members(&pool(Alive, Failed))));
     // The engine does not rest before it has seen a member.
@@ -132,7 +132,7 @@ async fn who_is_alone_looks_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_lost_its_last_server_looks_at_once_though_others_are_there() {
+async fn client_without_servers_starts_join_round() {
     let mut world = World::resting();
     assert!(world.begins_a_round(|driver| driver.check_members(&pool(Failed, Alive))));
     assert!(
@@ -142,7 +142,7 @@ async fn a_client_that_lost_its_last_server_looks_at_once_though_others_are_ther
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_has_had_no_leader_for_ten_seconds_looks_and_not_before() {
+async fn join_round_starts_after_ten_seconds_without_leader() {
     for leaves in [true, false] {
         let mut world = World::resting();
         let told = Told {
@@ -171,7 +171,7 @@ async fn who_has_had_no_leader_for_ten_seconds_looks_and_not_before() {
 }
 
 #[tokio::test]
-async fn addresses_of_the_last_life_whose_members_left_are_not_tried() {
+async fn stored_addresses_of_left_members_are_skipped() {
     let world = World::new();
     let (stays, leaves) = (client_of(1), client_of(2));
     let own = &world.driver.gossip;

@@ -289,7 +289,7 @@ mod tests {
     use crate::join;
 
     #[test]
-    fn a_pause_is_drawn_from_all_of_its_window_and_from_nowhere_else() {
+    fn random_delay_covers_its_window() {
         let [from, to] = [300, 420].map(Duration::from_secs);
         let drawn: Vec<Duration> = (0..1_000)
             .map(|_| random_delay(Window { from, to }))
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_stays_true_as_long_as_its_shortest_lived_name() {
+    async fn freshness_is_shortest_ttl() {
         let file = Query::parse("provider=file path=/list").unwrap();
         for (entry, seconds) in [
             (Entry::Retry(name("long.test")), 60),
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn ones_own_address_is_taken_out_of_an_answer_and_said_to_have_been_there() {
+    async fn local_address_is_removed_from_result_and_flagged() {
         let file = Query::parse("provider=file path=/list").unwrap();
         let both = Entry::Retry(Source::Query(Box::new(file)));
         let other = "192.0.2.2:8301".parse::<Address>().unwrap();

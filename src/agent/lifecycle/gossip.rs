@@ -65,7 +65,7 @@ mod tests {
     use crate::agent::common::dev_config;
 
     #[test]
-    fn a_failed_member_is_kept_for_the_reconnect_timeout() {
+    fn failed_member_is_kept_for_the_reconnect_timeout() {
         let config = dev_config(&["--hcl=reconnect_timeout = \"9h\""]);
         assert_eq!(tuning(&config).failed_kept.as_secs(), 9 * 3_600);
     }

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_agent_that_starts_again_goes_by_the_settings_that_were_read_last() {
+    async fn restart_uses_reloaded_settings() {
         let mut config = AgentConfig::from(settings("a", OLD));
         let agent = Agent::start(config.base.clone()).await.unwrap();
         let reload = Arc::new(Reloader {
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn settings_whose_files_hang_hold_nobody_up() {
+    async fn hung_reload_does_not_block_runtime() {
         let agent = Agent::start(settings("a", OLD)).await.unwrap();
         let (go_on, hangs) = mpsc::channel();
         let hangs = Mutex::new(hangs);
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn many_wishes_for_a_reload_wait_and_one_too_many_is_told_so() {
+    async fn full_reload_queue_reports_busy() {
         let mut agent = Agent::start(settings("a", OLD)).await.unwrap();
         let (settings, reload_requests) = (agent.settings(), agent.reload_requests());
         let mut waiting: Vec<_> = (0..RELOAD_QUEUE_MAX)

@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_agent_is_started_before_it_serves_and_its_status_says_why_it_does_not() {
+    async fn ready_is_sent_before_serving_and_status_has_reason() {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[]);
         let (why, publisher) = why();
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reload_says_when_it_began_by_the_clock_that_systemd_compares() {
+    fn reloading_carries_monotonic_timestamp() {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[]);
         let micros = || {
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn words_that_a_busy_manager_did_not_take_are_said_again_in_order() {
+    async fn queued_notifications_are_resent_in_order() {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[]);
         let (why, publisher) = why();
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_watchdog_starves_when_the_deciding_loop_hangs() {
+    async fn watchdog_stops_when_main_loop_hangs() {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[("WATCHDOG_USEC", "2000000")]);
         let (why, publisher) = why();
@@ -354,14 +354,14 @@ mod tests {
     }
 
     #[test]
-    fn a_status_is_one_line_of_bounded_length() {
+    fn status_is_one_line_of_bounded_length() {
         assert_eq!(one_line("a\nb\tc\u{7f}d"), "a b c d");
         let long = one_line(&"é".repeat(5_000));
         assert!((STATUS_BYTES_MAX..STATUS_BYTES_MAX + 4).contains(&long.len()));
     }
 
     #[test]
-    fn a_manager_that_does_not_read_stops_nobody() {
+    fn unread_notify_socket_does_not_block() {
         let dir = tempfile::tempdir().unwrap();
         let (manager, at) = manager(dir.path(), &[]);
         let (done, is_done) = std::sync::mpsc::channel();
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn the_watchdog_of_another_process_is_not_fed() {
+    fn watchdog_of_another_process_is_not_fed() {
         let dir = tempfile::tempdir().unwrap();
         for (pid, is_ours) in [("7", true), ("8", false)] {
             let more = [("WATCHDOG_USEC", "2000000"), ("WATCHDOG_PID", pid)];

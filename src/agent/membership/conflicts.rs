@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn the_word_about_one_that_was_refused_says_what_to_do_with_that_one() {
+    fn conflict_advice_names_rejected_agent() {
         let reported = describe(&conflict(None));
         let end = "; stop the agent at 192.0.2.9:8301 or give it another node id";
         assert!(reported.line.ends_with(end), "{}", reported.line);
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_does_not_come_again_counts_as_gone_by_how_often_it_came() {
+    fn conflict_expires_by_retry_interval() {
         let start = Instant::now();
         // Refused `count` times over `over` seconds; reported until `until` seconds later.
         for (count, over, until) in [(1, 0, 10), (5, 8, 14), (3, 60, 40), (400, 20, 10)] {

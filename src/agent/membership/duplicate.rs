@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_its_id_from_the_configuration_is_told_to_change_that_and_not_the_directory() {
+    fn duplicate_id_advice_depends_on_id_source() {
         let (configured, stored) = (advice(true), advice(false));
         assert!(configured.contains("node_id (-node-id)") && !configured.contains("directory"));
         assert!(stored.contains("directory") && !stored.contains("node_id"));

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_counts_until_somebody_is_reached_there() {
+    fn address_is_unreached_until_contacted() {
         let [a, b] = [1, 2].map(|n| SocketAddr::from(([127, 0, 0, n], 8301)));
         let mut evidence = Evidence {
             listed: BTreeSet::from([a, b]),

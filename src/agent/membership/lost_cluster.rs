@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_stranded_when_no_server_of_its_cluster_is_there_and_another_cluster_is() {
+    fn stranded_client_detects_other_cluster() {
         let own = ClusterId::new(1);
         let met = conflict(ConflictKind::Cluster);
         let down = [server(MemberStatus::Failed)];

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_life_that_gossip_holds_for_the_present_one_is_heard() {
+    fn only_current_generation_is_accepted() {
         use MemberStatus::{Alive, Failed, Leaving, Left};
         let rows = [
             (Alive, 10, Ok(())),
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_heard_before_gossip_runs() {
+    fn no_generation_is_accepted_before_gossip_starts() {
         let generations = Generations::new(1);
         assert_eq!(
             generations.check_node(NodeId::new(1), 1),

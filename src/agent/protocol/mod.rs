@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_requests_and_responses_are_pinned() {
+    fn bytes_of_requests_and_responses_are_pinned() {
         crate::formats::pin::<Envelope>("server-request");
         crate::formats::pin::<Response>("server-response");
         crate::formats::pin::<crate::api::Data>("selected");

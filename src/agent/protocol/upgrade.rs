@@ -300,13 +300,13 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_gossip_does_not_know_may_be_of_any_version() {
+    fn unknown_server_counts_as_old() {
         let members = [running(1, "0.2.0", MemberStatus::Alive)];
         assert!(!all_run(V0_2, &members, &[peer(1), peer(2)]));
     }
 
     #[test]
-    fn a_question_is_put_in_old_words_while_a_server_is_old() {
+    fn query_is_downgraded_for_old_server() {
         let alive = MemberStatus::Alive;
         let new = running(1, "0.2.0", alive);
         let query = Query::Key { key: "a".into() };

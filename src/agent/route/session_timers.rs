@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_session_ends_at_twice_its_ttl_after_it_was_last_renewed() {
+    async fn session_expires_at_twice_ttl_after_renewal() {
         let timers = SessionTimers::default();
         let begun = Instant::now();
         timers.renew(&session(1, Some(10)));

@@ -218,7 +218,7 @@ fn write() -> Request {
 }
 
 #[tokio::test]
-async fn a_question_to_a_server_that_is_gone_is_asked_elsewhere() {
+async fn leader_request_moves_on_from_departed_server() {
     let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
     let router = router(&gossip, LONG);
     prefer(&router.peers, &servers[0]);
@@ -240,7 +240,7 @@ async fn a_question_to_a_server_that_is_gone_is_asked_elsewhere() {
 }
 
 #[tokio::test]
-async fn a_server_that_does_not_answer_a_question_is_asked_last_from_then_on() {
+async fn failing_server_is_tried_last() {
     let (gossip, servers) = among(&[IS_LEADERLESS, IS_LED]).await;
     let router = router(&gossip, LONG);
     prefer(&router.peers, &servers[0]);
@@ -253,7 +253,7 @@ async fn a_server_that_does_not_answer_a_question_is_asked_last_from_then_on() {
 }
 
 #[tokio::test]
-async fn while_nobody_leads_a_request_is_held_for_its_time_and_no_longer() {
+async fn request_without_leader_is_held_until_timeout() {
     let (gossip, servers) = among(&[IS_LEADERLESS]).await;
     let hold = Duration::from_millis(400);
     let short = router(&gossip, hold);
@@ -281,7 +281,7 @@ async fn while_nobody_leads_a_request_is_held_for_its_time_and_no_longer() {
 }
 
 #[tokio::test]
-async fn a_change_that_was_under_way_when_its_server_died_is_in_doubt_and_not_made_twice() {
+async fn write_to_dying_server_is_unknown_and_not_retried() {
     let changes = [write(), Request::TransferLeader(None)];
     for change in changes {
         let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
@@ -304,7 +304,7 @@ async fn a_change_that_was_under_way_when_its_server_died_is_in_doubt_and_not_ma
 }
 
 #[tokio::test]
-async fn a_read_at_a_server_that_hangs_is_asked_elsewhere() {
+async fn read_moves_on_from_hung_server() {
     let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
     let router = router(&gossip, LONG);
     prefer(&router.peers, &servers[0]);
@@ -315,7 +315,7 @@ async fn a_read_at_a_server_that_hangs_is_asked_elsewhere() {
 }
 
 #[tokio::test]
-async fn an_answer_of_the_wrong_kind_is_an_error() {
+async fn mismatched_response_is_error() {
     let (gossip, _servers) = among(&[IS_CONFUSED]).await;
     let answer = within(router(&gossip, LONG).ask(protocol::call::peers())).await;
     assert!(
@@ -327,7 +327,7 @@ async fn an_answer_of_the_wrong_kind_is_an_error() {
 }
 
 #[tokio::test]
-async fn a_client_shows_the_reason_of_a_server_with_a_leader_and_moves_to_it() {
+async fn client_prefers_server_with_leader() {
     for act in [IS_LEADERLESS, IS_CONFUSED] {
         let (gossip, servers) = among(&[act, IS_LED]).await;
         let (peers, prober) = Peers::new(gossip, Pool::new(identity(100)));
@@ -341,7 +341,7 @@ async fn a_client_shows_the_reason_of_a_server_with_a_leader_and_moves_to_it() {
 }
 
 #[tokio::test]
-async fn a_client_probes_all_servers_at_first_and_then_only_its_own() {
+async fn client_probes_all_servers_then_only_preferred() {
     let (gossip, servers) = among(&[IS_LED, IS_LEADERLESS]).await;
     let (peers, prober) = Peers::new(gossip.clone(), Pool::new(identity(100)));
     prefer(&peers, &servers[0]);

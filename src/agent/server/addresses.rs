@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_moved_before_raft_knew_of_it_is_reached_where_it_is_now() {
+    async fn raft_uses_current_gossip_address_of_peer() {
         let (own, other) = (
             server(1, "s1", MemberStatus::Alive),
             server(2, "s2", MemberStatus::Alive),

@@ -105,7 +105,7 @@ mod tests {
     use crate::host::Real;
 
     #[test]
-    fn a_server_comes_back_until_it_was_away_for_longer_than_it_may() {
+    fn start_fails_after_rejoin_age() {
         let hour = 3_600_000_u64;
         let max = Duration::from_hours(168);
         let rows = [
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_set_is_told_from_one_that_goes() {
+    fn clock_jump_is_detected() {
         let (hour, passed) = (3_600_000_u64, Duration::from_secs(10));
         let rows = [
             (hour + 10_000, false),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_server_that_runs_notes_every_hour_that_it_is_there() {
+    async fn running_server_records_time_hourly() {
         let dir = DataDir::memory();
         let noting = tokio::spawn(run(dir.clone(), Arc::new(Real)));
         let is_noted = || dir.load::<u64>(RECORD).unwrap() > Some(0);

@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_server_does_not_start_and_says_who_when_and_what_to_do() {
+    fn removed_server_refuses_to_start_with_details() {
         let dir = DataDir::memory();
         assert!(check(&dir, RaftId::new(1)).is_ok());
         dir.store(RECORD, &verdict()).unwrap();
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reason_is_the_same_line_without_its_code() {
+    fn removal_reason_matches_start_error() {
         let message = verdict().message(&DataDir::memory());
         let said = as_said(&message);
         assert_eq!(said.reason, Reason::Removed);
@@ -106,14 +106,14 @@ mod tests {
     }
 
     #[test]
-    fn the_word_about_another_raft_id_keeps_nobody_out() {
+    fn removal_of_other_raft_id_is_ignored() {
         let dir = DataDir::memory();
         dir.store(RECORD, &verdict()).unwrap();
         assert!(check(&dir, RaftId::new(2)).is_ok());
     }
 
     #[test]
-    fn the_bytes_of_the_record_are_pinned() {
+    fn bytes_of_the_record_are_pinned() {
         crate::formats::pin::<Verdict>("record-removed");
     }
 }

@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_applied_what_was_committed_when_it_came_to_know_its_leader_is_current() {
+    fn caught_up_after_applying_commit_index_of_new_leader() {
         let mut gatherer = gatherer();
         for (is_led, commit, applied, is_current) in [
             (false, 10, 10, false),
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_in_the_catalogue_yet_is_not_current() {
+    fn unregistered_agent_is_not_current() {
         let mut gatherer = gatherer();
         let (behind, caught_up) = (status(true, 10, 9), status(true, 10, 10));
         for (status, is_registered, is_current) in [
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn another_key_is_news_for_a_while_after_the_last_who_came_with_one() {
+    async fn key_mismatch_expires_after_last_contact() {
         let mut gatherer = gatherer();
         assert!(!gatherer.is_called_with_another_key(0));
         assert!(gatherer.is_called_with_another_key(1));

@@ -19,7 +19,7 @@ async fn pass(time: Duration) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reason_holds_since_its_code_came_whatever_its_words_and_a_new_code_begins_anew() {
+async fn reason_time_resets_only_on_new_code() {
     let (why, publisher) = why();
     let second = Duration::from_secs(1);
     let mut seen = Vec::new();
@@ -70,7 +70,7 @@ async fn a_reason_holds_since_its_code_came_whatever_its_words_and_a_new_code_be
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_follows_hears_of_a_change_of_code_words_or_cluster_and_of_nothing_else() {
+async fn subscribers_wake_on_code_line_or_cluster_change() {
     let (mut why, publisher) = why();
     let mut hears = |reason, line, is_formed| {
         why.mark();
@@ -85,7 +85,7 @@ async fn whoever_follows_hears_of_a_change_of_code_words_or_cluster_and_of_nothi
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_agent_is_live_while_its_loop_turns_and_for_five_seconds_more() {
+async fn liveness_ends_five_seconds_after_last_tick() {
     let (why, publisher) = why();
     for _ in 0..10 {
         pass(Duration::from_secs(4)).await;
@@ -99,7 +99,7 @@ async fn an_agent_is_live_while_its_loop_turns_and_for_five_seconds_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_log_has_a_line_for_each_code_at_once_and_for_new_words_of_one_now_and_then() {
+async fn new_code_is_logged_at_once_and_new_line_is_throttled() {
     let (_why, publisher) = why();
     let should_log = |reason, line| publisher.should_log(&said(reason, line));
     assert!(should_log(Reason::NoLeader, "a"));

@@ -320,7 +320,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_family_of_addresses_that_is_unknown_leaves_the_list_incomplete() {
+    async fn failed_address_family_makes_list_incomplete() {
         let question = |kind| Question {
             name: "half.test".to_owned(),
             kind,
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_api_that_locks_out_wrong_logins_is_left_alone_until_an_operator_asks() {
+    async fn rejected_login_is_not_retried_before_reload_or_delay() {
         let api = Refusing::default();
         let io = Io::new(Environment::fixed([]), FakeDns::default()).with_http(api.clone());
         let lookup = Lookup::new(io, 8301);

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_counts_for_longer_the_more_agents_share_the_quota() {
+    async fn cache_time_grows_with_agent_count() {
         for (text, agents, seconds) in [
             (ROBOT, 0, 60),
             (ROBOT, 3, 60),
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_pause_that_a_vendor_asks_for_outlasts_whoever_wants_to_look_again() {
+    async fn requested_retry_delay_blocks_lookups() {
         let throttled = error(Kind::Throttled).with_pause(Duration::from_mins(20));
         assert_eq!(counts_for(CLOUD, 3, Err(throttled.clone())).await, 1_200);
         let gap = Gap {
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn refused_credentials_are_tried_again_once_an_operator_asks() {
+    async fn reload_clears_only_credential_errors() {
         let (rate_limiter, robot, cloud) = (RateLimiter::default(), query(ROBOT), query(CLOUD));
         let pause = Duration::from_mins(15);
         let refused = Err(error(Kind::Credentials).with_pause(pause));

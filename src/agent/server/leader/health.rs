@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_server_may_vote_once_it_was_healthy_for_the_stabilisation_time() {
+    async fn server_is_stable_after_stabilisation_time() {
         let health = Health::new(Arc::new(Real), Arc::default());
         let (view, mut stability) = (view(), Stability::default());
         let time = view.config.server_stabilization_time;

@@ -145,7 +145,7 @@ mod tests {
     use crate::types::Role;
 
     #[test]
-    fn members_are_entered_once_and_again_when_their_state_changes() {
+    fn members_are_registered_and_updated_on_status_change() {
         let at = |status| {
             [
                 server(1, "s1", status),

@@ -335,7 +335,7 @@ mod tests {
     use crate::types::Role;
 
     #[test]
-    fn a_cluster_is_meant_to_have_as_many_servers_as_any_of_them_was_told() {
+    fn expected_servers_is_maximum_announced() {
         let expecting = |n: u8, expect: Option<u32>| {
             let mut member = server(n, &format!("s{n}"), MemberStatus::Alive);
             if let Role::Server(role) = &mut Arc::make_mut(&mut member.says).role {

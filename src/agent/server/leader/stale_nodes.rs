@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_is_unknown_for_a_while_goes_and_who_is_known_stays_whatever_its_state() {
+    async fn unknown_nodes_are_removed_after_delay() {
         let (raft, _follower) = two().await;
         let mut stale_nodes = StaleNodes::default();
         let known = [server(1, "s1", MemberStatus::Failed)];
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_catalogue_that_cannot_be_written_is_left_alone_for_a_while_and_written_then() {
+    async fn failed_sweep_is_retried_after_delay() {
         let (leading, follower) = two().await;
         let known = [server(1, "s1", MemberStatus::Alive)];
         let mut stale_nodes = StaleNodes::default();
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_external_node_stays_although_gossip_never_knows_it() {
+    async fn external_node_is_not_swept() {
         let (raft, _follower) = two().await;
         let mut external = register(9);
         if let Command::RegisterNode(record) = &mut external {

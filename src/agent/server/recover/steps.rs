@@ -268,7 +268,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_of_the_records_of_a_recovery_are_pinned() {
+    fn bytes_of_the_records_of_a_recovery_are_pinned() {
         crate::formats::pin::<Intent>("record-recovery");
         crate::formats::pin::<crate::bootstrap::Ledger>("record-founding");
         crate::formats::pin::<ClusterId>("record-cluster");

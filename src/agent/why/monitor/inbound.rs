@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_agent_is_deaf_if_it_speaks_to_living_members_and_hears_nothing() {
+    fn no_incoming_datagrams_from_live_members_is_detected() {
         let before = Counters {
             members: 3,
             failed: 1,

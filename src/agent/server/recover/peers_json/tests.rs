@@ -38,7 +38,7 @@ fn read(text: &str) -> Result<Vec<StoredPeer>, String> {
 }
 
 #[test]
-fn a_server_is_named_by_its_node_id_or_its_raft_id_and_gets_the_new_address() {
+fn peers_are_matched_by_node_id_or_raft_id() {
     let (one, two) = (server(1), server(2));
     let text = format!("[{}, {}]", entry(&one.peer.node_id, 1), entry(&two.id, 2));
     let peers = read(&text).unwrap();
@@ -50,7 +50,7 @@ fn a_server_is_named_by_its_node_id_or_its_raft_id_and_gets_the_new_address() {
 }
 
 #[test]
-fn a_node_id_with_two_disks_is_not_guessed_at() {
+fn ambiguous_node_id_is_rejected() {
     let mut twice = stored(&[1, 2]);
     twice.peers[1].peer.node_id = twice.peers[0].peer.node_id;
     let id = twice.peers[0].peer.node_id.to_string();
@@ -59,7 +59,7 @@ fn a_node_id_with_two_disks_is_not_guessed_at() {
 }
 
 #[test]
-fn what_is_wrong_with_the_file_is_said() {
+fn invalid_peers_file_is_explained() {
     let one = server(1).id;
     let rows = [
         ("[".to_owned(), "EOF"),
@@ -102,7 +102,7 @@ fn what_is_wrong_with_the_file_is_said() {
 }
 
 #[test]
-fn the_id_stays_where_majorities_meet_and_is_else_the_same_new_one_for_all() {
+fn cluster_id_changes_deterministically_unless_quorums_overlap() {
     let former = ClusterId::new(7);
     let next = |old: &[u8], new: &[u8]| {
         let peers: Vec<StoredPeer> = new.iter().map(|n| server(*n)).collect();
