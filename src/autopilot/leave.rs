@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_may_leave_if_the_voters_left_can_go_on() {
+    fn leave_requires_remaining_quorum() {
         use MemberStatus::{Alive, Failed, Leaving, Left};
         let rows: [(&[MemberStatus], bool); 9] = [
             (&[Alive], true),
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_gossip_does_not_know_is_missing_and_a_learner_may_always_go() {
+    fn unknown_voter_counts_as_missing_and_learner_may_leave() {
         let peers = [peer(1, true), peer(2, true), peer(3, false)];
         let servers = [
             server(1, MemberStatus::Alive),
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn the_refusal_is_one_line_that_names_who_is_left_and_the_way_out() {
+    fn leave_error_names_remaining_voters_and_force_flag() {
         let peers = [peer(1, true), peer(2, true), peer(3, true)];
         let servers = [
             server(2, MemberStatus::Alive),

@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn majorities_meet_exactly_if_no_two_are_apart() {
+    fn majorities_meet_matches_brute_force() {
         for one in 0_u128..64 {
             for other in 0_u128..64 {
                 let of = |bits: u128| {
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_goes_only_if_the_rest_can_go_on() {
+    fn voter_removal_requires_remaining_quorum() {
         let three = set(&[1, 2, 3]);
         let goes = |answering: &[u128], id: u128| may_go(&three, &set(answering), RaftId::new(id));
         assert!(goes(&[1, 2], 3), "the dead one of three");

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_new_server_is_added_as_a_learner() {
+fn new_server_is_added_as_a_learner() {
     let mut view = calm();
     view.servers.push(server(4));
     assert_eq!(view.duty(), Some(Duty::Add(server(4))));
@@ -12,7 +12,7 @@ fn a_new_server_is_added_as_a_learner() {
 }
 
 #[test]
-fn a_server_of_another_cluster_is_never_touched() {
+fn server_of_other_cluster_is_ignored() {
     let mut view = calm();
     let mut stranger = server(4);
     stranger.cluster = Some(ClusterId::new(8));
@@ -24,7 +24,7 @@ fn a_server_of_another_cluster_is_never_touched() {
 }
 
 #[test]
-fn a_server_that_is_down_is_neither_added_nor_removed() {
+fn failed_server_is_neither_added_nor_removed() {
     let mut view = calm();
     view.servers[2].status = MemberStatus::Failed;
     assert_eq!(view.duty(), None);
@@ -33,7 +33,7 @@ fn a_server_that_is_down_is_neither_added_nor_removed() {
 }
 
 #[test]
-fn a_learner_is_promoted_once_it_is_stable_and_keeps_up() {
+fn learner_is_promoted_once_it_is_stable_and_keeps_up() {
     let mut view = calm();
     view.servers.push(server(4));
     view.peers.push(peer(4, false));
@@ -48,7 +48,7 @@ fn a_learner_is_promoted_once_it_is_stable_and_keeps_up() {
 }
 
 #[test]
-fn a_wiped_server_replaces_its_former_self_before_it_is_added() {
+fn wiped_server_replaces_old_raft_id() {
     let mut view = calm();
     let mut successor = server(9);
     successor.name = "S3".parse().unwrap();
@@ -66,7 +66,7 @@ fn a_wiped_server_replaces_its_former_self_before_it_is_added() {
 }
 
 #[test]
-fn a_name_taken_by_a_second_alive_server_removes_nobody() {
+fn duplicate_name_removes_no_peer() {
     let mut view = calm();
     let mut thief = server(9);
     thief.name = "s3".parse().unwrap();
@@ -76,7 +76,7 @@ fn a_name_taken_by_a_second_alive_server_removes_nobody() {
 }
 
 #[test]
-fn a_server_that_an_operator_took_out_stays_out_and_one_with_its_name_and_a_new_disk_does_not() {
+fn removed_raft_id_is_not_added_again() {
     let mut view = calm();
     view.servers.push(server(4));
     view.removed.insert(RaftId::new(4));
@@ -88,7 +88,7 @@ fn a_server_that_an_operator_took_out_stays_out_and_one_with_its_name_and_a_new_
 }
 
 #[test]
-fn a_server_that_was_taken_out_as_dead_is_taken_in_again_when_it_is_alive() {
+fn dead_server_is_added_again_when_alive() {
     let (_, mut view) = carried_out(mourning(5, 1, 1));
     let is_in = |peer: &Peer| peer.raft_id == RaftId::new(5);
     assert!(!view.peers.iter().any(is_in));
@@ -97,7 +97,7 @@ fn a_server_that_was_taken_out_as_dead_is_taken_in_again_when_it_is_alive() {
 }
 
 #[test]
-fn a_changed_address_is_followed() {
+fn changed_address_is_updated() {
     let mut view = calm();
     view.servers[1].addr = SocketAddr::from(([127, 0, 0, 99], 8300));
     assert_eq!(view.duty(), Some(Duty::Update(view.servers[1].clone())));

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_dead_voter_goes_when_a_learner_is_ready_and_not_before() {
+fn dead_voter_is_replaced_once_learner_is_stable() {
     assert_eq!(mourning(3, 1, 0).duty(), None);
     let (course, view) = carried_out(mourning(3, 1, 1));
     assert_eq!(course, [2, 3]);
@@ -22,13 +22,13 @@ fn two_dead_of_five_are_replaced_at_the_same_quorum() {
 }
 
 #[test]
-fn learners_beyond_the_dead_make_the_cluster_larger() {
+fn extra_learners_grow_cluster() {
     assert_eq!(carried_out(mourning(3, 1, 2)).0, [2, 3, 4]);
     assert_eq!(carried_out(mourning(3, 0, 2)).0, [4, 5]);
 }
 
 #[test]
-fn a_dead_voter_that_is_spare_goes_and_no_further_one() {
+fn only_spare_dead_voters_are_removed() {
     let mut view = mourning(5, 2, 0);
     assert_eq!(view.duty(), None);
     view.expected = Some(4);
@@ -45,7 +45,7 @@ fn a_dead_voter_that_is_spare_goes_and_no_further_one() {
 }
 
 #[test]
-fn without_a_quorum_nobody_is_removed() {
+fn no_removal_without_quorum() {
     for (voters, dead) in [(2, 1), (4, 2), (5, 3)] {
         let mut view = mourning(voters, dead, 0);
         view.expected = Some(1);
@@ -54,7 +54,7 @@ fn without_a_quorum_nobody_is_removed() {
 }
 
 #[test]
-fn a_dead_voter_stays_while_too_few_of_the_others_are_seen_alive() {
+fn dead_voter_stays_unless_quorum_is_alive_in_gossip() {
     let mut view = mourning(5, 1, 0);
     view.expected = Some(4);
     assert!(matches!(view.duty(), Some(Duty::Remove { .. })));
@@ -66,7 +66,7 @@ fn a_dead_voter_stays_while_too_few_of_the_others_are_seen_alive() {
 }
 
 #[test]
-fn a_leader_never_takes_itself_for_dead() {
+fn leader_never_removes_itself_as_dead() {
     let mut view = mourning(3, 0, 1);
     view.servers.remove(0);
     view.peers[0].is_answering = false;
@@ -74,7 +74,7 @@ fn a_leader_never_takes_itself_for_dead() {
 }
 
 #[test]
-fn a_voter_that_gossip_or_raft_still_hears_is_not_dead() {
+fn voter_alive_in_gossip_or_raft_is_not_dead() {
     let mut view = mourning(3, 1, 1);
     view.peers[2].is_answering = true;
     assert_eq!(view.duty(), Some(Duty::Promote(RaftId::new(4))));
@@ -84,7 +84,7 @@ fn a_voter_that_gossip_or_raft_still_hears_is_not_dead() {
 }
 
 #[test]
-fn without_clean_up_no_dead_server_goes_and_learners_come() {
+fn disabled_cleanup_keeps_dead_servers() {
     let mut view = mourning(5, 2, 1);
     view.config.cleanup_dead_servers = false;
     assert_eq!(carried_out(view.clone()).0, [6]);
@@ -93,7 +93,7 @@ fn without_clean_up_no_dead_server_goes_and_learners_come() {
 }
 
 #[test]
-fn the_voters_are_never_fewer_than_min_quorum() {
+fn voters_never_drop_below_min_quorum() {
     let mut view = mourning(5, 2, 2);
     view.config.min_quorum = 5;
     let (course, view) = carried_out(view);
@@ -107,7 +107,7 @@ fn the_voters_are_never_fewer_than_min_quorum() {
 }
 
 #[test]
-fn a_dead_learner_goes_at_once() {
+fn dead_learner_is_removed_immediately() {
     let mut view = mourning(3, 0, 1);
     view.stable.clear();
     view.servers[3].status = MemberStatus::Failed;

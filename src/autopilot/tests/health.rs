@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_lost_quorum_is_told_with_names_and_with_a_way_out() {
+fn lost_quorum_names_servers_and_recovery_command() {
     let mut view = calm();
     let lost = |view: &View, deaf: &[u128]| {
         let deaf = deaf.iter().copied().map(RaftId::new).collect();
@@ -32,7 +32,7 @@ fn a_lost_quorum_is_told_with_names_and_with_a_way_out() {
 }
 
 #[test]
-fn a_break_in_health_starts_the_clock_again() {
+fn unhealthy_interval_resets_stability() {
     let (id, at) = (RaftId::new(4), Duration::from_secs);
     let mut stability = Stability::default();
     let health = |is_healthy| ServerHealth {
@@ -58,7 +58,7 @@ fn a_break_in_health_starts_the_clock_again() {
 }
 
 #[test]
-fn a_server_is_ill_that_is_silent_behind_or_gone_and_the_leader_never_is() {
+fn silent_lagging_or_failed_follower_is_unhealthy() {
     let healthy = |view: &View| {
         let health = view.health();
         assert_eq!(health[0].raft_id, view.own);
@@ -85,7 +85,7 @@ fn a_server_is_ill_that_is_silent_behind_or_gone_and_the_leader_never_is() {
 }
 
 #[test]
-fn the_tolerance_counts_healthy_voters_beyond_a_majority() {
+fn tolerance_counts_healthy_voters_beyond_a_majority() {
     let tolerance =
         |voters, dead, learners| failure_tolerance(&mourning(voters, dead, learners).health());
     assert_eq!(tolerance(5, 0, 0), 2);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_peer_that_left_is_removed_but_never_the_leader_itself() {
+fn peer_that_left_is_removed_but_never_the_leader_itself() {
     let mut view = calm();
     view.servers[1].status = MemberStatus::Left;
     let raft_id = RaftId::new(2);
@@ -19,7 +19,7 @@ fn a_peer_that_left_is_removed_but_never_the_leader_itself() {
 }
 
 #[test]
-fn a_voter_whose_leave_would_cost_the_rest_its_quorum_stays() {
+fn leaving_voter_stays_if_quorum_needs_it() {
     let mut view = calm();
     view.servers[1].status = MemberStatus::Left;
     view.servers[2].status = MemberStatus::Failed;
@@ -29,7 +29,7 @@ fn a_voter_whose_leave_would_cost_the_rest_its_quorum_stays() {
 }
 
 #[test]
-fn voters_that_leave_at_once_are_taken_out_while_they_still_answer() {
+fn simultaneous_leavers_are_removed_while_responsive() {
     let mut view = calm();
     for server in &mut view.servers[1..] {
         server.status = MemberStatus::Left;
@@ -50,7 +50,7 @@ fn voters_that_leave_at_once_are_taken_out_while_they_still_answer() {
 }
 
 #[test]
-fn a_leader_that_leaves_itself_takes_the_other_leavers_out() {
+fn leaving_leader_removes_other_leavers() {
     let mut view = calm();
     for server in &mut view.servers[..2] {
         server.status = MemberStatus::Left;
@@ -61,7 +61,7 @@ fn a_leader_that_leaves_itself_takes_the_other_leavers_out() {
 }
 
 #[test]
-fn what_an_operator_said_and_nobody_did_is_done() {
+fn pending_operator_removal_is_carried_out() {
     for id in [2, 1] {
         let mut view = calm();
         let raft_id = RaftId::new(id);

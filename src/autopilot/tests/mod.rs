@@ -49,7 +49,7 @@ fn calm() -> View {
 }
 
 #[test]
-fn a_calm_cluster_asks_for_nothing() {
+fn healthy_cluster_has_no_duty() {
     assert_eq!(calm().duty(), None);
 }
 
