@@ -106,7 +106,7 @@ mod tests {
     use super::super::testing::{proposal, server};
 
     #[test]
-    fn a_proposal_of_another_form_is_not_sound() {
+    fn malformed_proposal_is_not_sound() {
         assert!(proposal(1, &[1, 2, 3]).is_sound());
         let rows = [
             proposal(1, &[]),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_that_block_leave_one_member_too_few_for_a_quorum() {
+    fn blocking_refusals_prevent_quorum() {
         for (n, blocking) in [(1, 1), (2, 1), (3, 2), (4, 2), (5, 3), (7, 4)] {
             let ids: Vec<u128> = (1..=n).collect();
             let proposal = proposal(1, &ids);

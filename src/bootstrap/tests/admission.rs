@@ -23,7 +23,7 @@ const fn shut(why: Shut) -> Admission {
 }
 
 #[test]
-fn a_member_hears_its_own_cluster_and_no_other() {
+fn member_admits_only_its_cluster() {
     let ledger = Ledger::default().with_cluster(cluster(7));
     for has_committed in [false, true] {
         assert_eq!(admission_for(&ledger, 7, has_committed), Admission::Open);
@@ -33,7 +33,7 @@ fn a_member_hears_its_own_cluster_and_no_other() {
 }
 
 #[test]
-fn a_blank_server_is_adopted_by_a_cluster_that_has_committed() {
+fn blank_server_adopts_committed_cluster() {
     let blank = Ledger::default();
     let adopted = Admission::Adopt(blank.with_cluster(cluster(7)));
     assert_eq!(admission_for(&blank, 7, true), adopted);
@@ -42,7 +42,7 @@ fn a_blank_server_is_adopted_by_a_cluster_that_has_committed() {
 }
 
 #[test]
-fn a_blank_server_that_knows_of_another_cluster_is_adopted_by_neither() {
+fn blank_server_rejects_cluster_if_it_knows_another() {
     let ledger = Ledger::default().with_heard(cluster(8)).unwrap();
     assert_eq!(
         admission_for(&ledger, 7, true),
@@ -53,7 +53,7 @@ fn a_blank_server_that_knows_of_another_cluster_is_adopted_by_neither() {
 }
 
 #[test]
-fn a_member_of_the_promise_lets_raft_speak_for_it() {
+fn promised_member_admits_proposed_cluster() {
     let promise = proposal(1, &[1, 2, 3]);
     let ledger = Ledger::default().with_promise(&promise);
     let founding = Admission::Adopt(ledger.with_founding(&promise));
@@ -67,7 +67,7 @@ fn a_member_of_the_promise_lets_raft_speak_for_it() {
 }
 
 #[test]
-fn a_refusal_binds_until_the_founding_has_committed() {
+fn refusal_holds_until_bootstrap_commits() {
     let promise = proposal(1, &[1, 2, 3]);
     let ledger = Ledger::default().with_promise(&promise).with_refusal(true);
     assert_eq!(
@@ -79,7 +79,7 @@ fn a_refusal_binds_until_the_founding_has_committed() {
 }
 
 #[test]
-fn a_witness_enters_when_the_founding_has_committed() {
+fn witness_joins_after_bootstrap_commits() {
     let promise = proposal(1, &[1, 3, 4]);
     let ledger = Ledger::default().with_promise(&promise);
     let not_member = shut(Shut::NotMember(cluster(100)));
@@ -89,7 +89,7 @@ fn a_witness_enters_when_the_founding_has_committed() {
 }
 
 #[test]
-fn whoever_let_raft_in_hears_that_founding_alone() {
+fn bootstrapping_server_admits_only_that_cluster() {
     let ledger = Ledger::default().with_founding(&proposal(1, &[1, 2, 3]));
     assert_eq!(admission_for(&ledger, 100, false), Admission::Open);
     let member = Admission::Adopt(ledger.with_cluster(cluster(100)));
@@ -101,7 +101,7 @@ fn whoever_let_raft_in_hears_that_founding_alone() {
 }
 
 #[test]
-fn a_proposer_and_a_server_that_wipes_hear_nothing() {
+fn preparing_or_wiping_server_admits_nothing() {
     let members = vec![server(2), server(3)];
     let preparing = Ledger::default().with_proposal(RaftId::new(2), cluster(100), members);
     let promise = proposal(1, &[1, 2, 3]);
@@ -119,7 +119,7 @@ fn a_proposer_and_a_server_that_wipes_hear_nothing() {
 }
 
 #[test]
-fn raft_data_without_a_record_hears_nothing() {
+fn raft_data_without_ledger_admits_nothing() {
     let promise = proposal(1, &[1, 2, 3]);
     for ledger in [Ledger::default(), Ledger::default().with_promise(&promise)] {
         let speech = Speech {

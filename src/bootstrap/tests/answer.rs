@@ -31,7 +31,7 @@ fn fate_of(view: &View, proposal: &Proposal) -> (Option<Ledger>, Fate) {
 }
 
 #[test]
-fn a_blank_server_writes_the_promise_and_says_yes_with_what_it_knows() {
+fn blank_server_stores_promise_and_accepts() {
     let view = view(2, &[1, 3, 4]);
     let wanted = proposal(1, &[1, 2, 3]);
     let step = answer(&view, &Message::Prepare(wanted.clone()));
@@ -49,7 +49,7 @@ fn a_blank_server_writes_the_promise_and_says_yes_with_what_it_knows() {
 }
 
 #[test]
-fn a_promise_asked_for_twice_is_written_once() {
+fn repeated_prepare_is_not_stored_again() {
     let view = promised();
     let step = answer(&view, &Message::Prepare(proposal(1, &[1, 2, 3])));
     assert_eq!(step.write, None);
@@ -57,14 +57,14 @@ fn a_promise_asked_for_twice_is_written_once() {
 }
 
 #[test]
-fn a_promise_excludes_every_other_proposer() {
+fn promise_excludes_other_proposers() {
     let mut other = proposal(3, &[2, 3, 4]);
     other.cluster = cluster(200);
     assert_eq!(no(&promised(), &other), No::Bound(cluster(100)));
 }
 
 #[test]
-fn a_proposer_does_not_promise_to_another() {
+fn proposer_does_not_promise_to_another() {
     let mut view = view(2, &[1, 3]);
     let members = vec![server(1), server(2), server(3)];
     view.ledger = view
@@ -75,7 +75,7 @@ fn a_proposer_does_not_promise_to_another() {
 }
 
 #[test]
-fn the_next_round_of_the_same_proposer_takes_the_place_of_the_promise() {
+fn later_round_replaces_promise() {
     let view = promised();
     let mut next = proposal(1, &[1, 2, 3]);
     next.cluster = cluster(200);
@@ -87,7 +87,7 @@ fn the_next_round_of_the_same_proposer_takes_the_place_of_the_promise() {
 }
 
 #[test]
-fn what_was_let_in_is_not_replaced_by_the_next_round() {
+fn later_round_does_not_replace_admitted_bootstrap() {
     let mut view = promised();
     view.ledger = view.ledger.with_founding(&proposal(1, &[1, 2, 3]));
     let mut next = proposal(1, &[1, 2, 3]);
@@ -96,7 +96,7 @@ fn what_was_let_in_is_not_replaced_by_the_next_round() {
 }
 
 #[test]
-fn every_reason_to_say_no() {
+fn prepare_is_rejected_for_each_reason() {
     let good = proposal(1, &[1, 2, 3]);
     assert_eq!(no(&view(2, &[1, 3]), &proposal(1, &[2, 3])), No::Malformed);
 
@@ -137,7 +137,7 @@ fn every_reason_to_say_no() {
 }
 
 #[test]
-fn nobody_promises_to_a_proposer_that_gossip_does_not_know_by_that_disk() {
+fn unknown_proposer_raft_id_is_rejected() {
     let good = proposal(1, &[1, 2, 3]);
     assert_eq!(no(&view(2, &[3]), &good), No::Stranger);
     let mut wiped = view(2, &[1, 3]);
@@ -170,7 +170,7 @@ fn made_up(proposer: u128) -> Proposal {
 }
 
 #[test]
-fn proposers_that_are_made_up_cost_a_few_writes_and_keep_no_real_one_out() {
+fn forged_proposers_cause_bounded_writes() {
     let view = told_of(64);
     assert_eq!(fate_of(&view, &made_up(5000)), (None, Fate::Unbound));
     let (ledger, fate) = fate_of(&view, &proposal(1, &[1, 2, 3]));
@@ -180,7 +180,7 @@ fn proposers_that_are_made_up_cost_a_few_writes_and_keep_no_real_one_out() {
 }
 
 #[test]
-fn a_member_of_a_cluster_says_without_writing_that_another_founding_is_dead() {
+fn cluster_member_reports_other_proposal_dead_without_write() {
     let mut view = view(2, &[1, 3]);
     view.ledger = view.ledger.with_cluster(cluster(7));
     let asked = proposal(1, &[1, 2, 3]);
@@ -189,7 +189,7 @@ fn a_member_of_a_cluster_says_without_writing_that_another_founding_is_dead() {
 }
 
 #[test]
-fn a_question_about_another_founding_does_not_end_what_raft_has_committed() {
+fn status_request_does_not_end_committed_bootstrap() {
     let mut view = promised();
     view.ledger = view.ledger.with_founding(&proposal(1, &[1, 2, 3]));
     view.own.raft = Raft::Committed;
@@ -199,7 +199,7 @@ fn a_question_about_another_founding_does_not_end_what_raft_has_committed() {
 }
 
 #[test]
-fn a_wiped_member_does_not_promise_for_the_disk_it_had() {
+fn wiped_member_rejects_proposal_for_old_raft_id() {
     let mut wiped = view(2, &[1, 3]);
     wiped.own.server.raft_id = RaftId::new(22);
     assert_eq!(no(&wiped, &proposal(1, &[1, 2, 3])), No::OtherDisk);
@@ -209,7 +209,7 @@ fn a_wiped_member_does_not_promise_for_the_disk_it_had() {
 }
 
 #[test]
-fn a_server_without_a_number_promises_as_a_witness() {
+fn server_without_bootstrap_expect_promises_as_witness() {
     let mut view = view(4, &[1, 2, 3]);
     view.own.expectation = Expectation::Nothing;
     let step = answer(&view, &Message::Prepare(proposal(1, &[1, 2, 3])));
@@ -217,7 +217,7 @@ fn a_server_without_a_number_promises_as_a_witness() {
 }
 
 #[test]
-fn a_member_that_is_not_bound_ends_a_founding_by_binding_itself_never_to_be() {
+fn unbound_member_ends_proposal_durably() {
     let view = view(2, &[1, 3]);
     let asked = proposal(1, &[1, 2, 3]);
     let (ledger, fate) = fate_of(&view, &asked);
@@ -229,7 +229,7 @@ fn a_member_that_is_not_bound_ends_a_founding_by_binding_itself_never_to_be() {
 }
 
 #[test]
-fn nobody_else_ends_a_founding_by_not_knowing_it() {
+fn non_member_cannot_end_proposal() {
     let asked = proposal(1, &[1, 2, 3]);
     // A witness.
     assert_eq!(fate_of(&view(4, &[1, 2, 3]), &asked), (None, Fate::Unbound));
@@ -246,7 +246,7 @@ fn nobody_else_ends_a_founding_by_not_knowing_it() {
 }
 
 #[test]
-fn a_bound_server_says_how_far_it_went() {
+fn bound_server_reports_its_progress() {
     let asked = proposal(1, &[1, 2, 3]);
     let mut view = promised();
     assert_eq!(fate_of(&view, &asked), (None, Fate::Pending));
@@ -261,7 +261,7 @@ fn a_bound_server_says_how_far_it_went() {
 }
 
 #[test]
-fn a_proposer_that_aborted_says_so() {
+fn aborted_proposer_reports_dead() {
     let mut view = view(1, &[]);
     view.ledger =
         view.ledger
@@ -273,7 +273,7 @@ fn a_proposer_that_aborted_says_so() {
 }
 
 #[test]
-fn the_end_of_a_founding_frees_whom_it_bound_and_nobody_else() {
+fn over_message_releases_only_uncommitted_promise() {
     let ballot = proposal(1, &[]).ballot;
     let mut view = promised();
     let ledger = answer(&view, &Message::Over(ballot)).write.unwrap();
@@ -297,7 +297,7 @@ fn the_end_of_a_founding_frees_whom_it_bound_and_nobody_else() {
 }
 
 #[test]
-fn a_question_changes_nothing() {
+fn state_request_writes_nothing() {
     let view = promised();
     let step = answer(&view, &Message::Ask);
     assert_eq!(step.write, None);
@@ -305,7 +305,7 @@ fn a_question_changes_nothing() {
 }
 
 #[test]
-fn messages_and_ledgers_read_back_what_they_wrote() {
+fn messages_and_ledgers_round_trip() {
     let asked = proposal(1, &[1, 2, 3]);
     let messages = [
         Message::Ask,

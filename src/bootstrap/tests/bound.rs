@@ -63,14 +63,14 @@ fn blocked(silent: &[&str]) -> Decision {
 }
 
 #[test]
-fn nobody_is_asked_about_a_founding_before_it_is_overdue() {
+fn no_status_request_before_proposal_is_overdue() {
     let mut view = promised(&[]);
     view.is_overdue = false;
     assert_eq!(decide(&view), in_progress());
 }
 
 #[test]
-fn the_members_are_asked_when_it_is() {
+fn overdue_proposal_queries_members() {
     let about = |n| Question {
         to: server(n),
         about: Some(proposal(1, &[1, 2, 3])),
@@ -84,7 +84,7 @@ fn the_members_are_asked_when_it_is() {
 }
 
 #[test]
-fn a_member_that_moved_since_is_asked_where_it_is_now() {
+fn moved_member_is_queried_at_new_address() {
     let mut view = promised(&[]);
     let moved = SocketAddr::from(([127, 0, 0, 99], 8300));
     let proposer = view.peers.get_mut(&server(1).node_id).unwrap();
@@ -104,7 +104,7 @@ fn a_member_that_moved_since_is_asked_where_it_is_now() {
 }
 
 #[test]
-fn a_proposer_that_prepares_waits_for_its_tally() {
+fn proposer_that_prepares_waits_for_its_tally() {
     let mut view = view(1, &[2, 3]);
     let members = vec![server(1), server(2), server(3)];
     view.ledger = view
@@ -114,7 +114,7 @@ fn a_proposer_that_prepares_waits_for_its_tally() {
 }
 
 #[test]
-fn a_member_gives_up_a_proposer_that_is_silent_or_cannot_tell() {
+fn member_refuses_silent_or_unbound_proposer() {
     for proposer in [None, Some(Fate::Unbound)] {
         let view = promised(&[(1, proposer), (3, Some(Fate::Pending))]);
         let ledger = view.ledger.with_refusal(true);
@@ -123,7 +123,7 @@ fn a_member_gives_up_a_proposer_that_is_silent_or_cannot_tell() {
 }
 
 #[test]
-fn a_member_that_let_raft_speak_gives_nobody_up() {
+fn member_with_started_raft_does_not_refuse() {
     let mut view = promised(&[(1, None), (3, Some(Fate::Pending))]);
     view.ledger = view.ledger.with_founding(&proposal(1, &[1, 2, 3]));
     view.own.raft = Raft::Started;
@@ -131,7 +131,7 @@ fn a_member_that_let_raft_speak_gives_nobody_up() {
 }
 
 #[test]
-fn a_proposer_that_answers_is_not_given_up() {
+fn responsive_proposer_is_not_refused() {
     for proposer in [Fate::Pending, Fate::Founding] {
         let view = promised(&[(1, Some(proposer)), (3, Some(Fate::Pending))]);
         assert_eq!(decide(&view), in_progress());
@@ -139,13 +139,13 @@ fn a_proposer_that_answers_is_not_given_up() {
 }
 
 #[test]
-fn a_silent_proposer_is_not_given_up_while_another_member_carries_on() {
+fn silent_proposer_is_not_refused_while_member_bootstraps() {
     let view = promised(&[(1, None), (3, Some(Fate::Founding))]);
     assert_eq!(decide(&view), blocked(&["s1"]));
 }
 
 #[test]
-fn a_witness_refuses_nothing() {
+fn witness_never_refuses() {
     let mut view = view(4, &[1, 2, 3]);
     view.ledger = view.ledger.with_promise(&proposal(1, &[1, 2, 3]));
     view.is_overdue = true;
@@ -158,7 +158,7 @@ fn a_witness_refuses_nothing() {
 }
 
 #[test]
-fn refusals_that_leave_no_quorum_free_everybody() {
+fn blocking_refusals_release_promise() {
     let one = refused(&[(1, None), (3, Some(Fate::Pending))]);
     assert_eq!(decide(&one), blocked(&["s1"]));
     let two = refused(&[(1, None), (3, Some(Fate::Refused))]);
@@ -170,7 +170,7 @@ fn refusals_that_leave_no_quorum_free_everybody() {
 }
 
 #[test]
-fn refusals_of_servers_that_are_no_members_do_not_count() {
+fn refusals_of_non_members_are_ignored() {
     let view = refused(&[
         (1, None),
         (3, Some(Fate::Pending)),
@@ -180,13 +180,13 @@ fn refusals_of_servers_that_are_no_members_do_not_count() {
 }
 
 #[test]
-fn whoever_knows_that_it_is_dead_frees_the_others() {
+fn dead_status_releases_promise() {
     let view = promised(&[(1, None), (3, Some(Fate::Dead))]);
     assert_eq!(decide(&view), released(&view));
 }
 
 #[test]
-fn a_refusal_is_lifted_once_a_quorum_has_let_raft_speak() {
+fn refusal_is_lifted_once_quorum_started_raft() {
     let view = refused(&[(1, None), (3, Some(Fate::Founding))]);
     let ledger = view.ledger.with_refusal(false);
     assert_eq!(decide(&view), write(ledger, Change::Lifted));
@@ -195,14 +195,14 @@ fn a_refusal_is_lifted_once_a_quorum_has_let_raft_speak() {
 }
 
 #[test]
-fn a_refusal_is_lifted_by_proof_that_the_founding_has_committed() {
+fn refusal_is_lifted_by_committed_status() {
     let told = refused(&[(1, None), (3, Some(Fate::Committed))]);
     let ledger = told.ledger.with_refusal(false);
     assert_eq!(decide(&told), write(ledger, Change::Lifted));
 }
 
 #[test]
-fn a_promise_that_was_kept_without_the_server_is_joined() {
+fn proposal_committed_elsewhere_is_joined() {
     let told = promised(&[(1, None), (3, Some(Fate::Committed))]);
     assert_eq!(decide(&told), Decision::Join(cluster(100)));
     let mut seen = promised(&[]);
@@ -211,7 +211,7 @@ fn a_promise_that_was_kept_without_the_server_is_joined() {
 }
 
 #[test]
-fn a_server_that_is_bound_does_not_join_another_cluster() {
+fn bound_server_does_not_join_other_cluster() {
     let mut view = promised(&[]);
     view.is_overdue = false;
     view.ledger = view.ledger.with_heard(cluster(7)).unwrap();
@@ -219,7 +219,7 @@ fn a_server_that_is_bound_does_not_join_another_cluster() {
 }
 
 #[test]
-fn what_raft_committed_is_never_given_up() {
+fn committed_bootstrap_is_never_abandoned() {
     let refused = Some(Fate::Refused);
     let mut view = founder(&[(2, refused), (3, refused)]);
     view.own.raft = Raft::Committed;

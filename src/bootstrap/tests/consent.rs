@@ -17,14 +17,14 @@ fn with_silent_addresses(own: u128, others: &[u128], silent: u16) -> View {
 }
 
 #[test]
-fn one_expected_server_with_three_silent_addresses_founds_nothing() {
+fn no_bootstrap_of_one_with_three_silent_addresses() {
     let mut view = with_silent_addresses(1, &[], 3);
     view.own.expectation = Expectation::Servers(1);
     assert_eq!(code(&view), "waiting-unknown-peers");
 }
 
 #[test]
-fn a_list_with_one_dead_entry_among_four_founds_unless_safety_is_strict() {
+fn one_dead_address_of_four_blocks_only_strict_safety() {
     let mut view = with_silent_addresses(1, &[2, 3], 1);
     assert_eq!(decide(&view), propose(&[1, 2, 3], &[2, 3]));
     view.own.safety = Safety::Strict;
@@ -32,7 +32,7 @@ fn a_list_with_one_dead_entry_among_four_founds_unless_safety_is_strict() {
 }
 
 #[test]
-fn with_open_safety_silent_addresses_do_not_count() {
+fn open_safety_ignores_silent_addresses() {
     let mut view = with_silent_addresses(1, &[2, 3], 9);
     assert_eq!(code(&view), "waiting-unknown-peers");
     view.own.safety = Safety::Open;
@@ -40,7 +40,7 @@ fn with_open_safety_silent_addresses_do_not_count() {
 }
 
 #[test]
-fn a_source_without_a_complete_answer_counts_as_one_address() {
+fn incomplete_source_counts_as_one_address() {
     let mut view = with_silent_addresses(1, &[2, 3], 2);
     assert_eq!(decide(&view), propose(&[1, 2, 3], &[2, 3]));
     view.open_sources.insert("provider=aws".to_owned());
@@ -48,7 +48,7 @@ fn a_source_without_a_complete_answer_counts_as_one_address() {
 }
 
 #[test]
-fn of_the_servers_that_are_down_only_the_blank_ones_do_not_count() {
+fn failed_blank_servers_leave_electorate() {
     let mut view = view(1, &[2, 3, 4, 5, 6]);
     for n in [4, 5, 6] {
         view.peer_mut(n).status = MemberStatus::Failed;
@@ -64,7 +64,7 @@ fn of_the_servers_that_are_down_only_the_blank_ones_do_not_count() {
 }
 
 #[test]
-fn with_strict_safety_a_server_that_is_down_blocks_though_it_was_blank() {
+fn strict_safety_waits_for_failed_blank_server() {
     let mut view = view(1, &[2, 3, 4]);
     view.peer_mut(4).status = MemberStatus::Failed;
     assert_eq!(decide(&view), propose(&[1, 2, 3], &[2, 3]));
@@ -73,7 +73,7 @@ fn with_strict_safety_a_server_that_is_down_blocks_though_it_was_blank() {
 }
 
 #[test]
-fn two_starters_that_died_and_were_replaced_stop_nobody_also_if_they_never_spoke() {
+fn replaced_failed_servers_do_not_block_bootstrap() {
     let mut view = view(4, &[1, 2, 3, 5]);
     for n in [1, 2] {
         view.peer_mut(n).status = MemberStatus::Failed;

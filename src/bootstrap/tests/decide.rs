@@ -39,7 +39,7 @@ fn alone(own: u128, others: &[u128]) -> View {
 }
 
 #[test]
-fn raft_data_without_a_record_founds_nothing() {
+fn no_bootstrap_with_raft_data_but_no_ledger() {
     let mut view = view(1, &[2, 3]);
     view.own.raft = Raft::Started;
     assert_eq!(code(&view), "ledger-lost");
@@ -47,7 +47,7 @@ fn raft_data_without_a_record_founds_nothing() {
 }
 
 #[test]
-fn a_cluster_that_a_member_told_of_is_remembered_and_joined_even_when_it_is_gone() {
+fn announced_cluster_is_stored_and_joined() {
     let mut view = view(1, &[2, 3]);
     view.peer_mut(3).announced = Some(cluster(7));
     let (ledger, change) = written(&view);
@@ -59,7 +59,7 @@ fn a_cluster_that_a_member_told_of_is_remembered_and_joined_even_when_it_is_gone
 }
 
 #[test]
-fn a_member_that_is_down_still_counts_as_in_its_cluster() {
+fn failed_member_still_counts_for_its_cluster() {
     let mut view = view(1, &[2, 3, 4]);
     let peer = view.peer_mut(4);
     peer.status = MemberStatus::Failed;
@@ -68,7 +68,7 @@ fn a_member_that_is_down_still_counts_as_in_its_cluster() {
 }
 
 #[test]
-fn the_word_of_another_about_a_cluster_stops_a_founding_but_is_not_remembered() {
+fn hearsay_cluster_blocks_bootstrap_without_being_stored() {
     let mut view = view(1, &[2, 3, 4]);
     view.peer_mut(4).last_said = Some(Standing::Heard(cluster(7)));
     assert_eq!(decide(&view), Decision::Join(cluster(7)));
@@ -77,7 +77,7 @@ fn the_word_of_another_about_a_cluster_stops_a_founding_but_is_not_remembered() 
 }
 
 #[test]
-fn a_cluster_whose_agents_called_stops_a_founding_but_is_not_remembered() {
+fn calling_cluster_blocks_bootstrap_without_being_stored() {
     let mut view = view(1, &[2, 3]);
     let wanted = proposal(2, &[1, 2, 3]);
     view.called.insert(cluster(7));
@@ -94,7 +94,7 @@ fn a_cluster_whose_agents_called_stops_a_founding_but_is_not_remembered() {
 }
 
 #[test]
-fn between_two_clusters_a_blank_server_joins_neither() {
+fn two_known_clusters_are_ambiguous() {
     let mut view = view(1, &[2, 3]);
     view.ledger = view.ledger.with_heard(cluster(7)).unwrap();
     view.ledger = view.ledger.with_heard(cluster(8)).unwrap();
@@ -102,7 +102,7 @@ fn between_two_clusters_a_blank_server_joins_neither() {
 }
 
 #[test]
-fn what_was_begun_is_finished_first() {
+fn stored_step_is_resumed_first() {
     let mut view = view(1, &[2, 3]);
     let begun = proposal(1, &[1, 2, 3]);
     view.ledger = Ledger::default().with_founding(&begun);
@@ -123,7 +123,7 @@ fn only_the_proposer_initialises() {
 }
 
 #[test]
-fn a_server_without_a_number_founds_nothing() {
+fn no_bootstrap_without_bootstrap_expect() {
     let mut view = view(1, &[2, 3]);
     for expectation in [Expectation::Nothing, Expectation::Servers(0)] {
         view.own.expectation = expectation;
@@ -132,14 +132,14 @@ fn a_server_without_a_number_founds_nothing() {
 }
 
 #[test]
-fn a_server_without_a_number_is_a_witness_where_enough_others_have_one() {
+fn server_without_bootstrap_expect_is_witness() {
     let mut view = view(2, &[1, 3, 4]);
     view.peer_mut(1).expectation = Expectation::Nothing;
     assert_eq!(decide(&view), propose(&[2, 3, 4], &[1, 3, 4]));
 }
 
 #[test]
-fn servers_without_a_number_are_taken_along_by_the_one_that_has_it() {
+fn servers_without_bootstrap_expect_fill_proposal() {
     let mut view = view(3, &[1, 2, 4]);
     for without_setting in [1, 2, 4] {
         view.peer_mut(without_setting).expectation = Expectation::Nothing;
@@ -152,7 +152,7 @@ fn servers_without_a_number_are_taken_along_by_the_one_that_has_it() {
 }
 
 #[test]
-fn whoever_was_not_asked_is_asked_first() {
+fn unqueried_peer_is_queried_first() {
     let mut view = view(1, &[2, 3]);
     view.peer_mut(3).contact = Contact::Unasked;
     let question = Question {
@@ -163,14 +163,14 @@ fn whoever_was_not_asked_is_asked_first() {
 }
 
 #[test]
-fn a_server_that_expects_none_disagrees_with_nobody() {
+fn zero_bootstrap_expect_is_no_mismatch() {
     let mut view = view(1, &[2, 3, 4]);
     view.peer_mut(4).expectation = Expectation::Servers(0);
     assert_eq!(decide(&view), propose(&[1, 2, 3], &[2, 3, 4]));
 }
 
 #[test]
-fn servers_that_disagree_found_nothing() {
+fn no_bootstrap_with_mismatched_expect() {
     for expectation in [Expectation::Servers(5), Expectation::Alone] {
         let mut view = view(1, &[2, 3, 4]);
         view.peer_mut(4).expectation = expectation;
@@ -184,7 +184,7 @@ fn servers_that_disagree_found_nothing() {
 }
 
 #[test]
-fn a_server_that_is_alive_and_silent_is_unknown_and_not_blank() {
+fn silent_alive_server_is_not_blank() {
     let mut view = view(1, &[2, 3, 4]);
     view.peer_mut(4).contact = Contact::Silent;
     assert_eq!(code(&view), "waiting-unknown-peers");
@@ -194,21 +194,21 @@ fn a_server_that_is_alive_and_silent_is_unknown_and_not_blank() {
 }
 
 #[test]
-fn a_proposer_that_is_alive_may_finish() {
+fn alive_proposer_is_awaited() {
     let mut view = view(1, &[2, 3, 4]);
     view.peer_mut(4).last_said = Some(Standing::Proposing(cluster(100)));
     assert_eq!(code(&view), "founding-in-progress");
 }
 
 #[test]
-fn a_server_that_a_dead_founding_binds_stops_nobody() {
+fn peer_promised_to_dead_proposal_does_not_block() {
     let mut view = view(1, &[2, 3, 4]);
     view.peer_mut(4).last_said = Some(Standing::Promised(cluster(100)));
     assert_eq!(decide(&view), propose(&[1, 2, 3], &[2, 3]));
 }
 
 #[test]
-fn fewer_servers_than_expected_wait_and_say_who_is_here() {
+fn too_few_servers_wait_and_are_named() {
     let waiting = Waiting::Servers {
         here: vec!["s1".parse().unwrap(), "s2".parse().unwrap()],
         expect: 3,
@@ -217,7 +217,7 @@ fn fewer_servers_than_expected_wait_and_say_who_is_here() {
 }
 
 #[test]
-fn servers_that_are_down_or_left_are_not_here() {
+fn failed_and_left_servers_are_not_counted() {
     for status in [
         MemberStatus::Failed,
         MemberStatus::Left,
@@ -230,7 +230,7 @@ fn servers_that_are_down_or_left_are_not_here() {
 }
 
 #[test]
-fn the_smallest_node_id_proposes_and_the_others_stand_by() {
+fn smallest_node_id_proposes() {
     assert_eq!(decide(&view(1, &[2, 3])), propose(&[1, 2, 3], &[2, 3]));
     for (own, others) in [(2, [1, 3]), (3, [1, 2])] {
         let proposer = "s1".parse().unwrap();
@@ -240,7 +240,7 @@ fn the_smallest_node_id_proposes_and_the_others_stand_by() {
 }
 
 #[test]
-fn no_more_members_than_expected_but_all_are_asked() {
+fn proposal_has_expected_members_and_queries_all() {
     assert_eq!(
         decide(&view(1, &[2, 3, 4, 5])),
         propose(&[1, 2, 3], &[2, 3, 4, 5])
@@ -248,7 +248,7 @@ fn no_more_members_than_expected_but_all_are_asked() {
 }
 
 #[test]
-fn bootstrap_founds_alone_whatever_addresses_are_silent() {
+fn bootstrap_flag_ignores_silent_addresses() {
     let mut view = view(1, &[]);
     view.unreached
         .extend((1..10).map(|n| format!("10.0.0.9:{n}").parse().unwrap()));
@@ -257,7 +257,7 @@ fn bootstrap_founds_alone_whatever_addresses_are_silent() {
 }
 
 #[test]
-fn bootstrap_founds_nothing_beside_a_cluster_or_a_server_that_is_silent() {
+fn bootstrap_flag_yields_to_cluster_or_silent_server() {
     let mut view = alone(1, &[2]);
     assert_eq!(decide(&view), propose(&[1], &[]));
     view.peer_mut(2).contact = Contact::Silent;
@@ -267,7 +267,7 @@ fn bootstrap_founds_nothing_beside_a_cluster_or_a_server_that_is_silent() {
 }
 
 #[test]
-fn of_two_servers_with_bootstrap_only_one_founds() {
+fn only_one_of_two_bootstrap_flags_proposes() {
     assert_eq!(code(&alone(2, &[1])), "waiting-for-proposer");
 }
 

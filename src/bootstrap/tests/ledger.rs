@@ -27,7 +27,7 @@ fn member() -> Ledger {
 
 /// The effect of `with_over` on each ledger state.
 #[test]
-fn the_end_of_a_founding_frees_a_promise_and_leaves_raft_to_be_wiped() {
+fn ended_proposal_releases_promise_and_wipes_raft() {
     let ballot = proposal(1, &[]).ballot;
     for ledger in [preparing(), promised(), promised().with_refusal(true)] {
         assert_eq!(ledger.with_over(ballot).seat(), &Seat::Blank);
@@ -41,7 +41,7 @@ fn the_end_of_a_founding_frees_a_promise_and_leaves_raft_to_be_wiped() {
 }
 
 #[test]
-fn the_end_of_another_founding_frees_nobody() {
+fn other_ended_proposal_keeps_promise() {
     let other = proposal(2, &[]).ballot;
     for ledger in [preparing(), promised(), founding()] {
         assert_eq!(ledger.with_over(other).seat(), ledger.seat());
@@ -49,7 +49,7 @@ fn the_end_of_another_founding_frees_nobody() {
 }
 
 #[test]
-fn the_end_of_a_round_is_the_end_of_all_before_it_and_of_none_after() {
+fn ended_round_covers_only_earlier_rounds() {
     let round = |round| Ballot {
         proposer: RaftId::new(1),
         round,
@@ -61,7 +61,7 @@ fn the_end_of_a_round_is_the_end_of_all_before_it_and_of_none_after() {
 }
 
 #[test]
-fn a_proposer_never_uses_a_round_twice() {
+fn proposer_never_uses_a_round_twice() {
     let own = RaftId::new(1);
     let first = preparing();
     let aborted = first.restarted().unwrap();
@@ -71,7 +71,7 @@ fn a_proposer_never_uses_a_round_twice() {
 }
 
 #[test]
-fn a_start_aborts_what_was_being_prepared_and_nothing_else() {
+fn restart_aborts_only_preparing_proposal() {
     assert_eq!(preparing().restarted().unwrap().seat(), &Seat::Blank);
     let kept = [blank(), promised(), founding(), member()];
     for ledger in kept {
@@ -80,7 +80,7 @@ fn a_start_aborts_what_was_being_prepared_and_nothing_else() {
 }
 
 #[test]
-fn the_operator_gives_up_what_binds_and_nothing_else() {
+fn abandon_releases_only_bound_states() {
     assert_eq!(promised().abandoned().unwrap().seat(), &Seat::Blank);
     assert_eq!(preparing().abandoned().unwrap().seat(), &Seat::Blank);
     let wiping = founding().abandoned().unwrap();
@@ -99,14 +99,14 @@ fn only_a_promise_is_refused() {
 }
 
 #[test]
-fn only_wiping_ends_by_having_wiped() {
+fn wiped_changes_only_wiping_state() {
     for ledger in [blank(), preparing(), promised(), founding(), member()] {
         assert_eq!(ledger.wiped(), ledger);
     }
 }
 
 #[test]
-fn clusters_are_remembered_once_and_within_a_bound_and_not_by_members() {
+fn heard_clusters_are_unique_and_bounded() {
     let mut ledger = blank();
     for n in 1..=8 {
         ledger = ledger.with_heard(cluster(n)).unwrap();
@@ -118,7 +118,7 @@ fn clusters_are_remembered_once_and_within_a_bound_and_not_by_members() {
 }
 
 #[test]
-fn a_cluster_is_announced_only_when_it_has_committed() {
+fn cluster_is_announced_only_when_it_has_committed() {
     assert_eq!(founding().cluster(), None);
     assert_eq!(founding().raft_cluster(), Some(cluster(100)));
     assert_eq!(member().cluster(), Some(cluster(7)));
@@ -129,7 +129,7 @@ fn a_cluster_is_announced_only_when_it_has_committed() {
 }
 
 #[test]
-fn every_seat_says_where_it_stands() {
+fn ledger_state_maps_to_standing() {
     let ballot = proposal(1, &[]).ballot;
     let rows = [
         (blank(), Standing::Blank),

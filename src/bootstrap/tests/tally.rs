@@ -60,7 +60,7 @@ fn why(verdict: Verdict) -> Aborted {
 }
 
 #[test]
-fn a_proposal_is_written_and_asks_members_and_witnesses() {
+fn proposal_is_stored_and_sent_to_members_and_witnesses() {
     let (view, tally) = begun(0);
     assert_eq!(view.ledger.bound(), Some(tally.proposal()));
     assert!(matches!(view.ledger.seat(), Seat::Preparing(_)));
@@ -71,7 +71,7 @@ fn a_proposal_is_written_and_asks_members_and_witnesses() {
 }
 
 #[test]
-fn a_server_that_is_bound_proposes_nothing() {
+fn bound_server_cannot_propose() {
     let (view, tally) = begun(0);
     let draft = Draft {
         members: tally.proposal().members.clone(),
@@ -81,7 +81,7 @@ fn a_server_that_is_bound_proposes_nothing() {
 }
 
 #[test]
-fn every_member_and_a_majority_found() {
+fn all_members_and_majority_bootstrap() {
     let (view, tally) = begun(0);
     assert_eq!(heard(&tally, &[yes(2, 4)]).verdict(&view), Verdict::Pending);
     let founded = Verdict::Found(view.ledger.with_founding(tally.proposal()));
@@ -91,14 +91,14 @@ fn every_member_and_a_majority_found() {
 }
 
 #[test]
-fn the_yes_of_a_witness_does_not_stand_for_a_member() {
+fn witness_does_not_replace_member() {
     let (view, tally) = begun(0);
     let tally = heard(&tally, &[yes(2, 4), yes(4, 4)]);
     assert_eq!(tally.verdict(&view), Verdict::Pending);
 }
 
 #[test]
-fn members_that_are_no_majority_need_the_witness() {
+fn minority_of_members_needs_witness() {
     let (view, tally) = begun(2);
     let members = heard(&tally, &[yes(2, 6), yes(3, 6)]);
     assert_eq!(members.verdict(&view), Verdict::Pending);
@@ -113,7 +113,7 @@ fn members_that_are_no_majority_need_the_witness() {
 }
 
 #[test]
-fn whoever_knows_more_servers_is_believed_unless_safety_is_open() {
+fn largest_electorate_applies_unless_safety_is_open() {
     let (mut view, tally) = begun(0);
     let tally = heard(&tally, &[yes(2, 9), yes(3, 4)]);
     let too_few = Aborted::TooFew {
@@ -126,7 +126,7 @@ fn whoever_knows_more_servers_is_believed_unless_safety_is_open() {
 }
 
 #[test]
-fn with_strict_safety_one_that_does_not_consent_is_too_many() {
+fn strict_safety_requires_unanimous_consent() {
     let (mut view, tally) = begun(0);
     view.own.safety = Safety::Strict;
     let all = heard(&tally, &[yes(2, 3), yes(3, 3), yes(4, 4)]);
@@ -140,7 +140,7 @@ fn with_strict_safety_one_that_does_not_consent_is_too_many() {
 }
 
 #[test]
-fn servers_that_come_up_while_it_is_counted_count() {
+fn new_addresses_during_tally_enlarge_electorate() {
     let (mut view, tally) = begun(0);
     let tally = heard(&tally, &[yes(2, 4), yes(3, 4), yes(4, 4)]);
     assert!(matches!(tally.verdict(&view), Verdict::Found(_)));
@@ -152,7 +152,7 @@ fn servers_that_come_up_while_it_is_counted_count() {
 }
 
 #[test]
-fn one_member_that_declines_ends_it() {
+fn declining_member_aborts_proposal() {
     let (view, tally) = begun(0);
     let tally = heard(&tally, &[yes(2, 4), no(3, No::Over)]);
     let declined = Aborted::Declined {
@@ -168,14 +168,14 @@ fn one_member_that_declines_ends_it() {
 }
 
 #[test]
-fn a_yes_that_was_taken_back_does_not_count() {
+fn withdrawn_consent_aborts_proposal() {
     let (view, tally) = begun(0);
     let tally = heard(&tally, &[yes(2, 4), yes(3, 4), no(3, No::Refused)]);
     assert!(matches!(tally.verdict(&view), Verdict::Abort { .. }));
 }
 
 #[test]
-fn a_cluster_that_comes_into_sight_ends_it() {
+fn discovered_cluster_aborts_proposal() {
     let (mut view, tally) = begun(0);
     let tally = heard(&tally, &[yes(2, 4), yes(3, 4)]);
     view.peer_mut(4).announced = Some(cluster(7));
@@ -183,7 +183,7 @@ fn a_cluster_that_comes_into_sight_ends_it() {
 }
 
 #[test]
-fn time_ends_it_and_names_the_silent() {
+fn timeout_aborts_and_names_silent_servers() {
     let (view, tally) = begun(0);
     let timed_out = Aborted::TimedOut {
         silent: vec!["s3".parse().unwrap(), "s4".parse().unwrap()],
@@ -192,7 +192,7 @@ fn time_ends_it_and_names_the_silent() {
 }
 
 #[test]
-fn answers_of_strangers_and_to_other_proposals_do_not_count() {
+fn unrelated_responses_are_ignored() {
     let (view, tally) = begun(0);
     let late = Says::Yes {
         cluster: cluster(99),
@@ -209,7 +209,7 @@ fn answers_of_strangers_and_to_other_proposals_do_not_count() {
 }
 
 #[test]
-fn a_tally_whose_proposal_is_over_comes_to_nothing() {
+fn tally_of_ended_proposal_is_gone() {
     let (mut view, tally) = begun(0);
     let tally = heard(&tally, &[yes(2, 4), yes(3, 4)]);
     view.ledger = view.ledger.abandoned().unwrap();
@@ -218,7 +218,7 @@ fn a_tally_whose_proposal_is_over_comes_to_nothing() {
 }
 
 #[test]
-fn bootstrap_needs_nobody() {
+fn bootstrap_flag_needs_no_consent() {
     let mut view = view(1, &[]);
     view.own.expectation = Expectation::Alone;
     view.unreached.insert("10.0.0.9".parse().unwrap());

@@ -3,7 +3,7 @@
 use super::super::*;
 
 #[test]
-fn a_sentence_spells_out_a_few_names_and_counts_the_rest() {
+fn long_name_list_is_truncated() {
     let names = |n: u32| (0..n).map(|i| format!("s{i}").parse().unwrap()).collect();
     let waiting = |n| Waiting::Servers {
         here: names(n),
@@ -15,7 +15,7 @@ fn a_sentence_spells_out_a_few_names_and_counts_the_rest() {
 }
 
 #[test]
-fn unknown_peers_are_told_by_kind() {
+fn unknown_peers_are_listed_by_kind() {
     let waiting = Waiting::UnknownPeers {
         silent: vec!["s3".parse().unwrap()],
         unreached: vec!["10.0.0.9:8301".parse().unwrap()],
@@ -28,7 +28,7 @@ fn unknown_peers_are_told_by_kind() {
 }
 
 #[test]
-fn a_mismatch_says_who_was_told_what() {
+fn mismatch_names_each_setting() {
     let waiting = Waiting::Mismatch {
         own: Expectation::Servers(3),
         others: vec![("s2".parse().unwrap(), Expectation::Alone)],
