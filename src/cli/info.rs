@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_tells_states_and_leaves_out_what_never_rests() {
+    fn watch_omits_volatile_values() {
         let values_of_one = group(&[("goroutines", "80"), ("os", "linux")]);
         let stats = BTreeMap::from([("runtime".to_owned(), values_of_one)]);
         let table = ["runtime:", "\tgoroutines = 80", "\tos = linux"];
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_terminal_shows_raft_and_gossip_first_and_leaves_nothing_out() {
+    fn terminal_lists_raft_and_gossip_first() {
         let stats = BTreeMap::from([
             ("agent".to_owned(), group(&[("checks", "0")])),
             (

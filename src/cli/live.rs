@@ -125,7 +125,7 @@ mod tests {
     use crate::cli::tests::Captured;
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_waited_for_is_said_once_and_only_if_it_takes_long() {
+    async fn progress_is_printed_only_for_slow_work() {
         for (takes, said) in [(900, ""), (5_000, "Joining 10.0.0.5 (1 of 2)\n")] {
             let (mut world, captured) = Captured::world([]);
             let work = sleep(Duration::from_millis(takes));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_changed_is_a_line() {
+    fn only_changed_lines_are_printed() {
         let old = lines(&[("s1", "s1  alive"), ("s2", "s2  alive"), ("s3", "s3  left")]);
         let new = lines(&[
             ("s1", "s1  alive"),

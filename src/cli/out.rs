@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobodys_word_steers_the_terminal() {
+    fn control_characters_are_sanitised() {
         let word = "a\x1b[2J\tb\n\u{9b}c\u{202e}d";
         assert_eq!(sanitize(word), "a\u{fffd}[2J\tb\n\u{fffd}c\u{fffd}d");
         assert_eq!(

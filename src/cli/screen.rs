@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_folded_and_cut_to_the_terminal_and_says_how_much_is_missing() {
+    fn text_is_wrapped_and_truncated_to_terminal() {
         let table = text(&["one", "", "four and five", "six"], 0);
         let drawn = |rows, columns| {
             let screen = screen(std::slice::from_ref(&table), "foot", (rows, columns));
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_folded_goes_on_below_its_own_column() {
+    fn wrapped_text_keeps_its_indent() {
         let why = text(&["  to do  start the others"], 9);
         assert_eq!(why.rows(18), ["  to do  start the", "          others"]);
         assert_eq!(
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_cut_with_a_sign_and_takes_one_row() {
+    fn long_value_is_truncated_to_one_row() {
         let values = Part::Values(vec!["raft:".to_owned(), "\tterm = 1234".to_owned()]);
         assert_eq!(values.rows(80), ["raft:", "    term = 1234"]);
         assert_eq!(values.rows(15), ["raft:", "    term = 1234"]);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_telling_columns_go_first_and_then_the_rest_is_cut() {
+    fn narrow_table_drops_columns_then_truncates() {
         let rows = [
             ["Node", "State", "DC", "Part"],
             ["web-1", "alive", "dc1", "all"],
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_is_emptied_before_it_is_filled() {
+    fn row_is_cleared_before_drawing() {
         let drawn = screen(&[text(&["full"], 0)], "foot", (24, 4));
         assert_eq!(drawn, "\x1b[H\x1b[Kfull\n\x1b[K\n\x1b[Kfoot\n\x1b[J");
     }

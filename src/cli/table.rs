@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cells_stand_under_each_other_whatever_their_script() {
+    fn columns_align_with_unicode() {
         let rows = [
             vec!["Node", "State"],
             vec!["zürich-1", "alive"],
@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn no_cell_makes_a_row_of_its_own_or_steers_the_terminal() {
+    fn cells_are_sanitised() {
         let forged = ["a\nb  alive", "\x1b[2J"].map(str::to_owned).to_vec();
         assert_eq!(columns(&[forged]), ["a\u{fffd}b  alive  \u{fffd}[2J"]);
     }

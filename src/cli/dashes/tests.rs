@@ -39,7 +39,7 @@ fn turned(line: &str) -> Result<String, String> {
 }
 
 #[test]
-fn each_form_of_go_becomes_one_form_of_clap() {
+fn go_style_flags_convert_to_clap() {
     let rows = [
         ("", ""),
         ("agent", "agent"),
@@ -72,7 +72,7 @@ fn each_form_of_go_becomes_one_form_of_clap() {
 }
 
 #[test]
-fn what_go_refuses_is_refused_in_its_words() {
+fn invalid_flags_give_go_error_texts() {
     let rows = [
         (
             "agent -nod a",
@@ -95,7 +95,7 @@ fn what_go_refuses_is_refused_in_its_words() {
 }
 
 #[test]
-fn clap_takes_what_was_turned() {
+fn clap_parses_converted_flags() {
     let words = [
         "quorate",
         "agent",
@@ -116,7 +116,7 @@ fn clap_takes_what_was_turned() {
 
 #[cfg(unix)]
 #[test]
-fn a_flag_that_is_not_utf_8_is_refused_and_a_value_is_kept() {
+fn non_utf8_flag_is_rejected_and_value_kept() {
     use std::os::unix::ffi::OsStringExt as _;
     let odd = || OsString::from_vec(vec![b'x', 0xff]);
     let words = |last| {
@@ -136,7 +136,7 @@ fn a_flag_that_is_not_utf_8_is_refused_and_a_value_is_kept() {
 }
 
 #[test]
-fn every_wrong_flag_is_told_and_no_value_is_taken_for_one() {
+fn all_invalid_flags_are_reported() {
     let line = "kv put -flagz 3 -base64=maybe -baze64 -1 -flags 2 -what=2";
     let told = turned(line).unwrap_err();
     let lines: Vec<&str> = told.lines().collect();

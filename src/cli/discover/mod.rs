@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_exit_code_says_what_was_found() {
+    fn exit_code_reflects_result() {
         let rows = [
             // Found, answered, missing, and requested addresses; the exit code.
             (3, 1, 0, 0, DONE),

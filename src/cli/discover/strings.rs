@@ -74,7 +74,7 @@ mod tests {
     type Words = &'static [&'static str];
 
     #[test]
-    fn words_become_the_strings_that_were_meant() {
+    fn arguments_join_into_query_strings() {
         let rows: &[(Words, Words)] = &[
             (&[""], &[""]),
             (&["provider=a x=1"], &["provider=a x=1"]),

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_does_not_know_of_the_others_is_a_dash() {
+    fn unknown_progress_is_dash() {
         let told = [(142, 141), (142, 142), (142, 0), (0, 0)].map(|(first, second)| {
             let rows = rows(&[server(true, first), server(false, second)]);
             [1, 2].map(|row| rows[row][6..].join(" "))

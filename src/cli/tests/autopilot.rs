@@ -4,7 +4,7 @@ use super::{done, failed, run};
 use crate::http::fake::serve_fake;
 
 #[tokio::test]
-async fn the_settings_of_autopilot_are_listed() {
+async fn get_config_lists_settings() {
     let served = serve_fake().await;
     let text = "\
 CleanupDeadServers = true
@@ -21,7 +21,7 @@ UpgradeVersionTag = \"\"
 }
 
 #[tokio::test]
-async fn only_what_is_named_is_changed_and_only_if_nobody_else_wrote() {
+async fn set_config_changes_named_settings_with_cas() {
     let served = serve_fake().await;
     let set = [
         "operator",
@@ -50,7 +50,7 @@ async fn only_what_is_named_is_changed_and_only_if_nobody_else_wrote() {
 }
 
 #[tokio::test]
-async fn the_state_of_autopilot_is_a_sheet_for_people_or_json() {
+async fn state_prints_text_or_json() {
     let served = serve_fake().await;
     let ran = run(&served, &["operator", "autopilot", "state"]).await;
     let head = "\

@@ -33,7 +33,7 @@ async fn nodes_and_services_are_listed_in_columns() {
 }
 
 #[tokio::test]
-async fn keys_that_are_exported_can_be_imported_below_another_prefix() {
+async fn exported_keys_import_under_prefix() {
     let served = serve_fake().await;
     served.node.applies_writes();
     served.node.set("app/mode", b"blue");
@@ -64,7 +64,7 @@ async fn import_accepts_any_case_null_and_line_breaks() {
 }
 
 #[tokio::test]
-async fn an_event_needs_a_name_and_a_watch_a_type() {
+async fn event_needs_a_name_and_a_watch_a_type() {
     let served = serve_fake().await;
     served.node.applies_writes();
     let fired = run(&served, &["event", "-name=deploy", "now"]).await;
@@ -125,7 +125,7 @@ fn serf_health() -> Command {
 }
 
 #[tokio::test]
-async fn a_program_runs_under_its_lock_and_leaves_nothing_behind() {
+async fn lock_runs_program_and_deletes_key() {
     let served = serve_fake().await;
     served.node.applies_writes();
     served.node.change(&serf_health());

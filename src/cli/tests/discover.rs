@@ -31,7 +31,7 @@ async fn parse_prints_one_object_of_strings() {
 }
 
 #[tokio::test]
-async fn a_secret_is_shown_only_where_it_is_asked_for() {
+async fn secrets_are_hidden_by_default() {
     let known = "provider=http url=http://h/ bearer_token=hush";
     let of_another_build = "provider=nobody secret_access_key=hush api_tokn=hush";
     let in_a_url = "provider=http url=\"http://h/x?k=hush\" bearer_token=\"hush\"";
@@ -75,7 +75,7 @@ async fn a_secret_is_shown_only_where_it_is_asked_for() {
 }
 
 #[tokio::test]
-async fn a_mistake_has_a_caret_under_its_character() {
+async fn syntax_error_has_caret() {
     let rows = [
         (
             "provider=aws foo",
@@ -100,7 +100,7 @@ async fn a_mistake_has_a_caret_under_its_character() {
 }
 
 #[tokio::test]
-async fn check_says_how_a_string_is_understood_or_where_it_is_wrong() {
+async fn check_reports_valid_and_invalid_strings() {
     let valid = "provider=static addrs=\"10.0.0.1, 10.0.0.2\"";
     let ran = run_alone(&["discover", "-check", valid]).await;
     assert_eq!(ran, done(&format!("valid: {valid}\n")));
@@ -157,7 +157,7 @@ async fn help_for_each_provider_comes_from_its_tables() {
 }
 
 #[tokio::test]
-async fn a_command_that_makes_no_sense_is_refused() {
+async fn invalid_arguments_are_rejected() {
     for (args, text) in [
         (&["discover"][..], "STRING"),
         (&["discover", "-timeout=0", "a=b"], "greater than zero"),

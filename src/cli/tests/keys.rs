@@ -10,7 +10,7 @@ use crate::http::{Consistency, NodeError};
 use crate::state::Query;
 
 #[tokio::test]
-async fn keys_are_shown_in_each_form() {
+async fn get_prints_each_output_form() {
     let served = serve_fake().await;
     served.node.set("app/mode", b"blue");
     served.node.set("app/none", b"");
@@ -51,7 +51,7 @@ Value            blue
 }
 
 #[tokio::test]
-async fn the_options_of_a_read_reach_the_agent() {
+async fn get_options_reach_agent() {
     let served = serve_fake().await;
     let keys = |prefix: &str, separator: Option<&str>| Query::KvKeys {
         prefix: prefix.to_owned(),
@@ -88,7 +88,7 @@ async fn the_options_of_a_read_reach_the_agent() {
 }
 
 #[tokio::test]
-async fn a_read_that_brings_nothing_says_why() {
+async fn failed_get_prints_reason() {
     let served = serve_fake().await;
     let elsewhere =
         "Error querying Consul agent: Unexpected response code: 500 (No path to datacenter)\n";
@@ -108,7 +108,7 @@ async fn a_read_that_brings_nothing_says_why() {
 }
 
 #[tokio::test]
-async fn a_write_reaches_the_agent() {
+async fn write_reaches_the_agent() {
     let served = serve_fake().await;
     let mut file = NamedTempFile::new().unwrap();
     write!(file, "from a file").unwrap();
@@ -137,7 +137,7 @@ async fn a_write_reaches_the_agent() {
 }
 
 #[tokio::test]
-async fn a_value_is_read_from_standard_input() {
+async fn value_is_read_from_standard_input() {
     let served = serve_fake().await;
     let addr = served.addr.to_string();
     let (mut world, captured) = Captured::world([("QUORATE_HTTP_ADDR", addr.as_str())]);
@@ -149,7 +149,7 @@ async fn a_value_is_read_from_standard_input() {
 }
 
 #[tokio::test]
-async fn a_write_that_fails_says_why() {
+async fn failed_put_prints_reason() {
     let served = serve_fake().await;
     let too_long = NamedTempFile::new().unwrap();
     too_long.as_file().set_len(600_000).unwrap();
@@ -184,7 +184,7 @@ async fn a_write_that_fails_says_why() {
 }
 
 #[tokio::test]
-async fn a_deletion_reaches_the_agent() {
+async fn deletion_reaches_the_agent() {
     let served = serve_fake().await;
     let (key, tree) = (
         "Success! Deleted key: a\n",
@@ -219,7 +219,7 @@ async fn a_deletion_reaches_the_agent() {
 }
 
 #[tokio::test]
-async fn a_deletion_that_makes_no_sense_or_fails_says_why() {
+async fn invalid_or_failed_delete_prints_reason() {
     let served = serve_fake().await;
     let no_index =
         "Cannot delete a key that does not exist. Provide a -modify-index greater than than 0.\n";

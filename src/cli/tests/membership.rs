@@ -8,7 +8,7 @@ use crate::http::fake::serve_fake;
 use crate::types::Member;
 
 #[tokio::test]
-async fn joining_counts_the_addresses_that_worked() {
+async fn join_counts_successful_addresses() {
     let served = serve_fake().await;
     let ran = run(&served, &["join", "10.0.0.5", "10.0.0.6:8301"]).await;
     assert_eq!(
@@ -26,7 +26,7 @@ async fn joining_counts_the_addresses_that_worked() {
 }
 
 #[tokio::test]
-async fn a_command_without_what_it_needs_shows_its_usage() {
+async fn missing_argument_shows_usage() {
     let served = serve_fake().await;
     let one_name = "A single node name must be specified to force leave.\n\n";
     for (args, text, usage) in [
@@ -56,7 +56,7 @@ async fn a_command_without_what_it_needs_shows_its_usage() {
 }
 
 #[tokio::test]
-async fn leaving_is_told_and_forcing_is_silent() {
+async fn leave_prints_result_and_force_leave_is_silent() {
     let served = serve_fake().await;
     assert_eq!(
         run(&served, &["leave"]).await,
@@ -136,7 +136,7 @@ dc=dc1,id=00000000-0000-0000-0000-000000000032,role=node,segment=<default>,vsn=2
 }
 
 #[tokio::test]
-async fn no_member_that_matches_is_silence_and_code_two() {
+async fn no_matching_member_exits_with_2() {
     let served = serve_fake().await;
     let nothing = Ran {
         code: 2,
@@ -153,7 +153,7 @@ async fn no_member_that_matches_is_silence_and_code_two() {
 }
 
 #[tokio::test]
-async fn an_address_of_the_sixth_version_is_bracketed() {
+async fn ipv6_address_is_bracketed() {
     let served = serve_fake().await;
     {
         let mut members = served.node.members.lock().unwrap();
@@ -169,7 +169,7 @@ async fn an_address_of_the_sixth_version_is_bracketed() {
 }
 
 #[tokio::test]
-async fn an_agent_that_is_not_there_is_named() {
+async fn unreachable_agent_is_named() {
     let mut served = serve_fake().await;
     served.stop();
     (&mut served.server).await.unwrap();
@@ -190,7 +190,7 @@ async fn info_is_sorted_by_group_and_name() {
 }
 
 #[tokio::test]
-async fn raft_peers_are_listed_with_how_far_they_trail() {
+async fn list_peers_shows_lag() {
     let served = serve_fake().await;
     let table = "\
 Node  ID                                    Address         State     Voter  RaftProtocol  Commit Index  Trails Leader By

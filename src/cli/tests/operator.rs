@@ -5,7 +5,7 @@ use crate::http::NodeError;
 use crate::http::fake::serve_fake;
 
 #[tokio::test]
-async fn a_peer_is_removed_by_its_address_or_its_id_and_by_nothing_else() {
+async fn remove_peer_takes_address_or_id() {
     let served = serve_fake().await;
     let remove = |more: &[&'static str]| [&["operator", "raft", "remove-peer"], more].concat();
     let by_address = remove(&["-address=192.0.2.3:8300"]);
@@ -36,7 +36,7 @@ async fn a_peer_is_removed_by_its_address_or_its_id_and_by_nothing_else() {
 }
 
 #[tokio::test]
-async fn leadership_is_handed_to_the_one_that_is_named_or_to_any() {
+async fn transfer_leader_takes_optional_target() {
     let served = serve_fake().await;
     let any = ["operator", "raft", "transfer-leader"];
     assert_eq!(run(&served, &any).await, done("Success\n"));
@@ -55,7 +55,7 @@ async fn leadership_is_handed_to_the_one_that_is_named_or_to_any() {
 }
 
 #[tokio::test]
-async fn an_abandoned_founding_is_named_with_those_who_may_be_bound_by_it() {
+async fn abandon_names_proposal_and_members() {
     let served = serve_fake().await;
     let abandon = ["operator", "bootstrap", "abandon"];
     let text = "\
@@ -74,7 +74,7 @@ that still reports founding-blocked
 }
 
 #[tokio::test]
-async fn a_recovery_asks_for_a_directory_and_one_of_two_flags() {
+async fn recover_requires_data_dir_and_mode() {
     for (more, text) in [
         (&[][..], "-data-dir is required"),
         (&["-data-dir=/nowhere"][..], "--plan"),

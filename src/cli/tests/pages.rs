@@ -76,7 +76,7 @@ fn flag(arg: &Arg) -> Option<String> {
 }
 
 #[tokio::test]
-async fn the_page_on_compatibility_has_every_command_and_flag() {
+async fn compatibility_page_lists_all_commands_and_flags() {
     let root = crate::cli::command();
     let common = AgentOptions::augment_args(Command::new(""));
     let common: Vec<String> = common.get_arguments().filter_map(flag).collect();

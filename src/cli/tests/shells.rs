@@ -3,7 +3,7 @@
 use super::{Captured, done, run_alone, run_in};
 
 #[tokio::test]
-async fn a_shell_is_offered_commands_flags_and_values() {
+async fn completion_offers_commands_flags_and_values() {
     for (line, point, offered) in [
         ("consul mem", "", "members\n"),
         ("consul operator raft re", "", "recover\nremove-peer\n"),

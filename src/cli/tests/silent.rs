@@ -11,7 +11,7 @@ use super::{Captured, run_in};
 const WAITS: u64 = 12;
 
 #[tokio::test(start_paused = true)]
-async fn an_agent_that_hangs_ends_each_command_with_its_address_and_what_to_do() {
+async fn hung_agent_times_out_with_advice() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = silent.local_addr().unwrap().to_string();
     for args in [

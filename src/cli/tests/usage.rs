@@ -17,7 +17,7 @@ use crate::cli::{Out, run_to_code};
 use crate::http::fake::serve_fake;
 
 #[tokio::test]
-async fn help_is_no_mistake_and_an_unknown_command_is() {
+async fn help_succeeds_and_unknown_command_fails() {
     for (args, code, on_stdout, text) in [
         (&["-h"][..], 0, true, "Joins machines into one cluster"),
         (&["-h"], 0, true, "force-leave"),
@@ -82,7 +82,7 @@ async fn help_is_no_mistake_and_an_unknown_command_is() {
 }
 
 #[tokio::test]
-async fn the_version_is_told_in_each_spelling() {
+async fn version_prints_in_all_spellings() {
     let version = format!("Quorate v{}\n", env!("CARGO_PKG_VERSION"));
     for args in [&["version"][..], &["-v"], &["-version"], &["-version"]] {
         assert_eq!(run_alone(args).await, done(&version), "{args:?}");
@@ -99,14 +99,14 @@ async fn the_version_is_told_in_each_spelling() {
 }
 
 #[tokio::test]
-async fn each_key_is_thirty_two_new_bytes() {
+async fn keygen_prints_32_random_bytes() {
     let (one, other) = (run_alone(&["keygen"]).await, run_alone(&["keygen"]).await);
     assert_ne!(one.stdout, other.stdout);
     assert_eq!(STANDARD.decode(one.stdout.trim_end()).unwrap().len(), 32);
 }
 
 #[tokio::test]
-async fn an_option_wins_over_our_variable_and_that_over_consuls() {
+async fn flag_overrides_quorate_and_consul_variables() {
     let served = serve_fake().await;
     let good = served.addr.to_string();
     let bad = "ftp://nowhere";
@@ -149,7 +149,7 @@ async fn an_option_wins_over_our_variable_and_that_over_consuls() {
 }
 
 #[tokio::test]
-async fn a_variable_that_cannot_be_obeyed_is_not_ignored() {
+async fn unsupported_variable_is_error() {
     for (name, value, why) in [
         ("CONSUL_NAMESPACE", "team", "there are no namespaces"),
         ("CONSUL_PARTITION", "part", "there are no partitions"),
@@ -163,14 +163,14 @@ async fn a_variable_that_cannot_be_obeyed_is_not_ignored() {
 }
 
 #[tokio::test]
-async fn a_token_file_that_is_too_large_is_refused() {
+async fn token_file_that_is_too_large_is_refused() {
     let ran = run_alone(&["info", "-token-file=/dev/zero"]).await;
     let text = "Error connecting to Consul agent: token file /dev/zero: larger than 64 KiB\n";
     assert_eq!(ran, failed(text));
 }
 
 #[tokio::test]
-async fn a_token_file_that_is_not_there_is_named() {
+async fn missing_token_file_is_named() {
     let ran = run_alone(&["info", "-token-file=/nowhere/token"]).await;
     let text = "Error connecting to Consul agent: token file /nowhere/token: No such file or \
                 directory (os error 2)\n";
@@ -178,7 +178,7 @@ async fn a_token_file_that_is_not_there_is_named() {
 }
 
 #[tokio::test]
-async fn a_string_that_is_no_query_is_refused() {
+async fn invalid_query_is_rejected() {
     let ran = run_alone(&["discover", "provider=nobody", "a=b"]).await;
     assert_eq!(ran.code, 1);
     assert!(
@@ -189,7 +189,7 @@ async fn a_string_that_is_no_query_is_refused() {
 }
 
 #[tokio::test]
-async fn one_dash_or_two_and_words_after_the_first_that_is_no_option() {
+async fn flags_take_one_or_two_dashes_and_end_at_first_argument() {
     let served = serve_fake().await;
     let set = |value: &str, cas: &str| {
         format!("KvSet {{ key: \"k\", value: b\"{value}\", flags: 0, cas: {cas} }}")
@@ -228,7 +228,7 @@ async fn serve_token_echo() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn a_token_is_taken_from_where_consul_takes_it_first() {
+async fn token_precedence_matches_consul() {
     let addr = serve_token_echo().await.to_string();
     let mut file = NamedTempFile::new().unwrap();
     writeln!(file, " of-file ").unwrap();
@@ -263,7 +263,7 @@ async fn a_token_is_taken_from_where_consul_takes_it_first() {
 }
 
 #[tokio::test]
-async fn output_that_cannot_be_printed_is_a_failure() {
+async fn output_error_fails_command() {
     struct Gone;
 
     impl Write for Gone {
@@ -284,7 +284,7 @@ async fn output_that_cannot_be_printed_is_a_failure() {
 }
 
 #[tokio::test]
-async fn files_are_checked_without_starting_anything() {
+async fn validate_checks_files() {
     let dir = tempfile::tempdir().unwrap();
     let file = |name: &str, text: &str| {
         let path = dir.path().join(name);

@@ -8,7 +8,7 @@ use crate::types::Reason;
 use crate::why::Said;
 
 #[tokio::test]
-async fn an_agent_that_waits_is_told_with_all_that_helps_and_code_2() {
+async fn waiting_agent_prints_details_and_exits_with_2() {
     let served = serve_fake().await;
     let text = "\
 waiting-for-servers: 1 of 3 servers are here: s1
@@ -30,7 +30,7 @@ waiting-for-servers: 1 of 3 servers are here: s1
 }
 
 #[tokio::test]
-async fn a_reload_says_that_it_was_done_or_what_is_wrong() {
+async fn reload_prints_success_or_error() {
     let served = serve_fake().await;
     let told = done("Configuration reload triggered\n");
     assert_eq!(run(&served, &["reload"]).await, told);
@@ -43,7 +43,7 @@ async fn a_reload_says_that_it_was_done_or_what_is_wrong() {
 }
 
 #[tokio::test]
-async fn an_agent_that_serves_ends_the_command_with_0_and_one_that_does_not_answer_with_1() {
+async fn ready_exits_with_0_and_unreachable_with_1() {
     let served = serve_fake().await;
     served.node.report.lock().unwrap().said = Said::plain(Reason::Ready);
     let ran = run(&served, &["info", "-why"]).await;
