@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_definition_keeps_its_shape_and_blocks_of_a_list_are_a_list() {
+    fn definition_blocks_convert_to_json() {
         let service = "name = \"web\" port = 80 weight = 0.5 tags = [\"a\"] meta { a = \"1\" }\n\
                        meta { b = \"2\" } check { ttl = \"1s\" } connect { sidecar_service {} }";
         let wanted = json!({
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_null_is_not_there() {
+    fn null_values_are_omitted() {
         let entries = Format::Json
             .parse(r#"{"a": null, "b": [null, 1]}"#)
             .unwrap();

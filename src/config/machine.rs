@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_route_is_that_of_the_least_metric() {
+    fn default_route_has_lowest_metric() {
         let table = "\
 Iface	Destination	Gateway 	Flags	RefCnt	Use	Metric	Mask		MTU	Window	IRTT
 docker0	000011AC	00000000	0001	0	0	0	0000FFFF	0	0	0
@@ -254,7 +254,7 @@ ens5	00000000	0102000A	0003	0	0	100	00000000	0	0	0
     }
 
     #[test]
-    fn a_template_that_fits_nothing_names_what_there_is_and_fits_any_machine() {
+    fn unmatched_template_lists_interfaces() {
         let text = "{{ GetInterfaceIP \"tailscale0\" }}";
         let any = Machine::any();
         assert_eq!(any.expand(text), Ok("10.0.0.1".to_owned()));

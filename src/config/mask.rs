@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_may_be_a_credential_is_hidden_and_the_rest_is_not() {
+    fn possible_credentials_are_masked() {
         let rows = [
             ("10.0.0.5:8301", "10.0.0.5:8301"),
             ("[2001:db8::1]:8301", "[2001:db8::1]:8301"),
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_phrase_repeats_no_value_that_is_hidden() {
+    fn message_does_not_repeat_masked_value() {
         let value = "a\tprovider=x token=s3";
         let why = format!("{value:?} is no name, and {value} is none");
         assert!(!phrase(&why, value).contains("s3"));

@@ -19,7 +19,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slip_finds_its_name_and_another_word_does_not() {
+    fn only_similar_name_is_suggested() {
         let names = ["retry_join", "retry_max", "server"];
         assert_eq!(nearest("retry_jion", names), Some("retry_join"));
         assert_eq!(nearest("sever", names), Some("server"));

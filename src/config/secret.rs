@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_of_the_lengths_of_consul_are_taken_and_others_are_not() {
+    fn key_length_must_be_16_24_or_32() {
         for (len, wanted) in [
             (0, None),
             (15, None),
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn base64_is_read_as_go_reads_it() {
+    fn base64_is_lenient_as_in_go() {
         let key = GossipKey::parse("MDEyMzQ1Njc4OWFiY2RlZg==").unwrap();
         for text in [
             "MDEyMzQ1Njc4OWFiY2RlZn==",
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_shows_neither_in_debug_nor_in_an_error() {
+    fn key_is_hidden_in_debug_and_errors() {
         let text = STANDARD.encode([65; 32]);
         let key = GossipKey::parse(&text).unwrap();
         assert_eq!(format!("{key:?}"), "GossipKey(hidden)");

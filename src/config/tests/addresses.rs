@@ -7,7 +7,7 @@ use super::{config, load, load_on, machine_with, mistakes};
 const DATA: &str = "--data-dir=/data";
 
 #[test]
-fn an_address_to_advertise_is_chosen_only_if_there_is_no_doubt() {
+fn advertise_address_must_be_unambiguous() {
     let on = |addrs: &[&str], word: &str| {
         let machine = machine_with(addrs);
         let loaded = load_on(&machine, &[DATA, word]);
@@ -42,7 +42,7 @@ fn an_address_to_advertise_is_chosen_only_if_there_is_no_doubt() {
 }
 
 #[test]
-fn an_address_that_cannot_be_bound_is_refused_with_the_reason() {
+fn invalid_bind_address_is_explained() {
     let rows = [
         ("", "cannot be empty"),
         ("unix:///tmp/x", "cannot be a unix socket"),
@@ -90,7 +90,7 @@ fn two_listeners_on_one_address_are_refused() {
 }
 
 #[test]
-fn templates_are_filled_in_wherever_an_address_stands() {
+fn templates_expand_in_all_address_settings() {
     let machine = machine_with(&["10.0.0.7", "192.168.1.7"]);
     let text = "--hcl=bind_addr = \"{{ GetInterfaceIP \\\"eth1\\\" }}\"\n\
                 client_addr = \"127.0.0.1 {{ GetPrivateIP }}\"\n\
@@ -114,7 +114,7 @@ fn templates_are_filled_in_wherever_an_address_stands() {
 }
 
 #[test]
-fn gossip_and_the_api_may_listen_apart() {
+fn gossip_and_api_bind_separately() {
     let config = config(&[
         "--serf-lan-bind=10.0.0.8",
         "--hcl=addresses { http = \"10.0.0.9 unix:///run/api.sock\" }",

@@ -11,7 +11,7 @@ fn warnings(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_policy_that_denies_never_ends_in_an_open_api() {
+fn deny_policy_never_yields_open_api() {
     let rows = [
         ("acl { default_policy = \"deny\" }", true),
         ("acl { enabled = true default_policy = \"deny\" }", true),
@@ -44,7 +44,7 @@ fn a_policy_that_denies_never_ends_in_an_open_api() {
 }
 
 #[test]
-fn what_is_missing_is_told_once_and_what_holds_anyway_is_not() {
+fn unsupported_settings_warn_once() {
     let told = warnings("ports { grpc = 8502 grpc_tls = 8503 } disable_remote_exec = false");
     let wanted = [
         "disable_remote_exec has no effect: there is no `exec`",
@@ -65,7 +65,7 @@ fn what_is_missing_is_told_once_and_what_holds_anyway_is_not() {
 }
 
 #[test]
-fn a_guard_that_is_not_there_is_refused() {
+fn unsupported_security_setting_is_rejected() {
     for text in [
         "serf_lan_allowed_cidrs = [\"10.0.0.0/8\"]",
         "auto_config { enabled = true }",
@@ -76,7 +76,7 @@ fn a_guard_that_is_not_there_is_refused() {
 }
 
 #[test]
-fn what_programs_that_test_consul_write_is_taken() {
+fn consul_test_harness_config_is_accepted() {
     let text = r#"{
         "node_name": "node-1", "node_id": "8a0c4f7e-1111-2222-3333-444455556666",
         "performance": {"raft_multiplier": 1}, "bootstrap": true, "server": true,
@@ -97,7 +97,7 @@ fn what_programs_that_test_consul_write_is_taken() {
 }
 
 #[test]
-fn a_secret_of_consul_shows_nowhere() {
+fn secrets_of_unused_settings_are_hidden() {
     let loaded = load(&[
         DATA,
         "--hcl=acl { tokens { agent = \"hunter2\" } } cloud { client_secret = \"hunter2\" }\n\
@@ -137,7 +137,7 @@ fn every_key_and_flag_of_consul_is_known() {
 }
 
 #[test]
-fn each_setting_without_effect_gets_its_verdict() {
+fn unused_settings_warn_or_fail_as_declared() {
     for setting in settings::all().filter(|setting| !setting.is_used()) {
         let value = match setting.kind {
             Kind::Switch if setting.harmless.contains(&"true") => "false",

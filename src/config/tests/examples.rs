@@ -132,7 +132,7 @@ fn rows() -> [(&'static str, usize, Value); 14] {
 }
 
 #[test]
-fn files_that_people_have_for_consul_mean_the_same_here() {
+fn real_consul_files_load_with_same_meaning() {
     for (name, warnings, wanted) in rows() {
         let loaded = example(name).unwrap_or_else(|why| panic!("{name}: {why}"));
         let wrong = difference(&loaded.config.describe(), &wanted, name);

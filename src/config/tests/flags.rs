@@ -257,7 +257,7 @@ pub(super) fn company(key: &str) -> &'static [&'static str] {
 }
 
 #[test]
-fn every_setting_does_something_and_its_flag_does_the_same() {
+fn every_setting_has_effect_and_matches_its_flag() {
     let sampled: Vec<&str> = SAMPLES.iter().map(|(key, ..)| *key).collect();
     let used = || settings::all().filter(|setting| setting.is_used());
     let table: Vec<&str> = used().map(|setting| setting.key).collect();
@@ -273,14 +273,14 @@ fn every_setting_does_something_and_its_flag_does_the_same() {
 }
 
 #[test]
-fn a_switch_stands_alone_and_does_not_take_the_next_word() {
+fn boolean_flag_does_not_consume_next_argument() {
     let config = config(&["--server", "--node=a", "--log-json=false"]);
     assert!(config.mode == crate::config::Mode::Server && !config.log_json);
     assert!(load(&["--server", "false"]).is_err());
 }
 
 #[test]
-fn help_tells_every_flag_with_its_default_in_its_chapter() {
+fn help_lists_every_flag_with_default() {
     let help = command().render_long_help().to_string();
     for setting in settings::all() {
         let Some(flag) = setting.flag else { continue };
@@ -301,7 +301,7 @@ fn help_tells_every_flag_with_its_default_in_its_chapter() {
 }
 
 #[test]
-fn the_table_has_no_name_twice_and_lists_have_no_default() {
+fn setting_names_are_unique_and_lists_have_no_default() {
     let keys = settings::all().map(|setting| setting.key);
     let former = settings::all().flat_map(|setting| setting.former.iter().copied());
     let flags = settings::all().filter_map(|setting| setting.flag);

@@ -8,7 +8,7 @@ const DATA: &str = "--data-dir=/data";
 type Row<'a> = (&'a [&'a str], &'a [&'a str]);
 
 #[test]
-fn contradictions_about_bootstrap_are_told_in_the_words_of_consul_and_with_their_places() {
+fn bootstrap_conflicts_use_consul_texts_with_positions() {
     let rows: &[(&[&str], &str)] = &[
         (
             &["--bootstrap"],
@@ -54,7 +54,7 @@ fn contradictions_about_bootstrap_are_told_in_the_words_of_consul_and_with_their
 }
 
 #[test]
-fn contradictions_keep_the_order_of_consul() {
+fn bootstrap_conflicts_keep_consul_order() {
     let told = mistakes(&[
         DATA,
         "--dev",
@@ -76,7 +76,7 @@ fn contradictions_keep_the_order_of_consul() {
 }
 
 #[test]
-fn warnings_about_bootstrap_are_those_of_consul() {
+fn bootstrap_warnings_match_consul() {
     const ALONE: &str = "bootstrap = true: do not enable unless necessary";
     const ONE: &str = "bootstrap_expect is set to 1: this server bootstraps a cluster alone, unless \
                        its join sources list other servers that do not respond";
@@ -116,7 +116,7 @@ fn warnings_about_bootstrap_are_those_of_consul() {
 }
 
 #[test]
-fn an_expected_number_of_one_stays_a_number_and_only_dev_asks_nobody() {
+fn expect_one_bootstraps_alone_only_in_dev_mode() {
     for (words, is_alone) in [(["--server", DATA], false), (["--dev", "--log-json"], true)] {
         let config = load(&[&words[..], &["--bootstrap-expect=1"]].concat())
             .unwrap()

@@ -9,7 +9,7 @@ use crate::config::GossipKey;
 const DATA: &str = "--data-dir=/data";
 
 #[test]
-fn accepted_keys_are_few_and_stand_beside_the_one_that_seals() {
+fn encrypt_accept_is_limited_and_requires_encrypt() {
     let key = |byte: u8| STANDARD.encode([byte; 32]);
     let with = |own: Option<u8>, accepted: &[u8]| {
         let own = own.map_or_else(String::new, key);
@@ -43,7 +43,7 @@ fn accepted_keys_are_few_and_stand_beside_the_one_that_seals() {
 }
 
 #[test]
-fn settings_whose_keys_differ_differ_though_they_show_the_same() {
+fn key_change_is_detected_despite_redaction() {
     let with = |own, accepted| {
         let texts = [own, accepted].map(|byte: u8| STANDARD.encode([byte; 32]));
         let [own, accepted] = texts;

@@ -32,7 +32,7 @@ fn impossible_join_address_is_a_warning_and_a_rendered_list_an_error() {
 }
 
 #[test]
-fn every_mistake_is_told_at_once_with_its_place() {
+fn all_errors_are_reported_with_positions() {
     let files = Files::new(&[
         (
             "a.hcl",
@@ -76,7 +76,7 @@ fn every_mistake_is_told_at_once_with_its_place() {
 }
 
 #[test]
-fn an_element_of_a_list_is_told_with_its_own_line() {
+fn list_element_error_has_its_line() {
     let files = Files::new(&[
         ("a.hcl", "retry_join = [\n  \"10.0.0.1\",\n  \"a b\",\n]\n"),
         (
@@ -95,7 +95,7 @@ fn an_element_of_a_list_is_told_with_its_own_line() {
 }
 
 #[test]
-fn a_value_of_the_wrong_shape_is_refused_by_every_setting_and_named_with_its_place() {
+fn wrong_type_is_rejected_by_every_setting() {
     for setting in settings::all() {
         let value = match setting.kind {
             Kind::List if setting.is_nested => "1",
@@ -110,7 +110,7 @@ fn a_value_of_the_wrong_shape_is_refused_by_every_setting_and_named_with_its_pla
 }
 
 #[test]
-fn a_value_that_means_nothing_is_refused_by_every_setting_that_means_something() {
+fn invalid_value_is_rejected_by_every_validated_setting() {
     // Every text is a valid path, and any two texts for a boolean were refused above.
     let takes_all = |key: &str| {
         matches!(
@@ -151,7 +151,7 @@ fn a_value_that_means_nothing_is_refused_by_every_setting_that_means_something()
 }
 
 #[test]
-fn secrets_show_in_no_mistake_and_in_no_description() {
+fn secrets_are_hidden_in_errors_and_description() {
     const SECRET: &str = "hunter2";
     let query = format!("provider=x secret_access_key={SECRET} token=\"a {SECRET}\"");
     let words = [
@@ -213,7 +213,7 @@ fn secrets_show_in_no_mistake_and_in_no_description() {
 }
 
 #[test]
-fn a_node_needs_a_name_and_a_place_for_its_data() {
+fn node_name_and_data_dir_are_required() {
     let nameless = Machine {
         host_name: None,
         ..machine()
@@ -234,7 +234,7 @@ fn a_node_needs_a_name_and_a_place_for_its_data() {
 }
 
 #[test]
-fn node_meta_keeps_the_bounds_of_consul() {
+fn node_meta_limits_match_consul() {
     let long = |len: usize| "x".repeat(len);
     let good = format!("--node-meta={}:{}", long(128), long(512));
     assert!(load(&[DATA, &good]).is_ok());
@@ -259,7 +259,7 @@ fn node_meta_keeps_the_bounds_of_consul() {
 
 #[test]
 #[expect(clippy::too_many_lines, reason = "a table of expected values")]
-fn values_at_the_edge_of_what_has_a_meaning_are_told_apart() {
+fn boundary_values_are_validated() {
     let rows = [
         ("retry_interval = \"0s\"", false),
         ("retry_interval = \"1ms\"", true),
@@ -330,14 +330,14 @@ fn values_at_the_edge_of_what_has_a_meaning_are_told_apart() {
 }
 
 #[test]
-fn a_long_value_is_cut_in_its_mistake() {
+fn long_value_is_truncated_in_error() {
     let told = mistakes(&[DATA, &format!("--bind={}", "x".repeat(5000))]);
     assert_eq!(told.len(), 1);
     assert!(told[0].len() < 200, "{told:?}");
 }
 
 #[test]
-fn start_join_takes_what_retry_join_takes() {
+fn start_join_validates_like_retry_join() {
     for key in ["join", "retry-join"] {
         for good in ["10.0.0.1", "provider=aws tag_key=role"] {
             let loaded = load(&[DATA, &format!("--{key}={good}")]).unwrap();
@@ -351,7 +351,7 @@ fn start_join_takes_what_retry_join_takes() {
 }
 
 #[test]
-fn what_cannot_be_read_is_told_and_the_rest_is_still_checked() {
+fn unreadable_file_does_not_stop_validation() {
     let files = Files::new(&[("big.hcl", &"#".repeat(1024 * 1024 + 1)), ("odd", "")]);
     std::fs::write(files.path("latin.hcl"), b"# x\n# \xe9\n").unwrap();
     let told = mistakes(&[
@@ -387,7 +387,7 @@ fn what_cannot_be_read_is_told_and_the_rest_is_still_checked() {
 }
 
 #[test]
-fn more_values_than_the_bound_are_refused() {
+fn too_many_values_are_rejected() {
     let many = "\"a\", ".repeat(5000);
     let told = mistakes(&[DATA, &format!("--hcl=retry_join = [{many}]")]);
     assert_eq!(told.len(), 1, "{told:?}");
@@ -398,7 +398,7 @@ fn more_values_than_the_bound_are_refused() {
 }
 
 #[test]
-fn words_after_the_flags_are_told_with_what_was_meant() {
+fn extra_arguments_get_hint() {
     let rows: &[(&[&str], &str)] = &[
         (
             &["--join=10.0.0.1", "10.0.0.2", "10.0.0.3"],
@@ -425,7 +425,7 @@ fn words_after_the_flags_are_told_with_what_was_meant() {
 }
 
 #[test]
-fn what_only_follows_from_a_mistake_is_not_told() {
+fn consequential_errors_are_suppressed() {
     let files = Files::new(&[
         ("a.json", "{\"data_dir\":\"d\",}"),
         ("a.conf", "data_dir = \"d\""),
@@ -444,7 +444,7 @@ fn what_only_follows_from_a_mistake_is_not_told() {
 }
 
 #[test]
-fn an_empty_duration_is_refused() {
+fn empty_duration_is_refused() {
     for setting in SETTINGS.iter().filter(|it| it.kind == Kind::Duration) {
         let told = mistakes(&[DATA, &format!("--hcl={} = \"\"", setting.key)]);
         assert!(told[0].contains("invalid duration: is empty"), "{told:?}");

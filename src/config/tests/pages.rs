@@ -20,7 +20,7 @@ fn code(text: Option<&str>, dash: &str) -> String {
 }
 
 #[test]
-fn the_page_of_settings_is_that_of_the_program() {
+fn settings_page_is_up_to_date() {
     let mut page = String::new();
     let mut group = None;
     for setting in SETTINGS {
@@ -92,9 +92,9 @@ fn held(word: &str) -> String {
 }
 
 #[test]
-fn the_page_on_compatibility_has_a_verdict_on_every_setting_of_consul() {
-    const TEST: &str = "`each_setting_without_effect_gets_its_verdict`";
-    let tests = "`every_setting_does_something_and_its_flag_does_the_same` and \
+fn compatibility_page_lists_all_consul_settings() {
+    const TEST: &str = "`unused_settings_warn_or_fail_as_declared`";
+    let tests = "`every_setting_has_effect_and_matches_its_flag` and \
                  `every_key_has_the_value_that_consul_reports`";
     let works = rows("Works", tests, |setting| {
         (setting.verdict == Verdict::Works).then_some(setting.heading)

@@ -6,7 +6,7 @@ use super::{Files, config, load};
 use crate::config::ScriptChecks;
 
 #[test]
-fn definitions_of_all_files_are_united_in_both_spellings() {
+fn singular_and_plural_definitions_merge() {
     let files = Files::new(&[
         (
             "a.hcl",
@@ -38,7 +38,7 @@ fn definitions_of_all_files_are_united_in_both_spellings() {
 }
 
 #[test]
-fn who_may_run_programs_is_asked_for_in_two_steps() {
+fn script_check_flags_select_mode() {
     let rows = [
         (&[][..], ScriptChecks::Off),
         (&["--enable-local-script-checks"], ScriptChecks::Local),
@@ -57,7 +57,7 @@ fn who_may_run_programs_is_asked_for_in_two_steps() {
 }
 
 #[test]
-fn the_page_is_on_where_one_of_ones_own_was() {
+fn ui_dir_enables_built_in_page() {
     let told = load(&["--data-dir=/data", "--hcl=ui_dir = \"/old\""]).unwrap();
     assert!(told.config.ui.enabled);
     assert_eq!(told.warnings.len(), 2, "{:?}", told.warnings);
@@ -83,7 +83,7 @@ fn recursors_are_addresses_templates_or_names() {
 }
 
 #[test]
-fn a_definition_that_cannot_be_used_is_refused_with_its_reason() {
+fn invalid_definition_is_explained() {
     let rows = [
         ("service { port = 80 }", "Missing service name"),
         (

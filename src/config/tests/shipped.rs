@@ -103,7 +103,7 @@ fn reference() -> String {
 }
 
 #[test]
-fn the_reference_says_what_the_table_says() {
+fn reference_file_is_up_to_date() {
     let wanted = reference();
     if std::env::var_os("UPDATE").is_some() {
         fs::write(path("agent.hcl"), &wanted).unwrap();
@@ -116,13 +116,13 @@ fn the_reference_says_what_the_table_says() {
 }
 
 #[test]
-fn the_reference_as_it_is_means_the_defaults() {
+fn reference_file_equals_defaults() {
     let flag = format!("--config-file={}", path("agent.hcl").display());
     assert_eq!(config(&[&flag]), config(&[]));
 }
 
 #[test]
-fn every_line_that_the_reference_comments_out_is_right() {
+fn commented_reference_examples_are_valid() {
     let text = fs::read_to_string(path("agent.hcl")).unwrap();
     let examples = text
         .lines()
@@ -145,7 +145,7 @@ fn every_line_that_the_reference_comments_out_is_right() {
 }
 
 #[test]
-fn the_files_to_start_from_are_right_as_they_are() {
+fn example_files_are_valid() {
     for name in ["server.hcl", "client.hcl", "dev.toml"] {
         let flag = format!("--config-file={}", path(name).display());
         let matches = command().try_get_matches_from(["agent", &flag]).unwrap();

@@ -7,7 +7,7 @@ use crate::config::{ConfigErrors, load_files};
 
 #[test]
 #[expect(clippy::too_many_lines, reason = "a table of expected values")]
-fn without_a_word_the_defaults_hold() {
+fn empty_command_line_gives_defaults() {
     let shown = config(&[]).describe();
     let wanted = r#"{
         "node_name": "host-1", "node_id": null, "datacenter": "dc1", "node_meta": {},
@@ -116,7 +116,7 @@ fn public_load_warns_about_settings_outside_config() {
 }
 
 #[test]
-fn dev_changes_the_defaults_that_consul_changes_and_anything_given_still_wins() {
+fn dev_mode_changes_defaults_only() {
     let dev = load(&["--dev"]).unwrap().config;
     assert!(dev.founds_alone() && dev.dev && dev.data_dir.is_none());
     assert_eq!(dev.bind_addr.to_string(), "127.0.0.1");
@@ -130,7 +130,7 @@ fn dev_changes_the_defaults_that_consul_changes_and_anything_given_still_wins() 
 }
 
 #[test]
-fn a_server_stays_a_member_when_it_stops_and_a_client_leaves() {
+fn only_clients_leave_on_stop_by_default() {
     let server = config(&["--server"]);
     assert!(!server.leave_on_terminate && server.skip_leave_on_interrupt);
     let told = config(&[
@@ -143,7 +143,7 @@ fn a_server_stays_a_member_when_it_stops_and_a_client_leaves() {
 }
 
 #[test]
-fn the_last_scalar_wins_in_the_order_files_then_flags_then_hcl() {
+fn last_scalar_wins_in_the_order_files_then_flags_then_hcl() {
     let files = Files::new(&[
         (
             "a.hcl",
@@ -209,7 +209,7 @@ fn lists_append_and_those_of_flags_come_first() {
 }
 
 #[test]
-fn blocks_and_maps_unite_and_flags_win_in_them() {
+fn blocks_and_maps_merge_with_flags_winning() {
     let files = Files::new(&[
         (
             "a.hcl",
@@ -238,7 +238,7 @@ fn blocks_and_maps_unite_and_flags_win_in_them() {
 }
 
 #[test]
-fn the_same_settings_in_each_language_are_the_same_configuration() {
+fn hcl_json_and_toml_are_equivalent() {
     let files = Files::new(&[
         (
             "a.hcl",
@@ -264,7 +264,7 @@ fn the_same_settings_in_each_language_are_the_same_configuration() {
 }
 
 #[test]
-fn what_describe_shows_is_a_configuration_that_means_the_same() {
+fn described_config_round_trips() {
     let config = config(&[
         "--server",
         "--bootstrap-expect=3",
@@ -283,7 +283,7 @@ fn what_describe_shows_is_a_configuration_that_means_the_same() {
 }
 
 #[test]
-fn a_directory_is_read_by_name_and_only_its_own_files_of_known_formats() {
+fn directory_loads_known_formats_in_name_order() {
     let files = Files::new(&[
         ("b.hcl", "datacenter = \"b\""),
         ("a.json", r#"{"datacenter": "a", "node_name": "a"}"#),
@@ -322,7 +322,7 @@ fn files_and_directories_are_read_in_the_order_given() {
 }
 
 #[test]
-fn config_format_rules_over_the_name() {
+fn config_format_overrides_extension() {
     let files = Files::new(&[("plain", r#"{"datacenter": "x"}"#)]);
     let config = config(&["--config-format=json", &files.flag("plain")]);
     assert_eq!(config.datacenter.as_str(), "x");
@@ -344,7 +344,7 @@ fn files_that_are_empty_or_begin_with_a_byte_order_mark_are_read() {
 }
 
 #[test]
-fn validation_does_not_depend_on_the_machine_and_needs_a_path() {
+fn validation_is_machine_independent_and_needs_path() {
     let files = Files::new(&[
         (
             "good.hcl",
@@ -363,7 +363,7 @@ fn validation_does_not_depend_on_the_machine_and_needs_a_path() {
 }
 
 #[test]
-fn files_mean_the_same_however_they_were_saved() {
+fn all_file_encodings_are_equivalent() {
     let text = "datacenter = \"é1\"\nnode_meta {\n  a = \"ü\"\n}\n".replace("é1", "dc9");
     let utf16 = |unit: fn(u16) -> [u8; 2], mark: [u8; 2]| {
         let units = text.encode_utf16().flat_map(unit);
@@ -388,7 +388,7 @@ fn files_mean_the_same_however_they_were_saved() {
 }
 
 #[test]
-fn it_is_told_where_each_setting_came_from() {
+fn explain_shows_source_of_each_setting() {
     let files = Files::new(&[(
         "a.hcl",
         "datacenter = \"a\"\nretry_join = [\"a\",\n  \"b\"]\ntelemetry { statsite_address = \"c\" }",

@@ -12,7 +12,7 @@ fn blocks(defaults: &str, rpc: &str) -> String {
 }
 
 #[test]
-fn without_a_block_connections_are_plain() {
+fn tls_is_off_by_default() {
     let tls = config(&[]).tls_of_rpc();
     assert!(!tls.verify_incoming && !tls.verify_outgoing && !tls.verify_server_hostname);
     assert_eq!(tls.cert_file, None);
@@ -20,7 +20,7 @@ fn without_a_block_connections_are_plain() {
 }
 
 #[test]
-fn the_block_of_the_server_port_goes_before_the_defaults_and_a_name_includes_a_certificate() {
+fn internal_rpc_block_overrides_defaults() {
     let word = blocks(
         "verify_incoming = true\ntls_min_version = \"TLSv1_3\"",
         "ca_file = \"other\"\nverify_incoming = false\nverify_server_hostname = true",
@@ -38,7 +38,7 @@ fn the_block_of_the_server_port_goes_before_the_defaults_and_a_name_includes_a_c
 }
 
 #[test]
-fn what_does_not_go_together_is_told_in_consuls_words() {
+fn tls_conflicts_use_consul_texts() {
     let rows = [
         (
             "verify_incoming = true",
@@ -75,7 +75,7 @@ fn what_does_not_go_together_is_told_in_consuls_words() {
 }
 
 #[test]
-fn names_of_before_are_taken_with_a_warning() {
+fn deprecated_names_warn() {
     let words = [
         "--data-dir=/data",
         "--hcl=ca_file = \"a\"\ncert_file = \"b\"\nkey_file = \"c\"\nverify_incoming_rpc = true\n\
@@ -95,7 +95,7 @@ fn names_of_before_are_taken_with_a_warning() {
 }
 
 #[test]
-fn where_both_names_of_a_setting_stand_in_a_file_the_one_of_today_wins() {
+fn current_name_overrides_deprecated_name() {
     let both = "tls { defaults { ca_file = \"new\" } }\nca_file = \"old\"";
     let config = |words: &[&str]| config(words).base.tls.defaults.ca_file;
     assert_eq!(config(&[&format!("--hcl={both}")]), Some("new".into()));
@@ -104,7 +104,7 @@ fn where_both_names_of_a_setting_stand_in_a_file_the_one_of_today_wins() {
 }
 
 #[test]
-fn a_client_that_verifies_callers_needs_no_certificate_and_turns_nobody_away() {
+fn client_ignores_verify_incoming() {
     let word =
         "--hcl=tls { defaults { ca_file = \"ca\" verify_incoming = true verify_outgoing = true } }";
     let tls = config(&[word]).tls_of_rpc();
@@ -113,7 +113,7 @@ fn a_client_that_verifies_callers_needs_no_certificate_and_turns_nobody_away() {
 }
 
 #[test]
-fn a_folder_of_certificates_counts_where_there_is_no_file() {
+fn ca_file_overrides_ca_path() {
     let ca = |text: &str| {
         let word = format!("--hcl=tls {{ defaults {{ verify_outgoing = true\n{text} }} }}");
         config(&[&word]).tls_of_rpc().ca_file
@@ -126,13 +126,13 @@ fn a_folder_of_certificates_counts_where_there_is_no_file() {
 }
 
 #[test]
-fn the_name_of_a_server_is_in_the_domain() {
+fn server_name_includes_domain() {
     let tls = config(&["--domain=Example.org", "--datacenter=dc2"]).tls_of_rpc();
     assert_eq!(tls.server_name, "server.dc2.example.org");
 }
 
 #[test]
-fn the_block_of_the_api_goes_before_the_defaults_and_old_names_mean_the_same() {
+fn https_block_overrides_defaults() {
     let on = "--https-port=8501";
     let word = "--hcl=cert_file = \"own\"\nkey_file = \"key\"\nca_file = \"ca\"\n\
                 verify_incoming_https = true\ntls { https { cert_file = \"web\" } }";
@@ -149,7 +149,7 @@ fn the_block_of_the_api_goes_before_the_defaults_and_old_names_mean_the_same() {
 }
 
 #[test]
-fn https_without_a_certificate_is_told_and_never_the_only_api() {
+fn https_without_certificate_warns_or_fails() {
     let words = ["--data-dir=/data", "--https-port=8501"];
     let loaded = load(&words).unwrap();
     assert_eq!(loaded.config.api_ports().len(), 1);
