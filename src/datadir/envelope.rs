@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_of_records_are_pinned() {
+    fn bytes_of_records_are_pinned() {
         crate::formats::pin_as("record", |it: u64| wrap(Path::new("x"), &it).unwrap());
         crate::formats::pin::<Vec<crate::datadir::Home>>("record-peers");
     }

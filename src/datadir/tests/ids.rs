@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn ids_are_minted_once_and_differ_between_directories() {
+fn ids_are_stable_and_unique_per_directory() {
     let lives = |dir: &Path| {
         let open = DataDir::open(dir).unwrap();
         (open.node_id(None).unwrap(), open.raft_id().unwrap())
@@ -17,7 +17,7 @@ fn ids_are_minted_once_and_differ_between_directories() {
 }
 
 #[test]
-fn the_node_id_file_reads_as_consuls_and_consuls_is_taken() {
+fn node_id_file_is_compatible_with_consul() {
     let (_root, dir) = fresh();
     let id = DataDir::open(&dir).unwrap().node_id(None).unwrap();
     let text = fs::read_to_string(dir.join("node-id")).unwrap();
@@ -32,7 +32,7 @@ fn the_node_id_file_reads_as_consuls_and_consuls_is_taken() {
 }
 
 #[test]
-fn a_configured_node_id_wins_and_is_not_written() {
+fn configured_node_id_wins_and_is_not_written() {
     let (_root, dir) = fresh();
     let open = DataDir::open(&dir).unwrap();
     let minted = open.node_id(None).unwrap();
@@ -42,7 +42,7 @@ fn a_configured_node_id_wins_and_is_not_written() {
 }
 
 #[test]
-fn a_raft_id_is_not_minted_beside_an_old_log() {
+fn log_without_raft_id_is_error() {
     let (_root, dir) = fresh();
     let open = DataDir::open(&dir).unwrap();
     fs::create_dir_all(dir.join("raft")).unwrap();
@@ -56,7 +56,7 @@ fn a_raft_id_is_not_minted_beside_an_old_log() {
 }
 
 #[test]
-fn a_generation_never_goes_back() {
+fn generation_never_decreases() {
     let (_root, dir) = fresh();
     let start = |now_ms| DataDir::open(&dir).unwrap().generation(now_ms).unwrap();
     let got = [1_000, 2_000, 500, 2_002, 2_001].map(start);
@@ -64,7 +64,7 @@ fn a_generation_never_goes_back() {
 }
 
 #[test]
-fn ids_that_are_no_ids_are_damage() {
+fn malformed_id_is_corruption() {
     let (_root, dir) = fresh();
     let open = DataDir::open(&dir).unwrap();
     for file in ["node-id", "raft-id"] {

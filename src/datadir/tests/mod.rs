@@ -39,7 +39,7 @@ fn snapshot(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[test]
-fn a_new_directory_is_for_its_owner_only() {
+fn new_directory_is_owner_only() {
     let (_root, dir) = fresh();
     let open = DataDir::open(&dir).unwrap();
     open.node_id(None).unwrap();
@@ -52,7 +52,7 @@ fn a_new_directory_is_for_its_owner_only() {
 }
 
 #[test]
-fn a_second_agent_is_told_who_has_the_directory() {
+fn locked_directory_error_names_pid() {
     let (_root, dir) = fresh();
     let first = DataDir::open(&dir).unwrap();
     let error = DataDir::open(&dir).unwrap_err();
@@ -67,7 +67,7 @@ fn a_second_agent_is_told_who_has_the_directory() {
 }
 
 #[test]
-fn a_lock_file_that_a_longer_pid_wrote_names_the_new_one() {
+fn lock_file_is_truncated_before_writing_pid() {
     let (_root, dir) = fresh();
     drop(DataDir::open(&dir).unwrap());
     fs::write(dir.join("lock"), "99999999999999999\n").unwrap();
@@ -77,7 +77,7 @@ fn a_lock_file_that_a_longer_pid_wrote_names_the_new_one() {
 }
 
 #[test]
-fn a_check_writes_nothing_and_needs_no_lock() {
+fn check_writes_nothing_and_needs_no_lock() {
     let (root, dir) = fresh();
     let before = snapshot(root.path());
     DataDir::check(&dir).unwrap();
@@ -89,7 +89,7 @@ fn a_check_writes_nothing_and_needs_no_lock() {
 }
 
 #[test]
-fn something_else_in_the_way_is_named() {
+fn file_in_place_of_directory_is_named() {
     let root = TempDir::new().unwrap();
     let file = root.path().join("file");
     fs::write(&file, "x").unwrap();
@@ -107,7 +107,7 @@ fn something_else_in_the_way_is_named() {
 }
 
 #[test]
-fn a_directory_that_nobody_may_write_is_named_before_anything_is_written() {
+fn read_only_directory_is_named() {
     let root = TempDir::new().unwrap();
     fs::set_permissions(root.path(), fs::Permissions::from_mode(0o500)).unwrap();
     let dir = root.path().join("data");
@@ -123,7 +123,7 @@ fn a_directory_that_nobody_may_write_is_named_before_anything_is_written() {
 }
 
 #[test]
-fn a_look_at_a_directory_writes_nothing_and_respects_its_holder() {
+fn inspect_writes_nothing_and_takes_lock() {
     let dir = tempfile::tempdir().unwrap();
     let gone = DataDir::inspect(&dir.path().join("gone")).unwrap_err();
     assert!(matches!(gone, DataDirError::Io { .. }), "{gone}");

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn servers_addresses_are_there_in_the_next_life() {
+fn peer_addresses_survive_restart() {
     let (_root, dir) = fresh();
     let peers = vec![(NodeId::new(7), "10.0.0.1:8301".parse().unwrap())];
     {
@@ -30,7 +30,7 @@ fn servers_addresses_are_there_in_the_next_life() {
 }
 
 #[test]
-fn who_left_goes_to_nobody_unless_told_to_until_it_remembers_others_again() {
+fn stored_peers_are_unused_after_leave() {
     let (_root, dir) = fresh();
     let peers = vec![(NodeId::new(7), "10.0.0.1:8301".parse().unwrap())];
     let open = DataDir::open(&dir).unwrap();
@@ -51,7 +51,7 @@ fn inode(dir: &Path) -> u64 {
 }
 
 #[test]
-fn a_crash_while_writing_leaves_the_old_record() {
+fn crash_while_writing_leaves_the_old_record() {
     let (_root, dir) = fresh();
     let open = DataDir::open(&dir).unwrap();
     open.store("x", &"old").unwrap();
@@ -64,7 +64,7 @@ fn a_crash_while_writing_leaves_the_old_record() {
 }
 
 #[test]
-fn a_damaged_file_is_named_with_what_to_do() {
+fn corrupt_record_error_names_file() {
     let (_root, dir) = fresh();
     let open = DataDir::open(&dir).unwrap();
     open.store("x", &"value").unwrap();
@@ -93,7 +93,7 @@ fn a_damaged_file_is_named_with_what_to_do() {
 }
 
 #[test]
-fn a_damaged_file_that_can_be_missed_is_told_apart() {
+fn corrupt_optional_record_suggests_removal() {
     let (_root, dir) = fresh();
     let open = DataDir::open(&dir).unwrap();
     open.generation(1_000).unwrap();
@@ -113,7 +113,7 @@ fn a_damaged_file_that_can_be_missed_is_told_apart() {
 }
 
 #[test]
-fn a_record_of_another_type_is_not_taken() {
+fn record_of_other_type_is_error() {
     let data = DataDir::memory();
     data.store("x", &(1_u8, 2_u8)).unwrap();
     assert!(data.load::<u8>("x").is_err(), "half of the value");
@@ -121,7 +121,7 @@ fn a_record_of_another_type_is_not_taken() {
 }
 
 #[test]
-fn a_file_above_the_bound_is_neither_written_nor_read() {
+fn oversized_record_is_rejected() {
     let (_root, dir) = fresh();
     let open = DataDir::open(&dir).unwrap();
     let large = vec![0_u8; disk::BYTES_MAX];
@@ -134,7 +134,7 @@ fn a_file_above_the_bound_is_neither_written_nor_read() {
 }
 
 #[test]
-fn memory_remembers_as_a_disk_does_and_names_no_path() {
+fn memory_backend_behaves_like_disk() {
     let data = DataDir::memory();
     assert_eq!(data.path(), None);
     assert_eq!(data.node_id(None).unwrap(), data.node_id(None).unwrap());
@@ -148,7 +148,7 @@ fn memory_remembers_as_a_disk_does_and_names_no_path() {
 
 proptest! {
     #[test]
-    fn any_bytes_in_place_of_a_record_are_an_error(
+    fn random_bytes_are_not_a_record(
         bytes in prop::collection::vec(any::<u8>(), 0..100)
     ) {
         prop_assert!(envelope::unwrap::<String>(Path::new("x"), &bytes).is_err());
@@ -156,7 +156,7 @@ proptest! {
 }
 
 #[test]
-fn a_removed_record_is_gone_and_removing_it_again_is_fine() {
+fn remove_is_idempotent() {
     let dir = tempfile::tempdir().unwrap();
     for backend in [DataDir::open(dir.path()).unwrap(), DataDir::memory()] {
         backend.store("note", &7_u8).unwrap();
@@ -167,7 +167,7 @@ fn a_removed_record_is_gone_and_removing_it_again_is_fine() {
 }
 
 #[test]
-fn files_of_a_folder_are_there_in_the_next_life_until_they_are_removed() {
+fn files_survive_restart_until_removed() {
     let (_root, dir) = fresh();
     let open = DataDir::open(&dir).unwrap();
     assert_eq!(open.files("a/b").unwrap(), []);
@@ -191,7 +191,7 @@ fn files_of_a_folder_are_there_in_the_next_life_until_they_are_removed() {
 }
 
 #[test]
-fn a_file_too_large_to_read_back_is_not_written() {
+fn oversized_file_is_rejected() {
     let (_root, dir) = fresh();
     let open = DataDir::open(&dir).unwrap();
     let mut bytes = vec![0; disk::BYTES_MAX];
