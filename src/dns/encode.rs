@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_says_nothing_gets_three_answers_and_eight_at_most() {
+    fn udp_without_edns_limits_answers() {
         let settings = settings("");
         let limits = |payload| Limits::new(Transport::Udp, payload, &settings);
         assert_eq!((limits(None).bytes, limits(None).answers), (512, 3));
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_as_long_as_the_client_takes_and_no_longer() {
+    fn response_fits_client_payload_size() {
         let settings = settings("dns_config { enable_truncate = true }");
         let addresses = || (1..=200).map(|last| address("web.service.consul.", last));
         for bytes in [512, 1_232, 1_233, 4_096] {
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_of_targets_that_were_left_out_go_too() {
+    fn truncation_drops_matching_additional_records() {
         let settings = settings("");
         let target = |last: u8| format!("n{last}.node.dc1.consul.");
         let srv = |last| {
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_written_in_full_on_demand() {
+    fn compression_can_be_disabled() {
         let limits = Limits {
             bytes: 512,
             answers: 8,
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn one_answer_is_sent_whatever_its_length() {
+    fn single_oversized_answer_is_sent() {
         let text = hickory_proto::rr::rdata::TXT::from_bytes(vec![&[b'x'; 255]; 3]);
         let record = Record::from_rdata(name("s1.node.consul."), 0, RData::TXT(text));
         let limits = Limits::new(Transport::Udp, None, &settings(""));

@@ -334,7 +334,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_pattern_gives_the_life_of_an_answer() {
+    fn longest_pattern_determines_ttl() {
         let times = [("*", 1), ("web*", 2), ("web-a*", 3), ("Web-ab", 4)];
         let times = times.map(|(name, seconds)| (name.to_owned(), Duration::from_secs(seconds)));
         let times = BTreeMap::from(times);

@@ -81,20 +81,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_question_gets_no_answer() {
+    fn non_query_is_ignored() {
         for packet in [vec![], vec![0; 11], header(IS_RESPONSE, [1, 0, 0, 0])] {
             assert_eq!(read(&packet), Err(Fault::NotAQuery), "{packet:?}");
         }
     }
 
     #[test]
-    fn another_operation_is_not_implemented() {
+    fn other_opcode_is_not_implemented() {
         let update = header(5 << 3, [1, 0, 0, 0]);
         assert_eq!(read(&update), Err(Fault::Refused(ResponseCode::NotImp)));
     }
 
     #[test]
-    fn a_question_that_claims_too_much_or_breaks_off_is_malformed() {
+    fn bad_counts_or_truncation_are_form_error() {
         for counts in [
             [0, 0, 0, 0],
             [2, 0, 0, 0],
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_keeps_the_number_of_the_question() {
+    fn error_response_keeps_query_id() {
         let packet = header(RECURSION_DESIRED, [1, 0, 0, 0]);
         let refusal = refusal(&packet, ResponseCode::ServFail).unwrap();
         let refusal = Message::from_vec(&refusal).unwrap();

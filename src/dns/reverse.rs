@@ -23,7 +23,7 @@ mod tests {
     use crate::dns::zone::host_name;
 
     #[test]
-    fn only_the_name_of_a_whole_address_is_one() {
+    fn only_complete_reverse_name_parses() {
         let address = |text: &str| address(&host_name(text).unwrap());
         assert_eq!(
             address("71.11.0.127.in-addr.arpa"),

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_is_named_with_tag_and_datacenter_or_without() {
+    fn service_name_has_optional_tag_and_datacenter() {
         for place in ["", ".dc1", ".dc1.dc"] {
             let asked = |name: &str| read(&format!("{name}.service{place}"), false);
             assert_eq!(asked("web"), service("web", None));
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_form_of_rfc_2782_names_a_tag_where_the_protocol_stands() {
+    fn rfc_2782_protocol_label_is_tag() {
         assert_eq!(read("_web._tcp.service", false), service("web", None));
         assert_eq!(
             read("_web._v1.service.dc1", true),
@@ -177,13 +177,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_may_have_dots_in_its_name() {
+    fn node_may_have_dots_in_its_name() {
         assert_eq!(read("s1.node", false), Target::Node("s1".to_owned()));
         assert_eq!(read("a.b.node.dc1", false), Target::Node("a.b".to_owned()));
     }
 
     #[test]
-    fn an_address_is_read_from_its_digits_alone() {
+    fn addr_label_must_be_hex_digits() {
         let address = |text: &str| Target::Address(text.parse().unwrap());
         assert_eq!(read("7f000b47.addr.dc1", false), address("127.0.11.71"));
         let long = "20010db8000000000000000000000005.addr";
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn another_datacenter_and_what_is_not_supported_are_not_there() {
+    fn other_datacenter_and_unsupported_names_match_nothing() {
         for name in [
             "web.service.dc2",
             "web.service.dc1.peer",

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_stand_before_the_domain_whatever_its_letters_case() {
+    fn domain_match_is_case_insensitive() {
         let zone = zone("consul.").unwrap();
         let labels = |name: &str| zone.labels(&host_name(name).unwrap());
         assert_eq!(labels("WEB.Service.CONSUL").unwrap(), ["web", "service"]);
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_dns_has_no_room_for_is_none() {
+    fn invalid_dns_name_is_none() {
         assert!(zone(&["a".repeat(63).as_str(); 4].join(".")).is_none());
         let zone = zone("consul").unwrap();
         assert!(zone.node(&"n".repeat(64)).is_none());
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_written_in_hexadecimal_digits() {
+    fn address_is_written_in_hexadecimal_digits() {
         let zone = zone("consul").unwrap();
         let name = |address: &str| zone.address(address.parse().unwrap()).unwrap().to_string();
         assert_eq!(name("127.0.11.71"), "7f000b47.addr.dc1.consul.");

@@ -36,7 +36,7 @@ async fn name_server(code: ResponseCode) -> SocketAddr {
 }
 
 #[tokio::test]
-async fn a_service_with_a_host_name_has_an_alias_and_what_it_leads_to() {
+async fn host_name_gives_cname_and_its_addresses() {
     let server = name_server(ResponseCode::NoError).await;
     let fake = Fake::default().instance(1, "www.example.org", Health::Passing);
     let responder = fake.responder(&format!("recursors = [\"{server}\"]"));
@@ -64,7 +64,7 @@ async fn a_service_with_a_host_name_has_an_alias_and_what_it_leads_to() {
 }
 
 #[tokio::test]
-async fn a_host_name_in_the_domain_is_looked_up_here_and_a_circle_ends() {
+async fn local_cname_is_resolved_and_loop_ends() {
     let fake = Fake::default().instance(1, "n2.node.consul", Health::Passing);
     let fake = fake.node("n2", "10.0.0.2").node("a", "b.node.consul");
     let responder = fake.node("b", "a.node.consul").responder("");
@@ -83,7 +83,7 @@ async fn a_host_name_in_the_domain_is_looked_up_here_and_a_circle_ends() {
 }
 
 #[tokio::test]
-async fn an_address_is_preferred_to_a_host_name() {
+async fn address_is_preferred_to_a_host_name() {
     let fake = Fake::default().instance(1, "www.example.org", Health::Passing);
     let responder = fake.web(2, Health::Passing).responder("");
     let answers = responder
@@ -93,7 +93,7 @@ async fn an_address_is_preferred_to_a_host_name() {
 }
 
 #[tokio::test]
-async fn other_names_are_answered_by_the_first_name_server_that_can() {
+async fn first_working_recursor_answers() {
     let unable = name_server(ResponseCode::ServFail).await;
     let able = name_server(ResponseCode::NoError).await;
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();

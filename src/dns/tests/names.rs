@@ -16,7 +16,7 @@ fn three() -> Fake {
 }
 
 #[tokio::test]
-async fn a_service_has_the_addresses_of_the_instances_that_are_not_critical() {
+async fn service_has_the_addresses_of_the_instances_that_are_not_critical() {
     let answers = |hcl: &'static str| async move {
         let responder = three().responder(hcl);
         responder
@@ -37,7 +37,7 @@ async fn a_service_has_the_addresses_of_the_instances_that_are_not_critical() {
 }
 
 #[tokio::test]
-async fn a_tag_selects_instances_whatever_its_letters_case() {
+async fn tag_match_is_case_insensitive() {
     let responder = three().responder("");
     for name in ["v2.web.service.consul.", "_web._v2.service.dc1.consul."] {
         let answers = responder.answers(name, RecordType::A).await;
@@ -79,7 +79,7 @@ async fn srv_records_lead_to_nodes_or_to_addresses_of_services() {
 }
 
 #[tokio::test]
-async fn the_weight_of_an_instance_follows_its_health() {
+async fn weight_of_an_instance_follows_its_health() {
     let mut fake = Fake::default();
     for (n, health) in [(1, Health::Passing), (2, Health::Warning)] {
         let weights = crate::types::Weights {
@@ -111,7 +111,7 @@ async fn the_weight_of_an_instance_follows_its_health() {
 }
 
 #[tokio::test]
-async fn a_node_has_an_address_and_its_metadata() {
+async fn node_has_an_address_and_its_metadata() {
     let responder = Fake::default()
         .node("S1", "10.0.0.1")
         .responder("dns_config { node_ttl = \"5s\" }");
@@ -124,7 +124,7 @@ async fn a_node_has_an_address_and_its_metadata() {
 }
 
 #[tokio::test]
-async fn a_name_without_records_of_a_type_is_told_from_one_that_is_not_there() {
+async fn nodata_differs_from_nxdomain() {
     let responder = three().responder("");
     for (name, kind) in [
         ("web.service.consul.", RecordType::AAAA),
@@ -155,7 +155,7 @@ async fn a_name_without_records_of_a_type_is_told_from_one_that_is_not_there() {
 }
 
 #[tokio::test]
-async fn names_elsewhere_and_transfers_of_the_domain_are_not_answered() {
+async fn foreign_names_and_zone_transfers_are_rejected() {
     let responder = three().responder("");
     for (name, kind, code) in [
         ("example.org.", RecordType::A, ResponseCode::Refused),
@@ -166,7 +166,7 @@ async fn names_elsewhere_and_transfers_of_the_domain_are_not_answered() {
 }
 
 #[tokio::test]
-async fn without_a_leader_the_answer_is_a_failure_that_says_nothing_of_the_name() {
+async fn no_leader_gives_servfail() {
     let fake = Fake {
         is_leaderless: true,
         ..three()
@@ -187,7 +187,7 @@ async fn without_a_leader_the_answer_is_a_failure_that_says_nothing_of_the_name(
 }
 
 #[tokio::test]
-async fn the_leader_is_asked_if_an_answer_is_too_old_or_none_may_be_stale() {
+async fn too_stale_result_falls_back_to_leader() {
     for (hcl, asked) in [
         ("", 0),
         ("dns_config { max_stale = \"5s\" }", 1),
@@ -210,7 +210,7 @@ async fn the_leader_is_asked_if_an_answer_is_too_old_or_none_may_be_stale() {
 }
 
 #[tokio::test]
-async fn addresses_have_the_names_of_nodes_and_of_services_with_their_own() {
+async fn ptr_resolves_node_and_service_addresses() {
     let fake = Fake::default().instance(1, "10.9.9.9", Health::Critical);
     let responder = fake
         .node("six", "2001:db8::5")
@@ -231,7 +231,7 @@ async fn addresses_have_the_names_of_nodes_and_of_services_with_their_own() {
 }
 
 #[tokio::test]
-async fn the_servers_are_the_name_servers_of_the_domain() {
+async fn servers_are_the_name_servers_of_the_domain() {
     let mut fake = Fake::default();
     for n in 1..=5 {
         let service = Service {
@@ -266,7 +266,7 @@ async fn the_servers_are_the_name_servers_of_the_domain() {
 }
 
 #[tokio::test]
-async fn answers_stay_in_the_domain_that_was_asked_and_keep_its_letters_case() {
+async fn response_keeps_query_domain_and_case() {
     let responder = three().responder("alt_domain = \"test.consul\"");
     let answer = responder
         .ask(
@@ -286,7 +286,7 @@ async fn answers_stay_in_the_domain_that_was_asked_and_keep_its_letters_case() {
 }
 
 #[tokio::test]
-async fn each_answer_has_an_order_of_its_own_and_no_more_than_the_limits() {
+async fn answers_are_shuffled_and_limited() {
     let many = || (1..=9).fold(Fake::default(), |fake, n| fake.web(n, Health::Passing));
     let responder = many().responder("dns_config { enable_truncate = true }");
     let mut first = BTreeSet::new();
@@ -320,7 +320,7 @@ async fn each_answer_has_an_order_of_its_own_and_no_more_than_the_limits() {
 }
 
 #[tokio::test]
-async fn a_client_that_knows_edns_is_told_so_and_gets_more() {
+async fn edns_client_gets_larger_response() {
     let many = (1..=9).fold(Fake::default(), |fake, n| fake.web(n, Health::Passing));
     let mut asked = Message::from_vec(&question("web.service.consul.", RecordType::A)).unwrap();
     let mut edns = Edns::new();
@@ -337,7 +337,7 @@ async fn a_client_that_knows_edns_is_told_so_and_gets_more() {
 
 proptest! {
     #[test]
-    fn no_message_is_answered_with_what_cannot_be_read(
+    fn response_to_arbitrary_packet_is_valid(
         begin in proptest::collection::vec(any::<u8>(), 0..64),
         is_question in any::<bool>(),
     ) {

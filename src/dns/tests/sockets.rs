@@ -66,7 +66,7 @@ async fn one_port_answers_over_udp_and_tcp_until_it_is_stopped() {
 }
 
 #[tokio::test]
-async fn an_answer_comes_from_the_address_that_was_asked() {
+async fn answer_comes_from_the_address_that_was_asked() {
     for (any, asked) in [("0.0.0.0", "127.0.0.2"), ("::", "127.0.0.2"), ("::", "::1")] {
         let (addr, _stop, _serving) = serve(&format!("addresses {{ dns = \"{any}\" }}")).await;
         let asked: std::net::IpAddr = asked.parse().unwrap();
@@ -85,7 +85,7 @@ async fn an_answer_comes_from_the_address_that_was_asked() {
 }
 
 #[tokio::test]
-async fn a_question_that_waits_holds_up_no_other() {
+async fn slow_query_does_not_block_others() {
     let (addr, ..) = serve("").await;
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     socket.connect(addr).await.unwrap();
@@ -99,7 +99,7 @@ async fn a_question_that_waits_holds_up_no_other() {
 }
 
 #[tokio::test]
-async fn a_length_that_no_question_has_ends_the_connection() {
+async fn oversized_tcp_query_closes_connection() {
     let (addr, ..) = serve("").await;
     let mut stream = TcpStream::connect(addr).await.unwrap();
     let length = u16::try_from(QUERY_BYTES_MAX + 1).unwrap();
@@ -108,7 +108,7 @@ async fn a_length_that_no_question_has_ends_the_connection() {
 }
 
 #[tokio::test]
-async fn a_port_that_is_taken_is_named_with_what_to_do() {
+async fn port_in_use_suggests_flag() {
     let taken = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let port = taken.local_addr().unwrap().port();
     let settings = settings(&format!("ports {{ dns = {port} }}"));
