@@ -262,7 +262,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_was_refused_sees_itself_first_and_knows_who_said_no() {
+    fn swap_sides_exchanges_parties() {
         for (own, by) in [(true, RefusedBy::Other), (false, RefusedBy::Third)] {
             let seen = conflict(ConflictKind::NodeId, own).swap_sides();
             assert_eq!((seen.ours, seen.theirs), (party("x", 2), party("y", 1)));
@@ -271,7 +271,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_texts_begin_with_those_of_consul() {
+    fn conflict_texts_match_consul() {
         let id = "00000000-0000-0000-0000-000000000002";
         let rows = [
             (

@@ -111,7 +111,7 @@ mod tests {
     use crate::gossip::conflict::{ConflictKind, Party};
 
     #[test]
-    fn a_repeated_conflict_is_counted_and_not_listed_twice() {
+    fn repeated_conflict_is_counted_and_not_listed_twice() {
         let mut log = ConflictLog::default();
         let now = Instant::now();
         log.note(conflict(ConflictKind::NodeId, true), now);
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_by_the_other_party_is_shown_at_once_and_kept() {
+    fn refusal_by_the_other_party_is_shown_at_once_and_kept() {
         let mut log = ConflictLog::default();
         let now = Instant::now();
         let refused_by = |by| Conflict {
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_datagram_counts_towards_the_named_conflict_at_its_address() {
+    fn datagram_counts_towards_the_named_conflict_at_its_address() {
         let mut log = ConflictLog::default();
         let now = Instant::now();
         let named = conflict(ConflictKind::Cluster, true);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_conflict_is_shown_at_once_and_then_once_a_second() {
+    fn conflicts_are_published_at_most_once_a_second() {
         let mut log = ConflictLog::default();
         let start = Instant::now();
         let mut shown = Vec::new();
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn the_conflict_seen_longest_ago_makes_room() {
+    fn oldest_conflict_is_evicted() {
         let mut log = ConflictLog::default();
         let start = Instant::now();
         for port in 1..=40_u16 {

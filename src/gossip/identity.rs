@@ -92,14 +92,14 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_wins_over_every_renewal_of_the_life_before() {
+    fn newer_generation_beats_any_renewal() {
         let old = identity(10, 400, 9);
         let new = identity(11, 0, 1);
         assert!(new.win_addr_conflict(&old) && !old.win_addr_conflict(&new));
     }
 
     #[test]
-    fn a_renewed_identity_wins_over_the_one_that_was_declared_down() {
+    fn renewed_identity_wins_over_the_one_that_was_declared_down() {
         let old = identity(10, 0, 1);
         let renewed = old.renew().unwrap();
         assert!(renewed.win_addr_conflict(&old));
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn renewals_end_where_their_number_ends() {
+    fn renewal_overflow_is_none() {
         assert_eq!(identity(10, u32::MAX, 1).renew(), None);
     }
 }

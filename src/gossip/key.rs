@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_has_16_24_or_32_bytes() {
+    fn key_has_16_24_or_32_bytes() {
         for len in 0..40 {
             let made = Key::new(&vec![7; len]);
             assert_eq!(made.is_ok(), [16, 24, 32].contains(&len), "{len}");
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_never_shows_its_bytes() {
+    fn key_never_shows_its_bytes() {
         let key = Key::new(&[0xab; 32]).unwrap();
         assert_eq!(format!("{key:?}"), format!("Key({})", key.fingerprint()));
         assert!(!format!("{key:?}").contains("abab"));
@@ -210,14 +210,14 @@ mod tests {
     }
 
     #[test]
-    fn the_same_text_is_never_encrypted_to_the_same_bytes() {
+    fn ciphertexts_are_unique() {
         let key = Key::new(&[1; 16]).unwrap();
         assert_ne!(encrypted(&key, b"", b"text"), encrypted(&key, b"", b"text"));
     }
 
     proptest! {
         #[test]
-        fn what_was_changed_on_the_way_does_not_decrypt(
+        fn tampered_ciphertext_is_rejected(
             text in proptest::collection::vec(any::<u8>(), 0..200),
             at in any::<proptest::sample::Index>(),
             flip in 1..=255_u8,

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_source_that_was_changed_last_wins_after_a_restart() {
+    fn source_that_was_changed_last_wins_after_a_restart() {
         let managed = || keys(2, &[3]);
         for (configured, expected) in [
             (Some(keys(1, &[])), managed()),
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_keeps_its_bytes() {
+    fn keyring_file_bytes_are_pinned() {
         let file = File::default();
         let (mut keyring, _) = start(&file, Some(keys(1, &[])));
         keyring.store(&keys(2, &[3])).unwrap();

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_decrypts_with_any_key_and_only_that_of_another_is_named() {
+    fn any_accepted_key_decrypts_and_is_reported() {
         let reader = keys(1, &[2, 3]);
         for (sender, by) in [(1, None), (2, Some(2)), (3, Some(3))] {
             let decrypted = passes(&keys(sender, &[]), &reader).unwrap();
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_change_of_the_key_two_agents_may_be_a_round_apart_and_decrypt_each_other() {
+    fn adjacent_rotation_rounds_interoperate() {
         let rounds = [keys(1, &[]), keys(1, &[2]), keys(2, &[1]), keys(2, &[])];
         for (a, one) in rounds.iter().enumerate() {
             for (b, other) in rounds.iter().enumerate() {
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_idempotent_and_never_removes_the_primary_key() {
+    fn change_is_idempotent_and_never_removes_the_primary_key() {
         use KeyChange::{Install, Remove, Use};
         for (change, expected) in [
             (Install(key(1)), Some(keys(1, &[2]))),
@@ -196,7 +196,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_decrypts_is_what_was_encrypted_with_one_of_the_keys(
+        fn only_known_keys_decrypt(
             sender in 0..6_u8,
             own in 0..6_u8,
             accepted in proptest::collection::vec(0..6_u8, 0..8),

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn news_goes_out_at_once_then_quickly_then_slowly() {
+    fn broadcast_rounds_start_fast_then_slow_down() {
         let start = Instant::now();
         let mut pace = Pace::new(start);
         pace.start_quick_rounds();
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_planned_when_there_is_nothing_to_say() {
+    fn no_round_is_planned_without_broadcasts() {
         let mut pace = Pace::new(Instant::now());
         pace.start_quick_rounds();
         pace.plan(false);

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_the_suspect_or_its_host_does_counts_against_it() {
+    fn only_remote_failures_count_against_suspect() {
         let suspect = Identity::of(&says("s1", 1), 0);
         let addr = suspect.addr;
         let late = |step: Step| Err(step.timed_out(addr));

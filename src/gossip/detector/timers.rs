@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_come_in_the_order_of_time_and_never_early() {
+    fn timers_fire_in_order_and_never_early() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let mut timers = Timers::default();
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn two_timers_of_one_instant_come_in_the_order_of_setting() {
+    fn simultaneous_timers_keep_insertion_order() {
         let now = Instant::now();
         let mut timers = Timers::default();
         for token in 0..20 {

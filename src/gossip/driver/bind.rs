@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_in_use_is_named_with_its_protocol() {
+    async fn address_in_use_is_named_with_its_protocol() {
         let taken = TcpListener::bind(any_port()).unwrap();
         let addr = taken.local_addr().unwrap();
         let error = bind(&Real, addr).unwrap_err();

@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_oldest_silent_connection_is_closed_when_there_are_too_many() {
+    async fn oldest_silent_connection_is_closed_when_there_are_too_many() {
         let slots = Arc::new(Slots::new());
         let mut tasks = Vec::new();
         for _ in 0..SILENT_MAX + 2 {
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_with_a_header_releases_its_slot_and_waits_for_its_turn() {
+    async fn connection_with_a_header_releases_its_slot_and_waits_for_its_turn() {
         let slots = Arc::new(Slots::new());
         let mut permits = Vec::new();
         for _ in 0..SERVED_MAX {

@@ -31,7 +31,7 @@ async fn assert_well(agent: &Gossip, key: Option<u8>) {
 }
 
 #[tokio::test]
-async fn nine_hostile_bytes_end_nothing() {
+async fn malformed_packets_are_harmless() {
     let hostile: [&[u8]; 5] = [
         &[0xff; 9],
         b"QG\x01\x00\xff\xff\xff\xff\xff",
@@ -54,7 +54,7 @@ async fn nine_hostile_bytes_end_nothing() {
 }
 
 #[tokio::test]
-async fn a_length_that_is_only_claimed_is_refused() {
+async fn oversized_length_prefix_is_rejected() {
     let agent = start(announcement("s1", 1));
     let header = [&b"QG\x01\x00"[..], &[0; 16]].concat();
     for claim in [u32::MAX, 1 << 30, 16_500] {
@@ -78,7 +78,7 @@ async fn silent_connections_do_not_block_joins() {
 }
 
 #[tokio::test]
-async fn a_port_of_something_else_is_a_failed_address_with_a_hint() {
+async fn join_to_other_protocol_fails_as_malformed() {
     let other = tokio::net::TcpListener::bind(any_port()).await.unwrap();
     let addr = other.local_addr().unwrap();
     let server = tokio::spawn(async move {
@@ -102,7 +102,7 @@ async fn a_port_of_something_else_is_a_failed_address_with_a_hint() {
 }
 
 #[tokio::test]
-async fn a_port_where_nobody_listens_is_a_failed_address() {
+async fn join_to_closed_port_fails() {
     let free = std::net::TcpListener::bind(any_port()).unwrap();
     let addr = free.local_addr().unwrap();
     drop(free);
@@ -112,7 +112,7 @@ async fn a_port_where_nobody_listens_is_a_failed_address() {
 }
 
 #[tokio::test]
-async fn a_port_that_accepts_and_stays_silent_is_given_up() {
+async fn join_to_silent_port_times_out() {
     let silent = tokio::net::TcpListener::bind(any_port()).await.unwrap();
     let addr = silent.local_addr().unwrap();
     let agent = Gossip::start(GossipConfig {
@@ -131,7 +131,7 @@ async fn a_port_that_accepts_and_stays_silent_is_given_up() {
 }
 
 #[tokio::test]
-async fn an_announcement_too_large_for_a_datagram_is_refused() {
+async fn announcement_too_large_for_a_datagram_is_refused() {
     let mut large = announcement("s1", 1);
     large.build = "x".repeat(2_000);
     let error = Gossip::start(config(large.clone())).unwrap_err();
@@ -143,7 +143,7 @@ async fn an_announcement_too_large_for_a_datagram_is_refused() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_unusable_is_not_advertised() {
+async fn unspecified_address_is_not_advertised() {
     let mut nowhere = announcement("s1", 1);
     nowhere.gossip_addr = "0.0.0.0:0".parse().unwrap();
     let error = Gossip::start(config(nowhere)).unwrap_err();

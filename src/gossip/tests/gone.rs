@@ -37,7 +37,7 @@ fn statuses(
 }
 
 #[tokio::test]
-async fn a_leave_is_never_seen_as_a_failure() {
+async fn leave_is_never_seen_as_a_failure() {
     let agents = pool(4).await;
     let seen: Vec<_> = agents[..3]
         .iter()
@@ -56,7 +56,7 @@ async fn a_leave_is_never_seen_as_a_failure() {
 }
 
 #[tokio::test]
-async fn an_agent_that_is_killed_is_seen_as_failed_by_all() {
+async fn agent_that_is_killed_is_seen_as_failed_by_all() {
     let agents = pool(3).await;
     agents[2].stop().await;
     for agent in &agents[..2] {
@@ -66,7 +66,7 @@ async fn an_agent_that_is_killed_is_seen_as_failed_by_all() {
 }
 
 #[tokio::test]
-async fn an_agent_that_left_and_returns_in_a_new_life_is_alive() {
+async fn left_agent_rejoins_with_new_generation() {
     let agents = pool(3).await;
     agents[2].leave().await;
     agents[2].stop().await;
@@ -82,7 +82,7 @@ async fn an_agent_that_left_and_returns_in_a_new_life_is_alive() {
 }
 
 #[tokio::test]
-async fn nobody_joins_with_or_through_an_agent_that_left() {
+async fn left_agent_cannot_join_or_be_joined() {
     let agents = pool(2).await;
     agents[1].leave().await;
     let out = agents[1].join(&[agents[0].local_addr()]).await;
@@ -100,7 +100,7 @@ async fn nobody_joins_with_or_through_an_agent_that_left() {
 }
 
 #[tokio::test]
-async fn a_failed_member_is_made_to_leave_for_everybody() {
+async fn force_leave_reaches_all_members() {
     let agents = pool(3).await;
     agents[2].stop().await;
     for agent in &agents[..2] {
@@ -113,7 +113,7 @@ async fn a_failed_member_is_made_to_leave_for_everybody() {
 }
 
 #[tokio::test]
-async fn a_pruned_member_is_forgotten_by_everybody_and_may_return() {
+async fn pruned_member_is_forgotten_by_everybody_and_may_return() {
     let agents = pool(3).await;
     agents[2].stop().await;
     for agent in &agents[..2] {
@@ -135,7 +135,7 @@ async fn a_pruned_member_is_forgotten_by_everybody_and_may_return() {
 }
 
 #[tokio::test]
-async fn a_member_that_lives_is_not_disturbed_by_a_forced_leave() {
+async fn force_leave_ignores_live_member() {
     let agents = pool(2).await;
     agents[0].force_leave("s2", false).unwrap();
     agents[0].force_leave("s2", true).unwrap();
@@ -163,7 +163,7 @@ async fn gossip_ends_when_it_is_stopped() {
 }
 
 #[tokio::test]
-async fn an_agent_that_has_the_address_of_a_suspect_now_is_not_drawn_into_its_cluster() {
+async fn new_owner_of_suspect_address_is_not_joined() {
     let of_cluster = |name, number| {
         start(Announcement {
             cluster: cluster(1),

@@ -57,7 +57,7 @@ async fn send(
 }
 
 #[tokio::test]
-async fn a_key_becomes_primary_nowhere_while_one_member_lacks_it() {
+async fn use_key_fails_while_a_member_lacks_it() {
     let (a, b) = (
         agent(1, keys(1, &[2]), lenient()),
         agent(2, keys(1, &[]), lenient()),
@@ -75,7 +75,7 @@ async fn a_key_becomes_primary_nowhere_while_one_member_lacks_it() {
 }
 
 #[tokio::test]
-async fn a_member_of_version_0_1_is_named_and_nothing_changes() {
+async fn member_of_version_0_1_is_named_and_nothing_changes() {
     let new = agent(1, keys(1, &[]), Options::default());
     let old = encrypted(announcement("s2", 2), 1);
     join(&new, &old).await;
@@ -85,7 +85,7 @@ async fn a_member_of_version_0_1_is_named_and_nothing_changes() {
 }
 
 #[tokio::test]
-async fn an_unencrypted_request_is_refused_even_if_unencrypted_gossip_is_accepted() {
+async fn unencrypted_request_is_refused_even_if_unencrypted_gossip_is_accepted() {
     let answer = send(&agent(1, keys(1, &[]), lenient()), None, None).await;
     assert!(
         matches!(answer, Err(StreamError::Rejected(Mismatch::Unencrypted))),
@@ -94,7 +94,7 @@ async fn an_unencrypted_request_is_refused_even_if_unencrypted_gossip_is_accepte
 }
 
 #[tokio::test]
-async fn a_repeated_request_does_not_bring_a_removed_key_back() {
+async fn repeated_request_does_not_bring_a_removed_key_back() {
     let (agent, ours) = (agent(1, keys(1, &[]), Options::default()), keys(1, &[]));
     let install = Some((Install(key(2)), (agent.own().generation, 0)));
     send(&agent, Some(&ours), install.clone()).await.unwrap();
@@ -105,7 +105,7 @@ async fn a_repeated_request_does_not_bring_a_removed_key_back() {
 }
 
 #[tokio::test]
-async fn a_change_that_cannot_be_stored_is_not_applied() {
+async fn change_that_cannot_be_stored_is_not_applied() {
     #[derive(Debug)]
     struct Full;
     impl KeyringFile for Full {

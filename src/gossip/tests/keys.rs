@@ -19,7 +19,7 @@ async fn meet(from: Keys, to: Keys) -> (Gossip, Gossip, Option<String>) {
 }
 
 #[tokio::test]
-async fn agents_whose_keys_decrypt_each_other_meet_and_see_the_other_key_in_use() {
+async fn agents_with_overlapping_keys_join_and_report_usage() {
     let (old, new) = (keys(1, &[2]), keys(2, &[1]));
     for (from, to) in [(old.clone(), new.clone()), (new, old)] {
         let (from, to, error) = meet(from, to).await;
@@ -35,7 +35,7 @@ async fn agents_whose_keys_decrypt_each_other_meet_and_see_the_other_key_in_use(
 }
 
 #[tokio::test]
-async fn a_caller_that_lacks_the_primary_key_is_refused_and_both_sides_know_why() {
+async fn missing_primary_key_is_reported_on_both_sides() {
     for (from, to) in [(keys(1, &[]), keys(2, &[1])), (keys(2, &[1]), keys(1, &[]))] {
         let (from, to, error) = meet(from, to).await;
         let error = error.unwrap();
@@ -50,7 +50,7 @@ async fn a_caller_that_lacks_the_primary_key_is_refused_and_both_sides_know_why(
 }
 
 #[tokio::test]
-async fn new_keys_hold_for_the_next_stream() {
+async fn renewed_keys_apply_to_next_stream() {
     let (from, to, error) = meet(keys(1, &[]), keys(2, &[])).await;
     assert!(error.unwrap().contains("gossip key mismatch"));
     to.renew_keys(keys(1, &[]));

@@ -16,7 +16,7 @@ async fn three_that_join_see_each_other() {
 }
 
 #[tokio::test]
-async fn an_agent_that_joins_two_strangers_brings_them_together() {
+async fn joining_two_agents_connects_them() {
     let agents: Vec<Gossip> = (1..=3_u16)
         .map(|n| start(announcement(&format!("s{n}"), n)))
         .collect();
@@ -32,7 +32,7 @@ async fn an_agent_that_joins_two_strangers_brings_them_together() {
 }
 
 #[tokio::test]
-async fn ones_own_address_is_no_contact() {
+async fn local_address_is_not_contacted() {
     let agent = start(announcement("s1", 1));
     let report = agent.join(&[agent.local_addr()]).await;
     assert_eq!(report.own, [agent.local_addr()]);
@@ -41,14 +41,14 @@ async fn ones_own_address_is_no_contact() {
 }
 
 #[tokio::test]
-async fn an_address_given_twice_is_joined_once() {
+async fn address_given_twice_is_joined_once() {
     let (a, b) = (start(announcement("s1", 1)), start(announcement("s2", 2)));
     let report = a.join(&[b.local_addr(), b.local_addr()]).await;
     assert_eq!(report.contacted.len(), 1);
 }
 
 #[tokio::test]
-async fn a_list_that_comes_by_push_pull_shows_whole_or_not_at_all() {
+async fn push_pull_list_is_published_atomically() {
     let old: Vec<Gossip> = (1..=8_u16)
         .map(|n| start(announcement(&format!("s{n}"), n)))
         .collect();
@@ -73,7 +73,7 @@ async fn a_list_that_comes_by_push_pull_shows_whole_or_not_at_all() {
 }
 
 #[tokio::test]
-async fn what_a_member_says_anew_reaches_all() {
+async fn changed_announcement_reaches_all() {
     let agents: Vec<Gossip> = (1..=4_u16)
         .map(|n| start(announcement(&format!("s{n}"), n)))
         .collect();
@@ -106,7 +106,7 @@ async fn encrypted_agents_meet_and_gossip() {
 }
 
 #[tokio::test]
-async fn an_agent_that_restarts_elsewhere_is_the_same_member_at_the_new_address() {
+async fn agent_that_restarts_elsewhere_is_the_same_member_at_the_new_address() {
     let (a, old) = (start(announcement("s1", 1)), start(announcement("s2", 2)));
     join(&old, &a).await;
     old.stop().await;

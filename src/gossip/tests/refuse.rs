@@ -30,7 +30,7 @@ async fn refused(from: &Gossip, to: &Gossip) -> ConflictKind {
 }
 
 #[tokio::test]
-async fn agents_of_two_clusters_refuse_each_other_and_say_who() {
+async fn two_clusters_reject_and_name_each_other() {
     let a = start(Announcement {
         cluster: cluster(1),
         ..announcement("a1", 1)
@@ -48,7 +48,7 @@ async fn agents_of_two_clusters_refuse_each_other_and_say_who() {
 }
 
 #[tokio::test]
-async fn a_blank_agent_joins_a_cluster_and_a_cluster_a_blank_agent() {
+async fn blank_agent_joins_a_cluster_and_a_cluster_a_blank_agent() {
     let member = start(Announcement {
         cluster: cluster(1),
         ..announcement("a1", 1)
@@ -62,7 +62,7 @@ async fn a_blank_agent_joins_a_cluster_and_a_cluster_a_blank_agent() {
 }
 
 #[tokio::test]
-async fn a_blank_agent_between_two_clusters_keeps_to_the_first() {
+async fn blank_agent_stays_with_first_cluster() {
     let a = start(Announcement {
         cluster: cluster(1),
         ..announcement("a1", 1)
@@ -98,13 +98,13 @@ async fn two_live_agents_of_one_name_refuse_each_other_and_a_third_is_not_distur
 }
 
 #[tokio::test]
-async fn a_node_id_under_another_name_is_refused() {
+async fn node_id_under_another_name_is_refused() {
     let (first, second) = (start(announcement("s1", 1)), start(announcement("s2", 1)));
     assert_eq!(refused(&second, &first).await, ConflictKind::NodeId);
 }
 
 #[tokio::test]
-async fn a_live_twin_with_the_same_data_directory_is_refused() {
+async fn copied_data_directory_is_rejected() {
     let first = start(announcement("s1", 1));
     for generation in [99, 100, 101] {
         let twin = start(Announcement {
@@ -116,7 +116,7 @@ async fn a_live_twin_with_the_same_data_directory_is_refused() {
 }
 
 #[tokio::test]
-async fn an_agent_and_the_third_that_its_twin_went_to_both_hear_of_it() {
+async fn duplicate_node_id_is_reported_to_original_and_third_agent() {
     let (first, third) = (start(announcement("s1", 1)), start(announcement("s3", 3)));
     join(&first, &third).await;
     let twin = start(Announcement {
@@ -140,7 +140,7 @@ async fn an_agent_and_the_third_that_its_twin_went_to_both_hear_of_it() {
 }
 
 #[tokio::test]
-async fn an_agent_that_moves_away_from_an_address_that_is_silent_enters_once_it_is_found_failed() {
+async fn moved_agent_joins_after_old_address_fails() {
     let (a, old) = (start(announcement("s1", 1)), start(announcement("s2", 2)));
     join(&old, &a).await;
     // Another program listens at the old address and never answers.
@@ -174,7 +174,7 @@ async fn another_datacenter_is_refused_on_both_sides() {
 }
 
 #[tokio::test]
-async fn a_replacement_takes_the_name_of_a_failed_member_at_once() {
+async fn replacement_takes_the_name_of_a_failed_member_at_once() {
     let (a, old) = (start(announcement("s1", 1)), start(announcement("s2", 2)));
     join(&old, &a).await;
     old.stop().await;
@@ -185,7 +185,7 @@ async fn a_replacement_takes_the_name_of_a_failed_member_at_once() {
 }
 
 #[tokio::test]
-async fn the_sender_of_a_long_message_learns_of_the_key_mismatch() {
+async fn sender_of_a_long_message_learns_of_the_key_mismatch() {
     let agent = encrypted(announcement("s1", 1), 1);
     let mut stream = TcpStream::connect(agent.local_addr()).await.unwrap();
     let header = [&b"QG\x01\x00"[..], &[0; 16]].concat();
@@ -205,7 +205,7 @@ async fn the_sender_of_a_long_message_learns_of_the_key_mismatch() {
 }
 
 #[tokio::test]
-async fn without_the_same_key_nobody_joins_and_both_sides_know_why() {
+async fn key_mismatch_is_reported_on_both_sides() {
     let make = |key: Option<u8>, name, number| match key {
         Some(key) => encrypted(announcement(name, number), key),
         None => start(announcement(name, number)),

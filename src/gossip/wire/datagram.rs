@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_agent_with_the_same_key_or_as_plain_decrypts() {
+    fn datagram_needs_matching_encryption() {
         let rows = [
             (None, None, Ok(b"text".to_vec())),
             (Some(1), Some(1), Ok(b"text".to_vec())),
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn only_another_cluster_is_refused_and_a_blank_agent_never() {
+    fn only_other_cluster_tag_is_rejected() {
         let rows = [
             (None, None, true),
             (None, cluster(1), true),
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn without_the_key_a_false_tag_is_not_even_looked_at() {
+    fn cluster_tag_is_authenticated() {
         let forged = encryption(None).wrap(cluster(2), b"").unwrap();
         assert_eq!(
             open(&encryption(Some(1)), cluster(1), &forged),
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_payload_fits_the_largest_datagram() {
+    fn largest_payload_fits_the_largest_datagram() {
         let payload = vec![0; PAYLOAD_BYTES_MAX];
         let datagram = encryption(Some(1)).wrap(None, &payload).unwrap();
         assert_eq!(datagram.len(), DATAGRAM_BYTES_MAX);
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbouring_stages_of_turning_encryption_on_read_each_other() {
+    fn adjacent_encryption_stages_interoperate() {
         let stage = |n: u8| Encryption {
             verify_outgoing: n >= 2,
             verify_incoming: n >= 3,

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_reads_back_what_it_wrote() {
+    fn messages_round_trip() {
         let conflict = Conflict {
             kind: ConflictKind::NodeName,
             ours: Party::unknown("10.0.0.1:1".parse().unwrap()),
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_with_a_byte_too_many_or_too_few_is_malformed() {
+    fn message_with_a_byte_too_many_or_too_few_is_malformed() {
         for message in [list(2), Message::Own, Message::Leaving] {
             let bytes = message.encode();
             let (_, short) = bytes.split_last().unwrap();
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_too_many_records_is_malformed() {
+    fn list_of_too_many_records_is_malformed() {
         let one = record("s1", 1);
         let mut bytes = list(0).encode();
         for _ in 0..RECORDS_MAX {
@@ -299,7 +299,7 @@ mod tests {
         }
 
         #[test]
-        fn a_corrupted_list_never_panics(at in any::<proptest::sample::Index>(), byte in any::<u8>()) {
+        fn corrupted_list_never_panics(at in any::<proptest::sample::Index>(), byte in any::<u8>()) {
             let mut bytes = list(3).encode();
             let at = at.index(bytes.len());
             bytes[at] = byte;

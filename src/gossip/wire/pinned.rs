@@ -43,7 +43,7 @@ fn intent(kind: IntentKind) -> Intent {
 }
 
 #[test]
-fn news_keep_their_bytes() {
+fn broadcast_bytes_are_pinned() {
     let (says, renewal) = (server(), 4);
     pinned(
         &encode_news(&News::Says { says, renewal }).unwrap(),
@@ -56,7 +56,7 @@ fn news_keep_their_bytes() {
 }
 
 #[test]
-fn probes_keep_their_bytes() {
+fn probe_bytes_are_pinned() {
     let (src, dst) = (Identity::of(&says("c", 1), 3), Identity::of(&server(), 4));
     let mut bytes = Vec::new();
     for message in [
@@ -82,7 +82,7 @@ fn probes_keep_their_bytes() {
 }
 
 #[test]
-fn messages_keep_their_bytes() {
+fn message_bytes_are_pinned() {
     let from = Record::alive(says("c", 1), 3);
     let others = vec![Record {
         incarnation: 6,
@@ -126,7 +126,7 @@ fn messages_keep_their_bytes() {
 }
 
 #[tokio::test]
-async fn frames_keep_their_bytes() {
+async fn frame_bytes_are_pinned() {
     pinned(
         &Encryption::new(None).wrap(CLUSTER, b"x").unwrap(),
         "51470100000000000000000778",
@@ -165,7 +165,7 @@ async fn what_version_0_1_encrypted_is_decrypted() {
 }
 
 #[test]
-fn keyring_messages_keep_their_bytes() {
+fn keyring_message_bytes_are_pinned() {
     let (secret, id) = ("01".repeat(32), NodeId::new(2));
     let head = Message::Keyring(id, None).encode();
     pinned(&head, "080200");
@@ -182,7 +182,7 @@ fn keyring_messages_keep_their_bytes() {
 }
 
 #[test]
-fn a_position_keeps_its_bytes_and_is_not_news() {
+fn position_bytes_are_pinned() {
     let position = Position {
         vec: [0.0; 8],
         error: 1.0,

@@ -188,7 +188,7 @@ mod tests {
     use crate::gossip::testing::says;
 
     #[test]
-    fn news_read_back_what_was_written() {
+    fn broadcasts_round_trip() {
         let intent = Intent {
             node_id: NodeId::new(3),
             life: Life::default(),
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_would_forge_a_row_or_fill_a_log_is_malformed() {
+    fn invalid_build_string_is_malformed() {
         let (long, longest) = ("1".repeat(BUILD_BYTES_MAX + 1), "1".repeat(BUILD_BYTES_MAX));
         for (build, is_good) in [
             ("0.1.0-dev+a1", true),
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn an_announcement_with_an_address_that_is_unusable_is_malformed() {
+    fn unusable_address_is_malformed() {
         for addr in ["0.0.0.0:1", "127.0.0.1:0", "224.0.0.1:5", "[::]:7"] {
             let mut announcement = says("s1", 1);
             announcement.gossip_addr = addr.parse().unwrap();
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn an_announcement_that_would_fit_no_datagram_is_malformed() {
+    fn oversized_announcement_is_malformed() {
         let mut announcement = says("s1", 1);
         announcement.build = "x".repeat(RECORD_BYTES_MAX);
         assert!(record_bytes(&announcement) > RECORD_BYTES_MAX);
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn an_intent_of_a_newer_life_or_of_more_weight_is_newer() {
+    fn intent_order_is_generation_then_kind() {
         let make = |generation, kind| Intent {
             node_id: NodeId::new(1),
             life: Life {
@@ -277,7 +277,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn random_bytes_make_neither_news_nor_a_panic(
+        fn random_bytes_do_not_panic(
             bytes in proptest::collection::vec(any::<u8>(), 0..2000),
         ) {
             if let Ok(news) = parse_news(&bytes) {

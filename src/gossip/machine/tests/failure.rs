@@ -5,7 +5,7 @@ use crate::gossip::wire::{Intent, IntentKind};
 use crate::types::NodeId;
 
 #[test]
-fn a_failure_is_found_within_five_seconds_in_a_small_cluster() {
+fn failure_is_found_within_five_seconds_in_a_small_cluster() {
     for number in [2_u16, 3, 5] {
         for victim_dies_after_ms in [0, 300, 900, 1_700] {
             let mut world = World::of(number + 1);
@@ -23,7 +23,7 @@ fn a_failure_is_found_within_five_seconds_in_a_small_cluster() {
 }
 
 #[test]
-fn a_failed_member_is_forgotten_once_it_was_kept_for_its_time() {
+fn failed_member_is_removed_after_retention() {
     let kept = Duration::from_secs(30);
     let mut world = World::new();
     for number in 1..=3 {
@@ -45,7 +45,7 @@ fn a_failed_member_is_forgotten_once_it_was_kept_for_its_time() {
 }
 
 #[test]
-fn a_quiet_cluster_stays_as_it_is_and_costs_little() {
+fn idle_cluster_sends_few_datagrams() {
     let mut world = World::new();
     for number in 1..=5 {
         world.start(says(&format!("s{number}"), number));
@@ -77,7 +77,7 @@ fn a_quiet_cluster_stays_as_it_is_and_costs_little() {
 }
 
 #[test]
-fn a_quarter_of_all_datagrams_may_be_lost_without_a_false_failure() {
+fn quarter_of_all_datagrams_may_be_lost_without_a_false_failure() {
     let mut world = World::of(20);
     world.loss_percent = 25;
     let fell = world.until(Duration::from_mins(2), |world| {
@@ -92,7 +92,7 @@ fn a_quarter_of_all_datagrams_may_be_lost_without_a_false_failure() {
 }
 
 #[test]
-fn an_agent_that_hears_no_datagram_but_answers_streams_has_not_failed() {
+fn tcp_probe_prevents_failure_when_udp_is_lost() {
     let mut world = World::of(3);
     world.loss_percent = 100;
     world.pass(Duration::from_secs(30));
@@ -100,7 +100,7 @@ fn an_agent_that_hears_no_datagram_but_answers_streams_has_not_failed() {
 }
 
 #[test]
-fn a_partitioned_cluster_is_whole_again_within_ten_seconds() {
+fn partitioned_cluster_is_whole_again_within_ten_seconds() {
     let mut world = World::of(6);
     world.pass(Duration::from_secs(5));
     for a in 1..=3 {
@@ -117,7 +117,7 @@ fn a_partitioned_cluster_is_whole_again_within_ten_seconds() {
 }
 
 #[test]
-fn a_member_that_was_only_cut_off_returns_without_a_restart() {
+fn partitioned_member_rejoins_without_restart() {
     let mut world = World::of(3);
     world.pass(Duration::from_secs(5));
     world.cut(3, 1);
@@ -142,7 +142,7 @@ fn a_member_that_was_only_cut_off_returns_without_a_restart() {
 }
 
 #[test]
-fn a_forced_leave_of_a_living_member_has_no_lasting_effect() {
+fn forced_leave_of_a_living_member_has_no_lasting_effect() {
     let mut world = World::of(3);
     let life = world.machines[&addr(3)]
         .detector
@@ -169,7 +169,7 @@ fn a_forced_leave_of_a_living_member_has_no_lasting_effect() {
 }
 
 #[test]
-fn a_living_agent_that_is_told_to_leave_says_that_it_is_here() {
+fn live_agent_refutes_forced_leave() {
     let mut world = World::of(3);
     let life = world.machines[&addr(3)]
         .detector
@@ -202,7 +202,7 @@ fn a_living_agent_that_is_told_to_leave_says_that_it_is_here() {
 }
 
 #[test]
-fn a_leave_is_announced_before_it_happens() {
+fn leave_is_announced_before_it_happens() {
     let mut world = World::of(5);
     world.pass(Duration::from_secs(5));
     let notice = world.step(5, Machine::begin_leave);
@@ -220,7 +220,7 @@ fn a_leave_is_announced_before_it_happens() {
 }
 
 #[test]
-fn a_leave_whose_announcement_was_lost_is_still_no_failure() {
+fn lost_leave_announcement_is_not_failure() {
     let mut world = World::of(5);
     world.pass(Duration::from_secs(5));
     world.loss_percent = 100;

@@ -42,7 +42,7 @@ fn uses(world: &World, number: u16) -> Vec<(Fingerprint, Option<KeyUse>)> {
 }
 
 #[test]
-fn a_key_is_changed_in_three_rounds_and_every_datagram_is_decrypted() {
+fn key_rotation_in_three_rounds_loses_no_datagram() {
     let mut world = three();
     for (own, accepted) in [(1, &[2][..]), (2, &[1]), (2, &[])] {
         renew(&mut world, 1..=3, &keys(own, accepted));
@@ -53,7 +53,7 @@ fn a_key_is_changed_in_three_rounds_and_every_datagram_is_decrypted() {
 }
 
 #[test]
-fn a_key_that_is_changed_without_rounds_is_not_decrypted() {
+fn abrupt_key_change_loses_datagrams() {
     let mut world = three();
     world.step(1, |machine, _| machine.renew_keys(keys(2, &[])));
     world.pass(WHILE);
@@ -61,7 +61,7 @@ fn a_key_that_is_changed_without_rounds_is_not_decrypted() {
 }
 
 #[test]
-fn a_member_is_reported_for_as_long_as_it_uses_the_old_key() {
+fn member_is_reported_for_as_long_as_it_uses_the_old_key() {
     let mut world = three();
     renew(&mut world, 1..=3, &keys(1, &[2]));
     let (old, new) = (key(1).fingerprint(), key(2).fingerprint());

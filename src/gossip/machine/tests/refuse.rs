@@ -33,7 +33,7 @@ fn alone() -> World {
 }
 
 #[test]
-fn a_list_of_another_cluster_is_refused_whether_it_is_shown_or_answered() {
+fn foreign_member_list_is_rejected_in_both_directions() {
     let mut world = alone();
     let foreign = || list(of_cluster("f", 9, 2));
     let answer = world.step(1, |machine, now| machine.answer(now, foreign()));
@@ -55,7 +55,7 @@ fn a_list_of_another_cluster_is_refused_whether_it_is_shown_or_answered() {
 }
 
 #[test]
-fn a_refusal_that_is_heard_counts_too() {
+fn received_rejection_is_counted() {
     let mut world = alone();
     let refusal = world.step(1, |machine, now| {
         machine.answer(now, list(of_cluster("f", 9, 2)))
@@ -71,7 +71,7 @@ fn a_refusal_that_is_heard_counts_too() {
 }
 
 #[test]
-fn a_datagram_of_another_cluster_is_refused_and_its_sender_is_called_for_its_name() {
+fn foreign_datagram_is_rejected_and_sender_identified() {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
     let foreign = ClusterId::random(2 << 80);
@@ -86,7 +86,7 @@ fn a_datagram_of_another_cluster_is_refused_and_its_sender_is_called_for_its_nam
 }
 
 #[test]
-fn a_blank_agent_is_not_made_ambiguous_by_a_datagram_for_the_previous_owner_of_its_address() {
+fn datagram_for_previous_address_owner_causes_no_ambiguity() {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
     world.start(says("z", 5));
@@ -111,7 +111,7 @@ fn reserved() -> World {
 }
 
 #[test]
-fn a_blank_agent_hears_its_own_sources_before_any_caller() {
+fn blank_agent_queries_its_sources_before_callers() {
     let mut world = reserved();
     world.start(says("new", 6));
     world.exchange(addr(6), addr(9)).unwrap();
@@ -139,7 +139,7 @@ fn a_blank_agent_hears_its_own_sources_before_any_caller() {
 }
 
 #[test]
-fn a_call_that_came_too_early_is_heard_once_the_own_sources_led_nowhere() {
+fn deferred_caller_is_admitted_after_sources_finish() {
     let mut world = reserved();
     world.exchange(addr(9), addr(5)).unwrap_err();
     world.kill(9);
@@ -149,7 +149,7 @@ fn a_call_that_came_too_early_is_heard_once_the_own_sources_led_nowhere() {
 }
 
 #[test]
-fn of_each_cluster_the_last_call_waits_and_of_many_clusters_a_few() {
+fn deferred_callers_are_limited_per_cluster_and_in_total() {
     let mut world = reserved();
     for n in 2..9 {
         for name in ["a", "b"] {
@@ -163,7 +163,7 @@ fn of_each_cluster_the_last_call_waits_and_of_many_clusters_a_few() {
 }
 
 #[test]
-fn a_blank_agent_whose_sources_were_heard_is_taken_in_by_any_caller() {
+fn blank_agent_accepts_caller_after_sources_finish() {
     let mut world = reserved();
     world.step(5, Machine::open);
     world.exchange(addr(9), addr(5)).unwrap();
@@ -171,7 +171,7 @@ fn a_blank_agent_whose_sources_were_heard_is_taken_in_by_any_caller() {
 }
 
 #[test]
-fn a_blank_agent_with_the_list_of_one_cluster_that_another_refuses_is_between_them() {
+fn blank_agent_rejected_by_second_cluster_is_ambiguous() {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
     world.start(says("new", 6));
@@ -184,7 +184,7 @@ fn a_blank_agent_with_the_list_of_one_cluster_that_another_refuses_is_between_th
 }
 
 #[test]
-fn a_blank_agent_that_met_two_clusters_falls_silent_and_is_refused_by_both() {
+fn ambiguous_agent_is_rejected_by_both_clusters() {
     for first in [1, 9] {
         let mut world = alone();
         world.start(of_cluster("f", 9, 2));
@@ -211,7 +211,7 @@ fn a_blank_agent_that_met_two_clusters_falls_silent_and_is_refused_by_both() {
 }
 
 #[test]
-fn a_restarted_agent_that_meets_a_copy_first_asks_where_the_original_was() {
+fn restarted_agent_checks_original_address_before_copy() {
     for is_original_there in [true, false] {
         let mut world = World::new();
         if is_original_there {
@@ -238,7 +238,7 @@ fn a_restarted_agent_that_meets_a_copy_first_asks_where_the_original_was() {
 }
 
 #[test]
-fn two_that_met_while_they_were_blank_and_went_to_two_clusters_list_each_other_no_more() {
+fn agents_joining_different_clusters_drop_each_other() {
     let mut world = alone();
     world.start(of_cluster("f", 9, 2));
     world.start(says("a", 5));
@@ -270,7 +270,7 @@ fn two_that_met_while_they_were_blank_and_went_to_two_clusters_list_each_other_n
 }
 
 #[test]
-fn a_blank_partner_that_called_first_does_not_add_an_agent_to_the_cluster_it_finds() {
+fn blank_caller_does_not_pull_agent_into_its_cluster() {
     let mut world = reserved();
     world.start(says("new", 6));
     world.exchange(addr(6), addr(5)).unwrap();
@@ -286,7 +286,7 @@ fn a_blank_partner_that_called_first_does_not_add_an_agent_to_the_cluster_it_fin
 }
 
 #[test]
-fn a_name_conflict_proves_to_a_blank_agent_that_the_cluster_exists() {
+fn name_conflict_proves_to_a_blank_agent_that_the_cluster_exists() {
     let told = BTreeSet::from([ClusterId::random(1 << 80)]);
     for is_caller in [true, false] {
         let mut world = alone();
@@ -303,7 +303,7 @@ fn a_name_conflict_proves_to_a_blank_agent_that_the_cluster_exists() {
 }
 
 #[test]
-fn an_agent_of_another_datacenter_is_not_met() {
+fn other_datacenter_is_not_counted_as_cluster() {
     let mut world = alone();
     let far = Announcement {
         datacenter: "dc2".parse().unwrap(),
@@ -317,7 +317,7 @@ fn an_agent_of_another_datacenter_is_not_met() {
 }
 
 #[test]
-fn an_agent_that_enters_a_cluster_lists_no_member_of_another_that_it_met_before() {
+fn joining_cluster_drops_members_of_other_cluster() {
     let mut world = alone();
     world.start(says("z", 5));
     world.exchange(addr(5), addr(1)).unwrap();
@@ -333,7 +333,7 @@ fn an_agent_that_enters_a_cluster_lists_no_member_of_another_that_it_met_before(
 }
 
 #[test]
-fn a_cluster_whose_member_waits_for_its_home_to_be_asked_was_heard_of() {
+fn deferred_member_still_reveals_its_cluster() {
     let mut world = World::new();
     world.start(says("z", 5));
     let homes = [(says("s1", 1).node_id, addr(7))];

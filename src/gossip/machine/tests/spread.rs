@@ -6,14 +6,14 @@ use crate::gossip::wire::Record;
 use crate::types::ClusterId;
 
 #[test]
-fn three_that_join_at_once_see_each_other_within_one_short_round() {
+fn three_agents_converge_in_one_round() {
     let mut world = World::of(3);
     let met = world.until(Duration::from_mins(1), World::all_see_all);
     assert!(met.unwrap() <= Duration::from_millis(20), "{met:?}");
 }
 
 #[test]
-fn fifty_that_join_at_once_all_see_all_within_a_quarter_of_a_second() {
+fn fifty_agents_converge_within_250_ms() {
     let mut world = World::new();
     for number in 1..=50 {
         world.start(says(&format!("s{number}"), number));
@@ -30,7 +30,7 @@ fn fifty_that_join_at_once_all_see_all_within_a_quarter_of_a_second() {
 }
 
 #[test]
-fn a_changed_announcement_reaches_fifty_within_half_a_second() {
+fn changed_announcement_reaches_fifty_within_half_a_second() {
     let mut world = World::of(50);
     world
         .until(Duration::from_mins(1), World::all_see_all)
@@ -55,7 +55,7 @@ fn a_changed_announcement_reaches_fifty_within_half_a_second() {
 }
 
 #[test]
-fn an_announcement_that_changes_nothing_is_no_news() {
+fn unchanged_announcement_is_not_broadcast() {
     let mut world = World::of(2);
     world.pass(Duration::from_secs(5));
     let version = world.machines[&addr(1)].own().version;
@@ -73,7 +73,7 @@ fn an_announcement_that_changes_nothing_is_no_news() {
 }
 
 #[test]
-fn lost_datagrams_are_made_good_by_push_pull() {
+fn push_pull_repairs_lost_datagrams() {
     let mut world = World::of(3);
     world.pass(Duration::from_secs(5));
     world.loss_percent = 100;
@@ -93,7 +93,7 @@ fn lost_datagrams_are_made_good_by_push_pull() {
 }
 
 #[test]
-fn a_member_whose_announcement_was_missed_is_asked_for_it() {
+fn missed_announcement_is_requested() {
     let mut world = World::new();
     for number in 1..=3 {
         world.start(says(&format!("s{number}"), number));
@@ -117,7 +117,7 @@ fn a_member_whose_announcement_was_missed_is_asked_for_it() {
 }
 
 #[test]
-fn agents_of_two_clusters_never_meet_through_blank_ones() {
+fn blank_agents_do_not_bridge_clusters() {
     let mut world = World::new();
     for (number, name, cluster) in [
         (1, "x1", Some(1)),
@@ -168,7 +168,7 @@ fn agents_of_two_clusters_never_meet_through_blank_ones() {
 }
 
 #[test]
-fn nobody_learns_of_members_from_one_that_stands_between_two_clusters() {
+fn ambiguous_agent_shares_no_members() {
     let mut world = World::new();
     for (number, name, cluster) in [
         (1, "x1", Some(1)),
@@ -194,7 +194,7 @@ fn nobody_learns_of_members_from_one_that_stands_between_two_clusters() {
 }
 
 #[test]
-fn a_cluster_that_founds_takes_its_cluster_one_by_one() {
+fn members_adopt_new_cluster_id_without_conflict() {
     let mut world = World::of(3);
     let cluster = Some(ClusterId::random(9 << 80));
     for number in 1..=3 {
@@ -249,7 +249,7 @@ fn backlog_after(state: foca::State) -> usize {
 }
 
 #[test]
-fn the_announcement_of_a_member_that_is_down_is_not_broadcast() {
+fn announcement_of_a_member_that_is_down_is_not_broadcast() {
     let lives = backlog_after(foca::State::Alive);
     assert_eq!(backlog_after(foca::State::Down), lives - 1);
 }

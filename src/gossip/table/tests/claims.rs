@@ -37,7 +37,7 @@ fn is_granted(claimed_ms: &[u64], down_ms: u64) -> bool {
 }
 
 #[test]
-fn a_claim_ends_ten_seconds_after_it_was_last_heard() {
+fn claim_expires_after_ten_seconds() {
     let check = |claimed: &[u64], down: u64, expected: bool| {
         assert_eq!(is_granted(claimed, down), expected, "{claimed:?} {down}");
     };
@@ -49,7 +49,7 @@ fn a_claim_ends_ten_seconds_after_it_was_last_heard() {
 }
 
 #[test]
-fn an_agent_that_claimed_too_early_is_let_in_when_it_asks_again() {
+fn repeated_claim_succeeds_after_member_fails() {
     let start = Instant::now();
     let mut table = table_of(says("own", 1), start);
     table.apply(says("a", 2), 0).unwrap();
@@ -71,7 +71,7 @@ fn with_a_home(start: Instant) -> Table {
 }
 
 #[test]
-fn an_agent_that_speaks_from_elsewhere_waits_until_its_home_was_asked_once() {
+fn moved_agent_waits_for_check_of_old_address() {
     let mut table = with_a_home(Instant::now());
     for _ in 0..2 {
         assert_eq!(table.apply(elsewhere(), 0), Ok(Update::Old), "it waits");
@@ -85,7 +85,7 @@ fn an_agent_that_speaks_from_elsewhere_waits_until_its_home_was_asked_once() {
 }
 
 #[test]
-fn an_agent_that_is_at_home_keeps_its_node_id_against_a_newer_life_that_spoke_first() {
+fn agent_at_stored_address_keeps_its_node_id() {
     let mut table = with_a_home(Instant::now());
     assert_eq!(table.apply(elsewhere(), 0), Ok(Update::Old));
     assert_eq!(table.apply(says("a", 2), 0), Ok(Update::New));
@@ -96,7 +96,7 @@ fn an_agent_that_is_at_home_keeps_its_node_id_against_a_newer_life_that_spoke_fi
 }
 
 #[test]
-fn a_question_that_is_never_asked_keeps_nobody_out() {
+fn check_of_old_address_times_out() {
     let start = Instant::now();
     let mut table = with_a_home(start);
     assert_eq!(table.apply(elsewhere(), 0), Ok(Update::Old));

@@ -55,7 +55,7 @@ fn kind(outcome: Result<Update, Box<Conflict>>) -> Option<ConflictKind> {
 }
 
 #[test]
-fn only_a_newer_announcement_is_news() {
+fn only_newer_announcement_is_applied() {
     let mut table = table();
     let announcement = |generation, version| Announcement {
         generation,
@@ -77,7 +77,7 @@ fn only_a_newer_announcement_is_news() {
 }
 
 #[test]
-fn what_the_detector_thinks_and_what_was_meant_make_the_status() {
+fn detector_state_and_intent_determine_status() {
     let (alive, down_state) = (State::Alive, State::Down);
     let rows = [
         (alive, None, MemberStatus::Alive),
@@ -106,7 +106,7 @@ fn what_the_detector_thinks_and_what_was_meant_make_the_status() {
 }
 
 #[test]
-fn an_intent_ends_with_the_life_that_it_was_about() {
+fn intent_expires_with_its_generation() {
     let mut table = table();
     table.apply(says("a", 2), 0).unwrap();
     table.apply_intent(intent(2, (100, 0), IntentKind::Leave));
@@ -120,7 +120,7 @@ fn an_intent_ends_with_the_life_that_it_was_about() {
 }
 
 #[test]
-fn an_intent_that_comes_before_the_announcement_of_its_life_is_kept() {
+fn intent_before_its_announcement_is_kept() {
     let mut table = table();
     table.apply(says("a", 2), 0).unwrap();
     let early = intent(2, (101, 0), IntentKind::Leave);
@@ -134,7 +134,7 @@ fn an_intent_that_comes_before_the_announcement_of_its_life_is_kept() {
 }
 
 #[test]
-fn the_failure_detector_hears_of_every_admitted_life_and_of_nobody_else() {
+fn detector_knows_only_admitted_identities() {
     let mut table = table();
     table.apply(says("a", 2), 0).unwrap();
     let other = Announcement {
@@ -171,7 +171,7 @@ fn the_failure_detector_hears_of_every_admitted_life_and_of_nobody_else() {
 }
 
 #[test]
-fn the_failed_and_the_left_are_kept_for_their_time() {
+fn failed_and_left_members_expire() {
     for (leaves, kept) in [(false, FAILED_KEPT), (true, LEFT_KEPT)] {
         let start = Instant::now();
         let mut table = table_of(says("own", 1), start);
@@ -209,7 +209,7 @@ fn the_failed_and_the_left_are_kept_for_their_time() {
 }
 
 #[test]
-fn a_forced_leave_is_about_the_failed_of_a_name_and_leaves_the_living_alone() {
+fn force_leave_affects_only_failed_members() {
     for (prune, becomes) in [(false, Some(MemberStatus::Left)), (true, None)] {
         let mut table = table();
         table.apply(says("a", 2), 0).unwrap();
@@ -236,7 +236,7 @@ fn a_forced_leave_is_about_the_failed_of_a_name_and_leaves_the_living_alone() {
 }
 
 #[test]
-fn an_agent_that_is_about_to_be_forgotten_is_not_kept_by_handing_it_round() {
+fn exchanging_record_does_not_extend_retention() {
     let start = Instant::now();
     let mut table = table_of(says("own", 1), start);
     table.apply(says("a", 2), 0).unwrap();
@@ -253,7 +253,7 @@ fn an_agent_that_is_about_to_be_forgotten_is_not_kept_by_handing_it_round() {
 }
 
 #[test]
-fn a_record_about_a_dead_stranger_enters_as_dead() {
+fn unknown_dead_member_is_added_as_failed() {
     let mut table = table();
     let dead = Record {
         state: State::Down,
@@ -266,7 +266,7 @@ fn a_record_about_a_dead_stranger_enters_as_dead() {
 }
 
 #[test]
-fn only_what_has_to_be_refuted_is_told_of_oneself() {
+fn only_records_to_refute_reach_detector() {
     let rows = [
         (State::Alive, 0, false),
         (State::Suspect, 0, true),
@@ -294,7 +294,7 @@ fn only_what_has_to_be_refuted_is_told_of_oneself() {
 }
 
 #[test]
-fn an_intent_of_others_about_a_living_agent_is_refuted_and_its_own_is_not() {
+fn foreign_intent_about_local_agent_is_refuted() {
     let mut table = table();
     assert_eq!(
         table.apply_intent(intent(1, (100, 0), IntentKind::Forced)),
@@ -309,7 +309,7 @@ fn an_intent_of_others_about_a_living_agent_is_refuted_and_its_own_is_not() {
 }
 
 #[test]
-fn the_list_is_sorted_by_name() {
+fn list_is_sorted_by_name() {
     let mut table = table();
     for (name, number) in [("z", 2), ("b", 3), ("c", 4)] {
         table.apply(says(name, number), 0).unwrap();
@@ -320,7 +320,7 @@ fn the_list_is_sorted_by_name() {
 }
 
 #[test]
-fn of_the_lives_of_a_client_without_a_disk_the_last_one_is_shown() {
+fn only_latest_diskless_client_is_listed() {
     let mut table = table();
     let life = |node_id: u16| Announcement {
         generation: 100 + u64::from(node_id),
@@ -344,7 +344,7 @@ fn of_the_lives_of_a_client_without_a_disk_the_last_one_is_shown() {
 }
 
 #[test]
-fn a_server_that_was_wiped_stays_in_the_list_under_its_old_id() {
+fn server_that_was_wiped_stays_in_the_list_under_its_old_id() {
     let mut table = table();
     for node_id in [2, 3] {
         let role = ServerRole {

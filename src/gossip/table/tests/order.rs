@@ -16,7 +16,7 @@ fn any_announcement() -> impl Strategy<Value = Announcement> {
 
 proptest! {
     #[test]
-    fn the_order_in_which_announcements_come_does_not_matter(
+    fn announcement_order_does_not_matter(
         announcements in proptest::collection::vec(any_announcement(), 0..20),
         seed in any::<proptest::sample::Index>(),
     ) {
@@ -37,7 +37,7 @@ proptest! {
     }
 
     #[test]
-    fn the_index_of_names_holds_exactly_the_members(
+    fn index_of_names_holds_exactly_the_members(
         announcements in proptest::collection::vec((any_announcement(), "[a-c]"), 0..30),
     ) {
         let mut table = table();

@@ -4,7 +4,7 @@ use super::*;
 use crate::gossip::table::rules::{admit_list, admit_partner};
 
 #[test]
-fn a_live_name_is_not_given_away_in_either_case_and_a_dead_one_is() {
+fn name_is_reusable_only_after_failure() {
     let mut table = table();
     table.apply(says("a", 2), 0).unwrap();
     assert_eq!(
@@ -20,7 +20,7 @@ fn a_live_name_is_not_given_away_in_either_case_and_a_dead_one_is() {
 }
 
 #[test]
-fn a_wiped_agent_takes_over_its_name_at_its_own_address_at_once() {
+fn wiped_agent_takes_over_its_name_at_its_own_address_at_once() {
     let mut table = table();
     let old = says("a", 2);
     table.apply(old.clone(), 0).unwrap();
@@ -45,7 +45,7 @@ fn a_wiped_agent_takes_over_its_name_at_its_own_address_at_once() {
 }
 
 #[test]
-fn a_down_record_does_not_affect_a_live_member_of_the_same_name() {
+fn down_record_does_not_affect_a_live_member_of_the_same_name() {
     for port in [2, 3] {
         let mut table = table();
         table.apply_record(record("a", 3)).unwrap();
@@ -62,7 +62,7 @@ fn a_down_record_does_not_affect_a_live_member_of_the_same_name() {
 }
 
 #[test]
-fn an_agent_that_returns_to_a_name_that_was_given_away_is_a_reported_conflict() {
+fn returning_to_reused_name_is_conflict() {
     let mut table = table();
     table.apply(says("a", 2), 0).unwrap();
     down(&mut table, 2);
@@ -74,7 +74,7 @@ fn an_agent_that_returns_to_a_name_that_was_given_away_is_a_reported_conflict() 
 }
 
 #[test]
-fn a_live_node_id_keeps_its_name_and_a_dead_one_may_change_it() {
+fn live_node_id_keeps_its_name_and_a_dead_one_may_change_it() {
     let mut table = table();
     table.apply(says("a", 2), 0).unwrap();
     let renamed = Announcement {
@@ -93,7 +93,7 @@ fn a_live_node_id_keeps_its_name_and_a_dead_one_may_change_it() {
 }
 
 #[test]
-fn clusters_are_admitted_by_what_the_list_holds() {
+fn cluster_admission_depends_on_member_list() {
     let rows = [
         (0, 0, 1, None),
         (1, 0, 1, None),
@@ -115,7 +115,7 @@ fn clusters_are_admitted_by_what_the_list_holds() {
 }
 
 #[test]
-fn the_only_member_of_a_cluster_may_change_to_another() {
+fn only_member_of_a_cluster_may_change_to_another() {
     let mut table = table();
     let announcement = |version, n| Announcement {
         cluster: cluster(n),
@@ -130,7 +130,7 @@ fn the_only_member_of_a_cluster_may_change_to_another() {
 }
 
 #[test]
-fn a_failed_member_holds_its_cluster_and_one_that_left_does_not() {
+fn failed_member_holds_its_cluster_and_one_that_left_does_not() {
     let mut table = table();
     let member = Announcement {
         cluster: cluster(1),
@@ -146,7 +146,7 @@ fn a_failed_member_holds_its_cluster_and_one_that_left_does_not() {
 }
 
 #[test]
-fn an_announcement_in_ones_own_name_is_old_unless_it_is_of_a_twin() {
+fn announcement_of_local_id_is_old_or_conflict() {
     let announcement = |generation, port: u16| Announcement {
         generation,
         gossip_addr: says("own", port).gossip_addr,
@@ -168,7 +168,7 @@ fn an_announcement_in_ones_own_name_is_old_unless_it_is_of_a_twin() {
 }
 
 #[test]
-fn a_partner_of_an_older_life_or_elsewhere_is_a_twin() {
+fn partner_with_older_generation_or_other_address_is_rejected() {
     let mut table = table();
     table.apply(says("a", 2), 0).unwrap();
     let announcement = |generation, port: u16| Announcement {
@@ -197,7 +197,7 @@ fn a_partner_of_an_older_life_or_elsewhere_is_a_twin() {
 }
 
 #[test]
-fn a_blank_partner_whose_list_holds_another_cluster_is_refused() {
+fn blank_partner_whose_list_holds_another_cluster_is_refused() {
     let member = |number: u16, n: u128| Record {
         says: Announcement {
             cluster: cluster(n),

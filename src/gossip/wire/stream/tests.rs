@@ -42,7 +42,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 #[tokio::test]
-async fn a_message_of_any_length_comes_through_plain_and_encrypted() {
+async fn messages_of_any_length_round_trip() {
     for len in [1, 100, CHUNK_BYTES_MAX, CHUNK_BYTES_MAX + 1, 100_000] {
         let message: Vec<u8> = (0..=255).cycle().take(len).collect();
         for key in [None, Some(key(1))] {
@@ -54,7 +54,7 @@ async fn a_message_of_any_length_comes_through_plain_and_encrypted() {
 }
 
 #[tokio::test]
-async fn a_message_that_is_encrypted_with_an_accepted_key_comes_through_and_names_it() {
+async fn accepted_key_decrypts_and_is_reported() {
     let message = vec![7; 3 * CHUNK_BYTES_MAX];
     let bytes = written(Some(&key(2)), &message).await;
     let keys = Keys::new(key(1), vec![key(3), key(2)]);
@@ -64,7 +64,7 @@ async fn a_message_that_is_encrypted_with_an_accepted_key_comes_through_and_name
 }
 
 #[tokio::test]
-async fn a_header_names_the_cluster_or_that_there_is_none() {
+async fn header_carries_optional_cluster() {
     let bytes = written(None, b"x").await;
     let header = read_header(&mut &bytes[..]).await.unwrap();
     assert_eq!(header.cluster, CLUSTER);
@@ -77,7 +77,7 @@ async fn a_header_names_the_cluster_or_that_there_is_none() {
 }
 
 #[tokio::test]
-async fn both_sides_of_every_mismatch_of_keys_learn_what_is_wrong() {
+async fn key_mismatch_is_reported_on_both_sides() {
     let rows = [
         (None, Some(2), Mismatch::Unencrypted),
         (Some(1), None, Mismatch::NoKey),
@@ -102,7 +102,7 @@ async fn both_sides_of_every_mismatch_of_keys_learn_what_is_wrong() {
 }
 
 #[tokio::test]
-async fn encrypted_chunks_cannot_be_moved_left_out_or_sent_back() {
+async fn chunks_cannot_be_reordered_dropped_or_reflected() {
     let key = key(1);
     let message = vec![7; 3 * CHUNK_BYTES_MAX];
     let bytes = written(Some(&key), &message).await;
@@ -123,7 +123,7 @@ async fn encrypted_chunks_cannot_be_moved_left_out_or_sent_back() {
 }
 
 #[tokio::test]
-async fn a_message_that_is_cut_off_is_no_message() {
+async fn truncated_message_is_error() {
     for key in [None, Some(key(1))] {
         let bytes = written(key.as_ref(), &[7; 100]).await;
         for len in 0..bytes.len() {
@@ -134,7 +134,7 @@ async fn a_message_that_is_cut_off_is_no_message() {
 }
 
 #[tokio::test]
-async fn a_message_beyond_the_bound_is_refused_while_it_comes() {
+async fn oversized_message_is_rejected_while_streaming() {
     let chunk = [
         &u32::try_from(CHUNK_BYTES_MAX).unwrap().to_be_bytes()[..],
         &vec![0; CHUNK_BYTES_MAX],
@@ -149,7 +149,7 @@ async fn a_message_beyond_the_bound_is_refused_while_it_comes() {
 }
 
 #[tokio::test]
-async fn empty_chunks_without_an_end_are_refused() {
+async fn endless_empty_chunks_are_rejected() {
     let mut bytes = written(None, b"x").await[..HEADER_BYTES].to_vec();
     bytes.extend_from_slice(&[0; 4_000]);
     let read = read_all(None, SIDE, &bytes).await;
@@ -158,14 +158,14 @@ async fn empty_chunks_without_an_end_are_refused() {
 
 proptest! {
     #[test]
-    fn random_bytes_are_no_message(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn random_bytes_are_rejected(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         prop_assume!(!bytes.starts_with(&MAGIC));
         let read = block_on(read_all(None, SIDE, &bytes));
         prop_assert!(read.is_err());
     }
 
     #[test]
-    fn a_corrupted_encrypted_message_is_no_message(
+    fn corrupted_message_is_rejected(
         at in any::<proptest::sample::Index>(),
         flip in 1..=255_u8,
     ) {

@@ -127,12 +127,12 @@ fn verdict_alone(seed: u64, was_late: bool) -> Duration {
 }
 
 #[test]
-fn all_of_fifty_see_within_three_seconds_that_a_process_died() {
+fn killed_process_is_detected_within_3_s() {
     find(1..=3, Life::Killed).all_below("process killed", Duration::from_secs(3));
 }
 
 #[test]
-fn all_of_fifty_see_within_five_seconds_that_a_host_died() {
+fn dead_host_is_detected_within_5_s() {
     // With random probes alone, these three seeds exceed the limit.
     for seed in [19, 23, 29] {
         find(seed..=seed, Life::HostDown).all_below("host gone", Duration::from_secs(5));
@@ -140,33 +140,33 @@ fn all_of_fifty_see_within_five_seconds_that_a_host_died() {
 }
 
 #[test]
-fn a_tenth_of_all_packets_may_be_lost_without_a_false_failure_among_fifty() {
+fn ten_percent_loss_causes_no_false_failure() {
     assert_eq!(false_failures(1, 10, Duration::from_secs(20)), 0);
 }
 
 #[test]
-fn a_quarter_of_all_packets_may_be_lost_with_one_false_failure_among_fifty() {
+fn quarter_loss_causes_at_most_one_false_failure() {
     assert!(false_failures(1, 25, Duration::from_secs(20)) <= 1);
 }
 
 #[test]
-fn the_halves_of_fifty_find_each_other_within_ten_seconds_after_a_cut() {
+fn partition_heals_within_10_s() {
     heal(1..=1, Duration::from_secs(20)).all_below("cut", Duration::from_secs(10));
 }
 
 #[test]
-fn a_leave_from_fifty_is_no_failure_though_a_quarter_of_all_packets_is_lost() {
+fn leave_is_not_failure_under_packet_loss() {
     leave(1..=2, 25).all_below("leave", Duration::from_secs(5));
 }
 
 #[test]
-fn a_process_that_is_paused_for_five_seconds_is_not_failed_nor_fails_others() {
+fn short_pause_causes_no_failure() {
     survive_a_pause(1..=2, 1, Duration::from_secs(5));
     survive_a_pause(3..=3, 5, Duration::from_secs(5));
 }
 
 #[test]
-fn an_agent_that_was_paused_during_a_suspicion_checks_again_before_the_verdict() {
+fn paused_agent_probes_again_before_verdict() {
     for seed in 1..=5 {
         let mut crowd = Crowd::of(2, seed);
         crowd.end(2, Life::HostDown);
@@ -183,7 +183,7 @@ fn an_agent_that_was_paused_during_a_suspicion_checks_again_before_the_verdict()
 }
 
 #[test]
-fn an_agent_that_was_late_itself_is_slower_to_judge_others() {
+fn slow_agent_extends_suspicion() {
     for seed in 1..=5 {
         let [steady, late] = [false, true].map(|was_late| verdict_alone(seed, was_late));
         println!("seed {seed}: steady {steady:.1?}, late {late:.1?}");
@@ -192,7 +192,7 @@ fn an_agent_that_was_late_itself_is_slower_to_judge_others() {
 }
 
 #[test]
-fn a_process_that_never_goes_on_is_failed_within_twelve_seconds() {
+fn hung_process_is_failed_within_12_s() {
     find(1..=1, Life::Paused).all_below("standing still", Duration::from_secs(12));
 }
 
