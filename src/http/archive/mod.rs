@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_was_changed_and_compressed_again_is_refused() {
+    fn state_that_was_changed_and_compressed_again_is_refused() {
         for offset in [8, 9] {
             let error = Archive::load(&changed(offset)[..]).err().unwrap();
             assert_eq!(error.to_string(), "the checksum of state.bin is wrong");

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_agent_on_this_machine_is_told_from_others() {
+    fn loopback_addresses_are_recognised() {
         for (address, wanted) in [
             ("127.0.0.1:8500", true),
             ("http://127.1.2.3", true),
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn tls_that_was_asked_for_is_never_taken_back() {
+    fn requested_tls_is_never_downgraded() {
         for (address, wants_tls, wanted) in [
             ("a:1", false, "http://a:1/"),
             ("a:1", true, "https://a:1/"),

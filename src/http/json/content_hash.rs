@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_service_has_the_hash_that_consul_reports_for_it() {
+    fn service_has_the_hash_that_consul_reports_for_it() {
         let service = Service {
             id: "foo".to_owned(),
             name: "foo".to_owned(),

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_of_a_foreign_page_is_refused_and_one_of_a_program_or_the_own_page_is_not() {
+    fn only_cross_origin_writes_are_rejected() {
         let host = ("host", "agent.test:8500");
         for (headers, refused) in [
             (vec![host], false),

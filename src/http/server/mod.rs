@@ -337,7 +337,7 @@ mod tests {
     use crate::http::fake::FakeNode;
 
     #[tokio::test]
-    async fn a_connection_above_the_bound_is_closed_and_those_below_are_served() {
+    async fn connection_above_limit_is_closed() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let api = Api {
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_that_goes_makes_room_for_one_of_its_address() {
+    fn closed_connection_frees_its_slot() {
         let clients = Arc::new(Clients::default());
         let [ip, other] = [[192, 0, 2, 1], [192, 0, 2, 2]].map(IpAddr::from);
         let permit = |ip| Clients::try_acquire(&clients, ip, 200);

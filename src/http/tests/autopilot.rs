@@ -9,7 +9,7 @@ use crate::types::MemberStatus;
 const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";
 
 #[tokio::test]
-async fn the_settings_of_autopilot_are_shown_in_consuls_words() {
+async fn autopilot_config_matches_consul_json() {
     let served = serve_fake().await;
     let seen = get(&served, CONFIGURATION).await;
     assert_eq!(seen.status, 200, "{}", seen.body);
@@ -24,7 +24,7 @@ async fn the_settings_of_autopilot_are_shown_in_consuls_words() {
 }
 
 #[tokio::test]
-async fn the_settings_of_autopilot_are_changed_and_under_condition_only_if_it_holds() {
+async fn autopilot_update_honours_cas() {
     let served = serve_fake().await;
     let body = r#"{"CleanupDeadServers":false,"LastContactThreshold":"1s","MinQuorum":3,
         "ServerStabilizationTime":5000000000,"ModifyIndex":99}"#;
@@ -47,7 +47,7 @@ async fn the_settings_of_autopilot_are_changed_and_under_condition_only_if_it_ho
 }
 
 #[tokio::test]
-async fn the_keys_of_autopilot_are_taken_in_any_case() {
+async fn autopilot_keys_are_case_insensitive() {
     let served = serve_fake().await;
     let body = r#"{"cleanupdeadservers":false,"MINQUORUM":3}"#;
     let seen = send(&served, &format!("PUT {CONFIGURATION}"), body).await;
@@ -59,7 +59,7 @@ async fn the_keys_of_autopilot_are_taken_in_any_case() {
 }
 
 #[tokio::test]
-async fn settings_that_make_no_sense_change_nothing() {
+async fn invalid_autopilot_config_is_rejected() {
     let served = serve_fake().await;
     for (condition, body, text) in [
         ("?cas=x", "{}", "Error parsing cas value"),
@@ -85,7 +85,7 @@ async fn settings_that_make_no_sense_change_nothing() {
 }
 
 #[tokio::test]
-async fn health_is_429_while_a_server_is_ill_or_nobody_has_looked() {
+async fn health_is_429_when_unhealthy_or_unknown() {
     let served = serve_fake().await;
     let path = "/v1/operator/autopilot/health";
     let seen = get(&served, path).await;
@@ -114,7 +114,7 @@ async fn health_is_429_while_a_server_is_ill_or_nobody_has_looked() {
 }
 
 #[tokio::test]
-async fn the_state_names_leader_and_voters_by_id() {
+async fn state_names_leader_and_voters_by_id() {
     let served = serve_fake().await;
     let seen = get(&served, "/v1/operator/autopilot/state").await;
     assert_eq!(seen.status, 200);

@@ -18,7 +18,7 @@ async fn read_all(stream: &mut TcpStream) -> String {
 }
 
 #[tokio::test]
-async fn a_value_of_the_longest_length_is_taken_and_a_longer_one_is_not() {
+async fn value_size_limit_is_exact() {
     let served = serve_fake().await;
     let longest = "x".repeat(VALUE_BYTES_MAX);
     let seen = send(&served, "PUT /v1/kv/a", &longest).await;
@@ -31,7 +31,7 @@ async fn a_value_of_the_longest_length_is_taken_and_a_longer_one_is_not() {
 }
 
 #[tokio::test]
-async fn a_value_that_does_not_say_its_length_is_cut_off_at_the_bound() {
+async fn chunked_value_is_limited() {
     let served = serve_fake().await;
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
     let head = "PUT /v1/kv/a HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -47,7 +47,7 @@ async fn a_value_that_does_not_say_its_length_is_cut_off_at_the_bound() {
 }
 
 #[tokio::test]
-async fn a_length_that_is_only_claimed_is_refused_before_a_byte_of_it_arrives() {
+async fn oversized_content_length_is_rejected_early() {
     let served = serve_fake().await;
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
     let head = "PUT /v1/kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999999999\r\n\r\n";
@@ -78,7 +78,7 @@ async fn early_error_reaches_client_that_sends_before_reading() {
 }
 
 #[tokio::test]
-async fn a_head_that_is_too_long_is_refused() {
+async fn oversized_head_is_rejected() {
     let served = serve_fake().await;
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
     let head = format!("GET /v1/kv/{} HTTP/1.1\r\n", "k".repeat(70_000));
@@ -89,7 +89,7 @@ async fn a_head_that_is_too_long_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_never_ends_its_head_is_cut_off() {
+async fn incomplete_head_times_out() {
     let served = serve_fake().await;
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
     stream.write_all(b"GET /v1/status/leader HT").await.unwrap();
@@ -99,7 +99,7 @@ async fn a_client_that_never_ends_its_head_is_cut_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_connection_without_a_request_is_closed_whatever_it_began_with() {
+async fn idle_connection_is_closed() {
     let served = serve_fake().await;
     let answered = "GET /v1/status/leader HTTP/1.1\r\nHost: a\r\n\r\n";
     for begin in ["", "P", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", answered] {
@@ -113,7 +113,7 @@ async fn a_connection_without_a_request_is_closed_whatever_it_began_with() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_that_blocks_for_minutes_keeps_its_connection() {
+async fn blocking_read_outlasts_idle_timeout() {
     let served = serve_fake().await;
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
     let request = b"GET /v1/kv/a?index=10&wait=10m HTTP/1.1\r\nHost: a\r\n\r\n";
@@ -129,7 +129,7 @@ async fn a_read_that_blocks_for_minutes_keeps_its_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_never_ends_its_value_is_told_so() {
+async fn incomplete_body_gives_408() {
     let served = serve_fake().await;
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
     let head = "PUT /v1/kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nab";
@@ -139,7 +139,7 @@ async fn a_client_that_never_ends_its_value_is_told_so() {
 }
 
 #[tokio::test]
-async fn headers_are_spelled_as_go_spells_them() {
+async fn header_case_matches_go() {
     let served = serve_fake().await;
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
     let request = b"GET /v1/kv/a HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
@@ -158,7 +158,7 @@ async fn headers_are_spelled_as_go_spells_them() {
 }
 
 #[tokio::test]
-async fn an_address_gets_two_hundred_connections_and_no_more() {
+async fn connections_per_address_are_limited() {
     let served = serve_fake().await;
     let mut open = Vec::new();
     for _connection in 0..200 {
@@ -172,7 +172,7 @@ async fn an_address_gets_two_hundred_connections_and_no_more() {
 }
 
 #[tokio::test]
-async fn a_stop_answers_blocked_reads_and_ends_the_server() {
+async fn stop_answers_blocked_reads_and_ends_the_server() {
     let served = serve_fake().await;
     let waiting = get(&served, "/v1/kv/a?index=10&wait=10m");
     let blocked = served.node.waits.notified();
@@ -184,7 +184,7 @@ async fn a_stop_answers_blocked_reads_and_ends_the_server() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_ends_a_connection_that_asks_nothing_at_once() {
+async fn stop_closes_idle_connection_immediately() {
     let served = serve_fake().await;
     let mut idle = TcpStream::connect(served.addr).await.unwrap();
     let request = b"GET /v1/status/leader HTTP/1.1\r\nHost: a\r\n\r\n";
@@ -199,7 +199,7 @@ async fn a_stop_ends_a_connection_that_asks_nothing_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_waits_five_seconds_for_a_request_and_no_longer() {
+async fn stop_waits_five_seconds_for_a_request_and_no_longer() {
     let served = serve_fake().await;
     *served.node.leave_is_held.lock().unwrap() = true;
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
@@ -217,7 +217,7 @@ async fn a_stop_waits_five_seconds_for_a_request_and_no_longer() {
 }
 
 #[tokio::test]
-async fn a_leave_runs_to_its_end_though_the_client_hangs_up() {
+async fn leave_completes_after_client_disconnects() {
     let served = serve_fake().await;
     *served.node.leave_is_held.lock().unwrap() = true;
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
@@ -234,7 +234,7 @@ async fn a_leave_runs_to_its_end_though_the_client_hangs_up() {
 }
 
 #[tokio::test]
-async fn a_panic_behind_an_endpoint_ends_the_server() {
+async fn panic_behind_an_endpoint_ends_the_server() {
     let served = serve_fake().await;
     assert_eq!(get(&served, "/v1/agent/version").await.status, 200);
     // With no members, the simulated agent panics when asked to describe itself.

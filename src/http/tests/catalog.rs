@@ -43,7 +43,7 @@ async fn with_two_instances() -> Served {
 }
 
 #[tokio::test]
-async fn a_registered_service_is_found_in_every_list() {
+async fn registered_service_is_found_in_every_list() {
     let served = with_two_instances().await;
     let services = json_of(&served, "/v1/catalog/services").await;
     assert_eq!(services, json!({"web": ["v1", "w1", "w2"]}));
@@ -96,7 +96,7 @@ async fn a_registered_service_is_found_in_every_list() {
 }
 
 #[tokio::test]
-async fn an_instance_shows_its_node_and_checks_and_takes_the_checks_with_it() {
+async fn deregistering_instance_removes_its_checks() {
     let served = with_two_instances().await;
     let instance = &json_of(&served, "/v1/health/service/web").await[0];
     assert_eq!(
@@ -115,7 +115,7 @@ async fn an_instance_shows_its_node_and_checks_and_takes_the_checks_with_it() {
 }
 
 #[tokio::test]
-async fn a_body_that_is_wrong_is_told_by_its_field() {
+async fn invalid_body_error_names_field() {
     let served = serve_fake().await;
     for (request, body, status, text) in [
         (
@@ -176,7 +176,7 @@ async fn a_body_that_is_wrong_is_told_by_its_field() {
 }
 
 #[tokio::test]
-async fn a_session_locks_a_key_and_is_gone_for_a_renewal_with_404() {
+async fn session_locks_key_and_unknown_renewal_is_404() {
     let served = serve_fake().await;
     let body = json!({"name": "job", "checks": [], "lockdelay": "0.001s", "ttl": "10.0s"});
     let (status, made) = write(&served, "PUT /v1/session/create", &body).await;
@@ -234,7 +234,7 @@ async fn a_session_locks_a_key_and_is_gone_for_a_renewal_with_404() {
 }
 
 #[tokio::test]
-async fn a_transaction_answers_409_with_every_operation_that_failed() {
+async fn failed_transaction_is_409_with_all_errors() {
     let served = serve_fake().await;
     let set = json!({"KV": {"Verb": "set", "Key": "a", "Value": "MQ==", "Flags": 7}});
     let (status, body) = write(&served, "PUT /v1/txn", &json!([set])).await;
@@ -255,7 +255,7 @@ async fn a_transaction_answers_409_with_every_operation_that_failed() {
 }
 
 #[tokio::test]
-async fn an_event_is_listed_and_its_index_is_made_of_its_id() {
+async fn event_index_derives_from_id() {
     let served = serve_fake().await;
     let (status, fired) = write(&served, "PUT /v1/event/fire/deploy?node=s1", &json!(1)).await;
     assert_eq!(status, 200, "{fired}");
@@ -277,7 +277,7 @@ async fn an_event_is_listed_and_its_index_is_made_of_its_id() {
 }
 
 #[tokio::test]
-async fn the_page_gets_services_with_their_health_and_a_node_with_all_that_is_on_it() {
+async fn ui_endpoints_summarise_services_and_nodes() {
     let served = serve_fake().await;
     for (id, status) in [("w1", "passing"), ("w2", "critical"), ("w3", "passing")] {
         write(&served, "PUT /v1/catalog/register", &web("ext", id, status)).await;
@@ -325,7 +325,7 @@ async fn filters_reach_into_lists_and_omitted_fields_and_node_meta_selects_check
 }
 
 #[tokio::test]
-async fn an_agent_lists_only_the_events_that_are_meant_for_it() {
+async fn event_list_applies_event_filters() {
     let served = serve_fake().await;
     let service = json!({"Name": "web", "Tags": ["v1"]});
     write(&served, "PUT /v1/agent/service/register", &service).await;
@@ -351,7 +351,7 @@ async fn an_agent_lists_only_the_events_that_are_meant_for_it() {
 }
 
 #[tokio::test]
-async fn a_transaction_that_only_reads_may_be_stale_and_none_writes_an_empty_key() {
+async fn read_only_transaction_may_be_stale_and_empty_key_is_rejected() {
     let served = serve_fake().await;
     let ops = json!([{"KV": {"Verb": "get-or-empty", "Key": "a"}}]).to_string();
     let seen = send(&served, "PUT /v1/txn?max_stale=1h", &ops).await;
@@ -364,7 +364,7 @@ async fn a_transaction_that_only_reads_may_be_stale_and_none_writes_an_empty_key
 }
 
 #[tokio::test]
-async fn a_warning_weight_of_zero_is_kept_unless_the_passing_weight_is_zero_too() {
+async fn warning_weight_of_zero_is_kept_unless_the_passing_weight_is_zero_too() {
     let served = serve_fake().await;
     for (passing, stored) in [(5, [5, 0]), (0, [1, 1])] {
         let mut body = web("ext", "w1", "passing");

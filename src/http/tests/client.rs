@@ -27,7 +27,7 @@ fn client(addr: SocketAddr) -> Client {
 const WAYS: &str = "use host:port, http://host:port, https://host:port or unix:///path";
 
 #[tokio::test]
-async fn an_answer_is_read_as_its_shape() {
+async fn response_decodes_as_json() {
     let served = serve_fake().await;
     let client = client(served.addr);
     let got = client.get("/v1/agent/members", "", &[]).await.unwrap();
@@ -37,7 +37,7 @@ async fn an_answer_is_read_as_its_shape() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_worded_as_consul_words_it() {
+async fn error_text_matches_consul() {
     let served = serve_fake().await;
     served.node.fail(NodeError::NoLeader);
     let error = client(served.addr)
@@ -58,7 +58,7 @@ async fn a_refusal_is_worded_as_consul_words_it() {
 }
 
 #[tokio::test]
-async fn an_agent_that_is_not_there_is_named() {
+async fn unreachable_agent_is_named() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     drop(listener);
@@ -73,7 +73,7 @@ async fn an_agent_that_is_not_there_is_named() {
 }
 
 #[tokio::test]
-async fn something_else_that_listens_there_is_not_taken_for_an_agent() {
+async fn non_agent_response_is_error() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     let page = axum::Router::new().fallback(|| async { "<html>" });
@@ -85,7 +85,7 @@ async fn something_else_that_listens_there_is_not_taken_for_an_agent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_agent_that_takes_the_connection_and_is_silent_is_given_up_with_what_to_do() {
+async fn silent_agent_times_out_with_advice() {
     // The kernel accepts connections for this listener, as for a process that is stopped.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = silent.local_addr().unwrap();
@@ -101,7 +101,7 @@ async fn an_agent_that_takes_the_connection_and_is_silent_is_given_up_with_what_
 }
 
 #[tokio::test]
-async fn an_agent_that_lives_may_take_its_time() {
+async fn live_agent_may_respond_slowly() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     // The answer is held back until the client has checked three times whether the agent is alive.
@@ -122,7 +122,7 @@ async fn an_agent_that_lives_may_take_its_time() {
 }
 
 #[test]
-fn an_address_that_cannot_be_spoken_to_is_refused_with_what_to_write() {
+fn invalid_address_is_explained() {
     for (address, why) in [
         (
             "unix://run/agent.sock",
@@ -156,13 +156,13 @@ fn an_address_that_cannot_be_spoken_to_is_refused_with_what_to_write() {
 }
 
 #[test]
-fn a_token_shows_nowhere() {
+fn debug_output_hides_token() {
     let client = Client::new(None, Some(Token::new("secret-token".to_owned()))).unwrap();
     assert!(!format!("{client:?}").contains("secret-token"));
 }
 
 #[test]
-fn a_key_that_a_url_takes_for_a_step_is_refused_unless_a_slash_can_hide_it() {
+fn dot_segments_are_encoded_or_rejected() {
     for key in [".", ".."] {
         assert!(
             matches!(path_of("/v1/kv/", key), Err(ClientError::Path { .. })),
@@ -178,7 +178,7 @@ fn a_key_that_a_url_takes_for_a_step_is_refused_unless_a_slash_can_hide_it() {
 
 proptest! {
     #[test]
-    fn every_key_that_is_sent_arrives_as_it_was(
+    fn key_path_round_trips(
         key in "[ -~]{0,40}|[./%]{0,12}|\\PC{0,20}",
     ) {
         match path_of("/v1/kv/", &key) {

@@ -12,7 +12,7 @@ use crate::http::server::request::{Params, decode_path, is_printable};
 use crate::state::Query;
 
 #[tokio::test]
-async fn a_key_is_read_in_each_form() {
+async fn key_is_read_in_each_form() {
     let served = serve_fake().await;
     served.node.set("app/mode", b"blue");
     served.node.set("app/none", b"");
@@ -42,7 +42,7 @@ async fn a_key_is_read_in_each_form() {
 }
 
 #[tokio::test]
-async fn a_separator_is_taken_in_both_spellings_and_an_empty_one_is_none() {
+async fn separator_is_taken_in_both_spellings_and_an_empty_one_is_none() {
     let served = serve_fake().await;
     for (params, wanted) in [
         ("keys", None),
@@ -63,7 +63,7 @@ async fn a_separator_is_taken_in_both_spellings_and_an_empty_one_is_none() {
 }
 
 #[tokio::test]
-async fn the_names_below_an_empty_root_are_an_empty_list() {
+async fn keys_of_empty_root_is_empty_list() {
     let served = serve_fake().await;
     let rows = [
         ("GET /v1/kv/?keys", 200, "[]"),
@@ -73,7 +73,7 @@ async fn the_names_below_an_empty_root_are_an_empty_list() {
 }
 
 #[tokio::test]
-async fn a_read_says_how_fresh_it_is_even_if_it_finds_nothing() {
+async fn read_has_freshness_headers_even_if_not_found() {
     let served = serve_fake().await;
     served.node.set("a", b"1");
     for (target, effective) in [
@@ -104,7 +104,7 @@ async fn a_read_says_how_fresh_it_is_even_if_it_finds_nothing() {
 }
 
 #[tokio::test]
-async fn a_write_reaches_the_agent_as_it_was_sent() {
+async fn write_reaches_the_agent_as_it_was_sent() {
     let served = serve_fake().await;
     for (request, body, answer, call) in [
         (
@@ -161,7 +161,7 @@ async fn a_write_reaches_the_agent_as_it_was_sent() {
 }
 
 #[tokio::test]
-async fn a_write_that_makes_no_sense_is_refused_before_the_agent_hears_of_it() {
+async fn invalid_write_is_rejected_before_backend() {
     let served = serve_fake().await;
     let rows = [
         ("PUT /v1/kv/", 400, "Missing key name"),
@@ -198,7 +198,7 @@ async fn a_write_that_makes_no_sense_is_refused_before_the_agent_hears_of_it() {
 }
 
 #[tokio::test]
-async fn a_blocking_read_returns_when_the_key_changes() {
+async fn blocking_read_returns_when_the_key_changes() {
     let served = serve_fake().await;
     served.node.set("a", b"1");
     let waiting = get(&served, "/v1/kv/a?raw&index=11");
@@ -214,7 +214,7 @@ async fn a_blocking_read_returns_when_the_key_changes() {
 }
 
 #[tokio::test]
-async fn a_blocking_read_returns_the_same_when_its_time_is_over() {
+async fn blocking_read_times_out_with_unchanged_value() {
     let served = serve_fake().await;
     served.node.set("a", b"1");
     let seen = get(&served, "/v1/kv/a?raw&index=11&wait=1ms").await;
@@ -230,7 +230,7 @@ fn read(query: &str, random: f64) -> Option<crate::api::Options> {
 }
 
 #[test]
-fn a_wait_is_bounded_and_gets_a_sixteenth_of_jitter_at_most() {
+fn wait_is_bounded_and_gets_a_sixteenth_of_jitter_at_most() {
     let rows = [
         ("index=5", 0.0, Some(5), 300_000),
         ("index=5&wait=", 0.0, Some(5), 300_000),
@@ -255,7 +255,7 @@ fn a_wait_is_bounded_and_gets_a_sixteenth_of_jitter_at_most() {
 
 proptest! {
     #[test]
-    fn no_query_string_makes_it_panic(query in "[ -~]{0,60}|[%=&+0-9a-fA-F]{0,60}", random: f64) {
+    fn arbitrary_query_string_does_not_panic(query in "[ -~]{0,60}|[%=&+0-9a-fA-F]{0,60}", random: f64) {
         let Ok(uri) = format!("/v1/kv/a?{query}").parse::<Uri>() else { return Ok(()) };
         let params = Params::new(&uri);
         let _sorted = params.sorted();
@@ -267,7 +267,7 @@ proptest! {
     }
 
     #[test]
-    fn no_path_makes_it_panic(path in "[ -~]{0,60}|[%/0-9a-fA-F.]{0,60}|.{0,20}") {
+    fn arbitrary_path_does_not_panic(path in "[ -~]{0,60}|[%/0-9a-fA-F.]{0,60}|.{0,20}") {
         if let Some(path) = decode_path(&path) {
             let _is_printable = is_printable(&path);
         }

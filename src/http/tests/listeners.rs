@@ -78,7 +78,7 @@ async fn ask(access: Access) -> Result<String, String> {
 }
 
 #[tokio::test]
-async fn https_asks_each_side_for_what_it_was_told_to() {
+async fn https_verifies_both_sides_as_configured() {
     let files = Files::new();
     for verifies in [false, true] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -135,7 +135,7 @@ async fn https_asks_each_side_for_what_it_was_told_to() {
 }
 
 #[tokio::test]
-async fn a_certificate_that_signed_itself_is_its_own_ca() {
+async fn self_signed_certificate_is_its_own_ca() {
     let files = Files::new();
     let settings = Settings {
         cert_file: Some(files.path("ca.pem")),
@@ -159,7 +159,7 @@ async fn a_certificate_that_signed_itself_is_its_own_ca() {
 }
 
 #[tokio::test]
-async fn a_unix_socket_serves_the_api_and_one_that_is_not_there_is_named() {
+async fn unix_socket_serves_api_and_missing_socket_is_named() {
     let dir = TempDir::new().unwrap();
     let path = dir.path().join("api.sock");
     let access = || Access {

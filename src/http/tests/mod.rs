@@ -70,7 +70,7 @@ async fn assert_rows(served: &Served, rows: &[(&str, u16, &str)]) {
 }
 
 #[tokio::test]
-async fn who_leads_and_who_are_the_peers() {
+async fn status_lists_leader_and_peers() {
     let served = serve_fake().await;
     let peers = r#"["192.0.2.1:8300","192.0.2.3:8300","192.0.2.2:8300"]"#;
     let rows = [
@@ -95,7 +95,7 @@ async fn who_leads_and_who_are_the_peers() {
 }
 
 #[tokio::test]
-async fn an_agent_that_cannot_answer_says_why_in_consuls_words() {
+async fn backend_errors_use_consul_texts() {
     let served = serve_fake().await;
     let rows = [
         (NodeError::NoLeader, 500, "No cluster leader", "no-leader"),
@@ -150,7 +150,7 @@ async fn an_agent_that_cannot_answer_says_why_in_consuls_words() {
 }
 
 #[tokio::test]
-async fn a_path_or_method_that_is_not_there_is_told_so() {
+async fn unknown_path_or_method_is_error() {
     let served = serve_fake().await;
     let not_api = "Invalid URL path: if attempting to use the HTTP API, ensure the path starts \
                    with '/v1/'";
@@ -180,7 +180,7 @@ async fn a_path_or_method_that_is_not_there_is_told_so() {
 }
 
 #[tokio::test]
-async fn a_parameter_without_a_meaning_here_is_refused() {
+async fn unsupported_parameter_is_rejected() {
     let served = serve_fake().await;
     for request in [
         "GET /v1/agent/members?segment=alpha",
@@ -246,7 +246,7 @@ async fn joining_and_leaving_reach_the_agent_with_their_names_decoded() {
 }
 
 #[tokio::test]
-async fn members_are_filtered_by_an_expression_or_it_is_told_what_is_wrong_with_it() {
+async fn members_filter_applies_or_is_explained() {
     let served = serve_fake().await;
     for (filter, count) in [
         ("", 4),
@@ -285,7 +285,7 @@ async fn every_answer_carries_the_common_headers() {
 }
 
 #[tokio::test]
-async fn an_operator_names_one_peer_and_gets_consuls_answers() {
+async fn raft_peer_operations_match_consul() {
     let served = serve_fake().await;
     let either = "Must specify either ?id with the server's ID or ?address with IP:port of peer to \
                   remove";

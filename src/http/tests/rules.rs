@@ -12,7 +12,7 @@ use crate::http::Consistency;
 use crate::http::fake::{Served, serve_fake, serve_fake_with};
 
 #[tokio::test]
-async fn a_blocked_path_is_refused_with_all_below_it_however_it_is_spelled() {
+async fn blocked_path_covers_subpaths_and_encodings() {
     let served = serve_fake_with(HttpConfig {
         block_endpoints: vec!["/v1/agent/self".to_owned(), "/v1/kv/a".to_owned()],
         ..HttpConfig::default()
@@ -30,7 +30,7 @@ async fn a_blocked_path_is_refused_with_all_below_it_however_it_is_spelled() {
 }
 
 #[tokio::test]
-async fn only_the_networks_that_may_write_can() {
+async fn writes_are_limited_to_allowed_networks() {
     for (network, status) in [("127.0.0.0/8", 200), ("192.0.2.0/24", 403)] {
         let served = serve_fake_with(HttpConfig {
             allow_write_from: vec![network.parse().unwrap()],
@@ -43,7 +43,7 @@ async fn only_the_networks_that_may_write_can() {
 }
 
 #[tokio::test]
-async fn every_answer_has_the_operators_headers_and_keeps_its_own() {
+async fn configured_headers_are_added_to_responses() {
     let headers = [
         ("Access-Control-Allow-Origin", "*"),
         ("Vary", "Origin"),
@@ -68,7 +68,7 @@ async fn every_answer_has_the_operators_headers_and_keeps_its_own() {
 }
 
 #[tokio::test]
-async fn values_and_transactions_may_be_as_long_as_is_set() {
+async fn value_and_transaction_limits_are_configurable() {
     let served = serve_fake_with(HttpConfig {
         max_value_bytes: 10,
         max_txn_bytes: 100,
@@ -93,7 +93,7 @@ async fn values_and_transactions_may_be_as_long_as_is_set() {
 }
 
 #[tokio::test]
-async fn questions_wait_as_long_as_is_set_and_discovery_may_be_stale_unasked() {
+async fn wait_times_and_discovery_staleness_are_configurable() {
     let served = serve_fake_with(HttpConfig {
         default_wait: Duration::from_secs(16),
         max_wait: Duration::from_secs(32),
@@ -117,7 +117,7 @@ async fn questions_wait_as_long_as_is_set_and_discovery_may_be_stale_unasked() {
 }
 
 #[tokio::test]
-async fn a_long_answer_is_packed_for_those_who_take_it() {
+async fn large_response_is_gzipped_if_accepted() {
     let served = serve_fake().await;
     let client = reqwest::Client::builder()
         .tls_backend_preconfigured(crate::http::plain_http().unwrap())

@@ -16,7 +16,7 @@ async fn json(served: &Served, target: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_service_is_shown_as_it_was_registered() {
+async fn service_is_shown_as_it_was_registered() {
     let served = serve_fake().await;
     let body = json!({
         "ID": "host:web-1:80", "Name": "web", "Port": 80, "Address": "192.0.2.9", "Tags": null,
@@ -46,7 +46,7 @@ async fn a_service_is_shown_as_it_was_registered() {
 }
 
 #[tokio::test]
-async fn one_service_has_a_hash_that_a_client_can_wait_with() {
+async fn service_supports_hash_blocking() {
     let served = serve_fake().await;
     put(
         &served,
@@ -90,7 +90,7 @@ async fn one_service_has_a_hash_that_a_client_can_wait_with() {
 }
 
 #[tokio::test]
-async fn the_health_of_a_service_is_a_status_for_load_balancers() {
+async fn service_health_maps_to_http_status() {
     let served = serve_fake().await;
     let body = json!({"name": "web", "id": "web-1", "check": {"ttl": "30s"}});
     put(&served, "/v1/agent/service/register", &body).await;
@@ -131,7 +131,7 @@ async fn the_health_of_a_service_is_a_status_for_load_balancers() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_done_is_told_in_consuls_words() {
+async fn service_errors_use_consul_texts() {
     let served = serve_fake().await;
     put(
         &served,

@@ -48,7 +48,7 @@ async fn members_have_consuls_tags() {
 }
 
 #[tokio::test]
-async fn an_agent_shows_itself() {
+async fn agent_self_matches_consul_json() {
     let own = get_json("/v1/agent/self").await;
     let expected = json!({
         "Config": {
@@ -88,7 +88,7 @@ async fn versions_nodes_and_datacenters_have_consuls_shape() {
 }
 
 #[tokio::test]
-async fn the_raft_configuration_names_servers_by_their_node_ids() {
+async fn raft_configuration_names_servers_by_their_node_ids() {
     let served = serve_fake().await;
     let seen = get(&served, "/v1/operator/raft/configuration?stale").await;
     let found: Value = serde_json::from_str(&seen.body).unwrap();
@@ -110,7 +110,7 @@ async fn the_raft_configuration_names_servers_by_their_node_ids() {
 }
 
 #[test]
-fn a_raft_server_that_gossip_does_not_know_goes_by_its_raft_id() {
+fn server_unknown_to_gossip_shows_raft_id() {
     use crate::http::{RaftConfiguration, RaftConfigurationJson, RaftPeer};
     use crate::types::RaftId;
 

@@ -8,7 +8,7 @@ use crate::types::Reason;
 use crate::why::Said;
 
 #[tokio::test]
-async fn the_reason_comes_with_who_is_missing_since_when_and_how_each_source_does() {
+async fn why_includes_missing_servers_time_and_sources() {
     let served = serve_fake().await;
     let seen = get(&served, "/v1/agent/why").await;
     assert_eq!(
@@ -66,7 +66,7 @@ async fn the_reason_comes_with_who_is_missing_since_when_and_how_each_source_doe
 }
 
 #[tokio::test]
-async fn whoever_names_the_last_answer_waits_for_another_one_and_not_for_ages() {
+async fn why_blocks_on_hash_until_change_or_timeout() {
     let served = serve_fake().await;
     let first = get(&served, "/v1/agent/why").await;
     let hash = first.header("x-consul-contenthash");
@@ -93,7 +93,7 @@ async fn whoever_names_the_last_answer_waits_for_another_one_and_not_for_ages() 
 }
 
 #[tokio::test]
-async fn each_server_says_how_it_does_or_why_it_says_nothing() {
+async fn operator_why_lists_reason_or_error_per_server() {
     let served = serve_fake().await;
     let seen = get(&served, "/v1/operator/why").await;
     let id = "00000000-0000-0000-0000-000000000001";
@@ -111,7 +111,7 @@ async fn each_server_says_how_it_does_or_why_it_says_nothing() {
 }
 
 #[tokio::test]
-async fn each_probe_answers_for_itself_with_the_reason_as_its_body() {
+async fn probes_return_status_and_reason() {
     let served = serve_fake().await;
     let line = "waiting-for-servers: 1 of 3 servers are here: s1\n";
     let rows = [
@@ -143,7 +143,7 @@ async fn each_probe_answers_for_itself_with_the_reason_as_its_body() {
 }
 
 #[tokio::test]
-async fn metrics_name_the_reason_by_a_label_in_both_forms() {
+async fn metrics_label_reason_in_both_formats() {
     let served = serve_fake().await;
     let seen = get(&served, "/v1/agent/metrics?format=prometheus").await;
     let form = "text/plain; version=0.0.4; charset=utf-8";

@@ -35,7 +35,7 @@ async fn text(response: Response<Body>) -> String {
 }
 
 #[tokio::test]
-async fn the_document_is_small_whole_and_allowed_by_its_own_policy() {
+async fn page_is_self_contained_and_satisfies_its_csp() {
     let answer = ask(&page("/ui/", None), "GET /ui/", "").unwrap();
     let policy = header(&answer, "content-security-policy").to_owned();
     let text = text(answer).await;
@@ -58,7 +58,7 @@ async fn the_document_is_small_whole_and_allowed_by_its_own_policy() {
 }
 
 #[tokio::test]
-async fn the_document_says_how_far_up_the_page_and_the_api_are() {
+async fn page_has_relative_paths_to_ui_and_api() {
     for (at, path, up, root) in [
         ("/ui/", "/ui/", "./", "./../"),
         ("/ui/", "/ui/settings", "./", "./../"),
@@ -81,7 +81,7 @@ async fn the_document_says_how_far_up_the_page_and_the_api_are() {
 }
 
 #[test]
-fn a_browser_is_sent_to_the_page_by_a_relative_address_that_it_does_not_keep() {
+fn redirect_to_page_is_relative_and_uncached() {
     for (at, path, to) in [
         ("/ui/", "/", "ui/"),
         ("/ui/", "/ui", "ui/"),
@@ -98,7 +98,7 @@ fn a_browser_is_sent_to_the_page_by_a_relative_address_that_it_does_not_keep() {
 }
 
 #[test]
-fn a_document_that_is_known_is_not_sent_again_and_other_paths_are_left_alone() {
+fn page_honours_etag_and_ignores_other_paths() {
     let page = page("/ui/", None);
     let first = ask(&page, "HEAD /ui/dc1/nodes", "").unwrap();
     let tag = header(&first, "etag").to_owned();
@@ -113,7 +113,7 @@ fn a_document_that_is_known_is_not_sent_again_and_other_paths_are_left_alone() {
 }
 
 #[tokio::test]
-async fn a_page_that_is_off_says_how_it_is_turned_on() {
+async fn disabled_page_suggests_flag() {
     let mut page = page("/ui/", None);
     page.is_on = false;
     for path in ["/ui", "/ui/", "/ui/dc1/nodes"] {
