@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_of_a_frame_are_those_of_the_drawing() {
+    fn frame_bytes_match_documented_layout() {
         let mut expected = vec![0, 0, 0, 27, 1, 1, 2, 3, 4, 5, 6, 7, 8];
         expected.extend([0; 15]);
         expected.extend([9, b'h', b'i']);
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_is_there_with_its_last_byte_and_not_before() {
+    fn frame_decodes_only_when_complete() {
         let whole = written(&frame(b"hi"));
         let mut from = BytesMut::new();
         for (index, byte) in whole.iter().enumerate() {
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_above_the_bound_is_refused_by_its_first_four_bytes() {
+    fn oversized_length_prefix_is_rejected() {
         let max = u32::try_from(HEAD_BYTES - LENGTH_BYTES + (1 << 10)).unwrap();
         let ask = |claim: u32| decode(&mut BytesMut::from(&claim.to_be_bytes()[..]));
         assert!(ask(max).unwrap().is_none());
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_within_the_bound_allocates_nothing() {
+    fn length_prefix_allocates_nothing() {
         let mut from = BytesMut::from(&(60_u32 << 20).to_be_bytes()[..]);
         let mut decoder = FrameDecoder {
             payload_bytes: 64 << 20,
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn the_buffer_of_a_large_payload_is_given_away() {
+    fn large_payload_buffer_is_released() {
         let mut decoder = FrameDecoder {
             payload_bytes: 64 << 20,
         };
@@ -255,7 +255,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_frame_reads_back_what_it_wrote(
+        fn frames_round_trip(
             id: u64, cluster: u128, payload in prop::collection::vec(any::<u8>(), 0..1024)
         ) {
             let cluster = Some(cluster).filter(|bits| *bits != 0).map(ClusterId::new);
@@ -267,7 +267,7 @@ mod tests {
         }
 
         #[test]
-        fn hostile_bytes_end_in_a_frame_or_an_error(
+        fn arbitrary_bytes_do_not_panic(
             bytes in prop::collection::vec(any::<u8>(), 0..256), small in any::<bool>()
         ) {
             let mut from = BytesMut::from(&bytes[..]);

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_of_the_hello_are_pinned() {
+    fn bytes_of_the_hello_are_pinned() {
         crate::formats::pin_as("rpc-hello", |party: Party| {
             let cluster = tokio::sync::watch::channel(party.cluster).1;
             let own = Identity::new(party.node_id, party.name, party.datacenter, cluster)

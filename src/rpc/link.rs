@@ -283,7 +283,7 @@ mod tests {
     use crate::types::NodeId;
 
     #[test]
-    fn callers_that_gave_up_do_not_fill_the_table() {
+    fn abandoned_calls_are_swept() {
         let (_sender, cluster) = watch::channel(None);
         let (name, datacenter) = ("s1".parse().unwrap(), "dc1".parse().unwrap());
         let identity = Identity::new(NodeId::new(1), name, datacenter, cluster);

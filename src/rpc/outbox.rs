@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn any_cut_of_the_bytes_gives_them_in_order() {
+    fn partial_writes_keep_byte_order() {
         for step in [1, 2, 7, 29, 30, 31, 1000] {
             let (mut outbox, plain) = outbox(&[b"one", b"", b"three"]);
             let mut got = Vec::new();
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payload_is_not_copied() {
+    fn payload_is_not_copied() {
         let payload = Bytes::from(vec![1; 100]);
         let mut outbox = Outbox::default();
         outbox.push(Frame {
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_writer_that_takes_nothing_is_given_up_although_the_wait_is_interrupted() {
+    async fn stalled_writer_times_out_despite_cancellation() {
         let (mut outbox, _plain) = outbox(&[b"12345678"]);
         let (mut near, _far) = tokio::io::duplex(4);
         let stall = Duration::from_secs(30);
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_an_encrypted_stream_holds_back_is_brought_out() {
+    async fn buffered_tls_output_is_flushed() {
         let (mut outbox, plain) = outbox(&[b"one"]);
         let (near, mut far) = tokio::io::duplex(1024);
         let mut near = tokio::io::BufWriter::new(near);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn an_oversized_claim_after_the_hello_ends_the_connection() {
+async fn oversized_frame_closes_connection() {
     let served = serve(agent(1, None).0);
     let mut stream = dial_by_hand(served.addr, &agent(2, None).0).await;
     stream.write_all(&[0xff; 9]).await.unwrap();
@@ -11,7 +11,7 @@ async fn an_oversized_claim_after_the_hello_ends_the_connection() {
 }
 
 #[tokio::test]
-async fn a_request_above_the_bound_is_not_sent() {
+async fn request_above_the_bound_is_not_sent() {
     let limits = Limits {
         payload_bytes: 3,
         ..Limits::default()
@@ -45,7 +45,7 @@ async fn requests_above_the_limit_are_answered_busy_and_not_run() {
 }
 
 #[tokio::test]
-async fn connections_above_the_limit_are_closed_and_a_free_place_is_taken() {
+async fn connection_limit_is_enforced_and_slots_are_reused() {
     let limits = Limits {
         connections: 1,
         ..Limits::default()
@@ -68,7 +68,7 @@ async fn connections_above_the_limit_are_closed_and_a_free_place_is_taken() {
 }
 
 #[tokio::test]
-async fn a_connection_that_nobody_uses_is_closed_by_the_caller_and_made_again() {
+async fn caller_closes_idle_connection_and_reconnects() {
     let limits = Limits {
         idle: SHORT,
         ..Limits::default()
@@ -89,7 +89,7 @@ async fn a_connection_that_nobody_uses_is_closed_by_the_caller_and_made_again() 
 }
 
 #[tokio::test]
-async fn a_request_that_never_ends_does_not_keep_the_listener() {
+async fn hung_request_does_not_block_shutdown() {
     let limits = Limits {
         drain: SHORT,
         ..Limits::default()
@@ -107,7 +107,7 @@ async fn a_request_that_never_ends_does_not_keep_the_listener() {
 }
 
 #[tokio::test]
-async fn an_answer_above_the_bound_is_a_refusal_and_a_long_reason_is_cut_between_letters() {
+async fn oversized_response_is_error_and_reason_is_truncated() {
     let limits = Limits {
         payload_bytes: 99,
         ..Limits::default()
@@ -145,7 +145,7 @@ async fn requests_of_all_connections_share_one_limit() {
 }
 
 #[tokio::test]
-async fn no_request_is_read_while_those_that_run_are_large_enough() {
+async fn reading_pauses_at_byte_limit() {
     let limits = Limits {
         running_bytes: 4,
         ..Limits::default()
@@ -165,7 +165,7 @@ async fn no_request_is_read_while_those_that_run_are_large_enough() {
 }
 
 #[tokio::test]
-async fn a_connection_that_nobody_uses_is_closed_by_the_listener_too() {
+async fn listener_closes_idle_connection() {
     let limits = Limits {
         idle: SHORT,
         ..Limits::default()
@@ -176,7 +176,7 @@ async fn a_connection_that_nobody_uses_is_closed_by_the_listener_too() {
 }
 
 #[tokio::test]
-async fn a_listener_that_does_not_greet_is_given_up() {
+async fn missing_hello_times_out() {
     let limits = Limits {
         hello: SHORT,
         ..Limits::default()
@@ -193,7 +193,7 @@ async fn a_listener_that_does_not_greet_is_given_up() {
 }
 
 #[tokio::test]
-async fn an_address_that_does_not_answer_at_all_is_given_up() {
+async fn unresponsive_address_times_out() {
     // A full backlog drops new connections, as a firewall would.
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(loopback()).unwrap();

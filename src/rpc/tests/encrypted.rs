@@ -92,7 +92,7 @@ async fn say(listening: &Settings, calling: &Settings) -> (String, String) {
 }
 
 #[tokio::test]
-async fn agents_of_one_ca_speak_whatever_address_they_are_called_at_and_megabytes_pass_both_ways() {
+async fn agents_of_one_ca_exchange_large_payloads() {
     let pki = Pki::new();
     let (listening, _) = encrypted(1, &pki.strict(SERVER));
     let served = serve(listening);
@@ -109,7 +109,7 @@ async fn agents_of_one_ca_speak_whatever_address_they_are_called_at_and_megabyte
 }
 
 #[tokio::test]
-async fn plain_and_encrypted_do_not_meet_and_both_are_told() {
+async fn tls_and_plaintext_mismatch_is_reported_on_both_sides() {
     let pki = Pki::new();
     let strict = pki.strict(SERVER);
     let plain = Settings::default();
@@ -122,7 +122,7 @@ async fn plain_and_encrypted_do_not_meet_and_both_are_told() {
 }
 
 #[tokio::test]
-async fn another_ca_no_certificate_and_another_name_are_refused_and_both_are_told() {
+async fn certificate_errors_are_reported_on_both_sides() {
     let (pki, foreign) = (Pki::new(), Pki::new());
     let strict = pki.strict(SERVER);
     // The caller trusts another CA.
@@ -162,7 +162,7 @@ async fn another_ca_no_certificate_and_another_name_are_refused_and_both_are_tol
 }
 
 #[tokio::test]
-async fn what_is_not_verified_keeps_nobody_out_and_what_is_does() {
+async fn only_enabled_verifications_apply() {
     let (pki, foreign) = (Pki::new(), Pki::new());
     // Any name signed by the CA is accepted, but no other CA is.
     let nameless = |settings: Settings| Settings {
@@ -193,7 +193,7 @@ async fn what_is_not_verified_keeps_nobody_out_and_what_is_does() {
 }
 
 #[tokio::test]
-async fn new_files_hold_for_new_connections_and_bad_ones_for_none() {
+async fn reload_applies_valid_files_to_new_connections() {
     let pki = Pki::new();
     let strict = pki.strict(SERVER);
     let (listening, tls) = encrypted(1, &strict);
@@ -219,7 +219,7 @@ async fn new_files_hold_for_new_connections_and_bad_ones_for_none() {
 }
 
 #[tokio::test]
-async fn a_caller_that_stops_within_the_handshake_is_closed_in_time() {
+async fn stalled_handshake_times_out() {
     let pki = Pki::new();
     let limits = Limits {
         hello: SHORT,
@@ -232,7 +232,7 @@ async fn a_caller_that_stops_within_the_handshake_is_closed_in_time() {
 }
 
 #[tokio::test]
-async fn every_file_that_cannot_be_used_is_named_with_what_to_do_and_no_byte_of_a_key() {
+async fn invalid_file_is_explained_without_key_bytes() {
     let (pki, other) = (Pki::new(), Pki::new());
     let strict = pki.strict(SERVER);
     let foreign = other.strict(SERVER);

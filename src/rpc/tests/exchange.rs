@@ -19,7 +19,7 @@ async fn many_requests_at_once_each_get_their_own_answer() {
 }
 
 #[tokio::test]
-async fn an_answer_of_many_megabytes_arrives_whole() {
+async fn answer_of_many_megabytes_arrives_whole() {
     let served = serve(agent(1, None).0);
     let pool = Pool::new(agent(2, None).0);
     let payload: Bytes = (0..8 << 20).map(|n: u32| n.to_le_bytes()[1]).collect();
@@ -28,7 +28,7 @@ async fn an_answer_of_many_megabytes_arrives_whole() {
 }
 
 #[tokio::test]
-async fn a_slow_answer_does_not_hold_up_a_quick_one() {
+async fn slow_answer_does_not_hold_up_a_quick_one() {
     let served = serve(agent(1, None).0);
     let pool = Pool::new(agent(2, None).0);
     let slow = pool.call(served.addr, bytes("wait"), LONG);
@@ -43,7 +43,7 @@ async fn a_slow_answer_does_not_hold_up_a_quick_one() {
 }
 
 #[tokio::test]
-async fn the_service_learns_who_calls_and_the_caller_why_it_refused() {
+async fn service_sees_caller_and_caller_sees_rejection() {
     let served = serve(agent(1, Some(7)).0);
     let pool = Pool::new(agent(2, None).0);
     let who = pool.call(served.addr, bytes("who"), LONG).await.unwrap();
@@ -59,7 +59,7 @@ async fn the_service_learns_who_calls_and_the_caller_why_it_refused() {
 }
 
 #[tokio::test]
-async fn a_request_runs_to_its_end_although_its_caller_is_gone() {
+async fn request_completes_after_caller_disconnects() {
     let served = serve(agent(1, None).0);
     let mut stream = dial_by_hand(served.addr, &agent(2, None).0).await;
     stream.write_all(&request(1, "wait")).await.unwrap();
@@ -77,7 +77,7 @@ async fn a_request_runs_to_its_end_although_its_caller_is_gone() {
 }
 
 #[tokio::test]
-async fn a_panic_in_the_service_ends_the_listener() {
+async fn panic_in_the_service_ends_the_listener() {
     let served = serve(agent(1, None).0);
     let pool = Pool::new(agent(2, None).0);
     let error = pool.call(served.addr, bytes("panic"), LONG).await;
@@ -86,7 +86,7 @@ async fn a_panic_in_the_service_ends_the_listener() {
 }
 
 #[tokio::test]
-async fn a_request_that_runs_is_answered_before_the_listener_stops() {
+async fn request_that_runs_is_answered_before_the_listener_stops() {
     let served = serve(agent(1, None).0);
     let pool = Pool::new(agent(2, None).0);
     let call = pool.call(served.addr, bytes("wait"), LONG);
@@ -105,7 +105,7 @@ async fn a_request_that_runs_is_answered_before_the_listener_stops() {
 }
 
 #[tokio::test]
-async fn many_requests_around_a_stop_are_each_answered_or_unsent() {
+async fn requests_during_stop_are_answered_or_unsent() {
     let served = serve(agent(1, None).0);
     let pool = Pool::new(agent(2, None).0);
     let addr = served.addr;

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn a_peer_that_ends_within_a_request_leaves_the_outcome_unknown_and_is_dialled_again() {
+async fn disconnect_during_request_is_unknown_outcome() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;
@@ -27,7 +27,7 @@ async fn a_peer_that_ends_within_a_request_leaves_the_outcome_unknown_and_is_dia
 }
 
 #[tokio::test]
-async fn an_address_where_nobody_listens_fails_at_once_and_unsent() {
+async fn closed_port_fails_as_not_sent() {
     // Bound, so that nobody else gets the port, but not listening.
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(loopback()).unwrap();
@@ -39,7 +39,7 @@ async fn an_address_where_nobody_listens_fails_at_once_and_unsent() {
 }
 
 #[tokio::test]
-async fn a_silent_peer_costs_the_deadline_and_then_its_connection() {
+async fn deadline_closes_connection_to_silent_peer() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;
@@ -62,7 +62,7 @@ async fn a_silent_peer_costs_the_deadline_and_then_its_connection() {
 }
 
 #[tokio::test]
-async fn a_request_that_was_still_queued_is_sent_on_a_fresh_connection_once() {
+async fn queued_request_is_resent_once_on_new_connection() {
     // A connection that sends nothing, so that all requests stay queued.
     let limits = Limits {
         unsent_bytes: 0,
@@ -84,7 +84,7 @@ async fn a_request_that_was_still_queued_is_sent_on_a_fresh_connection_once() {
 }
 
 #[tokio::test]
-async fn a_dial_outlives_the_caller_that_began_it() {
+async fn dial_outlives_the_caller_that_began_it() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;
@@ -103,7 +103,7 @@ async fn a_dial_outlives_the_caller_that_began_it() {
 }
 
 #[tokio::test]
-async fn a_taken_address_is_named_with_the_flag_that_changes_it() {
+async fn address_in_use_suggests_flag() {
     let first = Listener::bind(&Real, loopback(), agent(1, None).0).unwrap();
     let error = Listener::bind(&Real, first.addr(), agent(2, None).0).unwrap_err();
     assert!(matches!(error, RpcError::AddressInUse { addr } if addr == first.addr()));
@@ -111,7 +111,7 @@ async fn a_taken_address_is_named_with_the_flag_that_changes_it() {
 }
 
 #[tokio::test]
-async fn a_pool_and_its_calls_dropped_close_the_connection() {
+async fn dropping_pool_closes_connection() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;
@@ -124,7 +124,7 @@ async fn a_pool_and_its_calls_dropped_close_the_connection() {
 }
 
 #[tokio::test]
-async fn a_peer_that_stops_answers_what_it_took_up_and_gives_the_rest_back_unsent() {
+async fn stopping_peer_finishes_started_requests_only() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let other = agent(1, None).0;

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn agents_of_two_clusters_refuse_each_other_at_the_hello_and_both_report_it() {
+async fn cluster_conflict_in_hello_is_reported_on_both_sides() {
     let (listening, _a) = agent(1, Some(7));
     let (calling, _b) = agent(2, Some(8));
     let (there, here) = (listening.conflicts(), calling.conflicts());
@@ -29,14 +29,14 @@ async fn agents_of_two_clusters_refuse_each_other_at_the_hello_and_both_report_i
 }
 
 #[tokio::test]
-async fn a_caller_of_another_cluster_that_does_not_mind_is_closed_after_our_hello() {
+async fn caller_of_other_cluster_is_closed_after_hello() {
     let served = serve(agent(1, Some(7)).0);
     let mut stream = dial_by_hand(served.addr, &agent(2, Some(8)).0).await;
     assert_eq!(read_to_close(&mut stream).await, b"");
 }
 
 #[tokio::test]
-async fn a_request_of_another_cluster_is_refused_on_a_connection_that_was_good() {
+async fn request_of_other_cluster_is_rejected_on_open_connection() {
     let (listening, _a) = agent(1, Some(7));
     let (calling, joins) = agent(2, None);
     let (there, here) = (listening.conflicts(), calling.conflicts());
@@ -61,7 +61,7 @@ async fn a_request_of_another_cluster_is_refused_on_a_connection_that_was_good()
 }
 
 #[tokio::test]
-async fn an_answer_of_another_cluster_is_not_taken() {
+async fn response_of_other_cluster_is_rejected() {
     let (listening, joins) = agent(1, None);
     let (calling, _b) = agent(2, Some(8));
     let served = serve(listening);
@@ -79,7 +79,7 @@ async fn an_answer_of_another_cluster_is_not_taken() {
 }
 
 #[tokio::test]
-async fn a_blank_agent_talks_to_a_cluster_and_goes_on_once_it_joined() {
+async fn blank_agent_keeps_connection_after_joining() {
     let served = serve(agent(1, Some(7)).0);
     let (calling, joins) = agent(2, None);
     let pool = Pool::new(calling);
@@ -89,7 +89,7 @@ async fn a_blank_agent_talks_to_a_cluster_and_goes_on_once_it_joined() {
 }
 
 #[tokio::test]
-async fn another_version_is_told_ours_before_the_connection_ends() {
+async fn version_mismatch_gets_hello_before_close() {
     let served = serve(agent(1, None).0);
     let mut stream = TcpStream::connect(served.addr).await.unwrap();
     stream.write_all(b"qrte\x00\x09\x00\x00").await.unwrap();
@@ -98,7 +98,7 @@ async fn another_version_is_told_ours_before_the_connection_ends() {
 }
 
 #[tokio::test]
-async fn a_caller_without_a_hello_is_closed_after_the_deadline() {
+async fn caller_without_a_hello_is_closed_after_the_deadline() {
     let limits = Limits {
         hello: SHORT,
         ..Limits::default()
@@ -110,7 +110,7 @@ async fn a_caller_without_a_hello_is_closed_after_the_deadline() {
 }
 
 #[tokio::test]
-async fn hostile_first_bytes_end_their_connection_and_no_other() {
+async fn malformed_hello_closes_only_its_connection() {
     let limits = Limits {
         hello: LONG * 2,
         ..Limits::default()
@@ -133,7 +133,7 @@ async fn hostile_first_bytes_end_their_connection_and_no_other() {
 }
 
 #[tokio::test]
-async fn a_listener_that_is_no_agent_is_named_as_one() {
+async fn non_agent_listener_is_reported() {
     let socket = TcpListener::bind(loopback()).await.unwrap();
     let addr = socket.local_addr().unwrap();
     let pool = Pool::new(agent(2, None).0);
