@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn the_state_changes_after_enough_runs_in_a_row() {
+    fn state_changes_after_enough_runs_in_a_row() {
         use Health::{Critical, Passing, Warning};
         let limits = RunLimits {
             before_passing: 2,

@@ -379,7 +379,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_interval_grows_with_each_doubling_above_128_agents() {
+    async fn interval_grows_with_each_doubling_above_128_agents() {
         for (agents, factor) in [(0, 1), (128, 1), (129, 2), (256, 2), (257, 3), (8192, 7)] {
             let least = COMPARE_EVERY * factor;
             let wait = next_comparison(agents) - Instant::now();

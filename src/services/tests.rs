@@ -85,7 +85,7 @@ fn with_ttl(name: &str) -> Value {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_service_is_in_the_catalogue_when_its_registration_is_done_and_gone_with_it() {
+async fn registration_and_deregistration_reach_catalog() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
     assert_eq!(world.service_ids(), ["web"]);
@@ -140,7 +140,7 @@ async fn backlog_larger_than_a_log_entry_is_synced() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_check_that_nobody_speaks_for_is_critical_after_its_time() {
+async fn ttl_check_expires_to_critical() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
     for _ in 0..3 {
@@ -160,7 +160,7 @@ async fn a_check_that_nobody_speaks_for_is_critical_after_its_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_service_that_is_critical_for_too_long_goes() {
+async fn long_critical_service_is_deregistered() {
     let world = World::new().await;
     let mut body = with_ttl("web");
     body["Check"]["DeregisterCriticalServiceAfter"] = json!("90s");
@@ -176,7 +176,7 @@ async fn a_service_that_is_critical_for_too_long_goes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn output_waits_while_the_state_is_the_same() {
+async fn output_update_is_deferred_while_status_is_unchanged() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
     world.update_ttl("service:web", Health::Passing, "1").await;
@@ -197,7 +197,7 @@ async fn output_waits_while_the_state_is_the_same() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_others_wrote_under_this_node_goes_but_not_what_leaders_write() {
+async fn sync_removes_foreign_entries_except_leader_managed() {
     let world = World::new().await;
     let others = Registration {
         node: node("n1"),
@@ -236,7 +236,7 @@ fn service(id: &str) -> Service {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_went_from_the_catalogue_is_back_within_two_minutes() {
+async fn missing_catalog_entry_is_restored_within_two_minutes() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
     world.catalogue.apply(&Command::Deregister(Deregistration {
@@ -251,7 +251,7 @@ async fn what_went_from_the_catalogue_is_back_within_two_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn tags_of_others_stay_only_where_that_is_asked_for() {
+async fn tag_override_keeps_catalog_tags() {
     let world = World::new().await;
     for (name, is_kept) in [("mine", false), ("yours", true)] {
         world
@@ -278,7 +278,7 @@ async fn tags_of_others_stay_only_where_that_is_asked_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_leader_a_registration_is_done_and_written_later() {
+async fn registration_without_leader_syncs_later() {
     let world = World::new().await;
     let set = |failure: Option<&str>| {
         *world.catalogue.failure.lock().unwrap() = failure.map(str::to_owned);
@@ -294,7 +294,7 @@ async fn without_a_leader_a_registration_is_done_and_written_later() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn registrations_of_one_moment_are_one_command() {
+async fn concurrent_registrations_are_batched() {
     let world = World::new().await;
     let before = world.catalogue.written.lock().unwrap().len();
     let names: Vec<String> = (0..20).map(|n| format!("s{n}")).collect();
@@ -306,7 +306,7 @@ async fn registrations_of_one_moment_are_one_command() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_is_there_after_a_restart_and_no_check_flaps() {
+async fn restart_keeps_services_and_check_status() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
     world
@@ -335,7 +335,7 @@ async fn all_is_there_after_a_restart_and_no_check_flaps() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn definitions_of_files_win_and_go_with_the_file() {
+async fn file_definitions_override_and_are_removed_with_file() {
     let world = World::new().await;
     world.register(json!({"Name": "web", "Port": 1})).await;
     let files = [
@@ -356,7 +356,7 @@ async fn definitions_of_files_win_and_go_with_the_file() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_check_stands_for_another_service() {
+async fn alias_check_mirrors_other_service() {
     let world = World::new().await;
     world.register(with_ttl("db")).await;
     world
@@ -373,7 +373,7 @@ async fn a_check_stands_for_another_service() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn checks_that_are_not_listed_again_go_on_request_only() {
+async fn existing_checks_are_replaced_only_on_request() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
     let bare = || ServiceDefinition::read(Loose::new(json!({"Name": "web"})).unwrap()).unwrap();
@@ -384,7 +384,7 @@ async fn checks_that_are_not_listed_again_go_on_request_only() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn programs_run_only_where_that_is_allowed() {
+async fn remote_script_checks_need_permission() {
     let body = json!({"Name": "x", "Args": ["true"], "Interval": "1h"});
     let check = || CheckDefinition::read(Loose::new(body.clone()).unwrap()).unwrap();
     let with = |api_runs_scripts| {
@@ -403,7 +403,7 @@ async fn programs_run_only_where_that_is_allowed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_said_is_cut_to_its_bound() {
+async fn check_output_is_truncated() {
     let services = testing::idle("n1");
     let body = json!({"Name": "x", "TTL": "1h", "OutputMaxSize": 4});
     let check = CheckDefinition::read(Loose::new(body).unwrap()).unwrap();
@@ -422,7 +422,7 @@ fn definition(body: Value) -> ServiceDefinition {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rejected_write_is_an_error_until_it_is_repaired() {
+async fn rejected_write_is_an_error_until_it_is_repaired() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
     // The catalogue rejects a check whose service it doesn't have.
@@ -446,7 +446,7 @@ async fn a_rejected_write_is_an_error_until_it_is_repaired() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_registration_that_cannot_be_stored_has_no_effect() {
+async fn registration_that_cannot_be_stored_has_no_effect() {
     for folder in [files::SERVICES, files::CHECKS] {
         let world = World::new().await;
         *world.keeper.broken.lock().unwrap() = Some(folder);
@@ -468,7 +468,7 @@ async fn a_registration_that_cannot_be_stored_has_no_effect() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stored_registration_takes_effect_even_if_the_client_hangs_up() {
+async fn stored_registration_takes_effect_even_if_the_client_hangs_up() {
     let keeper = MemoryKeeper {
         hangs: true,
         ..MemoryKeeper::default()
@@ -482,7 +482,7 @@ async fn a_stored_registration_takes_effect_even_if_the_client_hangs_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_ttl_check_from_a_file_keeps_its_state_across_a_restart() {
+async fn ttl_check_from_a_file_keeps_its_state_across_a_restart() {
     let files = [with_ttl("web")];
     let world = World::on(Arc::default(), Arc::default(), &files).await;
     world
@@ -528,7 +528,7 @@ fn full_service() -> Value {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_files_of_services_and_checks_are_pinned() {
+async fn files_of_services_and_checks_are_pinned() {
     let keeper = Arc::new(MemoryKeeper::default());
     let open = || Services::new(RULES, node("n1"), Arc::<MemoryKeeper>::clone(&keeper));
     let written = open();

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_program_reads_the_answer_and_its_failure_is_told_with_what_it_said() {
+    async fn handler_gets_result_and_failure_includes_output() {
         let program = |script: &str| {
             let args = ["/bin/sh", "-c", script].map(str::to_owned);
             Handler::Program(args.into())

@@ -44,7 +44,7 @@ async fn nobody() -> String {
 }
 
 #[tokio::test]
-async fn the_status_of_an_answer_is_the_state() {
+async fn http_status_determines_health() {
     for (status, health) in [
         ("200 OK", Health::Passing),
         ("204 No Content", Health::Passing),
@@ -65,7 +65,7 @@ async fn the_status_of_an_answer_is_the_state() {
 }
 
 #[tokio::test]
-async fn where_nobody_listens_a_check_is_critical_in_words_that_users_know() {
+async fn refused_connection_is_critical_with_consul_text() {
     let tls = Connector::default();
     let address = nobody().await;
     let http = HttpProbe {
@@ -123,7 +123,7 @@ async fn only_http2_checks_offer_an_application_protocol() {
 }
 
 #[test]
-fn a_udp_check_is_critical_if_name_resolution_hangs() {
+fn udp_check_is_critical_if_name_resolution_hangs() {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime
         .enable_all()
@@ -149,7 +149,7 @@ async fn script(text: &str, time_limit: Duration) -> Outcome {
 }
 
 #[tokio::test]
-async fn the_exit_code_of_a_program_is_the_state() {
+async fn exit_code_of_a_program_is_the_state() {
     let rows = [
         ("echo fine", Health::Passing, "fine\n"),
         ("echo so >&2; exit 1", Health::Warning, "so\n"),
@@ -171,7 +171,7 @@ async fn the_exit_code_of_a_program_is_the_state() {
 }
 
 #[tokio::test]
-async fn a_program_that_takes_too_long_is_killed_with_what_it_started() {
+async fn timeout_kills_program_and_children() {
     let dir = tempfile::tempdir().unwrap();
     let fifo = dir.path().join("fifo");
     let made = std::process::Command::new("mkfifo").arg(&fifo).status();
@@ -211,7 +211,7 @@ async fn background_job_outlives_a_check_or_handler_that_ends_normally() {
 }
 
 #[test]
-fn only_the_end_of_what_is_said_is_kept() {
+fn output_keeps_only_its_tail() {
     let mut tail = Tail::new(4);
     tail.push(b"123");
     assert_eq!(tail.text_with_count(), "123");
