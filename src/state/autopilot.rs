@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_written_first_only_where_there_are_none() {
+    fn cas_zero_only_initialises_config() {
         let mut autopilot = Autopilot::default();
         assert_eq!(autopilot.set(5, &config(1), Some(0)), Applied::Done);
         assert_eq!(autopilot.set(6, &config(2), Some(0)), Applied::Mismatch);
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_under_condition_needs_the_index_of_the_last_one() {
+    fn cas_requires_last_modify_index() {
         let mut autopilot = Autopilot::default();
         assert_eq!(autopilot.set(5, &config(1), None), Applied::Done);
         assert_eq!(autopilot.set(6, &config(2), Some(4)), Applied::Mismatch);

@@ -85,13 +85,13 @@ mod tests {
     struct Held(#[serde(with = "super")] OrdMap<u8, u8>);
 
     #[test]
-    fn a_claimed_length_allocates_nothing() {
+    fn claimed_length_allocates_nothing() {
         let claim = postcard::to_allocvec(&u64::MAX).unwrap();
         assert!(postcard::from_bytes::<Held>(&claim).is_err());
     }
 
     #[test]
-    fn a_key_that_is_there_twice_is_refused() {
+    fn duplicate_key_is_rejected() {
         assert!(postcard::from_bytes::<Held>(&[2, 7, 1, 7, 2]).is_err());
         assert!(postcard::from_bytes::<Held>(&[2, 7, 1, 8, 2]).is_ok());
     }

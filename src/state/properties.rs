@@ -209,7 +209,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_index_of_a_query_never_falls_and_grows_with_every_change_of_its_answer(
+    fn query_index_never_decreases_and_tracks_changes(
         history in any_history(),
     ) {
         let mut state = State::default();
@@ -294,7 +294,7 @@ proptest! {
     }
 
     #[test]
-    fn nothing_outlives_what_it_depends_on(history in any_history()) {
+    fn no_entry_outlives_its_dependency(history in any_history()) {
         let mut state = State::default();
         for (index, (command, _)) in (2..).zip(&history) {
             state.apply(index, command);

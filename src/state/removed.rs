@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_word_counts_and_stays() {
+    fn first_removal_record_is_kept() {
         let mut state = State::default();
         let later = Removal {
             at_ms: 9,
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_is_forgotten_when_there_are_too_many() {
+    fn oldest_removal_is_evicted() {
         let mut removals = Removals::default();
         let many = u128::try_from(REMOVALS_MAX).unwrap() + 1;
         // The ids fall while the indexes grow: the age decides, not the id.

@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restore_takes_effect_at_once_and_raises_the_index_of_what_it_changes() {
+    fn restore_takes_effect_at_once_and_raises_the_index_of_what_it_changes() {
         let mut state = State::default();
         set(&mut state, 2, "same", "1");
         set(&mut state, 3, "changed", "1");
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn an_incomplete_or_overtaken_upload_changes_nothing() {
+    fn incomplete_or_overtaken_upload_changes_nothing() {
         let export = export(&State::default());
         let mut state = State::default();
         set(&mut state, 2, "a", "1");

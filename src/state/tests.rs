@@ -137,7 +137,7 @@ fn keys(state: &State, prefix: &str, separator: &str) -> Vec<String> {
 }
 
 #[test]
-fn an_empty_state_answers_with_index_one() {
+fn empty_state_answers_with_index_one() {
     let state = State::default();
     let queries = [
         Query::KvGet { key: "a".into() },
@@ -156,7 +156,7 @@ fn an_empty_state_answers_with_index_one() {
 }
 
 #[test]
-fn a_write_keeps_the_create_index_and_moves_the_modify_index() {
+fn write_keeps_the_create_index_and_moves_the_modify_index() {
     let state = after(&[set("a", "1", None), set("a", "2", None)]);
     let entry = get(&state, "a").unwrap();
     assert_eq!((entry.create_index, entry.modify_index), (11, 12));
@@ -164,7 +164,7 @@ fn a_write_keeps_the_create_index_and_moves_the_modify_index() {
 }
 
 #[test]
-fn a_write_of_what_is_there_changes_no_index() {
+fn identical_write_keeps_indexes() {
     let state = after(&[
         set("a", "1", None),
         set("a", "1", None),
@@ -189,7 +189,7 @@ fn other_flags_are_a_change() {
 }
 
 #[test]
-fn cas_zero_only_creates_and_cas_else_only_replaces_that_version() {
+fn cas_write_needs_matching_index() {
     let rows = [
         ("absent", Some(0), Applied::Done),
         ("absent", Some(11), Applied::Mismatch),
@@ -212,7 +212,7 @@ fn cas_zero_only_creates_and_cas_else_only_replaces_that_version() {
 }
 
 #[test]
-fn a_conditional_delete_takes_that_version_and_is_content_with_none() {
+fn cas_delete_needs_matching_index_or_absent_key() {
     let rows = [
         ("there", None, Applied::Done, true),
         ("there", Some(11), Applied::Done, true),
@@ -231,7 +231,7 @@ fn a_conditional_delete_takes_that_version_and_is_content_with_none() {
 }
 
 #[test]
-fn a_key_has_its_own_index_and_a_missing_one_that_of_the_table() {
+fn key_has_its_own_index_and_a_missing_one_that_of_the_table() {
     let state = after(&[set("a", "1", None), set("b", "1", None), delete("b", None)]);
     assert_eq!(get_index(&state, "a"), 11);
     assert_eq!(get_index(&state, "b"), 13);
@@ -239,7 +239,7 @@ fn a_key_has_its_own_index_and_a_missing_one_that_of_the_table() {
 }
 
 #[test]
-fn the_index_of_a_prefix_moves_with_its_own_keys_only() {
+fn index_of_a_prefix_moves_with_its_own_keys_only() {
     let state = after(&[
         set("a/1", "1", None),
         set("a/2", "1", None),
@@ -252,7 +252,7 @@ fn the_index_of_a_prefix_moves_with_its_own_keys_only() {
 }
 
 #[test]
-fn the_index_of_a_prefix_is_higher_after_a_delete_below_it() {
+fn index_of_a_prefix_is_higher_after_a_delete_below_it() {
     let state = after(&[
         set("a/1", "1", None),
         set("a/2", "1", None),
@@ -263,7 +263,7 @@ fn the_index_of_a_prefix_is_higher_after_a_delete_below_it() {
 }
 
 #[test]
-fn a_deleted_tree_moves_the_prefixes_above_and_below_it() {
+fn deleted_tree_moves_the_prefixes_above_and_below_it() {
     let commands = [
         set("a/b/1", "1", None),
         delete("a/b/1", None),
@@ -281,14 +281,14 @@ fn a_deleted_tree_moves_the_prefixes_above_and_below_it() {
 }
 
 #[test]
-fn deleting_what_is_not_there_moves_no_index() {
+fn deleting_absent_key_keeps_indexes() {
     let state = after(&[set("a", "1", None), delete("b", None), delete_tree("b/")]);
     assert_eq!(list_index(&state, ""), 11);
     assert_eq!(list_index(&state, "b/"), 11);
 }
 
 #[test]
-fn tombstones_are_bounded_and_no_index_falls_when_they_go() {
+fn tombstone_pruning_never_lowers_index() {
     let mut state = after(&[
         set("old/kept", "1", None),
         set("old/gone", "1", None),
@@ -312,7 +312,7 @@ fn tombstones_are_bounded_and_no_index_falls_when_they_go() {
 }
 
 #[test]
-fn names_are_cut_behind_the_first_separator_after_the_prefix() {
+fn keys_are_cut_at_separator_after_prefix() {
     let names = ["a", "a/", "a/b", "a/b/c", "a/b/d", "a/e", "f/g"];
     let state = after(&names.map(|name| set(name, "1", None)));
     assert_eq!(keys(&state, "", "/"), ["a", "a/", "f/"]);
@@ -327,14 +327,14 @@ fn names_are_cut_behind_the_first_separator_after_the_prefix() {
 }
 
 #[test]
-fn a_name_beyond_ascii_is_cut_whole() {
+fn non_ascii_separator_is_handled() {
     let state = after(&[set("ä/ö/1", "1", None), set("ä/ö/2", "1", None)]);
     assert_eq!(keys(&state, "ä", "/"), ["ä/"]);
     assert_eq!(keys(&state, "ä/", "ö/"), ["ä/ö/"]);
 }
 
 #[test]
-fn a_clone_keeps_what_it_saw() {
+fn clone_is_unaffected_by_later_writes() {
     let mut state = after(&[set("a", "1", None)]);
     let snapshot = state.clone();
     state.apply(12, &delete_tree(""));
@@ -350,7 +350,7 @@ fn held(state: &State, key: &str) -> (u64, Option<u128>, u64) {
 }
 
 #[test]
-fn a_lock_is_taken_by_one_session_and_counted_each_time() {
+fn lock_is_taken_by_one_session_and_counted_each_time() {
     let mut state = after(&[
         on_node("n", None, Vec::new()),
         session(1, "n", &[], false),
@@ -380,7 +380,7 @@ fn a_lock_is_taken_by_one_session_and_counted_each_time() {
 }
 
 #[test]
-fn a_critical_check_ends_its_sessions_and_their_locks_and_tells_the_delay() {
+fn critical_check_ends_sessions_and_reports_lock_delay() {
     let mut state = after(&[
         on_node("n", None, vec![check("c", "", Health::Passing)]),
         session(1, "N", &["C"], false),
@@ -420,7 +420,7 @@ fn a_critical_check_ends_its_sessions_and_their_locks_and_tells_the_delay() {
 }
 
 #[test]
-fn a_registration_is_written_whole_or_not_at_all() {
+fn registration_is_atomic() {
     let mut state = after(&[on_node("n", service("w1", "web"), Vec::new())]);
     let before = state.clone();
     let orphan = on_node(
@@ -434,7 +434,7 @@ fn a_registration_is_written_whole_or_not_at_all() {
 }
 
 #[test]
-fn the_index_of_a_service_moves_with_its_instances_their_checks_and_nodes_only() {
+fn index_of_a_service_moves_with_its_instances_their_checks_and_nodes_only() {
     let state = after(&[
         on_node("n", service("w1", "web"), Vec::new()),
         on_node("m", service("d1", "db"), Vec::new()),
@@ -465,7 +465,7 @@ fn the_index_of_a_service_moves_with_its_instances_their_checks_and_nodes_only()
 }
 
 #[test]
-fn a_healthy_node_keeps_its_name_against_another_id() {
+fn healthy_node_name_is_not_taken_by_other_id() {
     let by_id = |id: u128, name: &str| {
         let Command::Register(mut all) = on_node(name, None, Vec::new()) else {
             panic!();
@@ -489,7 +489,7 @@ fn a_healthy_node_keeps_its_name_against_another_id() {
 }
 
 #[test]
-fn a_transaction_that_fails_in_one_operation_changes_nothing() {
+fn transaction_that_fails_in_one_operation_changes_nothing() {
     let op = |verb, key: &str| TxnOp::Kv {
         verb,
         key: key.to_owned(),

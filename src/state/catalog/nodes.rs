@@ -156,32 +156,32 @@ mod tests {
     }
 
     #[test]
-    fn an_unchanged_registration_moves_no_index() {
+    fn unchanged_registration_moves_no_index() {
         let state = after(&[register(1, "s1", 1), register(1, "s1", 1)]);
         assert_eq!(nodes(&state), ["s1 1 10.0.0.1 11 11"]);
         assert_eq!(state.index_of(&Query::Nodes), 11);
     }
 
     #[test]
-    fn a_new_address_moves_the_modify_index() {
+    fn new_address_moves_the_modify_index() {
         let state = after(&[register(1, "s1", 1), register(1, "s1", 2)]);
         assert_eq!(nodes(&state), ["s1 1 10.0.0.2 11 12"]);
     }
 
     #[test]
-    fn a_renamed_node_is_one_node_with_its_create_index() {
+    fn renamed_node_is_one_node_with_its_create_index() {
         let state = after(&[register(1, "s1", 1), register(1, "S2", 1)]);
         assert_eq!(nodes(&state), ["S2 1 10.0.0.1 11 12"]);
     }
 
     #[test]
-    fn a_new_id_takes_the_name_of_the_old_in_either_case() {
+    fn new_id_takes_the_name_of_the_old_in_either_case() {
         let state = after(&[register(1, "s1", 1), register(2, "S1", 1)]);
         assert_eq!(nodes(&state), ["S1 2 10.0.0.1 11 12"]);
     }
 
     #[test]
-    fn a_node_that_takes_the_name_of_another_replaces_both() {
+    fn rename_to_existing_name_replaces_that_node() {
         let state = after(&[
             register(1, "s1", 1),
             register(2, "s2", 2),
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deregistered_node_is_gone_and_only_that_moves_the_index() {
+    fn deregistered_node_is_gone_and_only_that_moves_the_index() {
         let remove = |id| Command::DeregisterNode {
             id: NodeId::new(id),
         };

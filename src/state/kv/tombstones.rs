@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_delete_shows_below_every_prefix_of_its_key_and_nowhere_else() {
+    fn tombstone_raises_only_prefixes_of_its_key() {
         let mut tombstones = Tombstones::default();
         tombstones.record_key(7, "a/b");
         for (prefix, index) in [
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_tree_stands_for_the_tombstones_below_it() {
+    fn tree_tombstone_replaces_those_below_it() {
         let mut tombstones = Tombstones::default();
         tombstones.record_key(5, "a/b/x");
         tombstones.record_tree(7, "a/");
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn pruning_forgets_the_older_half_and_remembers_how_far() {
+    fn pruning_drops_older_half_and_keeps_floor() {
         let mut tombstones = Tombstones::default();
         for (index, key) in [(1, "d"), (2, "c"), (3, "b"), (4, "a")] {
             tombstones.record_key(index, key);
