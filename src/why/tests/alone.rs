@@ -7,7 +7,7 @@ use super::{check, failed, said, server, source};
 type Row = (Reason, Reason, &'static [Reason]);
 
 #[test]
-fn while_alone_the_failure_that_most_can_be_done_about_is_told() {
+fn isolated_agent_reports_most_actionable_failure() {
     use Reason::{
         Credentials, DiscoveryEmpty, DiscoveryFailed, DiscoveryGaps, DiscoveryTimeout,
         FoundNotAsked, Misconfigured, OnlySelf, PeersUnreachable, Throttled, WaitingForServers,
@@ -69,7 +69,7 @@ fn while_alone_the_failure_that_most_can_be_done_about_is_told() {
 }
 
 #[test]
-fn beside_others_a_source_is_the_reason_only_if_nothing_else_is_waited_for() {
+fn source_failure_is_reason_only_if_nothing_else_is_missing() {
     let waits = |missing: &[&str]| Facts {
         is_alone: false,
         founding: Some(said(Reason::WaitingUnknownPeers, missing)),
@@ -94,7 +94,7 @@ fn asked(name: &str, seconds: u64) -> Source {
 }
 
 #[test]
-fn a_source_in_its_first_attempt_is_looked_at_for_a_moment_before_anything_is_said() {
+fn first_attempt_reports_looking() {
     let mut facts = failed(Reason::WaitingUnknownPeers, &[Reason::OnlySelf]);
     facts.sources.push(asked("b", 1));
     check([(Reason::Looking, facts.clone())]);
@@ -105,7 +105,7 @@ fn a_source_in_its_first_attempt_is_looked_at_for_a_moment_before_anything_is_sa
 }
 
 #[test]
-fn a_source_that_hangs_hides_no_failure_of_another_and_is_named_beside_it() {
+fn hung_source_is_appended_to_other_failure() {
     for failure in [Reason::OnlySelf, Reason::Credentials] {
         let mut facts = failed(Reason::WaitingUnknownPeers, &[failure]);
         facts.sources.push(asked("b", 7));
@@ -118,7 +118,7 @@ fn a_source_that_hangs_hides_no_failure_of_another_and_is_named_beside_it() {
 }
 
 #[test]
-fn a_source_that_hangs_alone_is_told_to_do_so() {
+fn hung_source_alone_is_named() {
     let with = |seconds| Facts {
         sources: vec![asked("a", seconds)],
         ..failed(Reason::WaitingUnknownPeers, &[])

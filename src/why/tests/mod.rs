@@ -144,7 +144,7 @@ fn check(rows: impl IntoIterator<Item = (Reason, Facts)>) {
 }
 
 #[test]
-fn what_works_is_not_explained_away_and_the_end_is_told_first() {
+fn ready_and_terminal_states_take_precedence() {
     let refused = |facts| Facts {
         is_alone: true,
         refusal: Some(said(Reason::NameConflict, &[])),
@@ -177,7 +177,7 @@ fn what_works_is_not_explained_away_and_the_end_is_told_first() {
 }
 
 #[test]
-fn a_refusal_counts_only_while_nobody_else_took_this_agent_in() {
+fn rejection_is_reason_only_while_isolated() {
     let refused = |is_alone| Facts {
         refusal: Some(said(Reason::NodeIdConflict, &[])),
         ..founding(Reason::WaitingForServers, is_alone)
@@ -198,7 +198,7 @@ fn a_refusal_counts_only_while_nobody_else_took_this_agent_in() {
 }
 
 #[test]
-fn in_a_cluster_it_is_the_leader_that_is_missing() {
+fn member_without_leader_reports_no_leader() {
     let with = |reason| Facts {
         founding: Some(said(reason, &["s2"])),
         voters: voters(&[true, false]),
@@ -225,7 +225,7 @@ fn in_a_cluster_it_is_the_leader_that_is_missing() {
 }
 
 #[test]
-fn what_only_the_founding_can_know_goes_before_what_a_source_says() {
+fn bootstrap_reason_precedes_source_failure() {
     for reason in [
         Reason::FoundingBlocked,
         Reason::LedgerLost,
@@ -240,7 +240,7 @@ fn what_only_the_founding_can_know_goes_before_what_a_source_says() {
 }
 
 #[test]
-fn nobody_getting_through_goes_before_waiting_for_a_proposer() {
+fn unreached_port_precedes_waiting_for_proposer() {
     let unreached = |waits| Facts {
         not_calling: vec!["s1".to_owned(), "s2".to_owned()],
         ..founding(waits, false)
@@ -260,7 +260,7 @@ fn nobody_getting_through_goes_before_waiting_for_a_proposer() {
 }
 
 #[test]
-fn a_client_says_what_a_server_says() {
+fn client_relays_server_reason() {
     let member = |is_current| Facts {
         cluster: Some(ClusterId::new(7)),
         is_current,
@@ -306,7 +306,7 @@ fn a_client_says_what_a_server_says() {
 }
 
 #[test]
-fn a_server_port_that_does_not_fit_goes_before_what_is_waited_for_and_a_caller_only_then() {
+fn tls_mismatch_precedence_depends_on_direction() {
     let called = |facts| Facts {
         tls_called: Some(said(Reason::TlsMismatch, &["s2"])),
         ..facts

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn where_two_rules_hold_the_one_that_says_more_goes_first() {
+fn more_specific_reason_wins() {
     let both = Facts {
         refusal: Some(said(Reason::NameConflict, &[])),
         ambiguity: Some(said(Reason::AmbiguousCluster, &[])),
@@ -34,7 +34,7 @@ fn where_two_rules_hold_the_one_that_says_more_goes_first() {
 }
 
 #[test]
-fn of_any_two_failures_the_one_that_more_can_be_done_about_is_told() {
+fn source_failures_have_fixed_priority() {
     let in_order = [
         Reason::Misconfigured,
         Reason::Credentials,

@@ -4,7 +4,7 @@ use super::super::*;
 use super::{check, client, founding, member, refusing, refusing_at, said, told, voters};
 
 #[test]
-fn an_address_that_refuses_goes_before_the_servers_that_are_missing() {
+fn rejecting_address_precedes_missing_servers() {
     for waits in [Reason::WaitingForServers, Reason::WaitingUnknownPeers] {
         for reason in [Reason::KeyMismatch, Reason::ClusterConflict] {
             let facts = refusing(founding(waits, false), reason);
@@ -26,7 +26,7 @@ fn an_address_that_refuses_goes_before_the_servers_that_are_missing() {
 }
 
 #[test]
-fn one_that_was_refused_here_is_the_reason_only_if_it_would_be_the_server_that_is_missing() {
+fn rejected_agent_is_reason_only_if_it_is_missing_server() {
     let refused = |waits, lacking, count| Facts {
         strangers: vec![said(Reason::NodeIdConflict, &["s9"]); count],
         lacking,
@@ -64,7 +64,7 @@ fn one_that_was_refused_here_is_the_reason_only_if_it_would_be_the_server_that_i
 }
 
 #[test]
-fn another_key_is_why_there_is_no_leader_only_where_a_majority_of_the_voters_has_it() {
+fn key_mismatch_explains_no_leader_only_for_majority() {
     let lost = |alive: &[bool], hosts: &[u8]| {
         let facts = Facts {
             founding: Some(said(Reason::QuorumLost, &["s1", "s2"])),

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_leader_that_does_not_get_through_goes_before_no_leader_and_before_joining() {
+fn cut_off_server_precedes_no_leader_and_joining() {
     let cut_off = |facts| Facts {
         cut_off: Some(said(Reason::PortUnreached, &["s1"])),
         ..facts
@@ -30,7 +30,7 @@ fn a_leader_that_does_not_get_through_goes_before_no_leader_and_before_joining()
 }
 
 #[test]
-fn a_leader_who_cannot_be_asked_goes_before_ready() {
+fn unreachable_leader_precedes_ready() {
     let unreached = |facts| Facts {
         leader_unreached: Some(said(Reason::PortUnreached, &["s1"])),
         ..facts
@@ -53,7 +53,7 @@ fn a_leader_who_cannot_be_asked_goes_before_ready() {
 }
 
 #[test]
-fn a_client_without_a_server_names_those_that_it_knew() {
+fn client_without_servers_names_known_ones() {
     let state = |n: usize| (format!("s{n}"), format!("192.0.2.{n}:8300, failed"));
     let facts = Facts {
         is_alone: false,
