@@ -16,7 +16,7 @@ fn check(body: Value) -> Result<CheckDefinition, DefinitionError> {
 }
 
 #[test]
-fn a_registration_in_mixed_case_is_read_as_it_is_meant() {
+fn registration_keys_are_case_insensitive() {
     // The request body that Patroni sends.
     let body = json!({
         "id": "pg/a", "name": "pg", "port": 5432, "address": "10.0.0.5", "tags": ["master"],
@@ -70,7 +70,7 @@ fn checks_without_ids_are_numbered_and_empty_ones_do_not_count() {
 }
 
 #[test]
-fn what_is_wrong_is_told_in_consuls_words() {
+fn invalid_definition_gives_consul_error_text() {
     let rows = [
         (json!({"ID": "a"}), "Missing service name"),
         (
@@ -180,7 +180,7 @@ fn kinds() -> Vec<(&'static str, Value)> {
 }
 
 #[test]
-fn every_kind_is_told_apart_and_comes_back_from_the_data_directory() {
+fn every_check_kind_round_trips() {
     for (kind, mut body) in kinds() {
         body["Name"] = json!("it");
         body["ServiceID"] = json!("web");
@@ -198,7 +198,7 @@ fn every_kind_is_told_apart_and_comes_back_from_the_data_directory() {
 }
 
 #[test]
-fn a_service_comes_back_from_the_data_directory() {
+fn service_round_trips() {
     let body = json!({
         "Name": "web", "ID": "web-1", "Port": 80, "Address": "::1", "Meta": {"a": "b"},
         "Tags": ["x"], "Weights": {"Passing": 5, "Warning": 0}, "Connect": {"Native": true},
@@ -210,7 +210,7 @@ fn a_service_comes_back_from_the_data_directory() {
 }
 
 #[test]
-fn a_file_that_consul_wrote_is_read() {
+fn file_that_consul_wrote_is_read() {
     let service = json!({
         "Token": "", "Source": "remote",
         "Service": {

@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_says_what_is_asked_and_who_is_told() {
+    fn watch_parses_target_and_handler() {
         let watch = read(json!({
             "type": "service", "service": "web", "tag": "a", "passingonly": true,
             "args": ["/bin/reload", "web"]
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_that_means_nothing_is_refused_in_consuls_words() {
+    fn invalid_watch_gives_consul_error_text() {
         for (block, why) in [
             (json!({}), "Watch type must be specified"),
             (json!({"type": "key"}), "Must specify a single key to watch"),
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_new_is_told() {
+    fn only_changed_results_are_delivered() {
         let nodes = Watched {
             kind: "nodes".to_owned(),
             ..Watched::default()
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn of_events_those_are_told_that_came_since() {
+    fn only_new_events_are_delivered() {
         let events = Watched {
             kind: "event".to_owned(),
             ..Watched::default()

@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_listed_certificate_is_trusted_only_while_it_is_valid() {
+    fn listed_certificate_is_trusted_only_while_it_is_valid() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let caller = Caller {
             ca: Some(file.path().to_owned()),

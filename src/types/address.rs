@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_of_the_reference_is_taken() {
+    fn all_documented_address_forms_parse() {
         let rows = [
             ("10.0.0.5", "10.0.0.5", None),
             ("10.0.0.5:8401", "10.0.0.5", Some(8401)),
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_is_no_address_is_refused() {
+    fn invalid_address_is_rejected() {
         for text in [
             "",
             ":8301",
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slip_is_told_with_what_was_meant() {
+    fn common_mistakes_get_hints() {
         let rows = [
             ("10.0.0.1, 10.0.0.2", "one address per entry"),
             ("10.0.0.1 10.0.0.2", "one address per entry"),
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_reads_back_what_it_wrote() {
+    fn addresses_round_trip() {
         for text in ["10.0.0.5", "10.0.0.5:8401", "[2001:db8::5]:8301", "name:1"] {
             assert_eq!(text.parse::<Address>().unwrap().to_string(), text);
         }

@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn the_distance_counts_heights_and_a_correction_that_leaves_it_positive() {
+    fn distance_includes_heights_and_positive_adjustment() {
         let here = at(0.0, 0.001, 0.0);
         assert_eq!(
             here.distance(&at(0.003, 0.001, 0.0)),

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_read_as_go_reads_them() {
+    fn durations_parse_as_in_go() {
         let rows = [
             ("0", Some(0)),
             ("5s", Some(5_000)),
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_written_as_go_writes_them() {
+    fn durations_format_as_in_go() {
         let rows = [
             (0, "0s"),
             (7, "7ns"),
@@ -133,14 +133,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_reads_back(nanos in 0..1_000_000_000_000_000_u64) {
+        fn durations_round_trip(nanos in 0..1_000_000_000_000_000_u64) {
             let time = Duration::from_nanos(nanos);
             prop_assert_eq!(parse(&format(time)), Some(time));
             prop_assert_eq!(parse_unsigned(&format_short(time)), Ok(time));
         }
 
         #[test]
-        fn no_text_makes_it_panic(text in "[-+.0-9a-z\u{b5} ]{0,40}|.{0,20}") {
+        fn arbitrary_text_does_not_panic(text in "[-+.0-9a-z\u{b5} ]{0,40}|.{0,20}") {
             let _parsed = parse(&text);
         }
     }

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_reads_back_what_it_wrote() {
+    fn ids_round_trip() {
         let id = NodeId::random(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef);
         assert_eq!(id.to_string(), "01234567-89ab-4def-8123-456789abcdef");
         assert_eq!(id.to_string().parse(), Ok(id));
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_of_another_shape_is_refused() {
+    fn malformed_id_is_rejected() {
         for text in [
             "",
             "0123",

@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_counts_in_every_spelling_and_null_is_nothing() {
+    fn field_names_ignore_spelling_and_null_is_absent() {
         for name in ["ServiceID", "serviceid", "service_id", "SERVICE_ID"] {
             let mut object = open(json!({name: "web", "Address": null}));
             assert_eq!(object.text("ServiceID").unwrap(), "web", "{name}");
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_taken_as_programs_write_them() {
+    fn values_are_coerced_leniently() {
         let mut object = open(json!({
             "Port": "8080", "Big": 70000, "On": "true", "Off": 0, "Tags": "one",
             "TTL": "10s", "Wait": 5_000_000_000_u64, "None": "",
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_value_is_named_by_its_place_and_not_shown() {
+    fn type_error_names_path_without_value() {
         let mut object = open(json!({"Check": {"Interval": "secret"}, "Name": ["a"]}));
         let mut check = object.object("Check").unwrap().unwrap();
         let error = check.duration("Interval").unwrap_err().to_string();

@@ -149,13 +149,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_datacenter_is_kept_in_lower_case() {
+    fn datacenter_is_kept_in_lower_case() {
         assert_eq!("Dc-1".parse::<Datacenter>().unwrap().as_str(), "dc-1");
         assert!("dc 1".parse::<Datacenter>().is_err());
     }
 
     #[test]
-    fn a_node_name_that_would_break_a_table_is_refused() {
+    fn invalid_node_name_is_rejected() {
         assert!("web-1.example".parse::<NodeName>().is_ok());
         for text in ["", "a b", "a\nb", "a/b"] {
             assert!(text.parse::<NodeName>().is_err(), "{text:?}");

@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_is_unique_and_is_read_back() {
+    fn codes_are_unique_and_round_trip() {
         let codes: BTreeSet<&str> = Reason::ALL.iter().map(|reason| reason.code()).collect();
         assert_eq!(codes.len(), Reason::ALL.len());
         for reason in Reason::ALL {
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_is_fit_for_a_label_and_each_says_what_to_do() {
+    fn codes_are_label_safe_and_have_advice() {
         for reason in Reason::ALL {
             let is_fit = |c: char| c.is_ascii_lowercase() || c == '-';
             assert!(reason.code().chars().all(is_fit), "{reason}");

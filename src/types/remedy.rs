@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_too_many_files_open_is_not_sent_to_the_disk_even_if_only_the_words_are_left() {
+    fn too_many_open_files_suggests_descriptor_limit() {
         let error = io::Error::from_raw_os_error(24);
         let passed_on = io::Error::new(error.kind(), error.to_string());
         for error in [error, passed_on] {

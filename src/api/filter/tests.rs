@@ -77,7 +77,7 @@ fn nested_and_absent_fields_match_as_in_consul() {
 }
 
 #[test]
-fn each_operator_says_yes_and_no() {
+fn each_operator_matches_and_rejects() {
     for (text, expected) in [
         ("Name == \"web-1\"", true),
         ("Name == web-1", true),
@@ -113,7 +113,7 @@ fn each_operator_says_yes_and_no() {
 }
 
 #[test]
-fn or_binds_less_than_and_and_both_less_than_not() {
+fn precedence_is_not_then_and_then_or() {
     let (yes, no) = ("Status == 4", "Status == 1");
     for (text, expected) in [
         (format!("{yes} or {no} and {no}"), true),
@@ -128,7 +128,7 @@ fn or_binds_less_than_and_and_both_less_than_not() {
 }
 
 #[test]
-fn what_is_no_expression_says_where_it_is_wrong() {
+fn syntax_error_is_explained_in_one_line() {
     let deep = format!("{}Status == 4{}", "(".repeat(40), ")".repeat(40));
     let long = format!("Name == {}", "x".repeat(BYTES_MAX));
     for (text, tokens) in [
@@ -198,7 +198,7 @@ fn regular_expressions_are_limited_in_size_and_number() {
 
 proptest! {
     #[test]
-    fn no_text_panics(text in "[ ()\\[\\]=!\"`a-zA-Z.0-9\\\\]{0,60}") {
+    fn arbitrary_expression_does_not_panic(text in "[ ()\\[\\]=!\"`a-zA-Z.0-9\\\\]{0,60}") {
         drop(matches(&text));
     }
 }

@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_value_is_in_the_bucket_whose_least_value_is_not_above_it() {
+    fn value_is_within_the_bounds_of_its_bucket() {
         let powers = (0..u64::BITS).map(|bit| 1_u64 << bit);
         let near = powers.flat_map(|value| [value - 1, value, value + value / 3]);
         for value in (0..5_000).chain(near).chain([u64::MAX]) {
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_the_least_values_of_their_buckets() {
+    fn percentile_is_the_lower_bound_of_its_bucket() {
         let mut histogram = Histogram::<()>::new();
         assert_eq!(histogram.percentile_stats(), PercentileStats::default());
         for value in 1..=100 {
