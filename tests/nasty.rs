@@ -7,7 +7,7 @@ use std::path::Path;
 mod oracle;
 
 #[test]
-fn no_nasty_string_breaks_a_promise_of_the_grammar() {
+fn fuzz_corpus_satisfies_grammar_invariants() {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fuzz/corpus/query");
     let mut count = 0;
     for file in fs::read_dir(corpus).unwrap() {

@@ -48,7 +48,7 @@ fn every_test_that_a_page_names_exists() {
 }
 
 #[test]
-fn the_readme_repeats_only_figures_of_the_benchmarks_page() {
+fn readme_repeats_only_figures_of_the_benchmarks_page() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let read = |path: &str| std::fs::read_to_string(root.join(path)).unwrap();
     let (readme, page) = (read("README.md"), read("src/docs/benchmarks.md"));

@@ -41,7 +41,7 @@ fn upward(parts: &[String], code: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_folder_imports_from_lower_folders_only() {
+fn folder_imports_from_lower_folders_only() {
     let mut wrong = Vec::new();
     for source in sources("src/agent") {
         if source.module != "mod" && !source.path.ends_with("tests.rs") {

@@ -132,14 +132,14 @@ struct Source {
 }
 
 #[test]
-fn a_module_imports_from_lower_modules_only() {
+fn module_imports_from_lower_modules_only() {
     let level = |module: &str| level_in(MODULES, module);
     let wrong = judge(&sources("src"), level);
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
 }
 
 #[test]
-fn a_module_of_the_providers_imports_from_lower_modules_only() {
+fn module_of_the_providers_imports_from_lower_modules_only() {
     let level = |module: &str| level_in(PROVIDER_MODULES, module).or(Some(PROVIDER));
     let mut all = sources("providers");
     for source in &mut all {
@@ -157,7 +157,7 @@ fn a_module_of_the_providers_imports_from_lower_modules_only() {
 }
 
 #[test]
-fn a_pure_module_has_no_clock_no_chance_no_io_and_no_log() {
+fn pure_modules_use_no_clock_randomness_io_or_log() {
     let all = sources("src");
     for module in PURE.iter().filter(|module| **module != "docs") {
         assert!(
@@ -177,7 +177,7 @@ fn a_pure_module_has_no_clock_no_chance_no_io_and_no_log() {
 }
 
 #[test]
-fn only_the_shell_knows_the_providers() {
+fn only_agent_cli_and_config_import_providers() {
     let wrong: Vec<String> = sources("src")
         .iter()
         .filter(|source| !KNOW_PROVIDERS.contains(&source.module.as_str()))
@@ -301,7 +301,7 @@ mod scanner {
     }
 
     #[test]
-    fn every_way_to_write_an_import_is_seen() {
+    fn every_import_form_is_detected() {
         for text in [
             "use crate::rpc::Pool;",
             "pub(crate) use crate::{types::NodeId, rpc::{Pool, Frame}};",
@@ -317,7 +317,7 @@ mod scanner {
     }
 
     #[test]
-    fn what_is_no_import_of_a_higher_module_is_let_pass() {
+    fn allowed_imports_pass() {
         for text in [
             "use crate::types::NodeId; use crate::join;",
             "use crate::raft::Peer;",
@@ -333,12 +333,12 @@ mod scanner {
     }
 
     #[test]
-    fn a_module_without_a_level_is_told() {
+    fn module_without_level_is_reported() {
         assert!(wrong("attic", ""));
     }
 
     #[test]
-    fn an_impure_word_is_seen_whole_and_outside_of_comments_only() {
+    fn impure_names_match_whole_words_outside_comments() {
         for (text, found) in [
             ("use tokio::time;", true),
             ("std::time::Instant::now()", true),

@@ -28,7 +28,7 @@ async fn tab_to(tab: &Tab, name: &str) {
 }
 
 #[tokio::test]
-async fn all_is_done_with_the_keyboard_alone() {
+async fn page_works_with_keyboard_only() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     agent.put("greeting", b"hello").await;
@@ -143,7 +143,7 @@ const CONTRAST: &str = "(() => {
 })()";
 
 #[tokio::test]
-async fn every_text_stands_out_in_light_and_dark_and_states_are_words() {
+async fn text_has_contrast_and_states_have_labels() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;

@@ -16,7 +16,7 @@ async fn entry(agent: &Agent, key: &str) -> (u64, Vec<u8>) {
 }
 
 #[tokio::test]
-async fn what_somebody_wrote_meanwhile_is_shown_and_not_overwritten() {
+async fn concurrent_edit_is_shown_and_not_overwritten() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     agent.put("a", b"first").await;
@@ -46,7 +46,7 @@ async fn what_somebody_wrote_meanwhile_is_shown_and_not_overwritten() {
 }
 
 #[tokio::test]
-async fn one_changed_letter_leaves_flags_and_all_other_bytes_as_they_were() {
+async fn edit_keeps_flags_and_other_bytes() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
@@ -95,7 +95,7 @@ async fn one_changed_letter_leaves_flags_and_all_other_bytes_as_they_were() {
 }
 
 #[tokio::test]
-async fn leaving_with_text_that_is_not_saved_asks_first() {
+async fn leaving_unsaved_edit_needs_confirmation() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     agent.put("a", b"first").await;

@@ -8,7 +8,7 @@ use crate::proxy::Proxy;
 use crate::world::World;
 
 #[tokio::test]
-async fn a_foreign_page_cannot_hand_leadership_on() {
+async fn foreign_page_cannot_transfer_leadership() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     // Any page of another origin, even an empty one.
@@ -43,7 +43,7 @@ async fn a_foreign_page_cannot_hand_leadership_on() {
 }
 
 #[tokio::test]
-async fn without_scripts_the_page_names_the_command_and_off_it_says_how_to_turn_it_on() {
+async fn noscript_and_disabled_page_give_hints() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;

@@ -62,7 +62,7 @@ async fn every_name_is_created_opened_saved_and_deleted_and_no_other_key_changes
 }
 
 #[tokio::test]
-async fn a_key_is_found_through_its_folders_whatever_they_are_named() {
+async fn key_is_found_through_its_folders_whatever_they_are_named() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
@@ -87,7 +87,7 @@ async fn a_key_is_found_through_its_folders_whatever_they_are_named() {
 }
 
 #[tokio::test]
-async fn a_folder_goes_with_what_is_in_it_and_nothing_else_once_its_name_is_typed() {
+async fn folder_delete_needs_name_and_spares_other_keys() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     for key in ["a/1", "a/../2", "a/b/3", "ab", "b"] {

@@ -48,7 +48,7 @@ async fn heading_is(tab: &Tab, heading: &str) {
 }
 
 #[tokio::test]
-async fn each_of_consuls_links_leads_to_its_object_and_the_history_keeps_it() {
+async fn consul_links_open_their_object_and_keep_history() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
@@ -83,7 +83,7 @@ async fn each_of_consuls_links_leads_to_its_object_and_the_history_keeps_it() {
 }
 
 #[tokio::test]
-async fn below_a_proxys_prefix_nothing_leaves_it() {
+async fn requests_stay_below_proxy_prefix() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     agent.put("a%2Fb", b"one").await;

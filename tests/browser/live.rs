@@ -63,7 +63,7 @@ async fn one_of_three_servers_says_why_it_waits_and_becomes_ready_without_a_relo
 }
 
 #[tokio::test]
-async fn a_source_that_fails_tells_its_error_in_full_and_counts_down_to_its_next_attempt() {
+async fn failing_source_shows_error_and_countdown() {
     let (world, browser) = (World::new(), Browser::start());
     let [key, other] = ["MTIzNDU2Nzg5MDEyMzQ1Ng==", "NjU0MzIxMDk4NzY1NDMyMQ=="];
     let _other = world.agent(
@@ -118,7 +118,7 @@ async fn a_source_that_fails_tells_its_error_in_full_and_counts_down_to_its_next
 }
 
 #[tokio::test]
-async fn an_agent_that_is_killed_is_told_within_seconds_and_comes_back_by_itself() {
+async fn killed_agent_is_shown_and_page_reconnects() {
     let (world, browser) = (World::new(), Browser::start());
     let mut agent = world.alone().await;
     let tab = browser.tab().await;
@@ -143,7 +143,7 @@ async fn an_agent_that_is_killed_is_told_within_seconds_and_comes_back_by_itself
 }
 
 #[tokio::test]
-async fn an_agent_that_never_answers_leaves_the_rest_of_the_page_usable() {
+async fn agent_that_never_answers_leaves_the_rest_of_the_page_usable() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;

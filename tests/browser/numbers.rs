@@ -11,7 +11,7 @@ use crate::rest::faster;
 use crate::world::World;
 
 #[tokio::test]
-async fn a_thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth() {
+async fn thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
@@ -69,7 +69,7 @@ async fn a_thousand_nodes_are_drawn_within_a_second_and_filtered_within_a_tenth(
 }
 
 #[tokio::test]
-async fn the_first_page_of_three_servers_and_a_thousand_nodes_is_complete_within_a_second() {
+async fn first_page_of_three_servers_and_a_thousand_nodes_is_complete_within_a_second() {
     let (world, browser) = (World::new(), Browser::start());
     let servers = [1, 2, 3].map(|n| world.of_three(n));
     servers[0].ready().await;
@@ -96,7 +96,7 @@ async fn the_first_page_of_three_servers_and_a_thousand_nodes_is_complete_within
 }
 
 #[tokio::test]
-async fn of_a_hundred_thousand_keys_a_thousand_are_shown_and_typing_asks_the_server() {
+async fn large_key_list_is_capped_and_searched_on_server() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
@@ -164,7 +164,7 @@ fn changing(asked: &Asked, answers: &AtomicUsize, faster: u32) -> Option<Made> {
 }
 
 #[tokio::test]
-async fn twenty_changes_move_nothing_under_the_readers_hand() {
+async fn updates_keep_focus_and_position() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
@@ -201,7 +201,7 @@ async fn twenty_changes_move_nothing_under_the_readers_hand() {
 }
 
 #[tokio::test]
-async fn an_hour_of_changes_leaves_the_memory_where_it_was() {
+async fn memory_is_stable_over_an_hour() {
     const FASTER: u32 = 200;
     const NEXT_UPDATE: &str = "new Promise((done) => new MutationObserver((_, observer) => { observer.disconnect(); done(1); })
         .observe(document.querySelector('tbody'), { subtree: true, characterData: true }))";

@@ -34,7 +34,7 @@ pub(crate) async fn passes(tab: &Tab, span: Duration) {
 }
 
 #[tokio::test]
-async fn a_page_at_rest_asks_thirty_times_a_minute_and_a_hidden_one_never() {
+async fn idle_page_polls_slowly_and_hidden_page_never() {
     const FASTER: u32 = 10;
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;

@@ -7,7 +7,7 @@ use crate::made_up::{HOLD, Made, health, member, peer, ready, why};
 use crate::world::World;
 
 #[tokio::test]
-async fn a_voter_that_is_killed_is_named_with_how_many_more_may_fail() {
+async fn killed_voter_is_shown_with_failure_tolerance() {
     let (world, browser) = (World::new(), Browser::start());
     let (first, second) = (world.of_three(1), world.of_three(2));
     let mut third = world.of_three(3);
@@ -24,7 +24,7 @@ async fn a_voter_that_is_killed_is_named_with_how_many_more_may_fail() {
 }
 
 #[tokio::test]
-async fn each_way_in_which_gossip_and_raft_differ_has_its_words() {
+async fn gossip_and_raft_differences_have_labels() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;

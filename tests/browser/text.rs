@@ -7,7 +7,7 @@ use crate::made_up::{cluster, pages};
 use crate::world::World;
 
 #[tokio::test]
-async fn hostile_text_is_shown_letter_by_letter_and_does_nothing() {
+async fn markup_in_data_is_shown_as_text() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;
@@ -41,7 +41,7 @@ async fn hostile_text_is_shown_letter_by_letter_and_does_nothing() {
 }
 
 #[tokio::test]
-async fn no_page_breaks_its_policy_fails_or_calls_anybody_else() {
+async fn pages_obey_csp_and_call_only_agent() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;

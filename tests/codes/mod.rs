@@ -58,7 +58,7 @@ fn page() -> String {
 }
 
 #[test]
-fn the_page_says_what_the_list_says() {
+fn codes_page_is_up_to_date() {
     let path: PathBuf = [env!("CARGO_MANIFEST_DIR"), "src", "docs", "codes.md"]
         .iter()
         .collect();
@@ -74,7 +74,7 @@ fn the_page_says_what_the_list_says() {
 }
 
 #[test]
-fn every_example_is_of_its_code() {
+fn every_example_matches_its_code() {
     for reason in Reason::ALL {
         let line = example(*reason);
         let is_log = line.contains(&format!("reason={reason} "));

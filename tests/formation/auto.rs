@@ -106,7 +106,7 @@ fn each(count: u8, entry: impl Fn(u8) -> Value) -> Value {
 
 #[cfg(feature = "aws")]
 #[tokio::test]
-async fn an_auto_scaling_group_of_aws_forms_a_cluster() {
+async fn auto_scaling_group_of_aws_forms_a_cluster() {
     forms("provider=auto", |world, own| {
         let items = [1, 2, 3].map(|n| {
             format!(
@@ -140,7 +140,7 @@ async fn an_auto_scaling_group_of_aws_forms_a_cluster() {
 
 #[cfg(feature = "azure")]
 #[tokio::test]
-async fn a_scale_set_of_azure_forms_a_cluster() {
+async fn scale_set_of_azure_forms_a_cluster() {
     let compute = "/subscriptions/s/resourceGroups/g/providers/Microsoft.Compute";
     let id = |n: u8| format!("{compute}/virtualMachineScaleSets/web/virtualMachines/{n}");
     forms("provider=auto", |world, own| {
@@ -174,7 +174,7 @@ async fn a_scale_set_of_azure_forms_a_cluster() {
 
 #[cfg(feature = "gce")]
 #[tokio::test]
-async fn a_managed_instance_group_of_google_forms_a_cluster() {
+async fn managed_instance_group_of_google_forms_a_cluster() {
     forms("provider=auto", |world, own| {
         let groups = json!({
             "kind": "compute#instanceGroupManagerAggregatedList",
@@ -214,7 +214,7 @@ async fn a_managed_instance_group_of_google_forms_a_cluster() {
 }
 
 #[tokio::test]
-async fn a_stateful_set_of_kubernetes_forms_a_cluster() {
+async fn stateful_set_of_kubernetes_forms_a_cluster() {
     forms("provider=auto", |world, own| {
         let (pod, service) = (format!("web-{own}"), "web.shop.svc.cluster.local");
         let hosts = format!("{}\t{pod}.{service}\t{pod}\n", world.addr(own));
@@ -230,7 +230,7 @@ async fn a_stateful_set_of_kubernetes_forms_a_cluster() {
 }
 
 #[tokio::test]
-async fn an_autoscale_pool_of_digitalocean_forms_a_cluster() {
+async fn autoscale_pool_of_digitalocean_forms_a_cluster() {
     forms("provider=auto", |world, own| {
         let members = each(3, |n| json!({"droplet_id": n}));
         let droplets = each(4, |n| {

@@ -15,7 +15,7 @@ async fn configuration(at: &Agent) -> Value {
 }
 
 #[tokio::test]
-async fn the_settings_of_the_first_leader_hold_until_an_operator_changes_them() {
+async fn autopilot_config_persists_until_changed() {
     let world = World::new();
     let mut server = world.agent(1, &["-server", "-bootstrap", SOON]);
     let first = configuration(&server).await;
@@ -38,7 +38,7 @@ async fn the_settings_of_the_first_leader_hold_until_an_operator_changes_them() 
 }
 
 #[tokio::test]
-async fn a_dead_server_makes_the_cluster_unhealthy_and_is_named() {
+async fn dead_server_makes_the_cluster_unhealthy_and_is_named() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     let path = "/v1/operator/autopilot/health";

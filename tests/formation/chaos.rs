@@ -92,7 +92,7 @@ async fn told(agent: &Agent) -> Vec<(String, String, bool)> {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn broken_sources_delay_nobody_and_each_is_told_with_its_own_error() {
+async fn broken_sources_do_not_delay_join_and_report_errors() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
@@ -135,7 +135,7 @@ async fn broken_sources_delay_nobody_and_each_is_told_with_its_own_error() {
 }
 
 #[tokio::test]
-async fn a_source_that_can_never_work_does_not_start() {
+async fn invalid_source_prevents_start() {
     let world = World::new();
     let rows = [
         ("provider=aws tag_key=role tag_valeu=x", "tag_valeu"),

@@ -19,7 +19,7 @@ async fn in_catalogue(at: &Agent, name: &str) {
 }
 
 #[tokio::test]
-async fn a_client_that_joins_another_client_finds_the_servers() {
+async fn client_that_joins_another_client_finds_the_servers() {
     let world = World::new();
     let servers = world.servers(3, &[]);
     servers[0].write("probe", "x").await;
@@ -37,7 +37,7 @@ async fn a_client_that_joins_another_client_finds_the_servers() {
 }
 
 #[tokio::test]
-async fn a_client_started_before_the_servers_works_once_they_are_there() {
+async fn client_started_before_the_servers_works_once_they_are_there() {
     let world = World::new();
     let client = world.agent(4, &[&format!("-retry-join={}", world.addr(2))]);
     let (status, body) = client.get("/v1/catalog/nodes").await;
@@ -48,7 +48,7 @@ async fn a_client_started_before_the_servers_works_once_they_are_there() {
 }
 
 #[tokio::test]
-async fn an_agent_is_in_the_catalogue_before_it_says_that_there_is_a_leader() {
+async fn agent_is_in_catalog_before_reporting_leader() {
     let world = World::new();
     let servers = world.servers(3, &[]);
     for (n, server) in (1..).zip(&servers) {
@@ -64,7 +64,7 @@ async fn an_agent_is_in_the_catalogue_before_it_says_that_there_is_a_leader() {
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_goes_from_the_catalogue_and_exits_0() {
+async fn client_that_leaves_goes_from_the_catalog_and_exits_0() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     let mut client = world.agent(2, &[&format!("-retry-join={}", world.addr(1))]);
@@ -85,7 +85,7 @@ async fn a_client_that_leaves_goes_from_the_catalogue_and_exits_0() {
 }
 
 #[tokio::test]
-async fn a_dead_client_is_failed_until_it_is_forced_to_leave() {
+async fn dead_client_is_failed_until_it_is_forced_to_leave() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     let mut client = world.agent(2, &[&format!("-retry-join={}", world.addr(1))]);

@@ -5,7 +5,7 @@ use crate::support::{Agent, eventually, quorate};
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn an_operator_who_joins_the_wrong_cluster_merges_nothing() {
+async fn join_to_wrong_cluster_merges_nothing() {
     for seal in [Seal::Plain, Seal::SameKey, Seal::OwnKeys] {
         let pair = Pair::form(seal).await;
         let before = pair.facts().await;
@@ -39,7 +39,7 @@ async fn an_operator_who_joins_the_wrong_cluster_merges_nothing() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn an_address_that_another_cluster_reuses_merges_nothing() {
+async fn address_that_another_cluster_reuses_merges_nothing() {
     for seal in [Seal::Plain, Seal::SameKey, Seal::OwnKeys] {
         let mut pair = Pair::form(seal).await;
         let (x, y) = (pair.ids('x').await, pair.ids('y').await);
@@ -99,7 +99,7 @@ async fn an_address_that_another_cluster_reuses_merges_nothing() {
 }
 
 #[tokio::test]
-async fn a_server_that_moves_to_another_cluster_with_its_directory_stays_out() {
+async fn moved_server_is_rejected_by_other_cluster() {
     for seal in [Seal::Plain, Seal::SameKey, Seal::OwnKeys] {
         let mut pair = Pair::form(seal).await;
         let (x, y) = (pair.ids('x').await, pair.ids('y').await);
@@ -132,7 +132,7 @@ async fn a_server_that_moves_to_another_cluster_with_its_directory_stays_out() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn an_empty_agent_whose_list_leads_to_two_clusters_joins_neither() {
+async fn blank_agent_between_two_clusters_joins_neither() {
     for is_server in [true, false] {
         let mut pair = Pair::form(Seal::SameKey).await;
         let (x, y) = (pair.ids('x').await, pair.ids('y').await);

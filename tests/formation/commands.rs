@@ -96,7 +96,7 @@ async fn services_are_registered_and_deregistered_by_flags_and_by_files() {
 }
 
 #[tokio::test]
-async fn a_semaphore_admits_its_limit_and_a_stopped_holder_frees_its_place() {
+async fn semaphore_admits_its_limit_and_a_stopped_holder_frees_its_place() {
     let world = World::new();
     let agent = server(&world).await;
     let (first, mut second) = (hold(&agent, "-n=2").await, hold(&agent, "-n=2").await);
@@ -123,7 +123,7 @@ async fn a_semaphore_admits_its_limit_and_a_stopped_holder_frees_its_place() {
 }
 
 #[tokio::test]
-async fn a_lost_lock_stops_the_program_and_its_children() {
+async fn lost_lock_stops_the_program_and_its_children() {
     let world = World::new();
     let agent = server(&world).await;
     let holder = hold(&agent, "-n=1").await;

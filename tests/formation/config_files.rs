@@ -43,7 +43,7 @@ async fn start_join_in_a_file_joins_at_once() {
 }
 
 #[tokio::test]
-async fn each_usual_mistake_is_one_line_with_its_place_and_what_to_write() {
+async fn common_config_mistakes_give_one_line_with_hint() {
     let world = World::new();
     let taken = std::net::TcpListener::bind((world.addr(1), 0)).unwrap();
     let port = format!("-http-port={}", taken.local_addr().unwrap().port());

@@ -30,7 +30,7 @@ async fn waits_for(newcomer: &Agent, cluster: &Cluster, silent: &str) {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn half_a_member_list_founds_nothing() {
+async fn no_bootstrap_from_partial_member_list() {
     let world = World::new();
     let (servers, cluster) = three(&world).await;
     for stopped in &servers[..2] {
@@ -102,18 +102,18 @@ async fn survivor_with_a_shut_port(door: Door, newcomers: &[u8]) {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_survivor_whose_server_port_refuses_is_not_taken_for_empty() {
+async fn survivor_with_closed_port_is_not_blank() {
     survivor_with_a_shut_port(Door::Refusing, &[4, 5, 6]).await;
 }
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_survivor_whose_server_port_is_silent_is_not_taken_for_empty() {
+async fn survivor_with_silent_port_is_not_blank() {
     survivor_with_a_shut_port(Door::Silent, &[4, 5]).await;
 }
 
 #[tokio::test]
-async fn a_voter_that_is_wiped_between_two_writes_takes_none_of_them_back() {
+async fn wiped_voter_loses_no_acknowledged_write() {
     let world = World::new();
     let mut servers = world.servers(3, &[SOON]);
     for server in &servers {
@@ -142,7 +142,7 @@ async fn a_voter_that_is_wiped_between_two_writes_takes_none_of_them_back() {
 }
 
 #[tokio::test]
-async fn a_wiped_majority_votes_no_old_log_away() {
+async fn wiped_majority_cannot_overwrite_old_log() {
     let world = World::new();
     let (mut servers, cluster) = three(&world).await;
     for server in &mut servers[..2] {
@@ -167,7 +167,7 @@ async fn a_wiped_majority_votes_no_old_log_away() {
 }
 
 #[tokio::test]
-async fn an_old_server_that_returns_to_a_new_cluster_is_refused_and_both_keep_all() {
+async fn old_server_is_rejected_by_new_cluster_without_data_loss() {
     let world = World::new();
     let (mut old, first) = three(&world).await;
     for server in &mut old {
@@ -213,7 +213,7 @@ async fn follows_another(server: &Agent, leader: &str) {
 }
 
 #[tokio::test]
-async fn a_leader_that_is_stopped_and_goes_on_follows_the_new_one() {
+async fn resumed_leader_follows_new_leader() {
     let world = World::new();
     let (servers, cluster) = three(&world).await;
     let leader = servers[0].led().await;

@@ -41,7 +41,7 @@ fn flip(file: &Path, at: usize) {
 }
 
 #[tokio::test]
-async fn a_flipped_bit_in_the_newest_snapshot_is_refused_where_the_log_does_not_reach_behind_it() {
+async fn corrupt_snapshot_not_covered_by_log_fails_start() {
     let world = World::new();
     let (mut server, dir) = stopped(&world, 1, 2).await;
     let newest = newest_first(&dir).remove(0);
@@ -64,7 +64,7 @@ async fn a_flipped_bit_in_the_newest_snapshot_is_refused_where_the_log_does_not_
 }
 
 #[tokio::test]
-async fn a_flipped_bit_in_a_snapshot_that_the_log_makes_up_for_is_told_and_nothing_is_missing() {
+async fn corrupt_snapshot_covered_by_log_is_set_aside() {
     let world = World::new();
     let (mut server, dir) = stopped(&world, 1, 10_000).await;
     // Damage only the newest one, then all of them.

@@ -74,7 +74,7 @@ async fn discover(args: &[&str]) -> Output {
 }
 
 #[tokio::test]
-async fn a_complete_answer_is_one_address_a_line_and_nothing_else() {
+async fn complete_result_prints_one_address_per_line() {
     let lists = Lists::start().await;
     let found = discover(&[&lists.string("two")]).await;
     assert_eq!(found.code, Some(0), "{found:?}");
@@ -86,7 +86,7 @@ async fn a_complete_answer_is_one_address_a_line_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn servers_without_the_wanted_address_are_left_out_and_if_that_is_all_the_reason_is_told() {
+async fn empty_result_explains_dropped_instances() {
     let lists = Lists::start().await;
     let only_v4 = format!("{} addr=private_v4", lists.string("two"));
     let found = discover(&[&only_v4]).await;
@@ -103,7 +103,7 @@ async fn servers_without_the_wanted_address_are_left_out_and_if_that_is_all_the_
 }
 
 #[tokio::test]
-async fn too_few_a_gap_and_a_failure_have_codes_of_their_own() {
+async fn too_few_gap_and_failure_have_exit_codes() {
     let lists = Lists::start().await;
     let few = discover(&["-at-least=4", &lists.string("two")]).await;
     assert_eq!(few.code, Some(2), "{few:?}");
@@ -136,7 +136,7 @@ async fn too_few_a_gap_and_a_failure_have_codes_of_their_own() {
 }
 
 #[tokio::test]
-async fn a_lookup_ends_at_its_timeout() {
+async fn lookup_ends_at_its_timeout() {
     let lists = Lists::start().await;
     let late = discover(&["-timeout=300ms", &lists.string("slow")]).await;
     assert_eq!(late.code, Some(1), "{late:?}");
@@ -194,7 +194,7 @@ async fn check_and_parse_make_no_call() {
 }
 
 #[tokio::test]
-async fn json_tells_all_that_is_known() {
+async fn json_output_has_all_details() {
     let lists = Lists::start().await;
     let only_v4 = format!("{} addr=private_v4", lists.string("wrong"));
     let found = discover(&["-json", "-explain", &only_v4, &lists.string("denied")]).await;
@@ -226,7 +226,7 @@ async fn json_tells_all_that_is_known() {
 }
 
 #[tokio::test]
-async fn explain_says_what_became_of_each_instance() {
+async fn explain_shows_outcome_per_instance() {
     let lists = Lists::start().await;
     let string = format!("{} network=10.0.0.2/32", lists.string("two"));
     let found = discover(&["-explain", &string]).await;

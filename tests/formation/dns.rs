@@ -24,7 +24,7 @@ pub(super) async fn ask(at: Ipv4Addr, name: &str) -> Option<Message> {
 }
 
 #[tokio::test]
-async fn a_server_and_a_client_know_the_address_of_every_node() {
+async fn server_and_a_client_know_the_address_of_every_node() {
     let world = World::new();
     let join = format!("-retry-join={}", world.addr(1));
     let _server = world.agent(1, &["-server", "-bootstrap-expect=1"]);
@@ -43,7 +43,7 @@ async fn a_server_and_a_client_know_the_address_of_every_node() {
 }
 
 #[tokio::test]
-async fn an_agent_whose_port_is_taken_says_so_and_ends() {
+async fn dns_port_in_use_fails_start() {
     let world = World::new();
     let taken = SocketAddr::from((world.addr(1), PORT));
     let _socket = UdpSocket::bind(taken).await.unwrap();
@@ -54,7 +54,7 @@ async fn an_agent_whose_port_is_taken_says_so_and_ends() {
 }
 
 #[tokio::test]
-async fn a_changed_file_is_reloaded_by_itself_and_dns_follows_except_for_the_domain() {
+async fn changed_file_is_reloaded_by_itself_and_dns_follows_except_for_the_domain() {
     let world = World::new();
     let file = world.write("dns.hcl", "auto_reload_config = true");
     let flag = format!("-config-file={}", file.display());

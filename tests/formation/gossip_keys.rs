@@ -111,7 +111,7 @@ async fn no_key_at_all_needs_a_restart(world: &World, agent: &Agent) {
 }
 
 #[tokio::test]
-async fn a_gossip_key_is_changed_by_reloads_and_nobody_is_missed_while_a_client_writes() {
+async fn gossip_key_rotates_by_reload_without_failures() {
     let world = World::new();
     let servers = servers(&world);
     let (file, list) = (set(&world, 4, (OLD, &[])), world.list([1]));
@@ -158,7 +158,7 @@ async fn a_gossip_key_is_changed_by_reloads_and_nobody_is_missed_while_a_client_
 }
 
 #[tokio::test]
-async fn a_server_that_was_down_in_a_change_of_the_key_returns_while_its_key_is_accepted() {
+async fn server_down_during_rotation_rejoins_with_accepted_key() {
     let world = World::new();
     let [first, second, mut third] = servers(&world);
     for agent in [&first, &second, &third] {

@@ -26,7 +26,7 @@ async fn wait_for_voters(at: &Agent, n: usize) {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_fourth_and_a_fifth_server_become_voters() {
+async fn fourth_and_a_fifth_server_become_voters() {
     let world = World::new();
     let servers = world.servers(3, &[]);
     servers[0].write("before", "1").await;
@@ -44,7 +44,7 @@ async fn a_fourth_and_a_fifth_server_become_voters() {
 }
 
 #[tokio::test]
-async fn a_server_that_leaves_is_no_longer_a_voter() {
+async fn server_that_leaves_is_no_longer_a_voter() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     servers[0].write("before", "1").await;
@@ -57,7 +57,7 @@ async fn a_server_that_leaves_is_no_longer_a_voter() {
 }
 
 #[tokio::test]
-async fn a_server_told_to_bootstrap_joins_a_cluster_that_its_sources_lead_to() {
+async fn bootstrap_flag_joins_existing_cluster() {
     let world = World::new();
     let first = world.agent(1, &["-server", "-bootstrap"]);
     first.write("before", "1").await;
@@ -69,7 +69,7 @@ async fn a_server_told_to_bootstrap_joins_a_cluster_that_its_sources_lead_to() {
 }
 
 #[tokio::test]
-async fn a_client_that_becomes_a_server_is_a_full_one() {
+async fn client_restarted_as_server_is_promoted() {
     let world = World::new();
     let soon = "-hcl=autopilot { server_stabilization_time = \"100ms\" }";
     let first = world.agent(1, &["-server", "-bootstrap", soon]);

@@ -25,7 +25,7 @@ async fn join_all(world: &World, at: &Agent) {
 }
 
 #[tokio::test]
-async fn servers_without_peers_wait_and_say_so() {
+async fn servers_without_peers_wait() {
     let world = World::new();
     let check = async |server: &Agent| {
         server.logged("no known peers").await;
@@ -69,7 +69,7 @@ async fn one_join_makes_three_servers_one_cluster() {
 }
 
 #[tokio::test]
-async fn info_tells_of_two_peers_and_logs_of_one_length() {
+async fn info_shows_two_peers_and_equal_logs() {
     let world = World::new();
     let servers = three_alone(&world);
     for server in &servers {
@@ -100,7 +100,7 @@ async fn info_tells_of_two_peers_and_logs_of_one_length() {
 }
 
 #[tokio::test]
-async fn a_person_sees_members_peers_and_keys() {
+async fn members_peers_and_kv_commands_work() {
     let world = World::new();
     let servers = world.servers(3, &[]);
     for server in &servers {
@@ -125,7 +125,7 @@ async fn a_person_sees_members_peers_and_keys() {
 }
 
 #[tokio::test]
-async fn bootstrap_flag_founds_alone_and_others_join_it() {
+async fn bootstrap_flag_creates_cluster_that_others_join() {
     let world = World::new();
     let first = world.agent(1, &["-server", "-bootstrap"]);
     first.write("before", "1").await;
@@ -156,7 +156,7 @@ async fn dev_mode_serves_from_memory() {
 }
 
 #[tokio::test]
-async fn an_agents_own_address_is_no_join_and_is_said_to_be_its_own() {
+async fn joining_own_address_fails_with_explanation() {
     let world = World::new();
     let lonely = world.agent(1, &EXPECT_3);
     lonely.logged("no known peers").await;

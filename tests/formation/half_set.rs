@@ -3,7 +3,7 @@
 use crate::support::{Agent, World, vote};
 
 #[tokio::test]
-async fn one_server_with_bootstrap_expect_founds_with_others_that_have_none() {
+async fn one_bootstrap_expect_suffices_for_three_servers() {
     let world = World::new();
     let servers = [1, 2, 3].map(|n| {
         let expect: &[&str] = if n == 2 {
@@ -23,7 +23,7 @@ async fn one_server_with_bootstrap_expect_founds_with_others_that_have_none() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn an_agent_says_so_when_nobody_reaches_the_address_that_it_advertises() {
+async fn unreachable_advertise_address_is_logged() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;

@@ -23,7 +23,7 @@ fn server(world: &World, n: u8) -> Agent {
 }
 
 #[tokio::test]
-async fn two_dozen_clients_at_once_are_all_in_the_catalogue_and_no_server_loses_its_leader() {
+async fn simultaneous_clients_register_without_election() {
     let world = World::new();
     let servers = [1, 2, 3].map(|n| server(&world, n));
     for server in &servers {

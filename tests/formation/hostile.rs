@@ -93,7 +93,7 @@ fn rows() -> Vec<(&'static str, Vec<u8>)> {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn hostile_bytes_on_either_port_close_the_door_and_cost_nothing() {
+async fn malformed_streams_are_closed_without_memory_growth() {
     let world = World::new();
     let (agent, before) = bootstrapped(&world).await;
     for port in [8301, 8300] {
@@ -111,7 +111,7 @@ async fn hostile_bytes_on_either_port_close_the_door_and_cost_nothing() {
 }
 
 #[tokio::test]
-async fn hostile_datagrams_are_counted_and_cost_nothing() {
+async fn malformed_datagrams_are_counted_without_memory_growth() {
     let world = World::new();
     let (agent, before) = bootstrapped(&world).await;
     let socket = UdpSocket::bind((world.addr(2), 0)).await.unwrap();
@@ -132,7 +132,7 @@ async fn hostile_datagrams_are_counted_and_cost_nothing() {
 }
 
 #[tokio::test]
-async fn connections_that_trickle_keep_nobody_out_for_long_and_are_closed() {
+async fn slow_connections_time_out_and_block_nobody() {
     let world = World::new();
     let (agent, before) = bootstrapped(&world).await;
     let mut open = Vec::new();
@@ -161,7 +161,7 @@ async fn connections_that_trickle_keep_nobody_out_for_long_and_are_closed() {
 }
 
 #[tokio::test]
-async fn a_crowd_that_says_nothing_leaves_a_server_the_descriptors_that_it_needs() {
+async fn idle_connections_leave_descriptors_for_server() {
     let world = World::new();
     let limits = ["prlimit", "--nofile=64:240"].map(str::to_owned);
     let mut flags = world.flags(1);

@@ -69,8 +69,7 @@ async fn voters(at: &Agent) -> usize {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_copy_of_a_live_servers_directory_is_refused_with_its_address_and_a_third_joins_unharmed()
-{
+async fn copied_directory_of_live_server_is_rejected() {
     let world = World::new();
     let servers = world.servers(3, &[STEADY]);
     for server in &servers {
@@ -116,7 +115,7 @@ async fn a_copy_of_a_live_servers_directory_is_refused_with_its_address_and_a_th
 }
 
 #[tokio::test]
-async fn a_copy_of_a_leader_takes_neither_its_place_nor_its_votes() {
+async fn copy_of_leader_does_not_replace_it() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     for server in &servers {
@@ -162,7 +161,7 @@ async fn a_copy_of_a_leader_takes_neither_its_place_nor_its_votes() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_server_whose_copy_took_its_place_while_it_was_silent_is_not_heard_again() {
+async fn server_replaced_by_its_copy_stays_out() {
     let world = World::new();
     let servers = world.servers(3, &[]);
     for server in &servers {
@@ -189,7 +188,7 @@ async fn a_server_whose_copy_took_its_place_while_it_was_silent_is_not_heard_aga
 }
 
 #[tokio::test]
-async fn a_server_that_moved_with_its_directory_is_a_voter_at_once() {
+async fn server_that_moved_with_its_directory_is_a_voter_at_once() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     for server in &servers {
@@ -212,7 +211,7 @@ async fn a_server_that_moved_with_its_directory_is_a_voter_at_once() {
 }
 
 #[tokio::test]
-async fn a_copy_of_a_blank_directory_says_so_instead_of_waiting_for_servers() {
+async fn copy_of_blank_directory_reports_node_id_conflict() {
     let world = World::new();
     let expect = ["-server", "-bootstrap-expect=3"];
     let first = named(&world, 1, "n1", &[], &expect);
@@ -232,7 +231,7 @@ async fn a_copy_of_a_blank_directory_says_so_instead_of_waiting_for_servers() {
 }
 
 #[tokio::test]
-async fn a_configured_node_id_of_a_live_agent_is_told_as_such_and_not_as_a_copied_directory() {
+async fn duplicate_configured_node_id_is_named_as_such() {
     let world = World::new();
     let id = "-node-id=00000000-0000-0000-0000-0000000000aa";
     let first = named(
@@ -255,7 +254,7 @@ async fn a_configured_node_id_of_a_live_agent_is_told_as_such_and_not_as_a_copie
 }
 
 #[tokio::test]
-async fn a_name_that_lives_is_refused_on_both_sides_and_given_away_when_its_holder_fails() {
+async fn live_name_is_rejected_until_holder_fails() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     for server in &servers {
@@ -306,7 +305,7 @@ async fn a_name_that_lives_is_refused_on_both_sides_and_given_away_when_its_hold
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn empty_servers_under_the_names_of_living_ones_found_nothing_beside_them() {
+async fn blank_servers_with_live_names_do_not_bootstrap() {
     let world = World::new();
     let servers = world.servers(3, &[]);
     for server in &servers {

@@ -10,7 +10,7 @@ fn take(servers: &mut Vec<Agent>, leader: &str) -> Agent {
 }
 
 #[tokio::test]
-async fn a_killed_leader_costs_no_write_and_is_replaced() {
+async fn killed_leader_is_replaced_without_lost_writes() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     for server in &servers {
@@ -33,7 +33,7 @@ async fn a_killed_leader_costs_no_write_and_is_replaced() {
 }
 
 #[tokio::test]
-async fn all_killed_and_restarted_are_the_same_cluster_with_every_write() {
+async fn full_restart_keeps_cluster_and_writes() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     for n in 0..30 {
@@ -89,7 +89,7 @@ async fn writes_survive_snapshots_and_the_purge_of_the_log() {
 }
 
 #[tokio::test]
-async fn a_restarted_agent_finds_its_peers_without_being_told() {
+async fn restarted_agent_rejoins_from_stored_addresses() {
     let world = World::new();
     let first = world.agent(1, &["-server", "-bootstrap"]);
     first.led().await;
@@ -104,7 +104,7 @@ async fn a_restarted_agent_finds_its_peers_without_being_told() {
 }
 
 #[tokio::test]
-async fn a_leader_that_is_told_to_stop_hands_over_and_comes_back_as_a_voter() {
+async fn stopped_leader_hands_over_and_returns_as_voter() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     for server in &servers {

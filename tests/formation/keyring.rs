@@ -39,7 +39,7 @@ fn only(key: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_rotated_key_survives_restarts_and_reloads_until_the_configuration_changes() {
+async fn rotated_key_survives_restarts_and_reloads_until_the_configuration_changes() {
     let world = World::new();
     let [server, mut client] = pair(&world, &format!("encrypt = {OLD:?}")).await;
     for (args, text) in [

@@ -128,12 +128,12 @@ async fn five_killed_servers_come_back_on_other_addresses() {
 }
 
 #[tokio::test]
-async fn servers_that_swap_their_addresses_are_not_taken_for_each_other() {
+async fn servers_can_swap_addresses() {
     move_all(3, Stop::Kill, |n| n % 4 + 1).await;
 }
 
 #[tokio::test]
-async fn servers_that_moved_before_their_list_did_are_back_once_it_is_right() {
+async fn moved_servers_recover_after_late_list_update() {
     let world = World::new();
     let place = |n: u8| n + 10;
     let (mut agents, cluster) = filled(&world, 3).await;
@@ -159,7 +159,7 @@ async fn servers_that_moved_before_their_list_did_are_back_once_it_is_right() {
 
 #[cfg(feature = "aws")]
 #[tokio::test]
-async fn servers_that_moved_before_the_ec2_list_did_are_back_once_it_is_right() {
+async fn moved_servers_recover_after_late_ec2_update() {
     let world = World::new();
     let place = |n: u8| n + 10;
     let listed = |numbers: [u8; 3]| {

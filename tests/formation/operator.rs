@@ -27,7 +27,7 @@ async fn ids(agent: &Agent) -> BTreeMap<String, String> {
 }
 
 #[tokio::test]
-async fn leadership_goes_to_the_server_that_is_named() {
+async fn leadership_transfers_to_named_server() {
     let world = World::new();
     let mut servers = world.servers(3, &[STEADY]);
     for server in &servers {
@@ -78,7 +78,7 @@ async fn leadership_goes_to_the_server_that_is_named() {
 }
 
 #[tokio::test]
-async fn a_dead_server_is_taken_out_and_one_that_is_needed_is_not() {
+async fn remove_peer_removes_dead_server_but_keeps_quorum() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     for server in &servers {
@@ -213,7 +213,7 @@ fn bound_to_the_lost(world: &World) -> ClusterId {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn servers_that_are_bound_to_the_lost_found_a_cluster_once_told_to_abandon_it() {
+async fn abandon_frees_servers_bound_to_lost_proposer() {
     let world = World::new();
     let lost = bound_to_the_lost(&world);
     let servers = world.servers(3, &[]);

@@ -15,7 +15,7 @@ fn shown(answer: &Answer) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn agents_join_through_a_file_a_program_and_the_catalogue_of_an_agent() {
+async fn agents_join_through_a_file_a_program_and_the_catalog_of_an_agent() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
@@ -43,7 +43,7 @@ async fn agents_join_through_a_file_a_program_and_the_catalogue_of_an_agent() {
 }
 
 #[tokio::test]
-async fn the_catalogue_of_an_agent_gives_its_nodes_and_its_servers() {
+async fn catalog_of_an_agent_gives_its_nodes_and_its_servers() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     let client = world.agent(2, &[&format!("-retry-join={}", world.addr(1))]);

@@ -137,7 +137,7 @@ async fn keeps_to_itself(old: &Agent, old_id: &str) {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn the_recovery_drill_ends_with_three_voters_all_data_and_the_old_voter_refused() {
+async fn recovery_keeps_data_and_rejects_old_voter() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;
     let old_id = servers[0].stat("quorate", "cluster_id").await;
@@ -201,7 +201,7 @@ async fn the_recovery_drill_ends_with_three_voters_all_data_and_the_old_voter_re
 }
 
 #[tokio::test]
-async fn a_recovery_cut_off_after_any_step_is_finished_by_doing_it_again_or_by_starting() {
+async fn interrupted_recovery_is_resumed() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;
     for server in &mut servers {
@@ -269,7 +269,7 @@ async fn client_follows_a_recovery_and_the_other_survivor_is_refused() {
 }
 
 #[tokio::test]
-async fn a_recovery_says_what_it_needs() {
+async fn recovery_reports_missing_prerequisites() {
     let world = World::new();
     let said = quorate(&["operator", "raft", "recover", "--plan"], None).await;
     assert_eq!(said.code, Some(1));

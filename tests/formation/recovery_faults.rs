@@ -25,7 +25,7 @@ async fn lost_quorum(world: &World) -> (Agent, std::path::PathBuf) {
 }
 
 #[tokio::test]
-async fn a_plan_reads_a_directory_that_takes_no_writes_and_has_no_lock_files() {
+async fn plan_works_on_read_only_directory() {
     let world = World::new();
     let (_server, here) = lost_quorum(&world).await;
     for lock in ["lock", "raft/log/LOCK"] {
@@ -86,7 +86,7 @@ const FAULTS: [Fault; 8] = [
 ];
 
 #[tokio::test]
-async fn an_apply_that_fails_anywhere_says_what_is_there_and_either_way_on_finishes_it() {
+async fn failed_apply_is_reported_and_can_be_finished() {
     let world = World::new();
     let (mut server, origin) = lost_quorum(&world).await;
     let here = data(&world, 1);
@@ -145,7 +145,7 @@ fn is_as_it_was(origin: &Path, here: &Path) {
 }
 
 #[tokio::test]
-async fn a_recovery_that_is_given_up_before_it_changed_anything_leaves_the_old_server() {
+async fn recovery_abandoned_early_leaves_server_unchanged() {
     let world = World::new();
     let (_server, origin) = lost_quorum(&world).await;
     let here = data(&world, 1);
@@ -162,7 +162,7 @@ async fn a_recovery_that_is_given_up_before_it_changed_anything_leaves_the_old_s
 }
 
 #[tokio::test]
-async fn whatever_a_recovery_by_root_leaves_belongs_to_the_owner_of_the_directory() {
+async fn recovery_by_root_keeps_file_ownership() {
     use std::os::unix::fs::{MetadataExt as _, chown};
 
     let world = World::new();

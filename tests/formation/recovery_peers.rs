@@ -58,7 +58,7 @@ async fn has_data(agent: &Agent, world: &World) {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn two_of_three_go_on_as_the_same_cluster_by_peers_json() {
+async fn peers_json_of_majority_keeps_cluster_id() {
     let world = World::new();
     let (mut servers, shown, cluster) = three(&world).await;
     std::fs::remove_dir_all(world.path("data-3")).unwrap();
@@ -98,7 +98,7 @@ async fn two_of_three_go_on_as_the_same_cluster_by_peers_json() {
 }
 
 #[tokio::test]
-async fn one_of_three_goes_on_under_a_new_id_and_the_others_are_refused() {
+async fn peers_json_of_minority_creates_new_cluster_id() {
     let world = World::new();
     let (mut servers, shown, cluster) = three(&world).await;
     let text = json!([entry(&shown, "n2")]).to_string();
@@ -133,7 +133,7 @@ async fn one_of_three_goes_on_under_a_new_id_and_the_others_are_refused() {
 }
 
 #[tokio::test]
-async fn a_peers_json_that_cannot_be_honoured_ends_the_start_and_changes_nothing() {
+async fn invalid_peers_json_fails_start_without_changes() {
     let world = World::new();
     let mut server = world.agent(1, &["-server", "-bootstrap"]);
     server.write("kept", "1").await;
@@ -164,7 +164,7 @@ async fn a_peers_json_that_cannot_be_honoured_ends_the_start_and_changes_nothing
 }
 
 #[tokio::test]
-async fn a_server_without_a_cluster_takes_no_peers_json() {
+async fn blank_server_rejects_peers_json() {
     let world = World::new();
     let early = raft_file(&world, 1, "peers.json");
     std::fs::create_dir_all(early.parent().unwrap()).unwrap();

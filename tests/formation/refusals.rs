@@ -45,7 +45,7 @@ async fn flags_that_contradict_each_other_are_named() {
 }
 
 #[tokio::test]
-async fn a_broken_config_file_is_named_with_its_line() {
+async fn broken_config_file_is_named_with_its_line() {
     let world = World::new();
     let rows = [
         (
@@ -79,7 +79,7 @@ async fn a_broken_config_file_is_named_with_its_line() {
 }
 
 #[tokio::test]
-async fn a_data_directory_that_another_agent_holds_is_refused() {
+async fn data_directory_that_another_agent_holds_is_refused() {
     let world = World::new();
     let holder = world.agent(1, &["-server"]);
     holder.get("/v1/agent/self").await;
@@ -94,7 +94,7 @@ async fn a_data_directory_that_another_agent_holds_is_refused() {
 }
 
 #[tokio::test]
-async fn a_member_whose_raft_log_is_gone_does_not_start_under_its_old_id() {
+async fn member_without_raft_log_fails_to_start() {
     let world = World::new();
     let mut server = world.agent(1, &["-server", "-bootstrap"]);
     // Wait for readiness: the server becomes leader slightly before its bootstrap record marks the
@@ -108,7 +108,7 @@ async fn a_member_whose_raft_log_is_gone_does_not_start_under_its_old_id() {
 }
 
 #[tokio::test]
-async fn a_member_that_stopped_before_raft_wrote_anything_starts_again() {
+async fn member_that_stopped_before_raft_wrote_anything_starts_again() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.logged("agent is ready").await;
@@ -132,7 +132,7 @@ async fn a_member_that_stopped_before_raft_wrote_anything_starts_again() {
 }
 
 #[tokio::test]
-async fn an_address_in_use_is_named() {
+async fn address_in_use_is_named() {
     let world = World::new();
     let holder = world.agent(1, &["-server"]);
     holder.get("/v1/agent/self").await;
@@ -154,7 +154,7 @@ async fn an_address_in_use_is_named() {
 }
 
 #[tokio::test]
-async fn a_join_that_reaches_nobody_is_an_error() {
+async fn join_that_reaches_nobody_is_an_error() {
     let world = World::new();
     let agent = world.agent(1, &["-server"]);
     agent.get("/v1/agent/self").await;
@@ -169,7 +169,7 @@ async fn a_join_that_reaches_nobody_is_an_error() {
 }
 
 #[tokio::test]
-async fn an_agent_that_has_used_up_its_attempts_ends_and_names_the_address() {
+async fn exhausted_retries_exit_and_name_address() {
     let world = World::new();
     let named = world.addr(99).to_string();
     for key in ["-join", "-retry-join"] {
@@ -185,7 +185,7 @@ async fn an_agent_that_has_used_up_its_attempts_ends_and_names_the_address() {
 }
 
 #[tokio::test]
-async fn who_joins_at_the_port_for_requests_is_told_the_right_one() {
+async fn join_to_server_port_suggests_gossip_port() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
@@ -196,13 +196,13 @@ async fn who_joins_at_the_port_for_requests_is_told_the_right_one() {
 }
 
 #[tokio::test]
-async fn an_unknown_command_exits_127() {
+async fn unknown_command_exits_127() {
     let said = quorate(&["discombobulate"], None).await;
     assert_eq!(said.code, Some(127), "{said:?}");
 }
 
 #[tokio::test]
-async fn an_expected_number_of_one_founds_nothing_while_listed_servers_are_silent() {
+async fn expect_one_waits_for_silent_listed_servers() {
     let world = World::new();
     let mut flags = vec!["-server".to_owned(), "-bootstrap-expect=1".to_owned()];
     flags.extend((2..=4).map(|n| format!("-retry-join={}", world.addr(n))));

@@ -21,7 +21,7 @@ async fn configuration(at: &Agent) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_server_that_was_removed_while_it_was_down_stops_and_with_a_new_disk_it_is_welcome() {
+async fn server_removed_while_down_stops_until_wiped() {
     let world = World::new();
     let mut servers = world.servers(3, &[SOON, STEADY]);
     for server in &servers {
@@ -73,7 +73,7 @@ async fn a_server_that_was_removed_while_it_was_down_stops_and_with_a_new_disk_i
 }
 
 #[tokio::test]
-async fn a_server_that_is_removed_while_it_is_there_stops_too() {
+async fn server_removed_while_running_stops() {
     let world = World::new();
     let mut servers = world.servers(3, &[STEADY]);
     for server in &servers {

@@ -28,7 +28,7 @@ pub(super) async fn took_in(cluster: &Cluster, voters: &[&Agent]) {
 }
 
 #[tokio::test]
-async fn an_empty_server_takes_the_place_of_a_killed_one() {
+async fn blank_server_replaces_killed_voter() {
     let world = World::new();
     let (mut servers, cluster) = three(&world).await;
     servers[2].kill().await;
@@ -91,12 +91,12 @@ pub(super) async fn a_leader_hears_nobody(span: Duration) {
 }
 
 #[tokio::test]
-async fn an_empty_server_waits_for_a_leader_that_hears_nobody() {
+async fn blank_server_waits_for_unreachable_leader() {
     a_leader_hears_nobody(Duration::ZERO).await;
 }
 
 #[tokio::test]
-async fn an_empty_server_that_knows_only_a_dead_one_waits() {
+async fn blank_server_with_only_dead_address_waits() {
     let world = World::new();
     let (mut servers, cluster) = three(&world).await;
     servers[2].kill().await;
@@ -112,7 +112,7 @@ async fn an_empty_server_that_knows_only_a_dead_one_waits() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn an_empty_server_that_finds_only_a_client_waits_for_its_dead_servers() {
+async fn blank_server_that_finds_only_client_waits() {
     let world = World::new();
     let (mut servers, cluster) = three(&world).await;
     let client = world.agent(5, &[&world.list([1])[0]]);
@@ -178,12 +178,12 @@ pub(super) async fn three_are_stopped(span: Duration) {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn an_empty_server_waits_for_three_that_are_stopped() {
+async fn blank_server_waits_for_paused_servers() {
     three_are_stopped(Duration::ZERO).await;
 }
 
 #[tokio::test]
-async fn an_empty_server_that_expects_one_waits_and_joins() {
+async fn blank_server_with_expect_one_waits_and_joins() {
     let world = World::new();
     let (mut servers, cluster) = three(&world).await;
     servers[2].kill().await;
@@ -197,7 +197,7 @@ async fn an_empty_server_that_expects_one_waits_and_joins() {
 }
 
 #[tokio::test]
-async fn two_empty_servers_at_once_join_although_they_would_be_a_majority() {
+async fn two_blank_servers_join_instead_of_bootstrapping() {
     let world = World::new();
     let (mut servers, cluster) = three(&world).await;
     servers[2].kill().await;
@@ -266,7 +266,7 @@ async fn two_of_five_are_replaced_at_once_while_clients_write() {
 }
 
 #[tokio::test]
-async fn starters_that_die_before_the_first_bootstrap_are_replaced() {
+async fn servers_dying_before_bootstrap_are_replaced() {
     let world = World::new();
     let all = [1, 2, 3, 4, 5];
     let first = world.newcomer(1, &all);

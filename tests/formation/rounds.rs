@@ -116,7 +116,7 @@ pub(super) async fn round(
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn five_servers_are_replaced_in_rounds_without_a_hand_and_never_shrink_by_failures() {
+async fn rolling_replacement_of_five_needs_no_operator() {
     let world = World::new();
     let known: Vec<u8> = (1..=SERVERS).collect();
     let mut servers: Vec<Agent> = known.iter().map(|n| start(&world, *n, &known)).collect();

@@ -29,7 +29,7 @@ fn started(world: &World, manager: &Manager, n: u8, watchdog_usec: u64, more: &[
 }
 
 #[tokio::test]
-async fn the_unit_files_start_an_agent_that_notifies_with_the_files_beside_them() {
+async fn unit_files_match_shipped_configs() {
     // The benchmark `herd` starts servers with this priority.
     assert_eq!(unit("quorate-server.service", "Nice"), "-10");
     for (file, config) in [
@@ -59,7 +59,7 @@ async fn the_unit_files_start_an_agent_that_notifies_with_the_files_beside_them(
 }
 
 #[tokio::test]
-async fn a_unit_is_started_while_its_servers_are_missing_and_its_status_says_which() {
+async fn unit_starts_before_cluster_and_shows_status() {
     let world = World::new();
     let managers = [1, 2, 3].map(|n| Manager::at_path(&world.path(&format!("notify-{n}"))));
     let begin = Instant::now();
@@ -98,7 +98,7 @@ async fn a_unit_is_started_while_its_servers_are_missing_and_its_status_says_whi
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn a_server_notifies_at_an_abstract_address() {
+async fn server_notifies_at_an_abstract_address() {
     let world = World::new();
     let manager = Manager::at_name(&format!("quorate-{}", world.addr(1)));
     let begin = Instant::now();
@@ -115,7 +115,7 @@ async fn a_server_notifies_at_an_abstract_address() {
 }
 
 #[tokio::test]
-async fn the_watchdog_is_fed_at_half_its_time_and_starves_while_the_process_stands() {
+async fn watchdog_stops_while_process_is_paused() {
     let world = World::new();
     let manager = Manager::at_path(&world.path("notify"));
     let begin = Instant::now();
@@ -138,7 +138,7 @@ async fn the_watchdog_is_fed_at_half_its_time_and_starves_while_the_process_stan
 }
 
 #[tokio::test]
-async fn a_hangup_takes_what_can_be_taken_and_names_what_needs_a_restart() {
+async fn sighup_applies_settings_and_names_those_needing_restart() {
     let world = World::new();
     let settings = |level: &str, rack: &str, more: &str| {
         let text = format!("log_level = \"{level}\"\nnode_meta {{ rack = \"{rack}\" }}\n{more}");
@@ -199,7 +199,7 @@ async fn a_hangup_takes_what_can_be_taken_and_names_what_needs_a_restart() {
 }
 
 #[tokio::test]
-async fn forty_wishes_for_a_reload_at_once_are_all_met() {
+async fn concurrent_reloads_all_succeed() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
@@ -210,7 +210,7 @@ async fn forty_wishes_for_a_reload_at_once_are_all_met() {
 }
 
 #[tokio::test]
-async fn a_file_that_became_a_fifo_is_refused_by_a_reload_and_signals_are_heard() {
+async fn reload_rejects_fifo_and_signals_still_work() {
     let world = World::new();
     let file = world.write("agent.hcl", "log_level = \"INFO\"");
     let flag = format!("-config-file={}", file.display());
@@ -231,7 +231,7 @@ type Ending = (&'static [&'static str], &'static str, i32);
 
 /// The exit codes of agents and `info -why`, as the page about reason codes lists them.
 #[tokio::test]
-async fn an_exit_code_tells_how_an_agent_ended() {
+async fn exit_code_reflects_how_agent_ended() {
     let world = World::new();
     let rows: [Ending; 4] = [
         (&["-server", "-bootstrap"], "TERM", 1),
@@ -259,7 +259,7 @@ async fn an_exit_code_tells_how_an_agent_ended() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_taken_out_says_so_to_its_manager_its_probes_and_its_log() {
+async fn removed_server_reports_to_systemd_probes_and_log() {
     let world = World::new();
     let list = world.list(1..=3);
     let mut flags = vec!["-server", "-bootstrap-expect=3"];

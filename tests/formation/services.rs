@@ -36,7 +36,7 @@ fn check(instance: &Value) -> (String, u64) {
 }
 
 #[tokio::test]
-async fn a_service_of_a_client_is_in_the_catalogue_when_it_is_registered_and_outlives_its_agent() {
+async fn client_service_reaches_catalog_and_survives_restart() {
     let world = World::new();
     let servers = world.servers(3, &[]);
     let mut client = world.agent(4, &[&format!("-retry-join={}", world.addr(1))]);
@@ -61,7 +61,7 @@ async fn a_service_of_a_client_is_in_the_catalogue_when_it_is_registered_and_out
 }
 
 #[tokio::test]
-async fn a_killed_server_costs_no_service_and_no_check_flaps() {
+async fn killed_server_loses_no_service_or_check_status() {
     let world = World::new();
     let servers = world.servers(3, &[]);
     for (n, server) in (1..).zip(&servers) {
@@ -96,7 +96,7 @@ async fn a_killed_server_costs_no_service_and_no_check_flaps() {
 }
 
 #[tokio::test]
-async fn a_reload_brings_the_services_of_files_before_it_answers() {
+async fn reload_registers_file_services_before_responding() {
     let world = World::new();
     let file = world.write("web.json", "");
     let flag = format!("-config-file={}", file.display());
@@ -121,7 +121,7 @@ async fn a_reload_brings_the_services_of_files_before_it_answers() {
 }
 
 #[tokio::test]
-async fn a_lock_delay_holds_for_a_single_write_and_for_a_transaction() {
+async fn lock_delay_holds_for_a_single_write_and_for_a_transaction() {
     let world = World::new();
     let agent = world.agent(1, &["-server", "-bootstrap"]);
     agent.led().await;
@@ -142,7 +142,7 @@ async fn a_lock_delay_holds_for_a_single_write_and_for_a_transaction() {
 }
 
 #[tokio::test]
-async fn the_list_of_services_keeps_its_index_when_only_a_check_changes() {
+async fn list_of_services_keeps_its_index_when_only_a_check_changes() {
     let world = World::new();
     let agent = world.agent(1, &["-server", "-bootstrap"]);
     eventually("the server's own service", || instance(&agent, "consul")).await;

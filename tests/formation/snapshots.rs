@@ -17,7 +17,7 @@ async fn index(at: &Agent, key: &str) -> u64 {
 }
 
 #[tokio::test]
-async fn a_client_agent_saves_and_restores_a_state_of_several_chunks() {
+async fn client_agent_saves_and_restores_a_state_of_several_chunks() {
     let world = World::new();
     let servers = world.servers(3, &[]);
     let client = world.agent(4, &[&format!("-retry-join={}", world.addr(1))]);
@@ -58,7 +58,7 @@ async fn a_client_agent_saves_and_restores_a_state_of_several_chunks() {
 }
 
 #[tokio::test]
-async fn a_new_cluster_refuses_a_damaged_snapshot_and_keeps_a_good_one_over_a_restart() {
+async fn new_cluster_refuses_a_damaged_snapshot_and_keeps_a_good_one_over_a_restart() {
     let world = World::new();
     let [mut old, mut new] = [1, 2].map(|n| world.agent(n, &["-server", "-bootstrap"]));
     old.led().await;

@@ -47,7 +47,7 @@ async fn three_servers_form_through_the_ec2_api() {
 
 #[cfg(feature = "aws")]
 #[tokio::test]
-async fn servers_whom_ec2_shows_themselves_first_then_one_other_then_all_found_one_cluster() {
+async fn gradually_growing_ec2_list_forms_one_cluster() {
     let world = World::new();
     let shown = |numbers: &[u8]| -> Vec<Instance> {
         let instance =
@@ -99,7 +99,7 @@ async fn discover_prints_one_address_a_line() {
 }
 
 #[tokio::test]
-async fn a_port_behind_an_address_is_honoured() {
+async fn port_behind_an_address_is_honoured() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap", "-serf-lan-port=7301"]);
     server.led().await;
@@ -138,7 +138,7 @@ async fn servers_form_on_ipv6() {
 }
 
 #[tokio::test]
-async fn a_dns_name_is_joined_at_its_addresses() {
+async fn dns_name_is_joined_at_its_addresses() {
     // `localhost` is the only name that every machine resolves without a name server.
     let world = World::new();
     let server = elsewhere(&world, 1, "127.0.0.1", &["-bootstrap"]);
@@ -149,7 +149,7 @@ async fn a_dns_name_is_joined_at_its_addresses() {
 }
 
 #[tokio::test]
-async fn servers_that_list_only_the_others_form_in_any_order_under_either_name_of_the_list() {
+async fn servers_listing_only_each_other_form_in_any_order() {
     for (key, order) in [
         ("-join", [1, 2, 3]),
         ("-join", [3, 1, 2]),

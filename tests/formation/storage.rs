@@ -33,7 +33,7 @@ async fn write_until_refused(server: &Agent, prefix: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_write_that_the_disk_refuses_is_not_acknowledged_and_ends_the_server_with_the_cause() {
+async fn disk_write_failure_stops_server_without_acknowledging() {
     let rows = [
         ("write", Errno::Full, ".wal", "No space left on device", 0),
         ("short", Errno::Full, ".wal", "No space left on device", 0),
@@ -91,7 +91,7 @@ async fn a_write_that_the_disk_refuses_is_not_acknowledged_and_ends_the_server_w
 }
 
 #[tokio::test]
-async fn three_servers_go_on_without_the_one_whose_disk_fails_and_take_it_back() {
+async fn cluster_survives_disk_failure_of_one_server() {
     let world = World::new();
     let disk = FaultyDisk::new(&world);
     let mut flags = vec!["-server".to_owned(), "-bootstrap-expect=3".to_owned()];
@@ -135,7 +135,7 @@ async fn three_servers_go_on_without_the_one_whose_disk_fails_and_take_it_back()
 }
 
 #[tokio::test]
-async fn a_promise_that_cannot_be_written_is_not_given_and_the_founding_goes_on_when_it_can() {
+async fn promise_is_withheld_until_it_can_be_stored() {
     let world = World::new();
     let disk = FaultyDisk::new(&world);
     disk.fail("open", Errno::Full, "data-2/founding.record");
@@ -157,7 +157,7 @@ async fn a_promise_that_cannot_be_written_is_not_given_and_the_founding_goes_on_
 }
 
 #[tokio::test]
-async fn a_cluster_record_that_cannot_be_written_is_said_and_written_later() {
+async fn cluster_record_write_is_retried() {
     let world = World::new();
     let disk = FaultyDisk::new(&world);
     disk.fail("sync", Errno::Io, "cluster.record");
@@ -214,7 +214,7 @@ async fn refusal(world: &World) -> String {
 }
 
 #[tokio::test]
-async fn every_damaged_file_is_named_in_one_line_with_what_to_do() {
+async fn corrupt_file_error_names_file_and_remedy() {
     let world = World::new();
     let (mut server, data) = stopped(&world).await;
     let log = wal(&data);
@@ -274,7 +274,7 @@ async fn every_damaged_file_is_named_in_one_line_with_what_to_do() {
 }
 
 #[tokio::test]
-async fn a_torn_end_is_dropped_and_logged_and_a_lost_end_is_refused() {
+async fn torn_tail_is_dropped_and_lost_tail_is_rejected() {
     let world = World::new();
     let mut server = world.agent(1, &ALONE);
     for n in 0..20 {
@@ -308,7 +308,7 @@ async fn a_torn_end_is_dropped_and_logged_and_a_lost_end_is_refused() {
 }
 
 #[tokio::test]
-async fn a_data_directory_removed_under_a_running_server_ends_it_before_it_acknowledges_more() {
+async fn removed_data_directory_stops_server() {
     let world = World::new();
     let mut server = world.agent(1, &ALONE);
     server.write("before", "v").await;

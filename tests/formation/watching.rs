@@ -96,7 +96,7 @@ async fn members_are_chosen_by_status_and_by_expression() {
 }
 
 #[tokio::test]
-async fn a_watch_through_a_pipe_prints_a_line_per_change() {
+async fn watch_through_a_pipe_prints_a_line_per_change() {
     let world = World::new();
     let mut server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
@@ -127,7 +127,7 @@ async fn a_watch_through_a_pipe_prints_a_line_per_change() {
 }
 
 #[tokio::test]
-async fn a_watch_ends_when_nobody_reads_it_any_more() {
+async fn watch_ends_when_pipe_closes() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
@@ -140,7 +140,7 @@ async fn a_watch_ends_when_nobody_reads_it_any_more() {
 }
 
 #[tokio::test]
-async fn a_watch_in_a_terminal_is_one_table_and_ends_by_ctrl_c() {
+async fn watch_in_a_terminal_is_one_table_and_ends_by_ctrl_c() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
@@ -183,7 +183,7 @@ fn in_terminal(agent: &Agent, args: &str) -> Child {
 }
 
 #[tokio::test]
-async fn a_terminal_shows_what_tells_most_in_rows_that_fit_it() {
+async fn terminal_output_fits_screen() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
@@ -227,7 +227,7 @@ async fn screen(shown: &mut BufReader<ChildStdout>) -> String {
 }
 
 #[tokio::test]
-async fn a_leave_says_its_stages() {
+async fn leave_prints_its_stages() {
     let world = World::new();
     let mut servers = world.servers(3, &[SOON]);
     let leader = servers[0].led().await;
@@ -255,7 +255,7 @@ async fn a_leave_says_its_stages() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_leave_beside_a_voter_that_hangs_says_once_that_nobody_can_lead() {
+async fn leave_beside_hung_voter_reports_failed_handover_once() {
     let world = World::new();
     let mut servers = world.servers(2, &[SOON]);
     let leader = servers[0].led().await;
@@ -277,7 +277,7 @@ async fn a_leave_beside_a_voter_that_hangs_says_once_that_nobody_can_lead() {
 }
 
 #[tokio::test]
-async fn a_server_whose_leave_would_break_the_quorum_refuses_unless_forced() {
+async fn server_whose_leave_would_break_the_quorum_refuses_unless_forced() {
     let world = World::new();
     let mut servers = world.servers(3, &[SOON]);
     servers[0].write("before", "1").await;

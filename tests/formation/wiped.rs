@@ -9,7 +9,7 @@ use super::replacement::{three, took_in};
 use crate::support::{Agent, Cluster, SOON, World, from_to, time_of_day, vote};
 
 #[tokio::test]
-async fn a_wiped_voter_with_its_old_node_id_and_address_is_another_raft_node() {
+async fn wiped_voter_gets_new_raft_id() {
     let world = World::new();
     let (mut servers, cluster) = three(&world).await;
     let leader = servers[0].led().await;
@@ -47,7 +47,7 @@ async fn healthy_since(leader: &Agent, name: &str) -> Duration {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_wiped_server_votes_again_soon_at_the_default_settings() {
+async fn wiped_server_votes_again_soon_at_the_default_settings() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     let cluster = Cluster::filled(&servers, 1_000).await;

@@ -101,7 +101,7 @@ fn probes(round: Round) -> Vec<Probe> {
 
 /// A leader and a follower. In each second the leader's port is open or closed.
 #[test]
-fn a_closed_port_is_reported_after_four_seconds_and_ends_leadership_after_ten() {
+fn closed_port_is_reported_after_four_seconds_and_ends_leadership_after_ten() {
     let start = (table_of(1, CLUSTER), table_of(2, CLUSTER));
     let mut handed_over = 0;
     for port in sequences(2, 13) {
@@ -146,7 +146,7 @@ fn a_closed_port_is_reported_after_four_seconds_and_ends_leadership_after_ten() 
 }
 
 #[test]
-fn a_leader_hands_over_only_if_the_others_are_a_majority_without_it() {
+fn leader_hands_over_only_if_the_others_are_a_majority_without_it() {
     for (voters, majority) in [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (7, 4)] {
         for answering in 0..voters {
             let mut table = table_of(1, CLUSTER);
@@ -161,7 +161,7 @@ fn a_leader_hands_over_only_if_the_others_are_a_majority_without_it() {
 /// Each second, the peers are silent (0), have no leader (1), have a leader that cannot reach this
 /// server (2), or have a leader that can (3).
 #[test]
-fn a_server_without_a_leader_tells_its_own_closed_port_from_silent_peers() {
+fn leaderless_server_distinguishes_closed_port_from_silent_peers() {
     let start = table_of(1, CLUSTER);
     for seconds in sequences(4, 6) {
         let mut table = start.clone();
@@ -204,7 +204,7 @@ fn a_server_without_a_leader_tells_its_own_closed_port_from_silent_peers() {
 
 /// Each server is ready and near (0), ready and far (1), without a leader (2), or silent (3).
 #[test]
-fn a_client_uses_the_best_server_and_shows_its_reason() {
+fn client_uses_the_best_server_and_shows_its_reason() {
     let reasons = [
         Some(Reason::Ready),
         Some(Reason::Ready),
@@ -240,7 +240,7 @@ fn a_client_uses_the_best_server_and_shows_its_reason() {
 }
 
 #[test]
-fn chance_decides_between_equal_servers() {
+fn equal_servers_are_ranked_randomly() {
     let firsts = [[0, 1, 2], [1, 0, 2], [2, 1, 0]].map(|draws| {
         let (mut table, mut draws) = (table_of(9, CLUSTER), draws.into_iter());
         table.rank(|| draws.next().unwrap());
@@ -250,7 +250,7 @@ fn chance_decides_between_equal_servers() {
 }
 
 #[test]
-fn silence_never_erases_a_standing() {
+fn timeout_keeps_last_standing() {
     let mut table = table_of(1, None);
     let (asked, standing) = (
         probe(2, Question::Standing),
@@ -267,7 +267,7 @@ fn silence_never_erases_a_standing() {
 }
 
 #[test]
-fn a_late_timeout_does_not_overrule_a_newer_answer() {
+fn late_timeout_does_not_overrule_a_newer_answer() {
     let (mut table, asked) = (table_of(1, CLUSTER), probe(2, Question::Reason));
     table.record(asked, Ok(Answer::Alive), at(2), at(2));
     table.record(asked, outcome(None), at(1), at(3));
@@ -293,7 +293,7 @@ fn only_a_tls_error_keeps_a_new_server_out_and_only_for_five_seconds() {
 }
 
 #[test]
-fn a_blank_server_that_never_calls_is_named_after_three_seconds() {
+fn blank_server_that_never_calls_is_named_after_three_seconds() {
     let mut table = table_of(1, None);
     table.note_bootstrap_message(NodeId::new(2), at(2));
     assert!(table.not_calling(at(2)).is_empty());

@@ -46,7 +46,7 @@ async fn keys(at: &Agent) -> Value {
 }
 
 #[tokio::test]
-async fn what_version_0_1_stored_is_served_whole_and_can_be_written_to() {
+async fn data_of_version_0_1_is_readable_and_writable() {
     let world = World::new();
     let before = unpacked(&world, "c5d092a", "kv.json").await;
     assert_eq!(before.as_array().map(Vec::len), Some(22));

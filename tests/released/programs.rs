@@ -100,7 +100,7 @@ impl Http for Nobody {
 }
 
 #[tokio::test]
-async fn a_program_with_a_provider_and_doors_of_its_own_still_works() {
+async fn released_provider_and_io_traits_still_work() {
     let registry = Registry::empty().with(&Racks);
     let io = Io::new(Environment::Process, Table).with_http(Nobody);
     let limits = Limits {

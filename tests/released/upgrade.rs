@@ -156,7 +156,7 @@ async fn restarted_under_writes(
 
 #[tokio::test]
 #[ignore = "takes the released program: just upgrade"]
-async fn a_cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
+async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
     let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
     let world = World::of(&released);
     let mut agents = world.servers(3, &[]);

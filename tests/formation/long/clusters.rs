@@ -312,19 +312,18 @@ async fn have_named(apart: &Apart, seal: Seal, moved: &str) {
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn two_clusters_without_keys_stay_apart_for_two_minutes_whatever_leads_to_the_other() {
+async fn unencrypted_clusters_stay_apart() {
     stay_apart(Seal::Plain).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn two_clusters_with_one_key_stay_apart_for_two_minutes_whatever_leads_to_the_other() {
+async fn clusters_with_same_key_stay_apart() {
     stay_apart(Seal::SameKey).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn two_clusters_with_keys_of_their_own_stay_apart_for_two_minutes_whatever_leads_to_the_other()
- {
+async fn clusters_with_different_keys_stay_apart() {
     stay_apart(Seal::OwnKeys).await;
 }

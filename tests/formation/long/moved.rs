@@ -219,55 +219,55 @@ async fn moves(order: &[u8], how: Stop, shown: Shown) {
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn three_servers_that_were_told_to_stop_come_back_elsewhere() {
+async fn three_stopped_servers_return_on_new_addresses() {
     moves(&[3, 1, 4, 2], Stop::Term, Shown::Before).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn three_servers_that_were_told_to_stop_come_back_once_their_list_is_right() {
+async fn three_stopped_servers_return_after_list_update() {
     moves(&[2, 3, 1, 4], Stop::Term, Shown::Late).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn three_servers_that_were_killed_one_by_one_come_back_elsewhere() {
+async fn three_killed_servers_return_on_new_addresses() {
     moves(&[4, 1, 2, 3], Stop::Staggered, Shown::Before).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn three_servers_that_were_killed_one_by_one_come_back_once_their_list_is_right() {
+async fn three_killed_servers_return_after_list_update() {
     moves(&[1, 3, 2, 4], Stop::Staggered, Shown::Late).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn five_servers_that_were_told_to_stop_come_back_elsewhere() {
+async fn five_stopped_servers_return_on_new_addresses() {
     moves(&[5, 4, 3, 2, 1, 6], Stop::Term, Shown::Before).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn five_servers_that_were_told_to_stop_come_back_once_their_list_is_right() {
+async fn five_stopped_servers_return_after_list_update() {
     moves(&[2, 4, 1, 6, 5, 3], Stop::Term, Shown::Late).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn five_servers_that_were_killed_one_by_one_come_back_elsewhere() {
+async fn five_killed_servers_return_on_new_addresses() {
     moves(&[1, 2, 3, 4, 5, 6], Stop::Staggered, Shown::Before).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn five_servers_that_were_killed_one_by_one_come_back_once_their_list_is_right() {
+async fn five_killed_servers_return_after_list_update() {
     moves(&[6, 3, 5, 1, 4, 2], Stop::Staggered, Shown::Late).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn three_servers_come_back_elsewhere_in_whatever_order_they_are_started() {
+async fn moved_servers_return_in_any_start_order() {
     let orders = [
         [1, 2, 3, 4],
         [1, 3, 2, 4],

@@ -13,30 +13,30 @@ async fn twenty_clients(kind: Kind) {
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn twenty_clients_find_all_servers_elsewhere_through_an_api() {
+async fn twenty_clients_find_moved_servers_by_api() {
     twenty_clients(Kind::Api).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn twenty_clients_find_all_servers_elsewhere_through_a_dns_name() {
+async fn twenty_clients_find_moved_servers_by_dns_name() {
     twenty_clients(Kind::Name).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn twenty_clients_find_all_servers_elsewhere_through_a_dns_service() {
+async fn twenty_clients_find_moved_servers_by_srv() {
     twenty_clients(Kind::Service).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn twenty_clients_find_all_servers_elsewhere_through_a_file() {
+async fn twenty_clients_find_moved_servers_by_file() {
     twenty_clients(Kind::File).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn twenty_clients_find_all_servers_elsewhere_through_a_list_that_names_both_places() {
+async fn twenty_clients_find_moved_servers_by_static_list() {
     twenty_clients(Kind::List).await;
 }

@@ -10,12 +10,12 @@ const SPAN: Duration = Duration::from_mins(2);
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn an_empty_server_founds_nothing_while_a_leader_hears_nobody_for_two_minutes() {
+async fn no_bootstrap_while_leader_is_unreachable_for_minutes() {
     a_leader_hears_nobody(SPAN).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes: just long"]
-async fn an_empty_server_names_three_that_are_stopped_for_two_minutes_and_founds_nothing() {
+async fn no_bootstrap_while_servers_are_paused_for_minutes() {
     three_are_stopped(SPAN).await;
 }

@@ -53,7 +53,7 @@ async fn passing(at: &Agent, count: usize) -> BTreeMap<String, Value> {
 
 #[tokio::test]
 #[ignore = "takes a minute: just long"]
-async fn a_killed_leader_costs_none_of_a_thousand_services_and_no_lock() {
+async fn killed_leader_loses_no_service_or_lock() {
     let turn = super::turn().await;
     let world = World::new();
     let servers = world.servers(3, &[]);

@@ -6,8 +6,8 @@ use crate::support::{Net, eventually};
 
 #[tokio::test]
 #[ignore = "needs root and `ip`: just netns"]
-async fn a_cut_network_has_one_side_that_acknowledges_and_heals_into_one_cluster() {
-    let name = "a_cut_network_has_one_side_that_acknowledges_and_heals_into_one_cluster";
+async fn partition_has_one_writable_side_and_heals() {
+    let name = "partition_has_one_writable_side_and_heals";
     let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
         return;
     };

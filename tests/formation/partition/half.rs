@@ -5,8 +5,8 @@ use crate::support::{Net, eventually};
 
 #[tokio::test]
 #[ignore = "needs root and `ip`: just netns"]
-async fn a_one_way_cut_leaves_one_leader_that_acknowledges() {
-    let name = "a_one_way_cut_leaves_one_leader_that_acknowledges";
+async fn one_way_partition_leaves_one_writable_leader() {
+    let name = "one_way_partition_leaves_one_writable_leader";
     let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
         return;
     };
@@ -39,8 +39,8 @@ async fn a_one_way_cut_leaves_one_leader_that_acknowledges() {
 
 #[tokio::test]
 #[ignore = "needs root and `ip`: just netns"]
-async fn a_server_whose_rpc_port_is_silent_while_gossip_goes_on_does_not_lead() {
-    let name = "a_server_whose_rpc_port_is_silent_while_gossip_goes_on_does_not_lead";
+async fn leader_with_blocked_server_port_is_replaced() {
+    let name = "leader_with_blocked_server_port_is_replaced";
     let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
         return;
     };

@@ -10,8 +10,8 @@ const LONG_ENOUGH: Duration = Duration::from_secs(6);
 
 #[tokio::test]
 #[ignore = "needs root and `ip`: just netns"]
-async fn clients_leave_a_server_that_says_that_nobody_leads_for_one_that_is_led() {
-    let name = "clients_leave_a_server_that_says_that_nobody_leads_for_one_that_is_led";
+async fn clients_move_from_leaderless_server_to_led_one() {
+    let name = "clients_move_from_leaderless_server_to_led_one";
     let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
         return;
     };

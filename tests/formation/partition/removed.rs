@@ -7,8 +7,8 @@ use crate::support::{Net, eventually, quorate};
 
 #[tokio::test]
 #[ignore = "needs root and `ip`: just netns"]
-async fn a_server_that_is_removed_while_it_is_cut_off_disturbs_nobody_when_it_returns() {
-    let name = "a_server_that_is_removed_while_it_is_cut_off_disturbs_nobody_when_it_returns";
+async fn server_removed_during_partition_causes_no_election() {
+    let name = "server_removed_during_partition_causes_no_election";
     let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
         return;
     };

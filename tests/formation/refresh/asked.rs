@@ -21,7 +21,7 @@ async fn unaware(world: &World) -> (Vec<Agent>, Agent, Agent, Source) {
 }
 
 #[tokio::test]
-async fn a_reload_asks_the_sources_anew_although_all_is_well() {
+async fn reload_resolves_sources_again() {
     for by_signal in [true, false] {
         let world = World::new();
         let (_servers, client, other, source) = unaware(&world).await;
@@ -39,7 +39,7 @@ async fn a_reload_asks_the_sources_anew_although_all_is_well() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_client_that_is_told_that_nobody_leads_looks_for_its_cluster_elsewhere() {
+async fn client_without_leader_resolves_sources_again() {
     let world = World::new();
     let (mut servers, client, other, source) = unaware(&world).await;
     let before = source.asked();
@@ -56,7 +56,7 @@ async fn a_client_that_is_told_that_nobody_leads_looks_for_its_cluster_elsewhere
 }
 
 #[tokio::test]
-async fn a_server_that_misses_a_voter_looks_for_it_at_once_though_there_is_a_leader() {
+async fn server_missing_a_voter_resolves_sources_again() {
     let world = World::new();
     let source = Source::start(Kind::Api, &world, &OLD, &[]).await;
     let flags = ["-server", "-bootstrap-expect=3", &source.flags(&world)[0]];

@@ -189,44 +189,44 @@ pub(super) async fn all_servers_move(kind: Kind, away: Away, count: usize) {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn clients_find_all_servers_elsewhere_through_an_api() {
+async fn clients_find_moved_servers_by_api() {
     all_servers_move(Kind::Api, Away::Short, CLIENTS).await;
 }
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn clients_that_looked_in_vain_find_all_servers_elsewhere_through_an_api() {
+async fn clients_find_moved_servers_by_api_after_long_outage() {
     all_servers_move(Kind::Api, Away::Long, CLIENTS).await;
 }
 
 #[cfg(feature = "aws")]
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn clients_find_all_servers_elsewhere_through_the_ec2_api() {
+async fn clients_find_moved_servers_by_ec2() {
     all_servers_move(Kind::Ec2, Away::Short, CLIENTS).await;
 }
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn clients_find_all_servers_elsewhere_through_a_dns_name() {
+async fn clients_find_moved_servers_by_dns_name() {
     all_servers_move(Kind::Name, Away::Short, CLIENTS).await;
 }
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn clients_find_all_servers_elsewhere_through_a_dns_service() {
+async fn clients_find_moved_servers_by_srv() {
     all_servers_move(Kind::Service, Away::Short, CLIENTS).await;
 }
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn clients_find_all_servers_elsewhere_through_a_file() {
+async fn clients_find_moved_servers_by_file() {
     all_servers_move(Kind::File, Away::Short, CLIENTS).await;
 }
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn clients_find_all_servers_elsewhere_through_a_list_that_names_both_places() {
+async fn clients_find_moved_servers_by_static_list() {
     all_servers_move(Kind::List, Away::Short, CLIENTS).await;
 }
 
@@ -267,12 +267,12 @@ async fn all_servers_are_replaced(kind: Kind) {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn clients_that_stood_still_find_new_servers_in_the_place_of_all_old_ones() {
+async fn paused_clients_find_replacement_servers() {
     all_servers_are_replaced(Kind::List).await;
 }
 
 #[tokio::test]
-async fn a_client_refuses_another_cluster_in_the_place_of_its_own_and_finds_its_own_again() {
+async fn client_rejects_other_cluster_and_rejoins_its_own() {
     let world = World::new();
     let source = Source::start(Kind::File, &world, &OLD, &NEW).await;
     let (mut servers, clients, cluster) = formed(&world, &source, CLIENTS).await;
@@ -305,7 +305,7 @@ async fn a_client_refuses_another_cluster_in_the_place_of_its_own_and_finds_its_
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_file_that_changes_is_not_left_waiting_for_the_next_attempt() {
+async fn changed_file_is_read_before_next_attempt() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
@@ -328,7 +328,7 @@ async fn a_file_that_changes_is_not_left_waiting_for_the_next_attempt() {
 }
 
 #[tokio::test]
-async fn a_file_that_changes_counts_also_while_all_is_well() {
+async fn changed_file_is_read_while_ready() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     let source = Source::start(Kind::File, &world, &[1], &[]).await;

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use crate::support::{Agent, SOON, World, eventually, leader_and_others, vote};
 
 #[tokio::test]
-async fn a_server_that_is_told_to_leave_on_a_signal_does_and_is_no_voter() {
+async fn leave_on_signal_removes_voter() {
     let world = World::new();
     let told = "-hcl=leave_on_terminate = true skip_leave_on_interrupt = false";
     let mut servers = world.servers(3, &[told]);
@@ -44,19 +44,19 @@ async fn leave_at_once(count: u8, leaving: usize, with_leader: bool) {
 }
 
 #[tokio::test]
-async fn servers_that_leave_at_once_are_all_taken_out_and_the_rest_goes_on() {
+async fn simultaneous_leaves_keep_cluster_writable() {
     leave_at_once(3, 2, false).await;
     leave_at_once(5, 3, false).await;
 }
 
 #[tokio::test]
-async fn a_leader_that_leaves_with_others_hands_over_to_one_that_stays() {
+async fn leader_that_leaves_with_others_hands_over_to_one_that_stays() {
     leave_at_once(3, 2, true).await;
     leave_at_once(5, 3, true).await;
 }
 
 #[tokio::test]
-async fn a_server_whose_leave_would_break_the_quorum_stops_on_a_signal_and_stays_a_voter() {
+async fn signal_keeps_voter_if_leave_would_break_quorum() {
     let world = World::new();
     let told = "-hcl=leave_on_terminate = true";
     let mut servers = world.servers(3, &[told]);
@@ -77,7 +77,7 @@ async fn a_server_whose_leave_would_break_the_quorum_stops_on_a_signal_and_stays
 }
 
 #[tokio::test]
-async fn a_second_signal_ends_a_leave_that_takes_long() {
+async fn second_signal_ends_a_leave_that_takes_long() {
     let world = World::new();
     let told = "-hcl=leave_on_terminate = true";
     let mut servers = world.servers(3, &[told]);
@@ -96,7 +96,7 @@ async fn a_second_signal_ends_a_leave_that_takes_long() {
 }
 
 #[tokio::test]
-async fn a_leave_does_not_count_on_a_voter_that_hangs_though_gossip_sees_it() {
+async fn leave_does_not_count_hung_voter() {
     let world = World::new();
     let servers = world.servers(3, &[]);
     servers[0].write("before", "1").await;

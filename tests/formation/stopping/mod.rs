@@ -78,7 +78,7 @@ async fn restart_each(servers: &mut [Agent], signal: &str) -> usize {
 }
 
 #[tokio::test]
-async fn servers_that_are_restarted_one_by_one_cost_no_write_and_no_wait() {
+async fn rolling_restart_loses_no_write() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     let client = world.agent(4, &[&world.list([1])[0]]);

@@ -44,7 +44,7 @@ async fn requests_during_an_election_wait_for_the_new_leader_and_succeed() {
 }
 
 #[tokio::test]
-async fn reads_under_way_at_a_leader_that_hangs_are_answered_by_the_next() {
+async fn reads_at_hung_leader_move_to_next_leader() {
     let world = World::new();
     let servers = world.servers(3, &[]);
     let client = world.agent(4, &[&world.list([1])[0]]);
@@ -62,7 +62,7 @@ async fn reads_under_way_at_a_leader_that_hangs_are_answered_by_the_next() {
 }
 
 #[tokio::test]
-async fn reads_at_a_leader_that_nobody_confirms_wait_until_it_is_confirmed_again() {
+async fn consistent_reads_wait_for_quorum() {
     let world = World::new();
     let patient = "-hcl=performance { rpc_hold_timeout = \"1m\" }";
     let mut servers = world.servers(3, &[patient]);
@@ -93,7 +93,7 @@ async fn reads_at_a_leader_that_nobody_confirms_wait_until_it_is_confirmed_again
 }
 
 #[tokio::test]
-async fn a_blocking_read_through_a_client_outlives_every_server_that_it_waits_at() {
+async fn blocking_read_survives_server_restarts() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     let client = world.agent(4, &[&world.list([1])[0]]);

@@ -14,7 +14,7 @@ async fn only_these(at: &Agent, names: &[&str]) {
 }
 
 #[tokio::test]
-async fn a_server_that_left_comes_back_as_a_voter_and_leaves_no_ghost() {
+async fn left_server_returns_as_voter_without_stale_entry() {
     let world = World::new();
     let mut servers = world.servers(3, &[SOON]);
     for server in &servers {
@@ -42,7 +42,7 @@ async fn a_server_that_left_comes_back_as_a_voter_and_leaves_no_ghost() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_member_that_is_pruned_is_gone_for_good() {
+async fn member_that_is_pruned_is_gone_for_good() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     let mut client = world.agent(2, &[&world.list([1])[0]]);
@@ -63,7 +63,7 @@ async fn a_member_that_is_pruned_is_gone_for_good() {
 }
 
 #[tokio::test]
-async fn an_agent_that_left_rejoins_by_itself_only_if_it_was_told_to() {
+async fn left_agent_rejoins_only_with_rejoin_flag() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
@@ -109,7 +109,7 @@ fn age(world: &World, n: u8) {
 }
 
 #[tokio::test]
-async fn a_server_that_was_away_for_too_long_says_so_and_ends() {
+async fn server_past_rejoin_age_exits() {
     let world = World::new();
     let mut servers = world.servers(3, &[]);
     for server in &servers {
@@ -135,7 +135,7 @@ async fn a_server_that_was_away_for_too_long_says_so_and_ends() {
 }
 
 #[tokio::test]
-async fn the_only_server_of_a_cluster_starts_however_long_it_was_away() {
+async fn only_server_of_a_cluster_starts_however_long_it_was_away() {
     let world = World::new();
     let mut server = world.agent(1, &["-server", "-bootstrap"]);
     server.write("before", "1").await;
@@ -146,7 +146,7 @@ async fn the_only_server_of_a_cluster_starts_however_long_it_was_away() {
 }
 
 #[tokio::test]
-async fn a_server_whose_clock_is_set_while_it_runs_was_not_away() {
+async fn clock_change_does_not_trigger_rejoin_age() {
     let world = World::new();
     let clock = Clock::new(&world);
     let mut servers = world.servers(2, &[]);
@@ -170,7 +170,7 @@ async fn a_server_whose_clock_is_set_while_it_runs_was_not_away() {
 }
 
 #[tokio::test]
-async fn a_damaged_note_of_when_a_server_was_there_can_be_removed_and_costs_nothing() {
+async fn corrupt_last_seen_record_can_be_removed() {
     let world = World::new();
     let mut server = world.agent(1, &["-server", "-bootstrap"]);
     server.write("before", "1").await;
@@ -190,7 +190,7 @@ async fn a_damaged_note_of_when_a_server_was_there_can_be_removed_and_costs_noth
 }
 
 #[tokio::test]
-async fn a_client_without_a_lasting_disk_is_one_line_however_often_it_comes_back() {
+async fn diskless_client_is_listed_once() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;

@@ -5,7 +5,7 @@ use super::*;
 use crate::support::quorate;
 
 #[tokio::test]
-async fn the_files_are_made_once_with_keys_for_the_owner_only_and_never_overwritten() {
+async fn key_files_are_owner_only_and_never_overwritten() {
     use std::os::unix::fs::PermissionsExt as _;
     let world = World::new();
     let pki = Pki::new(&world, "pki");
@@ -52,7 +52,7 @@ async fn the_files_are_made_once_with_keys_for_the_owner_only_and_never_overwrit
 }
 
 #[tokio::test]
-async fn an_agent_does_not_start_with_files_that_it_cannot_use_and_names_them() {
+async fn unusable_tls_files_fail_start() {
     let world = World::new();
     let pki = Pki::new(&world, "pki");
     let (own, other) = (pki.make("server"), pki.make("server"));

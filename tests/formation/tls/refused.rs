@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn servers_and_a_client_with_certificates_found_by_address_form_and_serve() {
+async fn cluster_forms_with_mutual_tls() {
     let world = World::new();
     let pki = Pki::new(&world, "pki");
     let servers = three(&world, &pki);
@@ -62,7 +62,7 @@ async fn stays_out(stranger: &mut Agent, servers: &[Agent], here: &str, there: &
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn no_certificate_one_of_another_ca_and_a_clients_for_a_server_are_refused_on_both_sides() {
+async fn invalid_certificates_are_reported_on_both_sides() {
     let world = World::new();
     let (pki, foreign) = (Pki::new(&world, "pki"), Pki::new(&world, "foreign"));
     let servers = three(&world, &pki);
@@ -100,7 +100,7 @@ async fn no_certificate_one_of_another_ca_and_a_clients_for_a_server_are_refused
 }
 
 #[tokio::test]
-async fn a_server_with_a_clients_certificate_founds_nothing_until_it_is_given_a_servers() {
+async fn no_bootstrap_with_client_certificate() {
     let world = World::new();
     let pki = Pki::new(&world, "pki");
     let start = |n: u8, role: &str| {

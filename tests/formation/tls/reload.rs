@@ -48,7 +48,7 @@ impl Running {
 }
 
 #[tokio::test]
-async fn tls_is_brought_into_a_running_cluster_by_reloads_and_no_write_fails() {
+async fn tls_is_enabled_by_reloads_without_failed_writes() {
     let world = World::new();
     let pki = Pki::new(&world, "pki");
     let name = |n: u8| format!("n{n}.hcl");
@@ -88,7 +88,7 @@ async fn tls_is_brought_into_a_running_cluster_by_reloads_and_no_write_fails() {
 }
 
 #[tokio::test]
-async fn a_ca_is_replaced_by_reloads_without_a_failed_write_and_a_bad_file_changes_nothing() {
+async fn ca_is_replaced_by_reloads_without_a_failed_write_and_a_bad_file_changes_nothing() {
     let world = World::new();
     let (old, new) = (Pki::new(&world, "old"), Pki::new(&world, "new"));
     let roles = ["server", "server", "server", "client"];

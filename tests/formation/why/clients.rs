@@ -6,7 +6,7 @@ use super::{all_miss, all_say, listed, listening, probes, ready};
 use crate::support::{Door, World};
 
 #[tokio::test]
-async fn a_client_that_reaches_nobody_and_one_without_sources_say_so() {
+async fn isolated_clients_report_unreachable_or_no_sources() {
     let world = World::new();
     let lonely = world.agent(1, &[&world.list([9])[0]]);
     let untold = world.agent(2, &[]);
@@ -17,7 +17,7 @@ async fn a_client_that_reaches_nobody_and_one_without_sources_say_so() {
 }
 
 #[tokio::test]
-async fn clients_of_another_datacenter_of_a_taken_name_and_without_a_server_say_which() {
+async fn clients_report_datacenter_name_and_server_problems() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     ready(&server).await;
@@ -37,7 +37,7 @@ async fn clients_of_another_datacenter_of_a_taken_name_and_without_a_server_say_
 }
 
 #[tokio::test]
-async fn a_client_that_hears_a_server_and_gets_no_answer_says_which() {
+async fn client_names_silent_server() {
     let world = World::new();
     let (server, gate) = world.gated(1, &["-server", "-bootstrap"]).await;
     ready(&server).await;

@@ -45,13 +45,13 @@ const fn error(status: u16, code: &'static str) -> Fault {
 }
 
 #[tokio::test]
-async fn a_cloud_that_lists_nobody_is_named() {
+async fn empty_cloud_result_names_source() {
     let said = three("discovery-empty", None).await;
     assert!(listed(&said[0], "Missing")[0].starts_with("provider=aws"));
 }
 
 #[tokio::test]
-async fn credentials_that_are_refused_are_named_with_the_clouds_word() {
+async fn rejected_credentials_show_vendor_code() {
     for said in three("credentials", Some(error(403, "AuthFailure"))).await {
         let error = said["Sources"][0]["Error"].as_str().unwrap();
         assert!(error.contains("AuthFailure"), "{error}");
@@ -60,6 +60,6 @@ async fn credentials_that_are_refused_are_named_with_the_clouds_word() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_cloud_that_asks_for_patience_is_named() {
+async fn throttling_is_reported() {
     three("throttled", Some(error(503, "RequestLimitExceeded"))).await;
 }

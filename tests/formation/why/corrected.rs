@@ -39,7 +39,7 @@ fn holds(dir: &std::path::Path, text: &str) -> bool {
 }
 
 #[tokio::test]
-async fn a_wrong_gossip_key_is_mended_in_one_config_and_leaves_nothing_on_disk() {
+async fn wrong_gossip_key_is_fixed_by_config_change() {
     let world = World::new();
     let [first, second, mut third] = three(&world, [3; 3], [RIGHT, RIGHT, WRONG]);
     let fault = listening(&[&first, &second, &third]).await;
@@ -57,7 +57,7 @@ async fn a_wrong_gossip_key_is_mended_in_one_config_and_leaves_nothing_on_disk()
 }
 
 #[tokio::test]
-async fn a_server_that_missed_a_change_of_the_key_is_named_and_mended_in_its_config() {
+async fn missed_key_rotation_is_reported_and_fixable() {
     let world = World::new();
     let [mut first, mut second, mut third] = three(&world, [3; 3], [WRONG; 3]);
     first.write("before", "1").await;
@@ -81,7 +81,7 @@ async fn a_server_that_missed_a_change_of_the_key_is_named_and_mended_in_its_con
 }
 
 #[tokio::test]
-async fn a_wrong_number_is_mended_in_one_config_and_the_others_found_without_a_restart() {
+async fn fixing_one_bootstrap_expect_completes_bootstrap() {
     let world = World::new();
     let [first, second, mut third] = three(&world, [3, 3, 5], [RIGHT; 3]);
     let fault = listening(&[&first, &second, &third]).await;

@@ -110,7 +110,7 @@ fn listed(said: &Value, key: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn servers_that_are_too_few_say_how_many_are_missing_and_are_ready_once_they_come() {
+async fn too_few_servers_report_missing_count_until_ready() {
     let world = World::new();
     let two = [1, 2].map(|n| server(&world, n, &[1, 2], &[]));
     let client = world.agent(7, &[&world.list([1])[0]]);
@@ -155,7 +155,7 @@ async fn servers_that_are_too_few_say_how_many_are_missing_and_are_ready_once_th
 }
 
 #[tokio::test]
-async fn servers_that_found_only_themselves_say_so() {
+async fn isolated_servers_report_only_self() {
     let world = World::new();
     let three = [1, 2, 3].map(|n| server(&world, n, &[n], &[]));
     let [first, second, third] = &three;
@@ -172,7 +172,7 @@ async fn servers_that_found_only_themselves_say_so() {
 }
 
 #[tokio::test]
-async fn servers_with_two_gossip_keys_name_who_has_another() {
+async fn key_mismatch_names_other_server() {
     let world = World::new();
     let three = [(1, KEY), (2, KEY), (3, OTHER_KEY)];
     let three = three.map(|(n, key)| server(&world, n, &[1, 2, 3], &[key]));
@@ -197,7 +197,7 @@ async fn servers_with_two_gossip_keys_name_who_has_another() {
 }
 
 #[tokio::test]
-async fn servers_that_disagree_about_their_number_say_who_says_what() {
+async fn expect_mismatch_names_each_value() {
     let world = World::new();
     let mut three = vec![
         server(&world, 1, &[1, 2, 3], &[]),
@@ -217,7 +217,7 @@ async fn servers_that_disagree_about_their_number_say_who_says_what() {
 }
 
 #[tokio::test]
-async fn a_server_whose_port_is_silent_is_named_and_knows_that_nobody_gets_through() {
+async fn silent_server_port_is_reported_on_both_sides() {
     let world = World::new();
     let list = world.list(1..=3);
     // The last server has the highest node id, so it waits for the proposal of another one.
@@ -246,7 +246,7 @@ async fn a_server_whose_port_is_silent_is_named_and_knows_that_nobody_gets_throu
 }
 
 #[tokio::test]
-async fn a_server_whose_node_id_is_taken_ends_and_the_others_say_whose_it_is() {
+async fn duplicate_node_id_stops_server_and_is_reported() {
     let world = World::new();
     let id = "-node-id=00000000-0000-0000-0000-0000000000aa";
     let first = server(&world, 1, &[1, 2, 3], &[]);
@@ -267,7 +267,7 @@ async fn a_server_whose_node_id_is_taken_ends_and_the_others_say_whose_it_is() {
 }
 
 #[tokio::test]
-async fn a_source_that_does_not_resolve_is_named_with_its_error_and_next_attempt() {
+async fn source_that_does_not_resolve_is_named_with_its_error_and_next_attempt() {
     let world = World::new();
     let source = "-retry-join=no-such-host.invalid";
     let three = [1, 2, 3].map(|n| server(&world, n, &[], &[source]));
@@ -283,7 +283,7 @@ async fn a_source_that_does_not_resolve_is_named_with_its_error_and_next_attempt
 }
 
 #[tokio::test]
-async fn servers_without_a_number_wait_to_be_taken_in() {
+async fn servers_without_bootstrap_expect_wait_to_be_added() {
     let world = World::new();
     let list = world.list([1, 2]);
     let two = [1, 2].map(|n| world.agent(n, &["-server", &list[0], &list[1]]));
@@ -293,7 +293,7 @@ async fn servers_without_a_number_wait_to_be_taken_in() {
 }
 
 #[tokio::test]
-async fn clocks_that_are_days_apart_keep_nobody_from_serving() {
+async fn clock_skew_does_not_block_readiness() {
     let world = World::new();
     let clock = Clock::new(&world);
     let list = world.list(1..=3);

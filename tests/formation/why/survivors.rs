@@ -7,7 +7,7 @@ use super::{all_miss, all_say, listed, probes, ready};
 use crate::support::{World, leader_and_others};
 
 #[tokio::test]
-async fn the_survivor_of_a_dead_majority_names_the_dead_and_stays_live() {
+async fn survivor_names_dead_majority_and_stays_live() {
     let world = World::new();
     let mut three = world.servers(3, &[]);
     let client = world.agent(7, &[&world.list([1])[0], "-hcl=leave_on_terminate = false"]);
@@ -30,7 +30,7 @@ async fn the_survivor_of_a_dead_majority_names_the_dead_and_stays_live() {
 }
 
 #[tokio::test]
-async fn the_survivor_of_a_majority_that_hangs_names_it_before_gossip_gives_it_up() {
+async fn survivor_names_hung_majority_before_gossip_does() {
     let world = World::new();
     let three = world.servers(3, &[]);
     let client = world.agent(7, &[&world.list([1])[0]]);
@@ -55,7 +55,7 @@ async fn the_survivor_of_a_majority_that_hangs_names_it_before_gossip_gives_it_u
 }
 
 #[tokio::test]
-async fn who_is_left_with_a_leader_that_has_no_quorum_does_not_say_that_it_serves() {
+async fn follower_of_leader_without_quorum_is_not_ready() {
     let world = World::new();
     let five = world.servers(5, &[]);
     let client = world.agent(7, &[&world.list([1])[0]]);

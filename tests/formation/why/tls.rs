@@ -55,7 +55,7 @@ async fn both_sides_say(agents: &[Agent; 4], here: &str, there: &str) {
 }
 
 #[tokio::test]
-async fn a_certificate_for_another_name_is_named_on_both_sides() {
+async fn certificate_for_another_name_is_named_on_both_sides() {
     let world = World::new();
     let pki = Pki::new(&world, "pki");
     let agents = four(&world, &pki, "client", Vec::new());
@@ -64,7 +64,7 @@ async fn a_certificate_for_another_name_is_named_on_both_sides() {
 }
 
 #[tokio::test]
-async fn a_clock_that_puts_certificates_out_of_date_is_named_on_both_sides() {
+async fn clock_that_puts_certificates_out_of_date_is_named_on_both_sides() {
     let world = World::new();
     let pki = Pki::new(&world, "pki");
     let clock = Clock::new(&world);

@@ -21,7 +21,7 @@ async fn three_with_a_gate(world: &World, to: u8) -> ([Agent; 3], Gate, Agent) {
 }
 
 #[tokio::test]
-async fn a_voter_whose_port_is_shut_names_the_leader_that_does_not_get_through() {
+async fn voter_with_closed_port_names_leader() {
     let world = World::new();
     let ([first, second, third], gate, client) = three_with_a_gate(&world, 3).await;
     // A leader with a closed port still has followers, because it opens the connections.
@@ -60,7 +60,7 @@ async fn a_voter_whose_port_is_shut_names_the_leader_that_does_not_get_through()
 }
 
 #[tokio::test]
-async fn a_newcomer_whose_port_is_shut_says_so_once_it_is_taken_in() {
+async fn new_server_with_closed_port_reports_it() {
     let world = World::new();
     let first = world.agent(1, &["-server", "-bootstrap"]);
     ready(&first).await;
@@ -77,7 +77,7 @@ async fn a_newcomer_whose_port_is_shut_says_so_once_it_is_taken_in() {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn a_leader_whose_port_is_shut_is_named_by_the_others_and_hands_leadership_on() {
+async fn leader_with_closed_port_hands_over() {
     let world = World::new();
     let ([first, second, third], gate, client) = three_with_a_gate(&world, 1).await;
     let third_leads = format!("{}:8300", third.addr());

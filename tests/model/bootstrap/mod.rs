@@ -76,7 +76,7 @@ fn are_on_the_page(rows: &[String]) {
 }
 
 #[test]
-fn servers_that_expect_as_many_found_one_cluster() {
+fn matching_expect_forms_one_cluster() {
     holds("three that expect two");
     holds("three that expect three");
     holds("two that each expect one");
@@ -84,17 +84,17 @@ fn servers_that_expect_as_many_found_one_cluster() {
 }
 
 #[test]
-fn a_proposer_that_knows_little_does_not_decide_for_those_who_know_more() {
+fn partial_knowledge_forms_one_cluster() {
     holds("four that expect two, half blind");
 }
 
 #[test]
-fn twice_as_many_servers_as_expected_found_one_cluster() {
+fn twice_the_expected_servers_form_one_cluster() {
     holds("six that expect three");
 }
 
 #[test]
-fn servers_that_take_others_for_dead_found_one_cluster() {
+fn partitions_form_one_cluster() {
     holds("two that expect two, cut");
     holds("three that expect two, cut");
     holds("three that expect three, cut");
@@ -103,17 +103,17 @@ fn servers_that_take_others_for_dead_found_one_cluster() {
 }
 
 #[test]
-fn a_proposer_that_is_lost_for_ever_blocks_nobody() {
+fn lost_proposer_does_not_block() {
     holds("three that expect three, proposer lost");
 }
 
 #[test]
-fn whoever_is_lost_the_others_go_on_or_say_that_they_are_blocked() {
+fn any_lost_server_leads_to_progress_or_blocked() {
     holds("three that expect three, any one lost");
 }
 
 #[test]
-fn servers_that_are_wiped_or_replaced_found_one_cluster_or_say_that_they_are_blocked() {
+fn wiped_servers_lead_to_one_cluster_or_blocked() {
     holds("two that expect two, any disk wiped");
     holds("two that expect two, any replaced");
     holds("three that expect three, two replaced");
@@ -121,18 +121,18 @@ fn servers_that_are_wiped_or_replaced_found_one_cluster_or_say_that_they_are_blo
 }
 
 #[test]
-fn every_safety_founds_one_cluster_of_most_servers() {
+fn every_safety_level_forms_one_cluster() {
     holds("three that expect two, open");
     holds("three that expect two, strict");
 }
 
 #[test]
-fn servers_that_disagree_found_no_two_clusters() {
+fn mismatched_expect_never_forms_two_clusters() {
     holds("three that disagree");
 }
 
 #[test]
-fn beside_a_living_cluster_nothing_is_founded() {
+fn no_bootstrap_beside_existing_cluster() {
     holds("two beside a cluster of one");
     holds("two that heard of a cluster that is cut off");
     holds("one between two clusters");
@@ -140,12 +140,12 @@ fn beside_a_living_cluster_nothing_is_founded() {
 }
 
 #[test]
-fn a_server_with_bootstrap_founds_alone_and_the_others_join() {
+fn bootstrap_flag_forms_one_cluster() {
     holds("bootstrap and two that were told nothing");
 }
 
 #[test]
-fn every_rule_reason_and_answer_comes_up_in_some_run() {
+fn every_rule_reason_and_answer_is_covered() {
     let mut seen = BTreeSet::new();
     for (name, _) in SMALL {
         let run = holds(name);
@@ -156,19 +156,19 @@ fn every_rule_reason_and_answer_comes_up_in_some_run() {
 }
 
 #[test]
-fn the_page_says_how_many_states_were_searched() {
+fn documented_state_counts_are_up_to_date() {
     are_on_the_page(&counted(&SMALL));
 }
 
 #[test]
-fn each_rule_that_is_broken_is_noticed_as_the_page_says() {
+fn documented_counterexamples_are_up_to_date() {
     let mut rows: Vec<String> = lies::TABLE.iter().map(row_of).collect();
     rows.push(row_of(&lies::PROMISE_OF_A_MEMBER));
     are_on_the_page(&rows);
 }
 
 #[test]
-fn what_the_rules_do_not_promise_is_what_the_page_says() {
+fn documented_limits_are_up_to_date() {
     let mut rows = Vec::new();
     for (words, setup) in lies::LIMITS {
         let (how, steps) = search(&setup)
@@ -188,7 +188,7 @@ fn what_the_rules_do_not_promise_is_what_the_page_says() {
 }
 
 #[test]
-fn further_out_the_rules_hold_as_well() {
+fn large_models_hold() {
     // `QUORATE_MODEL` is either `large`, for all runs, or the name of one run.
     let asked = std::env::var("QUORATE_MODEL").unwrap_or_default();
     let is_asked = |run: &&(&str, Setup)| asked == "large" || asked == run.0;

@@ -121,7 +121,7 @@ fn worlds() -> [(&'static str, World); 3] {
 }
 
 #[test]
-fn every_run_of_the_join_engine_keeps_its_promises() {
+fn join_engine_invariants_hold() {
     let mut shown = BTreeSet::new();
     for (name, start) in worlds() {
         let seen = search(start).unwrap_or_else(|run| panic!("{name}: {run}"));

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stale_an_invented_and_a_backward_read_are_noticed() {
+    fn stale_invented_and_backward_reads_are_detected() {
         let history = History::default();
         assert_eq!(history.begin("k", 10), 1);
         history.acknowledge("k", 20);
