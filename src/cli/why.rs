@@ -49,7 +49,13 @@ pub(super) fn headline(why: &WhyJson) -> String {
 }
 
 fn line(source: &SourceJson) -> String {
-    let mut parts = vec![format!("{}: {}", source.source, source.doing)];
+    // The API's terms are stable for programs. People get plainer ones.
+    let name = match source.source.as_str() {
+        "members of the last life" => "members from the last run",
+        name => name,
+    };
+    let doing = source.doing.replace("resting", "idle");
+    let mut parts = vec![format!("{name}: {doing}")];
     if source.attempt > 0 {
         parts.push(format!(", attempt {}", source.attempt));
     }
