@@ -124,7 +124,9 @@ impl Parts {
     /// Asks an agent of another cluster whether that is a successor, and lets a server confirm it.
     /// The first step needs the gossip key, and the second a server's certificate.
     async fn ask_other_cluster(&self) -> Result<(), DataDirError> {
-        let (seen, own) = (self.gossip.conflicts().borrow().clone(), self.gossip.own());
+        // Two statements: gossip publishes conflicts under its lock, which `own` takes too.
+        let seen = self.gossip.conflicts().borrow().clone();
+        let own = self.gossip.own();
         let conflicts = seen.iter().map(|seen| &seen.conflict);
         let others = conflicts
             .filter(|it| {
