@@ -214,11 +214,14 @@ impl Reader {
         let (_, mut check) = check_of(&mut body).map_err(Refusal::into_text)?;
         check.kind = text(record, "Type");
         // Consul stores any text, and treats an unknown one as neither passing nor critical.
-        check.status = status.parse().unwrap_or(Health::Warning);
+        let is_other = check.set_status(&status).is_err();
+        if is_other {
+            check.status = Health::Warning;
+        }
         let at = self.indexes(record);
         self.import.check(node, &check, at)?;
         self.report.imported("checks");
-        if check.status.as_str() != status {
+        if is_other {
             let line = format!("{name}: the status {status:?} became \"warning\"");
             self.report.different("checks", &line);
         }

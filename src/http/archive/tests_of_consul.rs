@@ -91,7 +91,7 @@ fn records_of_an_old_consul_keep_their_meaning() {
 fn entries_that_cannot_be_stored_are_reported_by_name() {
     let on = |node, field: &str, value| (0, json!({"Node": node, field: value}));
     let (state, report) = import(&[
-        on("a b", "Address", json!("10.0.0.1")),
+        on("a\tb", "Address", json!("10.0.0.1")),
         on("far", "PeerName", json!("east")),
         on(
             "n",
@@ -103,8 +103,8 @@ fn entries_that_cannot_be_stored_are_reported_by_name() {
             "Service",
             json!({"Service": "p", "ID": "p", "Kind": "connect-proxy"}),
         ),
-        on("n", "Check", json!({"CheckID": "odd", "Status": "unknown"})),
-        (3, json!({"ID": SESSION, "Name": "lost", "Node": "a b"})),
+        on("n", "Check", json!({"CheckID": "odd", "Status": "flaky"})),
+        (3, json!({"ID": SESSION, "Name": "lost", "Node": "a\tb"})),
         (
             12,
             json!({"SourceName": "web\u{1b}", "DestinationName": "db"}),
@@ -112,12 +112,12 @@ fn entries_that_cannot_be_stored_are_reported_by_name() {
         (13, json!({"SigningKey": "secret"})),
     ]);
     for line in [
-        "  nodes: 2\n    \"a b\": ",
+        "  nodes: 2\n    \"a\\tb\": ",
         "\"far\": it belongs to the peer \"east\"",
         "\"big\" on \"n\": ",
         "\"p\" on \"n\": no service mesh",
-        "\"odd\" on \"n\": the status \"unknown\" became",
-        "\"lost\": its node \"a b\" is missing",
+        "\"odd\" on \"n\": the status \"flaky\" became",
+        "\"lost\": its node \"a\\tb\" is missing",
         "    web => db\n",
         "records of the mesh CA: 1",
     ] {
