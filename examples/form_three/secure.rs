@@ -29,6 +29,13 @@ tls { defaults {
 } }
 "#;
 
+fn server_settings(gossip_key: &str) -> String {
+    format!(
+        "{SERVER}encrypt = {gossip_key:?}\nacl {{\n enabled = true\n default_policy = \"deny\"\n \
+         tokens {{ initial_management = {MANAGEMENT_TOKEN:?} }}\n}}"
+    )
+}
+
 pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), Failure> {
     let command = |words: &str| {
         let mut command = Command::new(std::env::current_exe()?);
@@ -68,17 +75,10 @@ pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), F
 
     until("tls ca create", "").await?;
     until("tls cert create -server", "").await?;
-    let secrets = format!(
-        "encrypt = {:?}\nacl {{\n enabled = true\n default_policy = \"deny\"\n \
-         tokens {{ initial_management = {MANAGEMENT_TOKEN:?} }}\n}}",
-        until("keygen", "").await?
-    );
-    std::fs::write(dir.join("server.hcl"), SERVER.to_owned() + &secrets)?;
+    let settings = server_settings(&until("keygen", "").await?);
+    std::fs::write(dir.join("server.hcl"), settings)?;
     let started = Some(Instant::now());
-    log(
-        started,
-        "starting three servers with mutual TLS, a gossip key and default deny",
-    );
+    log(started, "starting servers with TLS, a gossip key and ACLs");
     let servers = (1..=3).map(|n| agent(n, &format!("server-{n}"), "-config-file=server.hcl"));
     let mut agents = servers.collect::<Result<Vec<_>, _>>()?;
     let token = until("secure-join token create", "").await?;

@@ -2,6 +2,7 @@
 //! proof.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -41,7 +42,7 @@ pub(crate) struct JoinFailure {
 }
 
 impl JoinFailure {
-    fn new(reason: Reason, error: impl ToString) -> Self {
+    fn new(reason: Reason, error: impl Display) -> Self {
         Self {
             reason,
             error: error.to_string(),
@@ -51,7 +52,7 @@ impl JoinFailure {
     }
 
     /// This machine has no proof or key to send.
-    pub(super) fn local(error: impl ToString) -> Self {
+    pub(super) fn local(error: impl Display) -> Self {
         Self::new(Reason::Credentials, error)
     }
 }

@@ -215,10 +215,10 @@ fn request_needs_the_signature_of_its_key_and_plain_names() {
     check_form(&request("web.example"), &challenge).unwrap();
     check_form(&request("web.example"), &[2; 32]).unwrap_err();
     let mut bytes = postcard::to_stdvec(&request("web.example")).unwrap();
-    assert!(postcard::from_bytes::<Request>(&bytes).is_ok());
     // The second letter of the node name.
     bytes[2] = b'"';
-    assert!(postcard::from_bytes::<Request>(&bytes).is_err());
+    let quoted = check_form(&postcard::from_bytes(&bytes).unwrap(), &challenge);
+    assert!(quoted.unwrap_err().contains("the node name may have only"));
     let foreign = Request {
         public_key: KeyPair::generate().unwrap().public_key_raw().to_vec(),
         ..request("web.example")

@@ -109,8 +109,10 @@ impl ClientCertVerifier for OperatorOrNode {
     }
 }
 
-/// Creates a node CA. Returns its certificate and its key, in DER.
-pub(crate) fn create_ca(now_ms: u64) -> Result<(Vec<u8>, Vec<u8>), rcgen::Error> {
+type Der = Vec<u8>;
+
+/// Creates a node CA. Returns its certificate and its key.
+pub(crate) fn create_ca(now_ms: u64) -> Result<(Der, Der), rcgen::Error> {
     let mut params = params(&format!("Quorate node CA {now_ms}"), now_ms, CA_LIFETIME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];

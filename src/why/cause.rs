@@ -58,9 +58,11 @@ type Explained = Option<(Said, WarningCode, String)>;
 const STALL_ADVICE: &str = "Large packets may be lost: compare the MTU of the named servers and of \
     the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link or disk.";
 
+type Rule = fn(&Said, &Facts, &Signs) -> Explained;
+
 /// Returns the status to report instead of `said`, and its cause if one was observed.
 pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
-    let rules: [fn(&Said, &Facts, &Signs) -> Explained; 9] = [
+    let rules: [Rule; 9] = [
         disk,
         stalled,
         own_address,

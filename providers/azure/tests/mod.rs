@@ -291,13 +291,10 @@ async fn interface_permission_suffices_for_tagged_interfaces() {
 #[tokio::test]
 async fn failed_machine_list_is_gap() {
     let part = format!("virtual machines of subscription {SUBSCRIPTION}");
-    let odd = MACHINES.replace(
-        r#""provisioningState": "Succeeded""#,
-        r#""provisioningState": 7"#,
-    );
+    let odd = r#"{"value":[{}]}"#;
     for (bad, kind) in [
         (machines().bad_response(BadResponse::Busy), Kind::Throttled),
-        (machines().json(&odd), Kind::Answer),
+        (machines().json(odd), Kind::Answer),
     ] {
         let mock = azure([nics().json(NICS), bad]).await;
         let answer = mock.resolve(&query("addr=private_v4")).await.unwrap();

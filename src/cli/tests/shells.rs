@@ -6,7 +6,11 @@ use super::{Captured, done, run_alone, run_in};
 async fn completion_offers_commands_flags_and_values() {
     for (line, point, offered) in [
         ("consul mem", "", "members\n"),
-        ("consul operator raft re", "", "recover\nremove-peer\n"),
+        (
+            "consul operator raft re",
+            "",
+            "recover\nremove-peer\nreplace-cluster\n",
+        ),
         (
             "consul agent -server -bootstrap-e",
             "",

@@ -133,7 +133,7 @@ fn addresses(it: &mut Reader<'_>) -> Option<Vec<IpAddr>> {
     let parsed = texts.iter().filter_map(|text| {
         let ignore = |_: &_| {
             it.report
-                .warn(format!("{key}: {text:?} is no IP address and is ignored"))
+                .warn(format!("{key}: {text:?} is no IP address and is ignored"));
         };
         text.parse().inspect_err(ignore).ok()
     });

@@ -119,6 +119,7 @@ pub(crate) struct Admission {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "a command boxes its change")]
 pub(crate) enum Change {
     /// Makes a CA the active one. With `is_first`, only if there is none.
     AddCa {

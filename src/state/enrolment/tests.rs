@@ -148,12 +148,12 @@ fn record_and_token_of_a_machine_that_is_gone_are_deleted() {
     let mut state = State::default();
     admit(&mut state, "cloud", 1, |_| {}).unwrap();
     admit(&mut state, "jwt", 2, |it| {
-        it.record.method = Method::AutoConfig
+        it.record.method = Method::AutoConfig;
     })
     .unwrap();
     for (days, kept) in [(4, [true, true]), (5, [false, true]), (31, [false, false])] {
         admit(&mut state, "other", 3, |it| {
-            it.record.renewed_ms = days * DAY_MS
+            it.record.renewed_ms = days * DAY_MS;
         })
         .unwrap();
         assert_eq!(

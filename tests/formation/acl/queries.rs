@@ -57,7 +57,8 @@ async fn query_is_managed_by_its_rules_and_runs_with_its_own_token() {
     ] {
         let reply = get(&server, token, &format!("query/{query}/execute")).await;
         let found = reply.json()["Nodes"].as_array().unwrap().len();
-        assert_eq!((found, reply.is_filtered), (count, count < 2), "{query}");
+        let is_told = count < 2 && !token.is_empty();
+        assert_eq!((found, reply.is_filtered), (count, is_told), "{query}");
     }
     runner.delete(&server).await;
     assert_eq!(get(&server, "", "query/own/execute").await.status, 403);

@@ -58,7 +58,8 @@ impl Secured {
 
     /// The setting with the public CA certificate.
     fn trust(&self) -> String {
-        format!("-hcl=tls {{ defaults {{ ca_file = {:?} }} }}", self.ca())
+        let ca = self.ca().display().to_string();
+        format!("-hcl=tls {{ defaults {{ ca_file = {ca:?} }} }}")
     }
 
     /// Starts the n-th agent as a client that knows the addresses of the servers.

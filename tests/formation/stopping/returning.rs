@@ -127,8 +127,8 @@ async fn server_past_rejoin_age_exits() {
     assert!(line.contains("server_rejoin_age_max (168h0m0s)"), "{line}");
     assert!(line.contains("192 hours ago"), "{line}");
     let keep = line.find("raise the setting if the other servers were offline too");
-    let remove = line.find("only if the others are running and healthy, remove that directory");
-    assert!(keep.is_some() && keep < remove, "{line}");
+    let aside = line.find("only if the others are running and healthy, move that directory aside");
+    assert!(keep.is_some() && keep < aside, "{line}");
     let flags = ["-server", "-hcl=server_rejoin_age_max = \"200h\""];
     let server = world.agent(3, &flags);
     assert_eq!(server.read("before").await, (200, "1".to_owned()));

@@ -84,6 +84,10 @@ impl Kubernetes {
 
 #[tokio::test]
 #[ignore = "needs etcd and kube-apiserver"]
+#[expect(
+    clippy::too_many_lines,
+    reason = "the API server starts slowly, so one test has all cases"
+)]
 async fn kubernetes_pod_enrols_and_logs_in() {
     let world = World::new();
     let api = Kubernetes::start(&world).await;

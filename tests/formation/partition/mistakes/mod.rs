@@ -16,13 +16,15 @@ const LANES: u8 = 6;
 /// The servers n1 to n3, and the client n4.
 const ALL: [u8; 4] = [1, 2, 3, 4];
 
+type Fault = fn(&Lane<'_>, u8);
+
 /// One row of the table.
 struct Mistake {
     name: &'static str,
     /// Changes the settings or the network before the agents start.
     before: fn(&mut Lane<'_>),
     /// Changes the network once all agents are ready. It gets the number of a follower.
-    after: Option<fn(&Lane<'_>, u8)>,
+    after: Option<Fault>,
     /// Texts that the report of an agent must contain, or its output if it does not start. Agent 0
     /// is that follower, and `@n` is the address of the n-th agent.
     expected: &'static [(u8, &'static [&'static str])],
@@ -190,8 +192,8 @@ async fn every_mistake_gets_its_cause_within_fifteen_seconds() {
     let (net, left) = (&net, &Mutex::new(table::MISTAKES.iter()));
     let lanes = (0..LANES).map(|lane| async move {
         let mut wrong = Vec::new();
-        let next = || left.lock().unwrap().next();
-        while let Some(mistake) = next() {
+        let take = || left.lock().unwrap().next();
+        while let Some(mistake) = take() {
             wrong.extend(try_out(mistake, Lane::new(net, lane * 4)).await);
         }
         wrong

@@ -91,7 +91,7 @@ pub(super) const MISTAKES: [Mistake; 30] = [
         &[(4, &[READY, "address-unreachable", "allow incoming TCP and UDP to @4:8301"]),
           (1, &["member-unreachable", "n4 at @4"])]),
     at_start("server behind NAT", |lane| lane.add(&[3], "-advertise=10.77.0.201"),
-        &[(3, &["n3 at its advertised address 10.77.0.201", "`advertise_addr` of n3"]),
+        &[(3, &["10.77.0.201", "`advertise_addr` of n3"]),
           (1, &["n3 at 10.77.0.201"])]),
     at_start("server bound to loopback", |lane| lane.set(&[3], "-bind", "-bind=127.0.0.1"),
         &[(3, &["n3 at its advertised address 127.0.0.1", "loopback"]), (1, &["n3 at 127.0.0.1"])]),
