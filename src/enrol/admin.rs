@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::{Issuer, Server};
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
-use crate::login::hex;
 use crate::raft::Freshness;
 use crate::state::Applied;
 use crate::state::enrolment::{Change, Digest, JoinToken, Method, NodeCa, Record};
@@ -127,7 +127,7 @@ fn done(applied: Applied) -> Result<Value, NodeError> {
 }
 
 fn id_of(digest: &Digest) -> String {
-    hex(digest.get(..8).unwrap_or_default())
+    HEXLOWER.encode(digest.get(..8).unwrap_or_default())
 }
 
 fn show_token((digest, token): (&Digest, &JoinToken)) -> Value {
@@ -163,7 +163,7 @@ fn show_root(ca: &NodeCa, is_active: bool) -> Option<Value> {
         bytes
             .chunks(1)
             .take(20)
-            .map(hex)
+            .map(|it| HEXLOWER.encode(it))
             .collect::<Vec<_>>()
             .join(":")
     };

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use futures_util::{StreamExt as _, stream};
 use quorate_providers::Io;
 use rand::seq::SliceRandom as _;
@@ -20,7 +21,6 @@ use super::response::{Grant, Response};
 use crate::acl::Secret;
 use crate::config::{AgentConfig, ProofKind};
 use crate::host::{Host, Stream};
-use crate::login::hex;
 use crate::tls::Tls;
 use crate::types::{Address, Announcement, JoinTokenText, Reason};
 
@@ -253,7 +253,7 @@ impl Client {
                 Ok(token.map_or(Proof::Key, Proof::IntroToken))
             }
             ProofKind::Platform => {
-                let (challenge, now_ms) = (hex(challenge), self.host.now_ms());
+                let (challenge, now_ms) = (HEXLOWER.encode(challenge), self.host.now_ms());
                 Box::pin(proof::of_platform(
                     &settings.secure_join,
                     &self.io,

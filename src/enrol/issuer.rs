@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -17,7 +18,7 @@ use crate::api::NodeError;
 use crate::config::{EnrolmentConfig, Platform};
 use crate::gossip::Gossip;
 use crate::host::{Host, LogLimiter, lock};
-use crate::login::{Failure, hex};
+use crate::login::Failure;
 use crate::raft::{Freshness, Raft};
 use crate::state::enrolment::{Admission, Basis, Change, Method, NO_RECORD, NodeCa, Record};
 use crate::state::{Applied, Command, EnrolmentCommand};
@@ -259,7 +260,7 @@ impl Issuer {
             } => {
                 let proof = (Platform::parse(platform).map_err(refused)?, bearer.as_str());
                 self.rules
-                    .check_platform(proof, &hex(challenge), name)
+                    .check_platform(proof, &HEXLOWER.encode(challenge), name)
                     .await?
             }
             _ if let Some(admitted) = self.by_record(request) => {

@@ -1,5 +1,6 @@
 //! Verifies a proof, and matches its claims and the requested name with the servers' rules.
 
+use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
 
 use super::proof::AUDIENCE;
@@ -112,7 +113,7 @@ impl Rules {
             }
         }
         let proof = (!rule.allow_reuse).then(|| digest_of(jwt));
-        let instance = proof.map(|digest| format!("jwt {}", crate::login::hex(&digest)));
+        let instance = proof.map(|digest| format!("jwt {}", HEXLOWER.encode(&digest)));
         Ok(Admitted {
             method: Method::AutoConfig,
             instance: instance.unwrap_or_default(),

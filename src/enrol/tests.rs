@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use rcgen::{KeyPair, SigningKey as _};
@@ -252,6 +253,6 @@ fn bytes_of_an_enrolment_are_pinned() {
         Response::Unavailable("8".to_owned()),
         Response::Refused("9".to_owned()),
     ];
-    let lines = responses.map(|it| crate::login::hex(&postcard::to_stdvec(&it).unwrap()) + "\n");
+    let lines = responses.map(|it| HEXLOWER.encode(&postcard::to_stdvec(&it).unwrap()) + "\n");
     crate::formats::pin_lines("enrolment-response", &lines.concat());
 }

@@ -17,7 +17,7 @@ use std::fmt;
 use serde_json::Value;
 
 pub(crate) use aws::container_credentials;
-pub(crate) use aws::sign::{Credentials, Signer, hex};
+pub(crate) use aws::sign::{Credentials, Signer};
 pub(crate) use claims::Claims;
 
 use crate::types::{Loose, LooseError};

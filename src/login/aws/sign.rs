@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
 use reqwest::Url;
 use ring::digest::{SHA256, digest};
 use ring::hmac;
@@ -131,7 +132,7 @@ impl Signer {
             format!("{name}:{value}")
         });
         let lines = lines.collect::<Vec<_>>().join("\n");
-        let hash = |text: &str| hex(digest(&SHA256, text.as_bytes()).as_ref());
+        let hash = |text: &str| HEXLOWER.encode(digest(&SHA256, text.as_bytes()).as_ref());
         let request = format!("POST\n{path}\n\n{lines}\n\n{names}\n{}", hash(body));
         let scope = format!("{date}/{region}/{service}/aws4_request");
         let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hash(&request));
@@ -143,15 +144,11 @@ impl Signer {
         let authorization = format!(
             "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={}",
             it.access_key_id,
-            hex(&signature)
+            HEXLOWER.encode(&signature)
         );
         headers.remove("host");
         // Consul looks for this name in exactly this case.
         headers.insert("Authorization".to_owned(), [authorization]);
         headers
     }
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    data_encoding::HEXLOWER.encode(bytes)
 }
