@@ -1,13 +1,15 @@
 //! Makes the proof for `aws-iam`: a request to STS with Signature Version 4, which is not sent.
 
 use std::collections::BTreeMap;
+use std::error::Error;
+use std::time::{Duration, UNIX_EPOCH};
 
+use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
+use aws_sigv4::sign::v4::SigningParams;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use data_encoding::HEXLOWER;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Url;
-use ring::digest::{SHA256, digest};
-use ring::hmac;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -16,6 +18,7 @@ use crate::login::fetch::Fetcher;
 use crate::login::{Claims, Failure, refused};
 
 const CALLER_IDENTITY: &str = "Action=GetCallerIdentity&Version=2011-06-15";
+const UNSIGNABLE: &str = "the AWS credentials or the server id are not valid in an HTTP header";
 
 /// An access key, with the field names of the metadata services.
 #[derive(Deserialize)]
@@ -56,20 +59,19 @@ impl Signer {
         read_caller(&document, &mut claims).ok_or_else(|| refused("STS names no user or role"))?;
         let is_user = claims.get("session_name").is_empty();
         let kind = if is_user { "User" } else { "Role" };
-        let name = claims
-            .get("entity_name")
-            .replace('+', "%2B")
-            .replace('=', "%3D");
+        let name = utf8_percent_encode(claims.get("entity_name"), NON_ALPHANUMERIC);
         let body = format!("Action=Get{kind}&{kind}Name={name}&Version=2010-05-08");
         let (host, region) = match self.region.as_str() {
             it if it.starts_with("cn-") => ("iam.cn-north-1.amazonaws.com.cn", "cn-north-1"),
             it if it.starts_with("us-gov-") => ("iam.us-gov.amazonaws.com", "us-gov-west-1"),
             _ => ("iam.amazonaws.com", "us-east-1"),
         };
-        let headers = self.sign([region, "iam"], (host, "/"), Headers::new(), &body);
+        let url = format!("https://{host}/");
+        let headers = self.sign([region, "iam"], &url, Headers::new(), &body);
+        let headers = headers.map_err(|_may_quote_a_secret| refused(UNSIGNABLE))?;
         let parts = [
             ("method", "POST".to_owned()),
-            ("url", format!("https://{host}/")),
+            ("url", url),
             ("headers", json!(headers).to_string()),
             ("body", body),
         ];
@@ -91,8 +93,13 @@ impl Signer {
 
     fn bearer_with(&self, headers: Headers) -> Result<String, Failure> {
         let url = self.sts()?;
-        let target = (url.authority(), url.path());
-        let headers = self.sign([&self.region, "sts"], target, headers, CALLER_IDENTITY);
+        let headers = self.sign(
+            [&self.region, "sts"],
+            url.as_str(),
+            headers,
+            CALLER_IDENTITY,
+        );
+        let headers = headers.map_err(|_may_quote_a_secret| refused(UNSIGNABLE))?;
         let bearer = json!({
             "iam_http_request_method": "POST",
             "iam_request_url": STANDARD.encode(url.as_str()),
@@ -106,49 +113,32 @@ impl Signer {
     fn sign(
         &self,
         [region, service]: [&str; 2],
-        (host, path): (&str, &str),
+        url: &str,
         mut headers: Headers,
         body: &str,
-    ) -> Headers {
-        let time = crate::telemetry::rfc3339(self.now_ms).replace(['-', ':'], "");
-        let time = format!("{}Z", time.get(..15).unwrap_or_default());
-        let (date, it) = (time.get(..8).unwrap_or_default(), &self.credentials);
-        let more = [
-            (
-                "content-type",
-                Some("application/x-www-form-urlencoded; charset=utf-8"),
-            ),
-            ("host", Some(host)),
-            ("x-amz-date", Some(&time)),
-            ("x-amz-security-token", it.token.as_deref()),
-            (SERVER_ID_HEADER, self.server_id.as_deref()),
-        ];
-        for (name, value) in more {
-            headers.extend(value.map(|value| (name.to_owned(), [value.to_owned()])));
+    ) -> Result<Headers, Box<dyn Error>> {
+        let form = "application/x-www-form-urlencoded; charset=utf-8";
+        headers.insert("content-type".to_owned(), [form.to_owned()]);
+        let server_id = self.server_id.clone();
+        headers.extend(server_id.map(|id| (SERVER_ID_HEADER.to_owned(), [id])));
+        let it = &self.credentials;
+        let (id, secret, token) = (&it.access_key_id, &it.secret_access_key, it.token.clone());
+        let identity = aws_credential_types::Credentials::new(id, secret, token, None, "").into();
+        let params = SigningParams::builder()
+            .identity(&identity)
+            .region(region)
+            .name(service)
+            .time(UNIX_EPOCH + Duration::from_millis(self.now_ms))
+            .settings(SigningSettings::default())
+            .build()?;
+        let own = headers.iter().map(|(name, [value])| (&**name, &**value));
+        let request = SignableRequest::new("POST", url, own, SignableBody::Bytes(body.as_bytes()))?;
+        let (added, _signature) = sign(request, &params.into())?.into_parts();
+        for (name, value) in added.headers() {
+            // Consul looks for this name in exactly this case.
+            let name = name.replace("authorization", "Authorization");
+            headers.insert(name, [value.to_owned()]);
         }
-        let names = headers.keys().cloned().collect::<Vec<_>>().join(";");
-        let lines = headers.iter().map(|(name, [value])| {
-            let value = value.split_whitespace().collect::<Vec<_>>().join(" ");
-            format!("{name}:{value}")
-        });
-        let lines = lines.collect::<Vec<_>>().join("\n");
-        let hash = |text: &str| HEXLOWER.encode(digest(&SHA256, text.as_bytes()).as_ref());
-        let request = format!("POST\n{path}\n\n{lines}\n\n{names}\n{}", hash(body));
-        let scope = format!("{date}/{region}/{service}/aws4_request");
-        let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hash(&request));
-        let secret = format!("AWS4{}", it.secret_access_key).into_bytes();
-        let signature = scope.split('/').chain([&*text]).fold(secret, |key, part| {
-            let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
-            hmac::sign(&key, part.as_bytes()).as_ref().to_vec()
-        });
-        let authorization = format!(
-            "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={}",
-            it.access_key_id,
-            HEXLOWER.encode(&signature)
-        );
-        headers.remove("host");
-        // Consul looks for this name in exactly this case.
-        headers.insert("Authorization".to_owned(), [authorization]);
-        headers
+        Ok(headers)
     }
 }
