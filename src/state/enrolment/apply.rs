@@ -18,13 +18,18 @@ impl State {
         command: &EnrolmentCommand,
         changes: &mut Changes,
     ) -> Applied {
-        let before = self.enrolment.records.clone();
+        let former = match &*command.change {
+            Change::Admit(admission) => self.enrolment.record(admission.record.name.as_str()),
+            Change::Revoke(name) | Change::Forget(name) => self.enrolment.record(name),
+            Change::AddCa { .. } | Change::AddToken(..) | Change::DeleteToken(_) => None,
+        };
+        let former = former.cloned();
         let decision = match &*command.change {
             Change::Admit(admission) => self.admit(index, admission, changes),
             change => self.enrolment.change(change),
         };
-        self.prune_enrolment(command.now_ms);
-        self.delete_node_tokens(index, before.values(), changes);
+        let pruned = self.prune_enrolment(command.now_ms);
+        self.delete_node_tokens(index, former.iter().chain(&pruned), changes);
         decision.map_or_else(
             |reason| Applied::Refused(reason.to_owned()),
             |()| Applied::Done,
@@ -83,12 +88,11 @@ impl State {
 
     /// Deletes what has expired. Every living node renews, so this runs often enough without a
     /// timer. A node in the catalog stays, so that a jump of the leader's clock locks nobody out.
-    fn prune_enrolment(&mut self, now_ms: u64) {
+    /// Returns the deleted records.
+    fn prune_enrolment(&mut self, now_ms: u64) -> Vec<Record> {
         let records = self.enrolment.records.iter();
         let stale = records.filter(|(name, it)| it.is_stale(now_ms) && !self.has_node(name));
-        for name in stale.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            self.enrolment.records.remove(&name);
-        }
+        let stale: Vec<String> = stale.map(|(name, _)| name.clone()).collect();
         let it = &mut self.enrolment;
         let expired = it.tokens.iter().filter(|(_, it)| it.expires_ms <= now_ms);
         for digest in expired.map(|(digest, _)| *digest).collect::<Vec<_>>() {
@@ -96,6 +100,10 @@ impl State {
         }
         let untrusted = it.cas.len() - it.cas(now_ms).count();
         it.cas.drain(..untrusted);
+        stale
+            .iter()
+            .filter_map(|name| it.records.remove(name))
+            .collect()
     }
 
     /// Lets what `current` knows win over a backup: a restore must not undo a revocation, revive a
