@@ -187,27 +187,23 @@ impl Resolver {
         }
         let authorizer = Arc::new(Authorizer::new(&grant));
         if self.config.enabled && self.router.local().is_none() {
-            self.remember(caller, Arc::clone(&authorizer), ttl);
+            let cached = Cached {
+                authorizer: Arc::clone(&authorizer),
+                fresh_until: Instant::now() + ttl,
+            };
+            remember(&mut lock(&self.cache), caller, cached);
         }
         Some(Ok(authorizer))
     }
+}
 
-    fn remember(&self, caller: &Caller, authorizer: Arc<Authorizer>, ttl: Duration) {
-        let fresh_until = Instant::now() + ttl;
-        let mut cache = lock(&self.cache);
-        cache.insert(
-            caller.token.clone(),
-            Cached {
-                authorizer,
-                fresh_until,
-            },
-        );
-        if cache.len() > CACHED_MAX
-            && let Some((oldest, _)) = cache.iter().min_by_key(|(_, it)| it.fresh_until)
-        {
-            let oldest = oldest.clone();
-            cache.remove(&oldest);
-        }
+fn remember(cache: &mut HashMap<Option<Secret>, Cached>, caller: &Caller, cached: Cached) {
+    cache.insert(caller.token.clone(), cached);
+    if cache.len() > CACHED_MAX
+        && let Some((oldest, _)) = cache.iter().min_by_key(|(_, it)| it.fresh_until)
+    {
+        let oldest = oldest.clone();
+        cache.remove(&oldest);
     }
 }
 
@@ -272,5 +268,27 @@ impl AccessControl for Access {
                 .map_err(NodeError::Failed)
         }
         .boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_cache_evicts_its_oldest_token() {
+        let (mut cache, mut fresh_until) = (HashMap::new(), Instant::now());
+        let caller = |n: usize| Caller::with_token(&n.to_string());
+        for n in 0..=CACHED_MAX {
+            fresh_until += Duration::from_secs(1);
+            let authorizer = Authorizer::unrestricted();
+            let cached = Cached {
+                authorizer,
+                fresh_until,
+            };
+            remember(&mut cache, &caller(n), cached);
+        }
+        assert_eq!(cache.len(), CACHED_MAX);
+        assert!(!cache.contains_key(&caller(0).token));
     }
 }
