@@ -38,6 +38,13 @@ FORM: list[Row] = [
     ("before `?node-meta` and `?tag`", "node-meta|tag=|acl/token", r'ACLs: "\(absent\)" != "true"'),
     ("built-in and templated policies", "acl/", r"\.ExpandedPolicies\[\]\.|A built-in policy"),
     ("the agent that was asked", "expanded", r"\.(ResolvedByAgent|NamespaceDefault\w+): "),
+    (
+        "hides services by their name",
+        "catalog/node/.* token=0",
+        r'^body\.Services\.\w+: .*"\(absent\)"|^header.*ACLs: ',
+    ),
+    ("counts as absent", '"Verb": "get".* token=0', "^status: 200 != 409: .*ByACLs': True.*t exist"),
+    ("events travel by gossip", "event/list", r'ACLs: "\(absent\)" != "true"'),
     ("a malformed id", "/x ", "^status: 500 != 40[34]: .*UUID must be"),
     (
         "when one of their instances changes",
@@ -66,6 +73,7 @@ BEHAVIOR: list[Row] = [
     ),
     ("resets `LockIndex`", "", r"\.LockIndex: "),
     ("an empty `Node`", 'session/create.*"Node": ""', "Must provide Node"),
+    ("may have any node name", '"BindType": "node"', "^status: 500 != 200: .*invalid bind name"),
     ("any port", '"Port": (-1|70000)', "^status: .* != 400"),
 ]
 
