@@ -45,13 +45,13 @@ public-api *ARGS:
 semver COMMIT="286fcc0e":
     cargo semver-checks --package quorate-providers --baseline-rev {{COMMIT}} --release-type minor --only-explicit-features --features conformance
 
-# Test network cuts, in separate network namespaces; needs root and `ip`.
+# Test network cuts, in separate network namespaces, and the owners of files; needs root and `ip`.
 netns:
-    cargo test {{small}} --test main formation::partition -- --ignored --test-threads=1 --nocapture
+    cargo test {{small}} --test main -- --ignored formation::partition by_root --test-threads=1 --nocapture
 
 # Run the tests that wait for ten seconds to several minutes, side by side: just long [formation::long::moved]
 long FILTER="formation::":
-    cargo test {{small}} --test main -- --ignored {{FILTER}} --skip partition:: --skip stand_ins:: --test-threads=16
+    cargo test {{small}} --test main -- --ignored {{FILTER}} --skip partition:: --skip stand_ins:: --skip by_root --test-threads=16
 
 # Test the providers against real programs (BIND, moto, Prometheus, a Kubernetes API server), which are first installed into a cache folder.
 stand-ins *ARGS:

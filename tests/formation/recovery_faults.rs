@@ -162,16 +162,14 @@ async fn recovery_abandoned_early_leaves_server_unchanged() {
 }
 
 #[tokio::test]
+#[ignore = "needs root: just netns"]
 async fn recovery_by_root_keeps_file_ownership() {
     use std::os::unix::fs::{MetadataExt as _, chown};
 
     let world = World::new();
     let (_server, here) = lost_quorum(&world).await;
-    // Only root can change a file's owner. Without root, all files belong to this user anyway.
     let other = 65_533;
-    if chown(&here, Some(other), Some(other)).is_err() {
-        return;
-    }
+    chown(&here, Some(other), Some(other)).expect("this test needs root");
     let disk = FaultyDisk::new(&world);
     for (class, part) in [
         ("open", ".partial/"),
