@@ -36,7 +36,7 @@ type Run = fn(World) -> LocalBoxFuture<'static, f64>;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let mut wish = Wish::of_command_line(20);
+    let wish = Wish::of_command_line(20).with_production_timeouts();
     let all: [(&str, f64, Run); 6] = [
         (
             "three servers started at once, to a write through each",
@@ -69,11 +69,6 @@ async fn main() {
             |world| rolling(world).boxed_local(),
         ),
     ];
-    if let Some(beside) = wish.programs.get(1) {
-        let flag = "-hcl=performance { raft_multiplier = 1 }";
-        wish.programs
-            .push(beside.with("beside, raft_multiplier = 1", flag));
-    }
     println!("before: {}", rows::load());
     let mut rows = Vec::new();
     for (what, target, run) in all.into_iter().filter(|(what, ..)| wish.takes(what)) {

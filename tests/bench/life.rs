@@ -2,7 +2,8 @@
 //! restarts and stops.
 //!
 //! `cargo bench --bench life` prints the median of three runs; `-- 5` makes five. `-- --beside
-//! consul` also measures a second program, with the same flags; `--with` adds one for it alone.
+//! consul` also measures a second program, with the same flags and with `raft_multiplier = 1`;
+//! `--with` adds one for it alone.
 //! Fifty agents of Consul need 6 GiB.
 
 #![expect(
@@ -44,7 +45,7 @@ const IDLE: Duration = Duration::from_mins(1);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    let wish = Wish::of_command_line(3);
+    let wish = Wish::of_command_line(3).with_production_timeouts();
     let mut rows = empty_rows();
     println!("before: {}", rows::load());
     for _ in 0..wish.runs {

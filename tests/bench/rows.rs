@@ -75,6 +75,14 @@ impl Wish {
         }
     }
 
+    /// Adds a column for the second program with the election timeouts that Consul has in production.
+    pub(crate) fn with_production_timeouts(mut self) -> Self {
+        let flag = "-hcl=performance { raft_multiplier = 1 }";
+        let tuned = |it: &Program| it.with("beside, raft_multiplier = 1", flag);
+        self.programs.extend(self.programs.get(1).map(tuned));
+        self
+    }
+
     /// Whether to run this row.
     pub(crate) fn takes(&self, what: &str) -> bool {
         self.only.as_ref().is_none_or(|word| what.contains(word))
