@@ -245,8 +245,9 @@ impl Reader {
     fn query(&mut self, record: &Value) -> Outcome {
         let mut query = PreparedQuery::parse(&mut loose(record)?)?;
         (query.create_index, query.modify_index) = self.indexes(record);
-        let (invalid, unsupported) = (query.validate().err(), query.unsupported());
-        if let Some(why) = invalid.as_deref().or(unsupported) {
+        let invalid = query.validate().err();
+        let invalid = invalid.map(|why| format!("correct it, or its lookups may fail: {why}"));
+        if let Some(why) = invalid.as_deref().or_else(|| query.unsupported()) {
             let line = format!("{:?}: {why}", query.name);
             self.report.different("prepared queries", &line);
         }
