@@ -6,7 +6,7 @@ use tracing::warn;
 
 use super::{Failure, World};
 use crate::agent::{Reloader, chain};
-use crate::config::{self, Config, ConfigError, ConfigErrors, LogLevel, Mode};
+use crate::config::{self, AgentConfig, ConfigError, ConfigErrors, LogLevel, Mode};
 use crate::datadir::DataDir;
 use crate::host::{is_disk_full, raise_descriptor_limit};
 use crate::telemetry::{self, Format, Level, Outputs};
@@ -50,7 +50,7 @@ pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, F
 }
 
 /// Opens the configured log file and syslog output. A full disk only causes a warning.
-fn outputs(config: &Config, warnings: &mut Vec<String>) -> Result<Outputs, Failure> {
+fn outputs(config: &AgentConfig, warnings: &mut Vec<String>) -> Result<Outputs, Failure> {
     let mut outputs = Outputs::default();
     if let Some(path) = &config.log_file {
         match Outputs::default().with_file(path, config.log_rotation) {
@@ -96,7 +96,7 @@ fn in_one_line(errors: &ConfigErrors) -> String {
     texts.join("; ")
 }
 
-fn banner(config: &Config, world: &mut World) {
+fn banner(config: &AgentConfig, world: &mut World) {
     let is_server = config.mode == Mode::Server;
     world.out.line("==> Starting Quorate agent...");
     let mut line = |name: &str, value: String| world.out.line(format!("{name:>22}: {value}"));
@@ -126,6 +126,12 @@ fn banner(config: &Config, world: &mut World) {
         format!("{} (LAN: {})", config.advertise_addr, config.ports.serf_lan),
     );
     line("Gossip Encryption", config.encrypt.is_some().to_string());
+    if config.enrolment.proof_kind().is_some() {
+        line(
+            "Enrolment",
+            "true (what the servers issue is not shown here)".to_owned(),
+        );
+    }
     let tls = config.tls_of_rpc();
     line(
         "Internal RPC TLS",

@@ -173,8 +173,18 @@ impl Platform {
 pub(crate) fn is_platform_audience(audience: &str) -> bool {
     let host = audience.trim_start_matches("https://").split('/').next();
     let host = host.unwrap_or_default().to_ascii_lowercase();
-    let domains = [".azure.com", ".azure.net", ".windows.net", ".microsoft.com"];
-    host.starts_with("kubernetes.default") || domains.iter().any(|it| host.ends_with(it))
+    let domains = [
+        ".azure.com",
+        ".azure.net",
+        ".windows.net",
+        ".microsoft.com",
+        ".usgovcloudapi.net",
+        ".chinacloudapi.cn",
+    ];
+    // The application id of Azure Resource Manager, which is an audience too.
+    host == "797f4846-ba00-4fd7-ba43-dac1f8f63013"
+        || host.starts_with("kubernetes.default")
+        || domains.iter().any(|it| host.ends_with(it))
 }
 
 /// An entry of `secure_join.rules`.

@@ -80,7 +80,7 @@ impl Rules {
         }
         let intro = settings.auto_config.authorization.clone().and_then(|it| {
             // Earlier versions ignored the block, so it must not keep a server from starting.
-            let verifier = Verifier::new("jwt", &it.jwt).inspect_err(|error| {
+            let verifier = Verifier::for_enrolment("jwt", &it.jwt).inspect_err(|error| {
                 tracing::error!(
                     error,
                     "auto_config.authorization is invalid and admits nobody"

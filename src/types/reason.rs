@@ -127,7 +127,8 @@ reasons! {
     Credentials, Finding, "credentials",
         "the credentials for the source are missing or were rejected",
         "Give the agent valid credentials with permission to list instances. A cloud also refuses \
-         credentials if the clock is wrong by minutes.";
+         credentials if the clock is wrong by minutes. For secure join, use a new join token, or \
+         let a rule on the servers admit the identity.";
     Throttled, Finding, "throttled",
         "the source is rate limiting requests",
         "Nothing for now: the next attempt waits as long as the source asks.";
@@ -149,7 +150,8 @@ reasons! {
         "this agent and a server do not agree about TLS on the server port",
         "Give every agent a certificate from the same CA (for `server.<datacenter>.consul` on \
          servers) and the same settings in the `tls` block. `quorate tls` creates the files, and \
-         a reload applies them.";
+         a reload applies them. An enrolled node may have been revoked; see `quorate secure-join \
+         list`.";
     ClusterConflict, Refused, "cluster-conflict",
         "the others belong to another cluster",
         "Correct the addresses. If their cluster replaces this agent's, run `quorate operator raft \

@@ -188,6 +188,12 @@ fn enrolment_that_would_admit_strangers_or_trust_any_server_is_refused() {
         (rule(azure), "`audience`"),
         (
             rule(&format!(
+                r#"{azure} audience = "https://management.chinacloudapi.cn/""#
+            )),
+            "`audience`",
+        ),
+        (
+            rule(&format!(
                 r#"{azure} audience = "https://management.azure.com/""#
             )),
             "`audience`",
