@@ -1,11 +1,14 @@
 //! `validate`: checks configuration files as an agent would, and writes nothing.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::agent::check_query;
 use super::{Failure, World};
 use crate::config::{self, Mode};
 use crate::datadir::DataDir;
+use crate::host::{Host as _, Real};
+use crate::tls::Expiry;
 
 /// Check configuration files or directories without starting an agent
 #[derive(Debug, clap::Args)]
@@ -33,6 +36,10 @@ impl Validate {
         let checked = config::check_files(&self.paths, self.format.as_deref(), check_query);
         let (config, mut warnings) =
             checked.map_err(Failure::context("Config validation failed"))?;
+        let ports = [config.tls_of_rpc(), config.tls_of_https()];
+        let expiries: BTreeSet<_> = ports.iter().filter_map(Expiry::of_file).collect();
+        let now_ms = Real.now_ms();
+        warnings.extend(expiries.iter().filter_map(|it| it.warning(now_ms)));
         // Only a warning, because operators validate their files while Consul still runs.
         if let Some(dir) = config.data_dir.filter(|_| config.mode == Mode::Server)
             && let Err(error) = DataDir::check_not_consul(dir.as_path())

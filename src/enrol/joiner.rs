@@ -124,16 +124,6 @@ impl Joiner {
         }
     }
 
-    /// How long the certificate is still valid.
-    pub(crate) fn time_to_expiry(&self) -> Option<Duration> {
-        let stored = lock(&self.stored);
-        let held = stored.held.as_ref()?;
-        let end_ms = held.received_ms.saturating_add(held.grant.lifetime_ms);
-        Some(Duration::from_millis(
-            end_ms.saturating_sub(self.client.host.now_ms()),
-        ))
-    }
-
     /// Enrols, unless that is done, at the hosts of the gossip addresses `targets`.
     ///
     /// # Errors

@@ -10,6 +10,7 @@
 mod client;
 mod progress;
 mod server;
+mod writes;
 
 use std::mem;
 use std::net::SocketAddr;
@@ -20,6 +21,7 @@ use crate::types::{ClusterId, Member, MemberStatus, NodeId, RaftId};
 use crate::why::Said;
 
 pub use server::{LEADER_SILENT_AFTER, Position, Round, UNCALLED_AFTER, UNPROBED_ROUNDS};
+pub(crate) use writes::WriteTimeouts;
 
 /// How long a server caches the bootstrap state that a peer reported. The time is short so that
 /// operators see changes promptly. As a result, each peer is probed once a second until the cluster

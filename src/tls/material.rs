@@ -17,7 +17,7 @@ use rustls::{
 use super::files::{self, content};
 use super::node::{OperatorOrNode, Registry};
 use super::verify::{Verifier, verify_chain};
-use super::{MinVersion, Settings, TlsError};
+use super::{Expiry, MinVersion, Settings, TlsError};
 
 const SINCE_12: &[&SupportedProtocolVersion] = &[&version::TLS13, &version::TLS12];
 const SINCE_13: &[&SupportedProtocolVersion] = &[&version::TLS13];
@@ -79,6 +79,7 @@ pub(super) struct Material {
     /// The operator's CAs for a joiner, starting with the one that signed this server.
     pub(super) server_cas: Vec<CertificateDer<'static>>,
     pub(super) registry: Option<Arc<dyn Registry>>,
+    pub(super) expiry: Option<Expiry>,
 }
 
 impl Files {
@@ -169,7 +170,9 @@ impl Material {
             .map(|(chain, _)| signer_first(cas, chain));
         let server_cas = server_cas.unwrap_or_default();
         let enrolment = admitting.map(|own| loader.enrolment(own, server_cas.first()));
+        let expiry = |(chain, _): Identity| Expiry::of(&chain, settings.cert_file.as_deref());
         Ok(Self {
+            expiry: inputs.own().and_then(expiry),
             server: server.map(Arc::new),
             is_strict: settings.verify_incoming,
             client: client.transpose()?.map(Arc::new),

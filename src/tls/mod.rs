@@ -13,6 +13,7 @@
 mod caller;
 mod enrolment;
 mod error;
+mod expiry;
 mod failures;
 mod fault;
 mod files;
@@ -26,6 +27,7 @@ mod verify;
 pub use caller::Caller;
 pub(crate) use enrolment::{Channel, sha256};
 pub use error::TlsError;
+pub(crate) use expiry::Expiry;
 pub use failures::Trouble;
 pub use fault::Fault;
 pub(crate) use material::Issued;
@@ -106,6 +108,11 @@ impl Tls {
     /// Whether this agent has no CA to verify servers with.
     pub(crate) fn has_no_ca(&self) -> bool {
         self.material.load().roots.is_none()
+    }
+
+    /// When this agent's certificate expires, if it has one.
+    pub(crate) fn expiry(&self) -> Option<Expiry> {
+        self.material.load().expiry.clone()
     }
 
     fn of(material: Material, inputs: Inputs) -> Self {

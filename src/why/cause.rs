@@ -34,6 +34,8 @@ pub(crate) struct Signs {
     pub(crate) disk_error: Option<String>,
     /// Set on a leader whose log entries do not get through.
     pub(crate) stall: Option<Stall>,
+    /// Whether writes through this agent have timed out repeatedly.
+    pub(crate) writes_keep_failing: bool,
     /// Join addresses that accept connections, but do not speak the gossip protocol.
     pub(crate) foreign: Vec<SocketAddr>,
     /// The names of the clients among the join addresses.
@@ -62,9 +64,10 @@ type Rule = fn(&Said, &Facts, &Signs) -> Explained;
 
 /// Returns the status to report instead of `said`, and its cause if one was observed.
 pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
-    let rules: [Rule; 9] = [
+    let rules: [Rule; 10] = [
         disk,
         stalled,
+        lost_writes,
         own_address,
         port_unreached,
         silent_servers,
@@ -189,6 +192,19 @@ fn stalled(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
         missing,
     };
     Some((said, WarningCode::ReplicationStalled, STALL_ADVICE.into()))
+}
+
+/// A large write that is lost on its way to the leader stalls no log, so only its sender can tell.
+fn lost_writes(said: &Said, _: &Facts, signs: &Signs) -> Explained {
+    let code = WarningCode::LargePacketsLost;
+    let warning = signs.warnings.get(&code)?;
+    (signs.writes_keep_failing && said.reason == Reason::Ready).then(|| {
+        let said = Said {
+            line: format!("writes keep timing out: {}", warning.line),
+            ..Said::plain(Reason::PortUnreached)
+        };
+        (said, code, warning.advice.clone())
+    })
 }
 
 /// An agent whose advertised address is wrong sees the others as the ones at fault.

@@ -38,6 +38,7 @@ codes! {
     ClusterGone, "cluster-gone";
     DiskNearlyFull, "disk-nearly-full";
     Unencrypted, "unencrypted-connections";
+    CertificateExpiring, "certificate-expiring";
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";
     AclNotEnforced, "acl-not-enforced";

@@ -22,9 +22,11 @@ pub(crate) fn collect(parts: &Parts) -> Stats {
     if let Some(shown) = parts.gossip.shown_keys() {
         stats.insert("gossip_keys".to_owned(), keys(&shown));
     }
-    if let Some(left) = parts.joiner.as_ref().and_then(|it| it.time_to_expiry()) {
-        let rows = [("certificate_expires_in", left.as_secs().to_string())];
-        stats.insert("secure_join".to_owned(), group(rows));
+    let expiries = [parts.tls.expiry(), parts.settings.https().expiry()];
+    if let Some(first) = expiries.into_iter().flatten().min() {
+        let left = first.left(parts.host.now_ms()).as_secs();
+        let rows = [("certificate_expires_in", left.to_string())];
+        stats.insert("tls".to_owned(), group(rows));
     }
     stats.insert("quorate".to_owned(), quorate(parts));
     match &parts.raft {

@@ -182,6 +182,7 @@ pub(super) fn why(
         bootstrap: parts.bootstrap.clone(),
         peers: Arc::clone(&parts.peers),
         tls: parts.tls.clone(),
+        https: parts.settings.https().clone(),
         registered: parts.registered.clone(),
         host: Arc::clone(&parts.host),
         bootstrap_expect: parts.config.bootstrap_expect,

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::gossip::Gossip;
 use crate::host::lock;
-use crate::peers::{Probe, Question, Table};
+use crate::peers::{Probe, Question, Table, WriteTimeouts};
 use crate::rpc::Pool;
 use crate::state::RemovalEntry;
 use crate::types::{Member, NodeId, RaftId};
@@ -47,6 +47,7 @@ pub(crate) struct Peers {
     /// This avoids duplicate probes when thousands of blocking reads check the same server at once.
     /// The first caller holds the lock while it probes, and the other callers reuse its result.
     last_silent: tokio::sync::Mutex<Option<(RaftId, Duration)>>,
+    write_timeouts: Mutex<WriteTimeouts>,
     reason: watch::Sender<ServerReason>,
     removal: watch::Sender<Option<RemovalEntry>>,
 }
@@ -62,6 +63,7 @@ impl Peers {
             started: Instant::now(),
             batches,
             last_silent: None.into(),
+            write_timeouts: Mutex::default(),
             reason: watch::Sender::new(None),
             removal: watch::Sender::new(None),
         });
@@ -83,6 +85,17 @@ impl Peers {
             *known = members;
         }
         work(table, now)
+    }
+
+    /// Records that a write through this agent has failed after waiting this long.
+    pub(crate) fn write_timed_out(&self, waited: Duration) {
+        let now = self.now();
+        lock(&self.write_timeouts).record(now.saturating_sub(waited), now);
+    }
+
+    /// How many writes have recently timed out one after the other, up to two.
+    pub(crate) fn write_timeouts(&self) -> usize {
+        lock(&self.write_timeouts).recent(self.now())
     }
 
     /// Has the background prober send `probes` immediately. Waits until the results are recorded or

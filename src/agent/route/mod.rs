@@ -149,7 +149,13 @@ impl Router {
             let leader = self.local.as_ref().and_then(Local::leader);
             let last = match self.attempt(&caller, &request, deadline).await {
                 Attempt::Answer(response) => return Ok(response),
-                Attempt::Fatal(error) => return Err(error),
+                Attempt::Fatal(error) => {
+                    let waited = (Instant::now() + self.hold).saturating_duration_since(deadline);
+                    if matches!(request, Request::Write(_)) && waited > CHECK_FIRST {
+                        self.peers.write_timed_out(waited);
+                    }
+                    return Err(error);
+                }
                 Attempt::Retry(_) if request.is_poll() => return Err(NodeError::NoLeader),
                 Attempt::Retry(error) => error,
             };

@@ -92,6 +92,11 @@ impl Settings {
         Arc::clone(&self.now.borrow())
     }
 
+    /// The certificates of the API.
+    pub(crate) const fn https(&self) -> &Tls {
+        &self.https
+    }
+
     /// Subscribes to changes of the settings.
     pub(crate) fn watch(&self) -> watch::Receiver<Arc<AgentConfig>> {
         self.now.subscribe()

@@ -40,6 +40,7 @@ pub(crate) struct Inputs {
     pub(crate) pool: Pool,
     pub(crate) evidence: watch::Receiver<Evidence>,
     pub(crate) tls: Tls,
+    pub(crate) https: Tls,
     pub(crate) registered: watch::Receiver<bool>,
     pub(crate) bootstrap_expect: Option<u32>,
     pub(crate) host: Arc<dyn Host>,

@@ -24,6 +24,7 @@ pub(super) fn gather(inputs: &Inputs) -> Signs {
         reported: inputs.why.reported.borrow().clone(),
         disk_error: inputs.bootstrap.as_ref().and_then(|it| it.disk_error()),
         stall: status.as_ref().and_then(|status| stall(inputs, status)),
+        writes_keep_failing: inputs.peers.write_timeouts() > 1,
         foreign: foreign(inputs, &members),
         warnings: inputs.why.warnings.now(),
         ..Signs::default()

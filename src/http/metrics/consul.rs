@@ -7,11 +7,7 @@ use crate::types::{CONSUL_VERSION, MemberStatus};
 
 /// Gauges taken from the output of `quorate info`, as (gauge name, section, key in that section).
 const FROM_INFO: &[(&str, &str, &str)] = &[
-    (
-        "agent.tls.cert.expiry",
-        "secure_join",
-        "certificate_expires_in",
-    ),
+    ("agent.tls.cert.expiry", "tls", "certificate_expires_in"),
     (
         "autopilot.failure_tolerance",
         "autopilot",

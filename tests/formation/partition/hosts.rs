@@ -1,4 +1,4 @@
-//! What needs a machine of its own: multicast, and the socket of syslog.
+//! What needs a machine of its own: multicast, an MTU, and the socket of syslog.
 
 use std::process::Command;
 
@@ -37,6 +37,47 @@ async fn servers_and_a_client_form_a_cluster_over_mdns() {
         agent.sees(4).await;
         agent.holds("a").await;
     }
+}
+
+#[tokio::test]
+#[ignore = "needs root and `ip`: just netns"]
+async fn client_whose_large_writes_keep_failing_is_not_ready() {
+    let name = "client_whose_large_writes_keep_failing_is_not_ready";
+    let Some(net) = Net::enter(module_path!(), name, 2) else {
+        return;
+    };
+    let world = World::new();
+    let [_server, client] = [1, 2].map(|n| {
+        // Otherwise the kernel passes large segments through the switch unsplit.
+        net.ip_on(n, "link set eth0 gso_max_segs 1");
+        let mut flags = world.flags(n);
+        flags.extend([
+            format!("-bind={}", Net::addr(n)),
+            format!("-client={}", Net::api(n)),
+            format!("-retry-join={}", Net::addr(1)),
+            format!("-hcl=server = {0}\nbootstrap = {0}", n == 1),
+        ]);
+        Agent::start_through(net.through(n), Net::api(n), flags)
+    });
+    let says = |text: &'static str| {
+        let client = &client;
+        eventually(text, move || async move {
+            let (_, report) = client.try_get("/v1/agent/why").await?;
+            report.contains(text).then_some(report)
+        })
+    };
+    says("\"Ready\":true").await;
+    net.drop_large(2);
+    // Large enough for a connection of its own, so that the client's probes still pass.
+    let value = "x".repeat(200_000);
+    for _ in 0..2 {
+        assert_eq!(client.try_put("/v1/kv/large", &value).await, Some(500));
+    }
+    let report = says("writes keep timing out").await;
+    assert!(report.contains("MTU of n2 and n1"), "{report}");
+    assert_eq!(client.get("/v1/status/ready").await.0, 503);
+    net.reset(2);
+    says("\"Ready\":true").await;
 }
 
 #[tokio::test]

@@ -77,3 +77,44 @@ async fn unusable_tls_files_fail_start() {
         assert!(output.stderr.contains(told), "{}", output.stderr);
     }
 }
+
+#[tokio::test]
+async fn expired_certificate_warns_until_it_is_renewed() {
+    let world = World::new();
+    let key = rcgen::KeyPair::generate().unwrap();
+    let write_until = |year| {
+        let mut params = rcgen::CertificateParams::default();
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        world.write("api.pem", &params.self_signed(&key).unwrap().pem())
+    };
+    let (certificate, key) = (
+        write_until(2020),
+        world.write("api-key.pem", &key.serialize_pem()),
+    );
+    let (certificate, key) = (certificate.display(), key.display());
+    let file = world.write(
+        "tls.hcl",
+        &format!(
+            "data_dir = \"unused\"\nports {{ https = 8501 }}\n\
+             tls {{ https {{ cert_file = \"{certificate}\" key_file = \"{key}\" }} }}"
+        ),
+    );
+    let line = format!("the certificate in {certificate} expired at 2020-01-01");
+    let validated = quorate(&["validate", file.to_str().unwrap()], None).await;
+    assert_eq!(validated.code, Some(0), "{validated:?}");
+    assert!(validated.stderr.contains(&line), "{validated:?}");
+
+    let agent = world.agent(1, &["-server", "-bootstrap", &flag(&file)]);
+    says(&agent, "ready").await;
+    let warns = || async { why(&agent).await.to_string().contains(&line) };
+    eventually("it warns", || async { warns().await.then_some(()) }).await;
+    assert_eq!(agent.stat("tls", "certificate_expires_in").await, "0");
+
+    write_until(4000);
+    assert_eq!(agent.put("/v1/agent/reload", "").await.0, 200);
+    eventually("the warning ends", || async {
+        (!warns().await).then_some(())
+    })
+    .await;
+    assert_ne!(agent.stat("tls", "certificate_expires_in").await, "0");
+}

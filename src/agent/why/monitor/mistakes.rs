@@ -1,4 +1,5 @@
-//! Warns of mistakes in the settings that show in the member list or in refused joins.
+//! Warns of mistakes in the settings that show in the member list, in refused joins or in
+//! certificates.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,6 +8,7 @@ use super::{Inputs, every};
 use crate::agent::common::members::{alive, alive_servers};
 use crate::agent::membership::conflicts::FRESH;
 use crate::gossip::{ConflictKind, SeenConflict};
+use crate::tls::Tls;
 use crate::types::{Announcement, Member, Reason, short_list};
 use crate::why::{Warning, WarningCode};
 
@@ -30,6 +32,7 @@ pub(super) async fn run(inputs: &Inputs) {
             ),
             (WarningCode::SeveralBootstrap, several_bootstrap(&members)),
             (WarningCode::Unencrypted, unencrypted(inputs, &own)),
+            (WarningCode::CertificateExpiring, expiring(inputs, &own)),
         ] {
             inputs.why.warnings.set(code, warning);
         }
@@ -122,4 +125,17 @@ fn unencrypted(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
             ),
         )
     })
+}
+
+fn expiring(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
+    let mut expiries = [&inputs.tls, &inputs.https]
+        .into_iter()
+        .filter_map(Tls::expiry);
+    let line = expiries.find_map(|it| it.warning(inputs.host.now_ms()))?;
+    let advice = format!(
+        "Renew the certificate of {} and run `quorate reload` there. An agent that has enrolled \
+         renews by itself, and logs why it cannot.",
+        own.name
+    );
+    Some(Warning::new(line, advice))
 }
