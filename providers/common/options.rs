@@ -264,7 +264,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn vendor_folder_of_roots_comes_between_its_file_and_that_of_the_system() {
+    async fn ca_precedence_is_vendor_file_vendor_directory_system_file() {
         use crate::{Environment, FakeDns, FakeFiles, Io, Limits, Query};
 
         let files = ["/ca/..data", "/ca/a", "/ca/b", "/system"].into_iter();

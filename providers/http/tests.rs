@@ -30,7 +30,7 @@ async fn plain_list_gives_contacts() {
 }
 
 #[tokio::test]
-async fn empty_list_is_an_empty_answer() {
+async fn empty_list_is_empty_result() {
     let mock = MockServer::expecting([Exchange::get("/peers?role=server").json("[]")]).await;
     let answer = mock.resolve(URL).await.unwrap();
     assert!(answer.contacts.is_empty() && answer.is_complete());

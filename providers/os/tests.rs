@@ -98,7 +98,7 @@ async fn login_body(keys: &str, variables: &str) -> String {
 }
 
 #[tokio::test]
-async fn string_beats_variables_of_alternative_keys() {
+async fn query_overrides_variables_of_alternative_keys() {
     let variables = "OS_PROJECT_ID=other OS_DOMAIN_ID=other OS_USERNAME=other OS_PASSWORD=other \
                      OS_APPLICATION_CREDENTIAL_ID=other OS_APPLICATION_CREDENTIAL_SECRET=other";
     for keys in ["user_name=u password=p", "username=u password=p", "token=t"] {
@@ -161,7 +161,7 @@ async fn credential_of_another_project_is_refused() {
 }
 
 #[tokio::test]
-async fn message_of_a_compute_fault_is_shown() {
+async fn error_includes_compute_fault_message() {
     let list = Exchange::get("/compute/v2.1/servers/detail?limit=1000").status(403);
     let mock = MockServer::expecting([
         by_password(),

@@ -50,7 +50,7 @@ async fn no_instances_is_complete_empty_result() {
 }
 
 #[tokio::test]
-async fn failure_after_some_contacts_leaves_a_partial_answer() {
+async fn failure_after_some_contacts_gives_partial_result() {
     let answer = ask(Scripted {
         contacts: TWO,
         gap: true,

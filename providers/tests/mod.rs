@@ -91,7 +91,7 @@ fn parse(text: &str) -> Result<Query, QueryError> {
 }
 
 #[test]
-fn every_table_is_sorted_unique_and_documented() {
+fn key_tables_are_sorted_unique_and_documented() {
     for provider in crate::PROVIDERS {
         let names: Vec<&str> = provider
             .keys()

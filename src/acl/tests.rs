@@ -75,7 +75,7 @@ fn recursive_delete_stays_inside_the_prefix_rule() {
 }
 
 #[test]
-fn denial_has_the_words_of_consul() {
+fn denial_text_matches_consul() {
     let denial = keys(DefaultPolicy::Deny, &[]).require(Key, Read, "k");
     assert_eq!(
         denial.unwrap_err().to_string(),

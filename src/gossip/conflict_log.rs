@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn refusal_by_the_other_party_is_shown_at_once_and_kept() {
+    fn remote_rejection_is_published_at_once_and_retained() {
         let mut log = ConflictLog::default();
         let now = Instant::now();
         let refused_by = |by| Conflict {

@@ -137,7 +137,7 @@ fn keys(state: &State, prefix: &str, separator: &str) -> Vec<String> {
 }
 
 #[test]
-fn empty_state_answers_with_index_one() {
+fn empty_state_has_index_one() {
     let state = State::default();
     let queries = [
         Query::KvGet { key: "a".into() },
@@ -231,7 +231,7 @@ fn cas_delete_needs_matching_index_or_absent_key() {
 }
 
 #[test]
-fn key_has_its_own_index_and_a_missing_one_that_of_the_table() {
+fn key_read_has_key_index_and_missing_key_has_table_index() {
     let state = after(&[set("a", "1", None), set("b", "1", None), delete("b", None)]);
     assert_eq!(get_index(&state, "a"), 11);
     assert_eq!(get_index(&state, "b"), 13);

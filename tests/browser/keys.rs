@@ -62,7 +62,7 @@ async fn every_name_is_created_opened_saved_and_deleted_and_no_other_key_changes
 }
 
 #[tokio::test]
-async fn key_is_found_through_its_folders_whatever_they_are_named() {
+async fn key_is_reachable_through_folders_of_any_name() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;

@@ -14,7 +14,7 @@ const HEARD: &str = "(() => { window.heard = []; const line = document.querySele
     window.isSame = true; return true; })()";
 
 #[tokio::test]
-async fn one_of_three_servers_says_why_it_waits_and_becomes_ready_without_a_reload() {
+async fn waiting_server_shows_reason_and_becomes_ready_without_reload() {
     let (world, browser) = (World::new(), Browser::start());
     let first = world.of_three(1);
     let tab = browser.tab().await;
@@ -143,7 +143,7 @@ async fn killed_agent_is_shown_and_page_reconnects() {
 }
 
 #[tokio::test]
-async fn agent_that_never_answers_leaves_the_rest_of_the_page_usable() {
+async fn hung_agent_leaves_rest_of_page_usable() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;

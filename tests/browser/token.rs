@@ -7,7 +7,7 @@ use crate::made_up::{HOLD, Made, cluster, ready, why};
 use crate::world::World;
 
 #[tokio::test]
-async fn token_is_asked_for_kept_for_the_tab_and_sent_only_in_a_header() {
+async fn token_is_prompted_stored_per_tab_and_sent_only_in_header() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;
     let tab = browser.tab().await;

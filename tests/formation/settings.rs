@@ -64,7 +64,7 @@ async fn log_file_debug_endpoints_and_metric_filter_take_effect() {
 }
 
 #[tokio::test]
-async fn every_output_reaches_the_catalog_without_a_check_update_interval() {
+async fn zero_check_update_interval_syncs_every_output() {
     let world = World::new();
     let agent = &world.servers(1, &[r#"-hcl=check_update_interval = "0s""#])[0];
     agent.write("ready", "1").await;
@@ -96,7 +96,7 @@ async fn recursor(code: ResponseCode) -> SocketAddr {
 }
 
 #[tokio::test]
-async fn recursors_are_asked_in_order_unless_the_strategy_is_random() {
+async fn recursors_are_queried_in_order_unless_strategy_is_random() {
     let world = World::new();
     let codes = [ResponseCode::NoError, ResponseCode::NXDomain];
     let first = format!("-recursor={}", recursor(codes[0]).await);

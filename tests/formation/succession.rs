@@ -189,7 +189,7 @@ async fn invite(server: &Agent, client: &Agent) -> String {
 
 #[tokio::test]
 #[ignore = "takes over ten seconds: just long"]
-async fn client_stays_while_it_reaches_its_leader_and_follows_to_a_new_address_afterwards() {
+async fn client_follows_successor_only_after_losing_its_leader() {
     let world = World::new();
     let mut first = world.agent(1, &["-server", "-bootstrap"]);
     let second = world.agent(2, &["-server", "-bootstrap"]);

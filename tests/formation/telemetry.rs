@@ -17,7 +17,7 @@ async fn follow(at: &Agent, path: &str) -> BufReader<TcpStream> {
 }
 
 #[tokio::test]
-async fn each_monitor_has_its_own_level_and_format_and_streams_end_with_the_agent() {
+async fn monitor_level_and_format_are_per_stream_and_stop_ends_streams() {
     const REFUSED: &str = "http request refused";
     let world = World::new();
     let agent = world.agent(1, &["-server", "-bootstrap"]);

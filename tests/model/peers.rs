@@ -267,7 +267,7 @@ fn timeout_keeps_last_standing() {
 }
 
 #[test]
-fn late_timeout_does_not_overrule_a_newer_answer() {
+fn late_timeout_does_not_override_newer_response() {
     let (mut table, asked) = (table_of(1, CLUSTER), probe(2, Question::Reason));
     table.record(asked, Ok(Answer::Alive), at(2), at(2));
     table.record(asked, outcome(None), at(1), at(3));

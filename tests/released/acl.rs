@@ -4,7 +4,7 @@ use crate::support::{Agent, OURS, World, eventually};
 
 #[tokio::test]
 #[ignore = "takes the program of version 0.2 in QUORATE_RELEASED"]
-async fn ignored_tokens_stay_ignored_and_no_old_server_answers_for_default_deny() {
+async fn upgrade_keeps_ignoring_tokens_and_default_deny_rejects_old_servers() {
     let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
     let acl = |policy: &str| {
         format!(

@@ -101,7 +101,7 @@ async fn metadata_timeout_mentions_hop_limit() {
     let silent = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let endpoint = format!("http://{}", silent.local_addr().unwrap());
     let mut variables = vec![("AWS_EC2_METADATA_SERVICE_ENDPOINT", endpoint.as_str())];
-    let printed = resolve_in("process::child_without_patience", &variables).await;
+    let printed = resolve_in("process::child_with_paused_clock", &variables).await;
     assert!(
         printed.contains("failed aws: find the region: unavailable"),
         "{printed}"
@@ -109,7 +109,7 @@ async fn metadata_timeout_mentions_hop_limit() {
     assert!(printed.contains("hop limit of 2"), "{printed}");
 
     variables.push(("AWS_REGION", "eu-west-2"));
-    let printed = resolve_in("process::child_without_patience", &variables).await;
+    let printed = resolve_in("process::child_with_paused_clock", &variables).await;
     assert!(
         printed.contains("failed aws: load credentials: no answer in time"),
         "{printed}"

@@ -29,7 +29,7 @@ async fn child_resolves() {
 /// Like [`child`], but in virtual time, so that timeouts expire without waiting.
 #[tokio::test(start_paused = true)]
 #[ignore = "other tests run it in a process of its own"]
-async fn child_without_patience() {
+async fn child_with_paused_clock() {
     child_resolves().await;
 }
 

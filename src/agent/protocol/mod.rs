@@ -339,7 +339,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn caller_travels_before_its_request_and_stays_out_of_debug_output() {
+    fn caller_round_trips_with_request_and_is_hidden_in_debug() {
         let caller = Caller::with_token("s3cret");
         let bytes = encode_request(true, &caller, &Request::Leader).unwrap();
         let (decoded, envelope) = decode_request(&bytes).unwrap();

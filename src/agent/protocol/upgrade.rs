@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn this_program_reads_its_own_commands() {
+    fn package_version_is_at_least_newest_command_version() {
         let own = version(env!("CARGO_PKG_VERSION")).unwrap();
         assert!(own >= V0_3, "{own:?}");
     }

@@ -126,7 +126,7 @@ fn search(rule: Rule) -> Result<BTreeSet<World>, &'static str> {
 }
 
 #[test]
-fn only_clients_of_a_leaderless_cluster_follow_and_only_its_named_successor() {
+fn only_leaderless_clients_follow_the_named_successor() {
     let states = search(consider).unwrap();
     assert!(states.iter().any(|it| it.agents[CLIENT].0 == Some(NEW)));
     let (cluster, invites) = (Some(NEW), Predecessors::of(OLD, true));
@@ -135,7 +135,7 @@ fn only_clients_of_a_leaderless_cluster_follow_and_only_its_named_successor() {
 }
 
 #[test]
-fn model_notices_each_broken_rule() {
+fn model_detects_each_broken_rule() {
     let rows: [(Rule, &str); 3] = [
         (
             |agent, offer| {

@@ -166,7 +166,7 @@ fn https_without_certificate_warns_or_fails() {
 }
 
 #[test]
-fn enrolment_that_would_admit_strangers_or_trust_any_server_is_refused() {
+fn unsafe_enrolment_config_is_rejected() {
     let tls = blocks("verify_incoming = true", "");
     let rule = |fields: &str| format!("--hcl=secure_join {{ rules {{ {fields} }} }}");
     let azure = r#"platform = "azure" tenant = "t" subscription = "s" resource_group = "g""#;

@@ -37,7 +37,7 @@ fn statuses(
 }
 
 #[tokio::test]
-async fn leave_is_never_seen_as_a_failure() {
+async fn leave_is_never_reported_as_failure() {
     let agents = pool(4).await;
     let seen: Vec<_> = agents[..3]
         .iter()
@@ -56,7 +56,7 @@ async fn leave_is_never_seen_as_a_failure() {
 }
 
 #[tokio::test]
-async fn agent_that_is_killed_is_seen_as_failed_by_all() {
+async fn killed_agent_is_marked_failed_by_all() {
     let agents = pool(3).await;
     agents[2].stop().await;
     for agent in &agents[..2] {

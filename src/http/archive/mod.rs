@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_archive_is_refused_but_is_a_valid_start() {
+    fn truncated_archive_is_rejected_but_is_valid_prefix() {
         let packed = packed();
         assert_eq!(Archive::load(&packed[..]).unwrap().meta.id, "2-1-7");
         for len in 0..packed.len() {
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn state_that_was_changed_and_compressed_again_is_refused() {
+    fn modified_and_recompressed_state_is_rejected() {
         for offset in [8, 9] {
             let error = Archive::load(&changed(offset)[..]).err().unwrap();
             assert_eq!(error.to_string(), "the checksum of state.bin is wrong");
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_file_is_recognised_by_its_start() {
+    fn wrong_file_is_rejected_by_its_prefix() {
         let error = |head: &[u8]| Archive::check_start(head).unwrap_err().to_string();
         assert_eq!(error(b"not an archive at all"), "invalid gzip header");
         let foreign = changed(0);

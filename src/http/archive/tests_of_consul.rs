@@ -47,7 +47,7 @@ fn saved_state_bin() -> Vec<u8> {
 }
 
 #[test]
-fn truncated_snapshot_is_refused_but_is_a_valid_start() {
+fn truncated_snapshot_is_rejected_but_is_valid_prefix() {
     assert!(Archive::load(SAVED).unwrap().state.1.is_some());
     for len in (0..SAVED.len()).step_by(397) {
         assert!(Archive::load(&SAVED[..len]).is_err(), "{len}");
@@ -56,7 +56,7 @@ fn truncated_snapshot_is_refused_but_is_a_valid_start() {
 }
 
 #[test]
-fn tokens_keep_their_expiry_and_the_bootstrap_stays_closed() {
+fn import_keeps_token_expiry_and_acl_bootstrap_index() {
     let (state, _) = Archive::load(SAVED).unwrap().state;
     let token = state
         .acls()
@@ -68,7 +68,7 @@ fn tokens_keep_their_expiry_and_the_bootstrap_stays_closed() {
 }
 
 #[test]
-fn records_of_an_old_consul_keep_their_meaning() {
+fn legacy_consul_records_are_imported() {
     let session = json!({"ID": SESSION, "Node": "N1", "Checks": ["disk"], "LockDelay": 5});
     let check = json!({"Node": "N1", "CheckID": "disk", "Status": "passing"});
     let (state, _) = import(&[
@@ -168,7 +168,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn changed_bytes_give_an_error_or_a_state_that_can_be_restored(
+    fn mutated_snapshot_is_error_or_restorable(
         changes in prop::collection::vec(any::<(prop::sample::Index, u8)>(), 1..4),
     ) {
         let mut bytes = saved_state_bin();

@@ -421,7 +421,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn index_of_zero_is_shown_as_one() {
+    fn index_zero_is_sent_as_one() {
         for (index, shown) in [(0, "1"), (1, "1"), (2, "2")] {
             let found = Reading {
                 data: (),

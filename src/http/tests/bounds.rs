@@ -172,7 +172,7 @@ async fn connections_per_address_are_limited() {
 }
 
 #[tokio::test]
-async fn stop_answers_blocked_reads_and_ends_the_server() {
+async fn stop_completes_blocking_reads_and_ends_server() {
     let served = serve_fake().await;
     let waiting = get(&served, "/v1/kv/a?index=10&wait=10m");
     let blocked = served.node.waits.notified();

@@ -264,7 +264,7 @@ async fn members_filter_applies_or_is_explained() {
 }
 
 #[tokio::test]
-async fn every_answer_carries_the_common_headers() {
+async fn every_response_has_common_headers() {
     let served = serve_fake().await;
     for request in [
         "GET /v1/status/leader",

@@ -181,7 +181,7 @@ async fn omitted_and_null_fields_have_consul_s_defaults() {
 }
 
 #[tokio::test]
-async fn surplus_slashes_are_forgiven_in_reads_but_never_widen_a_delete() {
+async fn extra_slashes_are_ignored_in_reads_and_never_widen_delete() {
     let served = serve_fake_with(HttpConfig {
         block_endpoints: vec!["/v1/kv/secret".to_owned()],
         ..HttpConfig::default()
@@ -211,7 +211,7 @@ async fn surplus_slashes_are_forgiven_in_reads_but_never_widen_a_delete() {
 }
 
 #[tokio::test]
-async fn blocking_read_with_a_surplus_slash_wakes_for_either_key() {
+async fn blocking_read_with_extra_slash_wakes_for_either_key() {
     for key in ["p/a", "p//a"] {
         let served = serve_fake().await;
         let first = get(&served, "/v1/kv/p//a").await;

@@ -16,7 +16,7 @@ async fn json(served: &Served, target: &str) -> Value {
 }
 
 #[tokio::test]
-async fn service_is_shown_as_it_was_registered() {
+async fn registered_service_reads_back_unchanged() {
     let served = serve_fake().await;
     let body = json!({
         "ID": "host:web-1:80", "Name": "web", "Port": 80, "Address": "192.0.2.9", "Tags": null,

@@ -70,7 +70,7 @@ async fn agent_self_matches_consul_json() {
 }
 
 #[tokio::test]
-async fn versions_nodes_and_datacenters_have_consuls_shape() {
+async fn versions_nodes_and_datacenters_match_consul_json() {
     let version = json!({"SHA": "", "BuildDate": DATE, "HumanVersion": "0.1.0", "FIPS": ""});
     assert_eq!(get_json("/v1/agent/version").await, version);
     assert_eq!(get_json("/v1/catalog/datacenters").await, json!(["dc1"]));

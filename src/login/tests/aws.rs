@@ -56,7 +56,7 @@ async fn bound_role_gives_its_claims() {
 }
 
 #[tokio::test]
-async fn other_host_action_query_or_header_is_refused_unsent() {
+async fn unexpected_host_action_query_or_header_is_rejected_before_sts_call() {
     let sts = Mock::start(|_, _| (200, identity(1))).await;
     let other = Mock::start(|_, _| (200, identity(1))).await;
     for (bearer, words) in [
@@ -113,7 +113,7 @@ async fn challenge_must_be_present_signed_and_equal() {
 }
 
 #[tokio::test]
-async fn only_a_plain_response_for_the_bound_account_admits() {
+async fn login_requires_valid_sts_response_for_bound_account() {
     let error = |code| format!("<ErrorResponse><Error><Code>{code}</Code></Error></ErrorResponse>");
     for (status, body, is_refused) in [
         (200, identity(2), true),

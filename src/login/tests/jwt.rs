@@ -106,7 +106,7 @@ async fn token_with_a_wrong_claim_is_refused() {
 }
 
 #[tokio::test]
-async fn token_cannot_choose_its_key_or_algorithm() {
+async fn unconfigured_key_or_algorithm_is_rejected() {
     let (issuer, other) = (Issuer::new(), Issuer::new());
     let (verifier, payload) = (issuer.verifier(), payload(&json!({})));
     let unsigned = message(&json!({"alg": "none"}), &payload) + ".";
@@ -148,7 +148,7 @@ async fn skip(seconds: u64) {
 }
 
 #[tokio::test]
-async fn keys_are_fetched_rarely_and_not_used_after_their_lifetime() {
+async fn jwks_fetches_are_limited_and_keys_expire() {
     let (issuer, is_down) = (Issuer::new(), Arc::new(AtomicBool::new(false)));
     let keys = json!({"keys": [{"kty": "new"}, issuer.jwk("k")]}).to_string();
     let flag = Arc::clone(&is_down);
@@ -180,7 +180,7 @@ async fn keys_are_fetched_rarely_and_not_used_after_their_lifetime() {
 }
 
 #[tokio::test]
-async fn discovery_binds_the_issuer() {
+async fn token_must_match_discovered_issuer() {
     let issuer = Issuer::new();
     let keys = json!({"keys": [issuer.jwk("k")]});
     let server = Mock::start(move |url, (path, ..)| match path.as_str() {

@@ -120,7 +120,7 @@ fn invalid_configuration_is_refused_without_its_secrets() {
 }
 
 #[test]
-fn selectors_and_templates_know_only_the_fields_of_their_method() {
+fn selectors_and_templates_accept_only_method_fields() {
     let mut claims = Claims::jwt();
     claims.set("value.name", "${value.name}");
     assert_eq!(claims.matches(""), Ok(true));

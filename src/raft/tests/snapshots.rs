@@ -14,7 +14,7 @@ async fn purged(cluster: &mut Cluster) -> (Raft, PathBuf) {
 }
 
 #[tokio::test]
-async fn snapshot_is_not_opened_for_a_peer_that_does_not_answer() {
+async fn snapshot_is_not_opened_for_unresponsive_peer() {
     let mut cluster = Cluster::on_disk();
     let (leading, file) = purged(&mut cluster).await;
     // Opening the file would notice that it is missing, and cause a new snapshot.

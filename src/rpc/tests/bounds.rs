@@ -24,7 +24,7 @@ async fn request_above_the_bound_is_not_sent() {
 }
 
 #[tokio::test]
-async fn requests_above_the_limit_are_answered_busy_and_not_run() {
+async fn requests_above_limit_get_busy_and_are_not_run() {
     let limits = Limits {
         running: 1,
         ..Limits::default()

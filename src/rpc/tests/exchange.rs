@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn many_requests_at_once_each_get_their_own_answer() {
+async fn concurrent_requests_get_matching_responses() {
     let served = serve(agent(1, Some(7)).0);
     let pool = Pool::new(agent(2, Some(7)).0);
     let calls = (0..500_usize).map(|number| {
@@ -19,7 +19,7 @@ async fn many_requests_at_once_each_get_their_own_answer() {
 }
 
 #[tokio::test]
-async fn answer_of_many_megabytes_arrives_whole() {
+async fn large_response_arrives_whole() {
     let served = serve(agent(1, None).0);
     let pool = Pool::new(agent(2, None).0);
     let payload: Bytes = (0..8 << 20).map(|n: u32| n.to_le_bytes()[1]).collect();
@@ -28,7 +28,7 @@ async fn answer_of_many_megabytes_arrives_whole() {
 }
 
 #[tokio::test]
-async fn slow_answer_does_not_hold_up_a_quick_one() {
+async fn slow_response_does_not_block_others() {
     let served = serve(agent(1, None).0);
     let pool = Pool::new(agent(2, None).0);
     let slow = pool.call(served.addr, bytes("wait"), LONG);
@@ -86,7 +86,7 @@ async fn panic_in_the_service_ends_the_listener() {
 }
 
 #[tokio::test]
-async fn request_that_runs_is_answered_before_the_listener_stops() {
+async fn running_request_completes_before_listener_stops() {
     let served = serve(agent(1, None).0);
     let pool = Pool::new(agent(2, None).0);
     let call = pool.call(served.addr, bytes("wait"), LONG);
@@ -105,7 +105,7 @@ async fn request_that_runs_is_answered_before_the_listener_stops() {
 }
 
 #[tokio::test]
-async fn requests_during_stop_are_answered_or_unsent() {
+async fn requests_during_stop_complete_or_are_unsent() {
     let served = serve(agent(1, None).0);
     let pool = Pool::new(agent(2, None).0);
     let addr = served.addr;

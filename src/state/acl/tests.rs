@@ -42,7 +42,7 @@ fn authorizer(state: &State, number: u8) -> Authorizer {
 }
 
 #[test]
-fn link_survives_a_rename_but_not_a_new_policy_of_the_old_name() {
+fn policy_link_follows_id_not_name() {
     let mut state = State::default();
     put(&mut state, policy(1, "a"), true);
     put(&mut state, token(2, "a"), true);
@@ -57,7 +57,7 @@ fn link_survives_a_rename_but_not_a_new_policy_of_the_old_name() {
 }
 
 #[test]
-fn update_that_was_checked_before_a_deletion_does_not_revive_the_token() {
+fn stale_update_does_not_recreate_deleted_token() {
     let mut state = State::default();
     put(&mut state, token(2, "global-management"), true);
     let update = state
@@ -84,7 +84,7 @@ fn hidden_placeholder_is_never_accepted_as_a_secret() {
 }
 
 #[test]
-fn backup_keeps_several_objects_of_each_kind_and_deleting_a_method_takes_its_own() {
+fn backup_keeps_all_objects_and_auth_method_delete_cascades() {
     let mut state = State::default();
     for n in [10, 20] {
         let name = format!("n{n}");

@@ -59,7 +59,7 @@ fn by_token(it: &mut Admission) {
 }
 
 #[test]
-fn join_token_is_spent_once_and_a_lost_response_can_be_repeated() {
+fn join_token_is_single_use_and_retry_is_idempotent() {
     let mut state = State::default();
     let token = JoinToken {
         expires_ms: 10,
@@ -89,7 +89,7 @@ fn join_token_is_spent_once_and_a_lost_response_can_be_repeated() {
 }
 
 #[test]
-fn new_key_takes_a_name_only_from_a_dead_node_of_the_same_rule() {
+fn new_key_replaces_only_dead_node_of_same_rule() {
     type Edit = fn(&mut Admission);
     let mut state = State::default();
     admit(&mut state, "web", 1, |_| {}).unwrap();
@@ -144,7 +144,7 @@ fn revocation_outlasts_a_restore_and_ends_when_the_node_is_forgotten() {
 }
 
 #[test]
-fn record_and_token_of_a_machine_that_is_gone_are_deleted() {
+fn record_and_token_of_departed_node_are_deleted() {
     let mut state = State::default();
     admit(&mut state, "cloud", 1, |_| {}).unwrap();
     admit(&mut state, "jwt", 2, |it| {

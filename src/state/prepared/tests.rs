@@ -80,7 +80,7 @@ fn each_criterion_selects_instances() {
 }
 
 #[test]
-fn results_are_sorted_by_distance_and_a_move_raises_their_index() {
+fn results_sort_by_distance_and_coordinate_change_raises_index() {
     let mut state = catalog();
     let lookup = json!({"Service": "db", "IgnoreCheckIDs": ["lag"], "Near": "a"});
     create(
@@ -107,7 +107,7 @@ fn results_are_sorted_by_distance_and_a_move_raises_their_index() {
 }
 
 #[test]
-fn name_resolves_to_the_exact_query_or_the_template_with_the_longest_prefix() {
+fn name_resolves_to_exact_query_or_longest_prefix_template() {
     let mut state = State::default();
     for body in [
         template("1", "", "${name.full}"),

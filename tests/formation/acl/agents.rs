@@ -15,7 +15,7 @@ async fn catalog_has(server: &Agent, path: &str, text: &str, is_wanted: bool) {
 }
 
 #[tokio::test]
-async fn each_service_is_synced_with_its_own_token_and_a_bad_one_blocks_no_other() {
+async fn services_sync_with_their_tokens_despite_one_bad_token() {
     let world = World::new();
     let server = server(&world, "deny").await;
     let (web, api) = (
@@ -105,7 +105,7 @@ async fn default_token_is_not_stored_with_a_service() {
 }
 
 #[tokio::test]
-async fn down_policy_decides_while_no_server_answers() {
+async fn down_policy_applies_while_servers_are_unreachable() {
     let world = World::new();
     let mut server = server(&world, "deny").await;
     let token = Token::create(&server, "agent_prefix * read").await;
@@ -162,7 +162,7 @@ async fn down_policy_decides_while_no_server_answers() {
 }
 
 #[tokio::test]
-async fn cluster_under_default_deny_takes_new_tokens_everywhere_and_lets_a_server_leave() {
+async fn new_tokens_and_server_leave_work_under_default_deny() {
     let world = World::new();
     let mut servers = world.servers(3, &[&acl("deny", "")]);
     for server in &servers {

@@ -181,7 +181,7 @@ fn sign(subject: &str) -> (String, String) {
 }
 
 #[tokio::test]
-async fn login_gives_what_the_binding_rules_say_until_logout_or_the_end_of_the_method() {
+async fn login_token_follows_binding_rules_until_logout_or_method_delete() {
     let world = World::new();
     let server = server(&world, "deny").await;
     let (key, jwt) = sign("Web");

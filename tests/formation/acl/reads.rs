@@ -41,7 +41,7 @@ async fn lists_are_filtered_before_grouping_and_before_an_expression() {
 }
 
 #[tokio::test]
-async fn transaction_does_not_tell_whether_a_hidden_key_exists() {
+async fn transaction_does_not_reveal_hidden_key() {
     let world = World::new();
     let server = server(&world, "deny").await;
     put(&server, "kv/there", json!(1)).await;
@@ -55,7 +55,7 @@ async fn transaction_does_not_tell_whether_a_hidden_key_exists() {
 }
 
 #[tokio::test]
-async fn write_needs_access_to_the_stored_name_of_what_it_replaces() {
+async fn overwrite_needs_permission_for_the_existing_name() {
     let world = World::new();
     let server = server(&world, "deny").await;
     let id = "11111111-2222-3333-4444-555555555555";
@@ -86,7 +86,7 @@ async fn write_needs_access_to_the_stored_name_of_what_it_replaces() {
 }
 
 #[tokio::test]
-async fn waiting_and_cached_reads_follow_the_rights_of_their_token() {
+async fn blocking_and_cached_reads_follow_token_permissions() {
     let world = World::new();
     let server = server(&world, "deny").await;
     let client = client(&world, 2, &[&acl("deny", "")]).await;
@@ -157,7 +157,7 @@ async fn dns_uses_its_token_and_fails_with_an_unknown_one() {
 }
 
 #[tokio::test]
-async fn client_without_acls_gets_nothing_past_the_servers() {
+async fn servers_enforce_acls_for_client_without_acls() {
     let world = World::new();
     let _server = server(&world, "deny").await;
     let client = client(&world, 2, &[]).await;
@@ -273,7 +273,7 @@ async fn restore_brings_back_the_tokens_of_the_snapshot_and_no_others() {
 }
 
 #[tokio::test]
-async fn empty_lists_refuse_an_unknown_token_and_members_show_that_acls_are_on() {
+async fn empty_lists_reject_unknown_token_and_members_report_acls() {
     let world = World::new();
     let server = server(&world, "deny").await;
     for path in [

@@ -54,7 +54,7 @@ impl Issuer {
 }
 
 #[tokio::test]
-async fn google_instance_joins_once_the_issuer_answers() {
+async fn google_instance_joins_once_issuer_is_reachable() {
     let issuer = Issuer::start().await;
     let rule = format!(
         "secure_join {{ rules {{ platform = \"gce\" project = \"shop\" service_account = \"a@shop\" \
@@ -102,7 +102,7 @@ async fn google_instance_joins_once_the_issuer_answers() {
 }
 
 #[tokio::test]
-async fn azure_vm_joins_and_a_scale_set_only_by_its_own_rule() {
+async fn azure_vm_joins_and_scale_set_needs_scale_set_rule() {
     let issuer = Issuer::start().await;
     let common = format!(
         "platform = \"azure\" tenant = \"T\" subscription = \"S\" resource_group = \"Shop\" \

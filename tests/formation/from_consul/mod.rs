@@ -17,7 +17,7 @@ async fn found(at: &Agent, query: &str) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn inspect_names_what_is_left_out_and_shows_no_secret() {
+async fn inspect_lists_skipped_records_without_secrets() {
     let shown = quorate(&["snapshot", "inspect", SNAPSHOT], None).await;
     for line in [
         "  keys: 3\n  locks: 1\n  nodes: 4\n  prepared queries: 3\n",

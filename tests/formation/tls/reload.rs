@@ -88,7 +88,7 @@ async fn tls_is_enabled_by_reloads_without_failed_writes() {
 }
 
 #[tokio::test]
-async fn ca_is_replaced_by_reloads_without_a_failed_write_and_a_bad_file_changes_nothing() {
+async fn ca_rotates_by_reload_without_failed_writes_and_bad_file_is_ignored() {
     let world = World::new();
     let (old, new) = (Pki::new(&world, "old"), Pki::new(&world, "new"));
     let roles = ["server", "server", "server", "client"];

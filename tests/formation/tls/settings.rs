@@ -76,7 +76,7 @@ async fn silent_https_client_is_dropped_after_the_handshake_timeout() {
 }
 
 #[tokio::test]
-async fn minimum_version_applies_to_each_port_unless_it_has_its_own() {
+async fn tls_min_version_applies_to_each_port_unless_overridden() {
     let world = World::new();
     let pki = Pki::new(&world, "ca");
     let mut roots = RootCertStore::empty();

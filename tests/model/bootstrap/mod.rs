@@ -145,7 +145,7 @@ fn bootstrap_flag_forms_one_cluster() {
 }
 
 #[test]
-fn every_rule_reason_and_answer_is_covered() {
+fn every_rule_reason_and_response_is_covered() {
     let mut seen = BTreeSet::new();
     for (name, _) in SMALL {
         let run = holds(name);

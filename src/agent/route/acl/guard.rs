@@ -381,7 +381,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cache_is_bounded_by_its_rules_and_holds_one_version_of_the_rights() {
+    fn cache_is_bounded_by_rule_count_and_cleared_on_acl_change() {
         let entry = |n: usize| {
             (
                 Caller::with_token(&n.to_string()).token,

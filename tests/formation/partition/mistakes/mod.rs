@@ -180,8 +180,8 @@ async fn try_out(mistake: &Mistake, mut lane: Lane<'_>) -> Option<String> {
 
 #[tokio::test]
 #[ignore = "needs root and `ip`: just netns"]
-async fn mistakes_get_their_cause_within_fifteen_seconds() {
-    let name = "mistakes_get_their_cause_within_fifteen_seconds";
+async fn misconfiguration_is_diagnosed_within_15_s() {
+    let name = "misconfiguration_is_diagnosed_within_15_s";
     let Some(net) = Net::enter(module_path!(), name, LANES * 4) else {
         return;
     };

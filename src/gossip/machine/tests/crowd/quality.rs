@@ -1,5 +1,6 @@
 //! Failure detection among fifty agents. The ordinary tests run a few seeds;
-//! `figures_of_many_seeds` runs many and prints the figures of the gossip page.
+//! `detection_and_healing_limits_hold_for_many_seeds` runs many and prints the figures of the
+//! gossip page.
 
 use std::ops::RangeInclusive;
 
@@ -198,7 +199,7 @@ fn hung_process_is_failed_within_12_s() {
 
 #[test]
 #[ignore = "minutes of a processor; the gate runs it in release"]
-fn figures_of_many_seeds() {
+fn detection_and_healing_limits_hold_for_many_seeds() {
     let second = Duration::from_secs(1);
     find(1..=40, Life::Killed).all_below("process killed, seen by all", 5 * second);
     find(1..=40, Life::HostDown).all_below("host gone, seen by all", 5 * second);
