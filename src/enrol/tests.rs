@@ -185,6 +185,32 @@ async fn joiner_opens_a_channel_only_to_a_server_of_its_ca() {
 }
 
 #[tokio::test]
+async fn presenting_the_pinned_ca_does_not_authenticate_a_server_of_another() {
+    let (pki, other) = (Pki::new(), Pki::new());
+    let pins = [&pki, &other].map(|it| sha256(&it.agent(SERVER).server_cas()[0]));
+    let own = other.dir.path().join("own");
+    let chain = [&own, &pki.dir.path().join("ca")].map(|it| std::fs::read_to_string(it).unwrap());
+    std::fs::write(&own, chain.join("\n")).unwrap();
+    let server = Tls::load(&Settings {
+        cert_file: Some(own.clone()),
+        key_file: Some(own),
+        ..other.settings()
+    });
+    let (server, registry) = (server.unwrap(), Arc::clone(&other));
+    server.admit_nodes(registry).unwrap();
+    let joiner = Tls::load(&Settings {
+        server_name: SERVER.to_owned(),
+        ..Settings::default()
+    });
+    let (joiner, addr) = (joiner.unwrap(), listen(server));
+    for (pin, is_trusted) in [(Some(pins[0]), false), (None, false), (Some(pins[1]), true)] {
+        let stream = Real.connect(addr).await.unwrap();
+        let channel = joiner.dial_enrolment(stream, pin).await;
+        assert_eq!(channel.is_ok(), is_trusted, "{channel:?}");
+    }
+}
+
+#[tokio::test]
 async fn enrolment_connection_serves_no_rpc() {
     let pki = Pki::new();
     let stream = Real.connect(listen(pki.agent(SERVER))).await.unwrap();

@@ -6,13 +6,15 @@ use std::time::Duration;
 use futures_util::poll;
 
 use crate::agent::Agent;
-use crate::agent::common::dev_config;
+use crate::agent::common::{chain, dev_config};
+use crate::agent::protocol::{RaftMessage, call};
 use crate::api::{Caller, Consistency, Criteria, Select, Selection, Source as _, query};
 use crate::state::tests::{check, key_op, lock, on_node, service, session, set};
 use crate::state::{
     Answer, Applied, ChecksOf, Command, KvVerb, Query, RESULTS_TOO_LARGE, SessionsOf,
 };
-use crate::types::{Health, Service, SessionId};
+use crate::tls::make::{Ca, Wish};
+use crate::types::{ClusterId, Health, Service, SessionId};
 
 async fn server() -> Agent {
     let config = dev_config(&["--dns-port=-1", "--http-port=-1"]);
@@ -178,4 +180,71 @@ async fn transaction_with_oversized_results_is_refused_before_it_writes() {
     };
     assert_eq!(node.read(read).await.unwrap().answer, Answer::Entry(None));
     agent.stop().await;
+}
+
+/// Writes the CA `ca`, and the files `server` and `client` with a certificate and its key.
+fn write_certificates(dir: &std::path::Path) {
+    let ca = Ca {
+        common_name: "operator".to_owned(),
+        days: 1,
+        domains: Vec::new(),
+    };
+    let ca = ca.make().unwrap();
+    std::fs::write(dir.join("ca"), ca.certificate).unwrap();
+    std::fs::write(dir.join("ca-key"), ca.key).unwrap();
+    for role in ["server", "client"] {
+        let wish = Wish {
+            name: format!("{role}.dc1.consul"),
+            days: 1,
+            dns_names: Vec::new(),
+            addresses: Vec::new(),
+        };
+        let made = wish.make(&dir.join("ca"), &dir.join("ca-key")).unwrap();
+        std::fs::write(dir.join(role), made.certificate + &made.key).unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn raft_message_with_a_client_or_node_certificate_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    write_certificates(dir.path());
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let own = |role: &str| format!("cert_file = {0:?} key_file = {0:?}", path(role));
+    let start = async |flags: &[&str], tls: &str| {
+        let ca = path("ca");
+        let tls = format!(
+            "--hcl=tls {{ defaults {{ ca_file = {ca:?} verify_server_hostname = true {tls} }} }}"
+        );
+        let common = [
+            tls.as_str(),
+            "--bind=127.0.0.1",
+            "--serf-lan-port=0",
+            "--http-port=0",
+            "--dns-port=-1",
+        ];
+        let agent = Agent::with_flags(&[&common[..], flags].concat()).await;
+        agent.wait_until_ready().await;
+        agent
+    };
+    let issues = "--hcl=auto_encrypt { allow_tls = true }";
+    let mutual = format!("verify_incoming = true {}", own("server"));
+    let server = start(&["--dev", "--node=s", "--server-port=0", issues], &mutual).await;
+    let to = server.leader().await.unwrap();
+    let join = format!("--retry-join={}", server.gossip_addr());
+    let port = format!("--server-port={}", to.port());
+    for (name, tls, enrols) in [("a", own("client"), false), ("b", String::new(), true)] {
+        let node = format!("--node={name}");
+        let data = format!("--data-dir={}", path(name));
+        let enrols = format!("--hcl=auto_encrypt {{ tls = {enrols} }}");
+        let flags = [&join, &port, &node, &data, &enrols].map(String::as_str);
+        let client = start(&flags, &tls).await;
+        let message = RaftMessage {
+            cluster: ClusterId::new(1),
+            has_committed: false,
+            message: bytes::Bytes::new(),
+        };
+        let sent = call::raft(message).send(client.pool(), to, Duration::from_secs(20));
+        let error = chain(&sent.await.map(drop).unwrap_err());
+        assert!(error.contains("a server must present"), "{name}: {error}");
+    }
 }

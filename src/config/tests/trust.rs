@@ -224,3 +224,18 @@ fn unsafe_enrolment_config_is_rejected() {
         );
     }
 }
+
+#[test]
+fn auto_config_and_join_tokens_need_a_client_that_can_authenticate_servers() {
+    let auto_config = "--hcl=auto_config { enabled = true }";
+    let without_pin = format!("--join-token=quorate-join-1.{}", "A".repeat(43));
+    for (words, text) in [
+        (vec![auto_config], "cannot authenticate the servers"),
+        (vec![without_pin.as_str()], "not a join token"),
+        (vec!["--server", auto_config], "only a client"),
+        (vec!["--server", "--join-token-file=/t"], "only a client"),
+    ] {
+        let errors = mistakes(&[&["--data-dir=/d"], &words[..]].concat()).concat();
+        assert!(errors.contains(text), "{errors}");
+    }
+}

@@ -106,6 +106,17 @@ async fn token_with_a_wrong_claim_is_refused() {
 }
 
 #[tokio::test]
+async fn fresh_token_without_exp_is_refused_for_enrolment() {
+    let issuer = Issuer::new();
+    let keys = [issuer.0.public_key_pem()];
+    let config = json!({"JWTValidationPubKeys": keys, "BoundAudiences": ["quorate"]});
+    let verifier = Verifier::for_enrolment("jwt", &config).unwrap();
+    let [with, without] = [json!({}), json!({"exp": null})].map(|it| issuer.token("", &it));
+    verifier.verify(&with, None).await.unwrap();
+    assert_refused(verifier.verify(&without, None).await, "no expiry");
+}
+
+#[tokio::test]
 async fn unconfigured_key_or_algorithm_is_rejected() {
     let (issuer, other) = (Issuer::new(), Issuer::new());
     let (verifier, payload) = (issuer.verifier(), payload(&json!({})));

@@ -49,3 +49,27 @@ async fn review_without_a_service_account_is_refused() {
         assert_refused(verifier.verify("a.b.c", None).await, words);
     }
 }
+
+#[tokio::test]
+async fn review_that_confirms_another_audience_is_refused_for_enrolment() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), "r.e.v").unwrap();
+    let ca = rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap();
+    let verify = async |audiences: Value| {
+        let user = json!({"username": "system:serviceaccount:prod:web"});
+        let status = json!({"authenticated": true, "user": user, "audiences": audiences});
+        let (server, _) = verifier(status).await;
+        let config = json!({
+            "Host": server.url,
+            "CACert": ca.cert.pem(),
+            "TokenFile": file.path(),
+            "Audience": "dc1",
+        });
+        let enrolment = Verifier::for_enrolment("kubernetes", &config).unwrap();
+        enrolment.verify("a.b.c", None).await
+    };
+    verify(json!(["dc1"])).await.unwrap();
+    for audiences in [json!(["https://kubernetes.default.svc"]), Value::Null] {
+        assert_refused(verify(audiences).await, "another audience");
+    }
+}

@@ -1,6 +1,7 @@
 //! An agent's own tokens: syncing services, persistence, and outages of the servers.
 
 use std::os::unix::fs::PermissionsExt as _;
+use std::time::Duration;
 
 use serde_json::json;
 
@@ -71,6 +72,51 @@ async fn services_sync_with_their_tokens_despite_one_bad_token() {
     api.delete(&server).await;
     put(&client, "agent/service/deregister/api", json!(null)).await;
     catalog_has(&server, "catalog/node/n2", "api", false).await;
+}
+
+#[tokio::test]
+async fn new_agent_token_starts_a_sync_before_the_backoff_ends() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let agent = Token::create(&server, "node n2 write").await;
+    let client = client(&world, 2, &[&acl("deny", "")]).await;
+    client.logged("acl.tokens.agent needs the rule node").await;
+    put(&client, "agent/token/agent", json!({"Token": agent.secret})).await;
+    // By itself, the agent repeats a refused sync after 15 s.
+    let synced = catalog_has(&server, "catalog/node/n2", "consul-version", true);
+    let limit = Duration::from_secs(10);
+    tokio::time::timeout(limit, synced).await.unwrap();
+}
+
+#[tokio::test]
+async fn token_resolves_while_it_is_changed_and_is_refused_once_deleted() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let token = Token::create(&server, "agent n2 read").await;
+    let client = client(&world, 2, &[&acl("deny", "token_ttl = \"0s\"")]).await;
+    let status = async || get(&client, &token.secret, "agent/self").await.status;
+    for round in 0..10 {
+        let rules = format!("agent n2 read; key k{round} read");
+        let (first, (), second) =
+            tokio::join!(status(), token.set_rules(&server, &rules), status());
+        assert_eq!([first, second], [200, 200]);
+    }
+    let (during, ()) = tokio::join!(status(), token.delete(&server));
+    assert!(matches!(during, 200 | 403), "{during}");
+    assert_eq!(status().await, 403);
+}
+
+#[tokio::test]
+async fn waiting_query_with_an_unknown_token_is_not_retried() {
+    let world = World::new();
+    let _server = server(&world, "deny").await;
+    let client = client(&world, 2, &[]).await;
+    let before = client.requests_to_servers().await;
+    let reply = get(&client, "unknown", "kv/k?index=99999&wait=10m").await;
+    assert_eq!((reply.status, reply.text.as_str()), (403, "ACL not found"));
+    // The agent's own work may add a few requests.
+    let requests = client.requests_to_servers().await - before;
+    assert!(requests < 10, "{requests}");
 }
 
 #[tokio::test]

@@ -77,6 +77,35 @@ async fn auto_config_admits_the_node_that_the_jwt_names() {
 }
 
 #[tokio::test]
+async fn admitted_and_refused_jwts_show_in_no_log() {
+    let signer = Signer::new();
+    let settings = format!(
+        "log_level = \"trace\"\nauto_config {{ authorization {{ enabled = true static {{ \
+         jwt_validation_pub_keys = [{:?}] }} }} }}",
+        signer.0.public_key_pem()
+    );
+    let cluster = Secured::start(World::new(), 1, &settings).await;
+    let jwts = [signer, Signer::new()].map(|it| it.sign(json!({"sub": "web"})));
+    let trust = cluster.trust();
+    let flags = [
+        trust.as_str(),
+        "-log-level=trace",
+        "-hcl=auto_config { enabled = true }",
+    ];
+    let admitted = cluster.client(2, &flags, env("CONSUL_INTRO_TOKEN", &jwts[0]));
+    let refused = cluster.client(3, &flags, env("CONSUL_INTRO_TOKEN", &jwts[1]));
+    cluster.admits(&admitted, "n2").await;
+    says(&refused, "credentials", "no known key").await;
+    cluster.servers[0].logged("node not enrolled").await;
+    let agents = [&cluster.servers[0], &admitted, &refused];
+    let logs = agents.map(Agent::log_text).concat();
+    let signatures = jwts.iter().filter_map(|jwt| jwt.rsplit('.').next());
+    for secret in signatures.chain([GOSSIP_KEY]) {
+        assert_eq!(logs.lines().find(|line| line.contains(secret)), None);
+    }
+}
+
+#[tokio::test]
 async fn login_writes_a_token_that_logout_deletes() {
     let (cluster, signer) = (Secured::start(World::new(), 1, "").await, Signer::new());
     let config = json!({

@@ -11,6 +11,17 @@ async fn token(cluster: &Secured, more: &[&str]) -> String {
     format!("-join-token={}", cluster.run(&words).await)
 }
 
+async fn three_voters(settings: &str) -> Secured {
+    let cluster = Secured::start(World::new(), 3, settings).await;
+    eventually("all servers vote", || async {
+        let configuration = cluster.get("/v1/operator/raft/configuration").await;
+        let servers = configuration["Servers"].as_array()?.iter();
+        (servers.filter(|it| it["Voter"] == true).count() == 3).then_some(())
+    })
+    .await;
+    cluster
+}
+
 #[tokio::test]
 async fn join_token_admits_one_client_until_it_is_revoked() {
     let cluster = Secured::start(World::new(), 1, TOKENS).await;
@@ -96,6 +107,79 @@ async fn join_token_is_bound_to_its_ca_datacenter_and_name() {
 }
 
 #[tokio::test]
+async fn join_token_used_at_two_servers_at_once_admits_one_client() {
+    let cluster = three_voters(TOKENS).await;
+    let (world, token) = (&cluster.world, token(&cluster, &[]).await);
+    let start = |n: u8, at: u8| world.agent(n, &[&token, &world.list([at])[0], EAGER]);
+    let (first, second) = (start(4, 2), start(5, 3));
+    let record = eventually("a client is enrolled", || async {
+        cluster.records().await.pop()
+    })
+    .await;
+    let name = record["Node"].as_str().unwrap();
+    let (winner, loser) = if name == "n4" {
+        (first, second)
+    } else {
+        (second, first)
+    };
+    cluster.admits(&winner, name).await;
+    says(&loser, "credentials", "unknown, expired or spent").await;
+    assert_eq!(cluster.records().await.len(), 1);
+}
+
+#[tokio::test]
+async fn name_of_a_live_client_is_refused() {
+    let cluster = Secured::start(World::new(), 1, TOKENS).await;
+    let token = token(&cluster, &["-uses=2"]).await;
+    let client = cluster.client(2, &[&token], Env::new());
+    cluster.admits(&client, "n2").await;
+    let before = cluster.records().await;
+    let second = cluster.client(3, &[&token, "-node=N2"], Env::new());
+    says(&second, "credentials", "another node has this name").await;
+    assert_eq!(cluster.records().await, before);
+}
+
+#[tokio::test]
+#[ignore = "waits for a server to fail"]
+async fn name_of_a_failed_server_is_refused() {
+    let settings = format!("{TOKENS}\nautopilot {{ cleanup_dead_servers = false }}");
+    let mut cluster = three_voters(&settings).await;
+    let token = token(&cluster, &[]).await;
+    let second_leads = cluster.servers[0].led().await == format!("{}:8300", cluster.world.addr(2));
+    let (at, name) = if second_leads {
+        (2, "-node=n3")
+    } else {
+        (1, "-node=n2")
+    };
+    cluster.servers.remove(at).kill().await;
+    let client = cluster.client(4, &[&token, name], Env::new());
+    says(&client, "credentials", "a server has this name").await;
+    assert_eq!(cluster.records().await, [Value::Null; 0]);
+}
+
+#[tokio::test]
+async fn client_that_lost_the_response_joins_with_its_spent_token() {
+    let mut cluster = Secured::start(World::new(), 1, TOKENS).await;
+    let token = token(&cluster, &[]).await;
+    // Without a server, the client stores its key and nothing else.
+    cluster.servers[0].kill().await;
+    let mut client = cluster.client(2, &[&token], Env::new());
+    says(&client, "peers-unreachable", "no server port answers").await;
+    let file = cluster.world.path("data-2/enrolment.record");
+    let only_key = std::fs::read(&file).unwrap();
+    cluster.servers[0].restart();
+    cluster.admits(&client, "n2").await;
+    assert_eq!(cluster.get("/v1/secure-join/tokens").await, json!([]));
+
+    client.kill().await;
+    std::fs::write(&file, &only_key).unwrap();
+    client.restart();
+    cluster.admits(&client, "n2").await;
+    assert_ne!(std::fs::read(&file).unwrap(), only_key);
+    assert_eq!(cluster.records().await.len(), 1);
+}
+
+#[tokio::test]
 async fn stopped_client_returns_after_the_gossip_key_and_the_ca_were_rotated() {
     let cluster = Secured::start(World::new(), 1, TOKENS).await;
     let token = cluster.run(&["secure-join", "token", "create"]).await;
@@ -152,13 +236,7 @@ async fn certificate_is_renewed_while_running_and_after_its_expiry() {
 #[tokio::test]
 #[ignore = "waits for an election"]
 async fn clients_get_one_record_each_although_the_leader_is_killed() {
-    let mut cluster = Secured::start(World::new(), 3, TOKENS).await;
-    eventually("all servers vote", || async {
-        let configuration = cluster.get("/v1/operator/raft/configuration").await;
-        let servers = configuration["Servers"].as_array()?.iter();
-        (servers.filter(|it| it["Voter"] == true).count() == 3).then_some(())
-    })
-    .await;
+    let mut cluster = three_voters(TOKENS).await;
     let token = token(&cluster, &["-uses=8"]).await;
     let leader = cluster.servers[0].led().await;
     let at = cluster
