@@ -246,7 +246,8 @@ async fn servers_are_the_name_servers_of_the_domain() {
             Health::Passing,
         );
     }
-    let responder = fake.responder("dns_config { soa { min_ttl = 7 } }");
+    let responder =
+        fake.responder("dns_config { soa { refresh = 1 retry = 2 expire = 3 min_ttl = 7 } }");
     let named = responder
         .ask("consul.", RecordType::NS, Transport::Udp)
         .await;
@@ -261,7 +262,7 @@ async fn servers_are_the_name_servers_of_the_domain() {
     );
     assert_eq!(
         lines(&authority.answers),
-        ["consul. 7 SOA ns.consul. hostmaster.consul. 1700000000 3600 600 86400 7"]
+        ["consul. 7 SOA ns.consul. hostmaster.consul. 1700000000 1 2 3 7"]
     );
 }
 

@@ -260,3 +260,35 @@ async fn watches_and_alias_checks_read_with_their_own_tokens() {
     .await;
     assert_eq!(checks["blind"]["Status"], "critical", "{checks}");
 }
+
+#[tokio::test]
+async fn each_ttl_limits_how_long_a_client_caches_a_token() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let role = json!({"Name": "ops", "Policies": [{"Name": "global-management"}]});
+    send(&server, ROOT, "PUT", "acl/role", &role).await.json();
+    let settings = [
+        ("", 200),
+        ("token_ttl", 403),
+        ("policy_ttl", 403),
+        ("role_ttl", 403),
+    ];
+    for (n, (zero, status)) in (2..).zip(settings) {
+        let ttls = ["token_ttl", "policy_ttl", "role_ttl"];
+        let ttls = ttls.map(|it| format!("{it} = \"{}h\"", u8::from(it != zero)));
+        let client = client(&world, n, &[&acl("deny", &ttls.join(" "))]).await;
+        let links = json!({"Roles": [{"Name": "ops"}]});
+        let token = send(&server, ROOT, "PUT", "acl/token", &links).await.json();
+        let [secret, id] = ["SecretID", "AccessorID"].map(|it| token[it].as_str().unwrap());
+        get(&client, secret, "agent/self").await.json();
+        let path = format!("acl/token/{id}");
+        send(&server, ROOT, "DELETE", &path, &json!(null))
+            .await
+            .json();
+        assert_eq!(
+            get(&client, secret, "agent/self").await.status,
+            status,
+            "{zero}"
+        );
+    }
+}

@@ -9,7 +9,7 @@ async fn auto_encrypt_needs_a_token_for_the_node_and_serves_https() {
     let token = cluster.put("/v1/acl/token", &identity).await;
     let settings = format!(
         "-hcl=encrypt = \"{GOSSIP_KEY}\" ports {{ https = 8501 }} auto_encrypt {{ tls = true \
-         ip_san = [\"{}\"] }} acl {{ enabled = true tokens {{ agent = {} }} }}",
+         ip_san = [\"{}\"] dns_san = [\"n2.example\"] }} acl {{ enabled = true tokens {{ agent = {} }} }}",
         cluster.world.addr(2),
         token["SecretID"]
     );
@@ -22,17 +22,22 @@ async fn auto_encrypt_needs_a_token_for_the_node_and_serves_https() {
     // A reload must keep the issued certificate.
     client.signal("HUP").await;
     client.logged("settings reloaded").await;
+    serves_https_as(&cluster, &client, "n2.example").await;
+}
+
+/// Checks that the client's certificate is valid for its address and for a name.
+async fn serves_https_as(cluster: &Secured, client: &Agent, name: &str) {
     let roots = client.get_json("/v1/agent/connect/ca/roots").await;
     let root = cluster
         .world
         .write("root.pem", roots["Roots"][0]["RootCert"].as_str().unwrap());
-    let words = [
-        "catalog",
-        "datacenters",
-        &format!("-ca-file={}", root.display()),
-    ];
-    let output = quorate(&words, Some(format!("https://{}:8501", client.addr()))).await;
-    assert_eq!(output.stdout.trim(), "dc1", "{output:?}");
+    let trust = format!("-ca-file={}", root.display());
+    for name in [&client.addr().to_string(), name] {
+        let name = format!("-tls-server-name={name}");
+        let words = ["catalog", "datacenters", &trust, &name];
+        let output = quorate(&words, Some(format!("https://{}:8501", client.addr()))).await;
+        assert_eq!(output.stdout.trim(), "dc1", "{output:?}");
+    }
 }
 
 #[tokio::test]
@@ -74,6 +79,32 @@ async fn auto_config_admits_the_node_that_the_jwt_names() {
     )
     .await;
     says(&start(4, "-node=n2"), "credentials", "already used").await;
+}
+
+#[tokio::test]
+async fn auto_config_takes_its_jwt_and_its_names_from_the_settings() {
+    let signer = Signer::new();
+    let settings = format!(
+        "auto_config {{ authorization {{ enabled = true static {{ \
+         jwt_validation_pub_keys = [{:?}] }} }} }}",
+        signer.0.public_key_pem()
+    );
+    let cluster = Secured::start(World::new(), 1, &settings).await;
+    let [jwt, other] = ["a", "b"].map(|sub| signer.sign(json!({"sub": sub})));
+    let file = cluster.world.write("jwt", &other);
+    for (n, source) in [
+        (2, format!("intro_token = {jwt:?}")),
+        (3, format!("intro_token_file = {file:?}")),
+    ] {
+        let settings = format!(
+            "-hcl=ports {{ https = 8501 }} auto_config {{ enabled = true {source} \
+             ip_sans = [\"{}\"] dns_sans = [\"web.example\"] }}",
+            cluster.world.addr(n)
+        );
+        let client = cluster.client(n, &[&cluster.trust(), &settings], Env::new());
+        cluster.admits(&client, &format!("n{n}")).await;
+        serves_https_as(&cluster, &client, "web.example").await;
+    }
 }
 
 #[tokio::test]
