@@ -5,6 +5,7 @@
 
 /// The states, besides each vendor's word for "running", in which the guest runs or may run.
 const MAY_RUN: &[&str] = &[
+    "cloning",              // Linode, also for the source of the copy
     "enter_live_migrate",   // Tencent
     "exit_live_migrate",    // Tencent
     "maintenance",          // UpCloud

@@ -112,7 +112,8 @@ impl AutopilotConfigJson {
     /// The body is not an object, or has an unknown or repeated key.
     pub(in crate::http) fn from_body(body: &[u8]) -> Result<Self, String> {
         let wrong = |error: serde_json::Error| error.to_string();
-        let given: Map<String, Value> = serde_json::from_slice(body).map_err(wrong)?;
+        let given = crate::types::decode::json(body).and_then(serde_json::from_value);
+        let given: Map<String, Value> = given.map_err(wrong)?;
         let shown = serde_json::to_value(Self::default()).map_err(wrong)?;
         let known: Vec<&String> = shown.as_object().into_iter().flat_map(Map::keys).collect();
         let mut taken = Map::new();

@@ -16,9 +16,9 @@ use crate::types::{
 const MISPLACED_IN_NODE: &str = "Meta Tags Port Weights Definition ServiceID ServiceName \
     ServiceTags ServiceAddress ServicePort ServiceMeta CheckID Status";
 const MISPLACED_IN_SERVICE: &str = "Check Checks NodeMeta ServiceID ServiceTags ServiceAddress \
-    ServicePort ServiceMeta";
+    ServicePort ServiceMeta Labels";
 const MISPLACED_IN_CHECK: &str = "HTTP TCP UDP GRPC H2PING TTL Args ScriptArgs Header Method \
-    DockerContainerID DeregisterCriticalServiceAfter Service";
+    DockerContainerID DeregisterCriticalServiceAfter Service State";
 
 /// The default `LockDelay` of a session. When a session is invalidated, nobody can acquire its
 /// locks for this long.

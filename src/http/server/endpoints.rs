@@ -196,6 +196,19 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
     ),
     cluster("/v1/config/", GET, HANDLER, &mesh::empty_list),
     cluster("/v1/catalog/connect/", GET, HANDLER, &mesh::nothing),
+    cluster(
+        "/v1/catalog/gateway-services/",
+        GET,
+        HANDLER,
+        &mesh::proxies,
+    ),
+    cluster("/v1/connect/intentions", GET, HANDLER, &mesh::nothing),
+    cluster(
+        "/v1/exported-services",
+        GET,
+        Local(Resource::Mesh, Read),
+        &mesh::nothing,
+    ),
     cluster("/v1/health/connect/", GET, HANDLER, &mesh::proxies),
     cluster("/v1/health/ingress/", GET, HANDLER, &mesh::proxies),
     cluster(

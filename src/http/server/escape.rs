@@ -57,7 +57,8 @@ impl<S> Escaping<S> {
                 (Position::BetweenRequests, b'\r' | b'\n') => Position::BetweenRequests,
                 (Position::RequestLine, b'\n') => Position::Headers(0),
                 (Position::BetweenRequests | Position::RequestLine, _) => {
-                    offsets.extend(matches!(byte, b'"' | b'<' | b'>' | b'`').then_some(at));
+                    offsets
+                        .extend(matches!(byte, b'"' | b'<' | b'>' | b'`' | 0x80..).then_some(at));
                     Position::RequestLine
                 }
                 (Position::Headers(len), b'\n') => self.end_header(len),
@@ -180,11 +181,11 @@ mod tests {
         };
         for piece in [1, 7, 1000] {
             let (mut client, server) = tokio::io::duplex(piece);
-            let sent = text("<\">");
+            let sent = text("<\">é");
             tokio::spawn(async move { client.write_all(sent.as_bytes()).await });
             let (mut stream, mut read) = (Escaping::new(server), String::new());
             stream.read_to_string(&mut read).await.unwrap();
-            assert_eq!(read, text("%3C%22%3E"));
+            assert_eq!(read, text("%3C%22%3E%C3%A9"));
         }
     }
 }

@@ -15,7 +15,12 @@ pub(super) fn route<'a>(method: &Method, path: &'a str) -> Option<(&'static Endp
     }
     let (endpoint, rest) = longest(|prefix| strip_loosely(path, prefix, method.is_safe()))?;
     // Names of nodes and services, unlike keys and ids, never begin with a slash.
-    let takes_name = ["/v1/catalog/", "/v1/health/", "/v1/session/"];
+    let takes_name = [
+        "/v1/catalog/",
+        "/v1/health/",
+        "/v1/session/",
+        "/v1/agent/health/service/name/",
+    ];
     if takes_name.iter().any(|api| endpoint.path.starts_with(api)) {
         return Some((endpoint, rest.trim_start_matches('/')));
     }

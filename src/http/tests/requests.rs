@@ -93,6 +93,29 @@ async fn unknown_field_that_would_lose_data_is_refused() {
 }
 
 #[tokio::test]
+async fn misspelt_or_misplaced_field_is_refused() {
+    let served = serve_fake().await;
+    let (query, register) = (
+        "query/00000000-0000-4000-8000-000000000001",
+        "catalog/register",
+    );
+    for (field, path, body) in [
+        ("Tag", query, json!({"Service": {"Tag": ["a"]}})),
+        (
+            "OnlyPasing",
+            query,
+            json!({"Service": {"OnlyPasing": true}}),
+        ),
+        ("Tags", query, json!({"Tags": ["a"]})),
+        ("Labels", register, json!({"Service": {"Labels": ["a"]}})),
+        ("State", register, json!({"Check": {"State": "passing"}})),
+    ] {
+        let text = format!("Request decode failed: json: unknown field {field:?}");
+        assert_eq!(put(&served, path, &body).await, (400, text));
+    }
+}
+
+#[tokio::test]
 async fn harmless_fields_and_entries_that_were_read_are_accepted() {
     let served = serve_fake().await;
     let body = registration(json!({
@@ -262,7 +285,14 @@ async fn events_from_before_the_start_are_not_listed() {
 #[tokio::test]
 async fn lists_of_absent_features_are_empty_and_block() {
     let served = serve_fake().await;
-    for path in ["query", "peerings", "config/service-defaults"] {
+    for path in [
+        "query",
+        "peerings",
+        "config/service-defaults",
+        "connect/intentions",
+        "exported-services",
+        "catalog/gateway-services/web",
+    ] {
         assert_eq!(read(&served, path).await, json!([]));
     }
     let one = get(&served, "/v1/config/service-defaults/web").await;

@@ -11,6 +11,7 @@ use super::catalog::write;
 use crate::api::{Consistency, NodeError, Options, Reading, Response, query};
 use crate::http::json::Style;
 use crate::http::json::catalog::InstanceJson;
+use crate::http::json::unknown::refuse_mistakes;
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
@@ -78,7 +79,12 @@ pub(in crate::http) async fn one(context: Context, request: ApiRequest) -> Handl
 }
 
 async fn definition(request: ApiRequest) -> Result<PreparedQuery, Refusal> {
-    let query = PreparedQuery::parse(&mut request.into_object().await?)?;
+    let mut body = request.into_object().await?;
+    let mut service = body.object("Service")?.unwrap_or_default();
+    let query = PreparedQuery::parse_parts(&mut body, &mut service)?;
+    // An ignored filter would send traffic to instances that it was meant to leave out.
+    refuse_mistakes(&body, "Tags OnlyPassing NodeMeta ServiceMeta")?;
+    refuse_mistakes(&service, "Meta Passing Filter")?;
     let invalid = |why| Refusal::failed(format!("Invalid prepared query: {why}"));
     query.validate().map_err(invalid)?;
     Ok(query)

@@ -18,6 +18,9 @@ use super::{Outcome, address};
 use crate::definition::HttpProbe;
 use crate::types::Health;
 
+/// Maximum number of headers in a response. The library's 100 would fail a healthy service.
+const HEADERS_MAX: usize = 1_000;
+
 /// Sends one request, on a new connection.
 pub(super) async fn run(
     http: &HttpProbe,
@@ -69,6 +72,7 @@ pub(super) fn client_builder(tls: &Connector, skips_verify: bool) -> Result<Clie
     Ok(Client::builder()
         .tls_backend_preconfigured(config.map_err(|error| error.to_string())?)
         .pool_max_idle_per_host(0)
+        .http1_max_headers(HEADERS_MAX)
         .http1_title_case_headers()
         .http1_allow_spaces_after_header_name_in_responses(true)
         .http1_allow_obsolete_multiline_headers_in_responses(true))

@@ -88,8 +88,13 @@ pub(crate) struct Dns {
 impl PreparedQuery {
     /// Reads Consul's JSON, without the indexes. Checks only the types of the fields.
     pub(crate) fn parse(body: &mut Loose) -> Result<Self, LooseError> {
-        let mut template = body.object("Template")?.unwrap_or_default();
         let mut service = body.object("Service")?.unwrap_or_default();
+        Self::parse_parts(body, &mut service)
+    }
+
+    /// Like [`Self::parse`], with the object `Service` apart. Unknown fields remain in both.
+    pub(crate) fn parse_parts(body: &mut Loose, service: &mut Loose) -> Result<Self, LooseError> {
+        let mut template = body.object("Template")?.unwrap_or_default();
         let mut failover = service.object("Failover")?.unwrap_or_default();
         let target = |mut given: Loose| {
             let fields = ["Peer", "Datacenter"].into_iter();

@@ -74,6 +74,7 @@ async fn malformed_headers_and_an_endless_body_do_not_fail_a_check() {
         "Content-Type : text/plain\r\nContent-Length: 2\r\n\r\nok",
         "X-Long: a\r\n b\r\nContent-Length: 2\r\n\r\nok",
         "\r\nok",
+        &format!("{}\r\nok", "X-Many: a\r\n".repeat(150)),
     ] {
         let address = answering(format!("HTTP/1.1 200 OK\r\n{rest}").into_bytes()).await;
         let (http, tls) = (probe(format!("http://{address}")), Connector::default());
