@@ -16,9 +16,9 @@
 # -datacenter.
 datacenter = "dc1"
 
-# Metadata of this node in the catalogue: at most 64 pairs. Names have up to 128 letters,
-# digits, - and _, and don't begin with consul-. Values have up to 512 characters. The flag
-# takes name:value and may be repeated. Reloadable. Flag: -node-meta.
+# Metadata of this node in the catalog: at most 64 pairs. Names have up to 128 letters, digits,
+# - and _, and don't begin with consul-. Values have up to 512 characters. The flag takes
+# name:value and may be repeated. Reloadable. Flag: -node-meta.
 #node_meta = { rack = "r1" }
 
 # Directory for all data that must survive a restart. Required, except with -dev. Flag:
@@ -349,23 +349,23 @@ bind_addr = "0.0.0.0"
 # Flag: -advertise.
 #advertise_addr = "10.0.0.5"
 
-# IPv4 address that the catalogue shows as lan_ipv4, if it differs from advertise_addr.
+# IPv4 address that the catalog shows as lan_ipv4, if it differs from advertise_addr.
 #advertise_addr_ipv4 = "10.0.0.9"
 
-# IPv6 address that the catalogue shows as lan_ipv6, if it differs from advertise_addr.
+# IPv6 address that the catalog shows as lan_ipv6, if it differs from advertise_addr.
 #advertise_addr_ipv6 = "2a01::9"
 
-# Address of this node for other networks, which the catalogue shows as wan. Defaults to
+# Address of this node for other networks, which the catalog shows as wan. Defaults to
 # advertise_addr. Flag: -advertise-wan.
 #advertise_addr_wan = "192.0.2.5"
 
-# IPv4 address for other networks, which the catalogue shows as wan_ipv4.
+# IPv4 address for other networks, which the catalog shows as wan_ipv4.
 #advertise_addr_wan_ipv4 = "192.0.2.5"
 
-# IPv6 address for other networks, which the catalogue shows as wan_ipv6.
+# IPv6 address for other networks, which the catalog shows as wan_ipv6.
 #advertise_addr_wan_ipv6 = "2a01::5"
 
-# Additional addresses of this node for the catalogue, with names of your choice.
+# Additional addresses of this node for the catalog, with names of your choice.
 #tagged_addresses = { home = "192.0.2.9" }
 
 # IP addresses that the HTTP API and DNS listen on, separated by spaces. Flag: -client.
@@ -576,7 +576,7 @@ enable_script_checks = false
 # -enable-local-script-checks.
 enable_local_script_checks = false
 
-# Maximum delay before a check's new output is written to the catalogue when its status has not
+# Maximum delay before a check's new output is written to the catalog when its status has not
 # changed.
 check_update_interval = "5m"
 

@@ -37,7 +37,7 @@ logs_equal() {
     [ "$a" != 0 ] && [ "$a" = "$b" ] && [ "$b" = "$c" ]
 }
 one_leads() { [ "$(grep -l 'cluster leadership acquired' "$dir"/s?.log | wc -l)" -ge 1 ]; }
-in_catalogue() { ask 1 /v1/catalog/nodes | grep -q "\"$1\""; }
+in_catalog() { ask 1 /v1/catalog/nodes | grep -q "\"$1\""; }
 
 walk() {
     start c0 5 -retry-join "$net.2"
@@ -59,8 +59,8 @@ walk() {
     await one_leads
     await logs_equal
     start c1 4 -join "$net.3"
-    await in_catalogue c1
-    await in_catalogue c0
+    await in_catalog c1
+    await in_catalog c0
     CONSUL_HTTP_ADDR=$net.4:8500 "$program" kv put greeting hello >/dev/null || fail 'put'
     [ "$(CONSUL_HTTP_ADDR=$net.5:8500 "$program" kv get greeting)" = hello ] || fail 'get'
 }

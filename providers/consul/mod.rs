@@ -1,4 +1,4 @@
-//! Addresses from the catalogue of a Consul agent. That agent may belong to another cluster.
+//! Addresses from the catalog of a Consul agent. That agent may belong to another cluster.
 //!
 //! API: <https://developer.hashicorp.com/consul/api-docs>, v1, accessed in 2026. The provider reads
 //! `health/service/:name`, `catalog/service/:name`, `catalog/nodes` or `status/peers`. None of
@@ -25,7 +25,7 @@ use keys::KEYS;
 const NAME: &str = "consul";
 
 const ABOUT: About = About {
-    finds: "the instances of a service, or the nodes, in the catalogue of a Consul agent",
+    finds: "the instances of a service, or the nodes, in the catalog of a Consul agent",
     credentials: "`token` or `token_file`, else `CONSUL_HTTP_TOKEN`",
     permissions: "`service:read` and `node:read` for what is asked for; for `source=peers` nothing",
     link: "https://developer.hashicorp.com/consul/api-docs/health",
@@ -194,7 +194,7 @@ fn record_gaps(
     }
     if reply.header("x-consul-knownleader") == Some("false") {
         let error = rest.error(Kind::Unavailable, operation);
-        let error = error.with("cause", "the catalogue has no leader and may be stale");
+        let error = error.with("cause", "the catalog has no leader and may be stale");
         seen.gap(format!("{part}, recent changes"), error);
     }
 }

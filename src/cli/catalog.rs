@@ -1,4 +1,4 @@
-//! `catalog`: nodes and services in the catalogue.
+//! `catalog`: nodes and services in the catalog.
 
 use std::collections::BTreeMap;
 
@@ -95,7 +95,7 @@ pub(super) struct Services {
     agent: AgentOptions,
 }
 
-/// A node in the catalogue. This type decodes entries of two API responses: the list of nodes, and
+/// A node in the catalog. This type decodes entries of two API responses: the list of nodes, and
 /// the list of a service's instances.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]

@@ -91,7 +91,7 @@ fn lines(text: &str) -> Vec<String> {
 
 /// Mark a failed member as left
 ///
-/// The servers then remove it from the catalogue and from raft. A member that is still alive
+/// The servers then remove it from the catalog and from raft. A member that is still alive
 /// rejoins automatically.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate force-leave -prune web1")]

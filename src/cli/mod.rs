@@ -175,7 +175,7 @@ enum Command {
     /// Tools for operators
     #[command(subcommand, arg_required_else_help = true)]
     Operator(operator::Operator),
-    /// Show the catalogue of nodes and services
+    /// Show the catalog of nodes and services
     #[command(subcommand, arg_required_else_help = true)]
     Catalog(catalog::Catalog),
     /// Register and deregister services with the agent

@@ -30,7 +30,7 @@ with_unset! {
         pub node_id: Option<NodeId>,
         /// Datacenter of this node.
         pub datacenter: Datacenter = "unset".parse().ok()?,
-        /// Key-value metadata for this node in the catalogue. The metadata has been checked against
+        /// Key-value metadata for this node in the catalog. The metadata has been checked against
         /// Consul's limits.
         pub node_meta: BTreeMap<String, String>,
         /// The data directory; `None` only with `-dev`.
@@ -98,7 +98,7 @@ with_unset! {
         pub serf_lan_addr: Option<IpAddr>,
         /// The address at which other agents reach this agent. Never `0.0.0.0` or `::`.
         pub advertise_addr: IpAddr = Ipv4Addr::UNSPECIFIED.into(),
-        /// Additional addresses of this node in the catalogue, keyed by a tag such as `wan`.
+        /// Additional addresses of this node in the catalog, keyed by a tag such as `wan`.
         pub tagged_addresses: BTreeMap<String, String>,
         /// The default addresses for the HTTP API and DNS.
         pub client_addrs: Vec<IpAddr>,
@@ -122,7 +122,7 @@ with_unset! {
         pub definitions: Definitions,
         /// Which checks may run programs.
         pub script_checks: ScriptChecks,
-        /// Maximum delay before a check's new output is written to the catalogue.
+        /// Maximum delay before a check's new output is written to the catalog.
         pub check_update_interval: Duration,
         /// Maximum size of a check's output in bytes; at least 1.
         pub check_output_max_size: usize,

@@ -335,7 +335,7 @@ impl CheckDefinition {
         Ok(check)
     }
 
-    /// Builds the catalogue entry that represents this check until its first result arrives.
+    /// Builds the catalog entry that represents this check until its first result arrives.
     pub fn check(&self) -> Check {
         let written = |time: Duration| {
             if time.is_zero() {

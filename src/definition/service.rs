@@ -21,7 +21,7 @@ const WEIGHT_MAX: i64 = 65_535;
 /// A service and its checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceDefinition {
-    /// The service as it is written to the catalogue.
+    /// The service as it is written to the catalog.
     pub service: Service,
     /// The service's checks. Missing check ids have been generated.
     pub checks: Vec<CheckDefinition>,

@@ -1,4 +1,4 @@
-//! The interface through which the DNS server reads the agent's catalogue and clock.
+//! The interface through which the DNS server reads the agent's catalog and clock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::api::{
 };
 use crate::state::{Answer, Query};
 
-/// The result of a catalogue query, with its staleness.
+/// The result of a catalog query, with its staleness.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
     /// The query result.
@@ -22,9 +22,9 @@ pub struct Found {
     pub age: Duration,
 }
 
-/// Read access to the catalogue.
+/// Read access to the catalog.
 pub trait Catalog: Send + Sync + 'static {
-    /// Queries the catalogue. If `is_stale` is set, any server may answer. Otherwise the leader
+    /// Queries the catalog. If `is_stale` is set, any server may answer. Otherwise the leader
     /// must answer.
     fn find(&self, query: Query, is_stale: bool) -> BoxFuture<'_, Result<Found, String>>;
 

@@ -19,7 +19,7 @@ use crate::api::{Consistency, Options, Response};
 use crate::state::{Instance, PreparedAnswer, PreparedRead};
 use crate::types::duration;
 
-/// The service name under which the cluster's servers are registered in the catalogue.
+/// The service name under which the cluster's servers are registered in the catalog.
 const SERVERS: &str = "consul";
 /// Maximum number of host names that are resolved for one response. Each may need a query to a
 /// recursor, and one response must not take more than a quarter of those that may be in flight.
@@ -61,7 +61,7 @@ impl Responder {
         records
     }
 
-    /// The records that the catalogue has for a name.
+    /// The records that the catalog has for a name.
     async fn look_up(
         &self,
         question: &Question<'_>,
@@ -145,7 +145,7 @@ impl Responder {
         served
     }
 
-    /// Queries the catalogue. Retries on the leader if the result is older than `max_stale`.
+    /// Queries the catalog. Retries on the leader if the result is older than `max_stale`.
     pub(super) async fn find<T>(&self, query: Typed<T>) -> Result<Response<T>, ResponseCode> {
         let max_stale = self.settings.allow_stale.then_some(self.settings.max_stale);
         let max_age = Some(self.cache.max_age).filter(|age| self.cache.enabled && !age.is_zero());
@@ -160,7 +160,7 @@ impl Responder {
             .read(query, options)
             .await
             .map_err(|error| {
-                debug!(%error, "dns catalogue lookup failed");
+                debug!(%error, "dns catalog lookup failed");
                 ResponseCode::ServFail
             })
     }
@@ -189,7 +189,7 @@ impl Responder {
     /// Resolves a host name to address records. If the name is an alias, the result also includes
     /// the CNAME records that were followed.
     ///
-    /// Names in the agent's domain are looked up in the catalogue. Other names go to the upstream
+    /// Names in the agent's domain are looked up in the catalog. Other names go to the upstream
     /// DNS servers.
     fn addresses_of(&self, host: Name, kind: RecordType, steps: u8) -> BoxFuture<'_, Vec<Record>> {
         async move {

@@ -2,7 +2,7 @@
 //!
 //! `target` parses the queried name, `records` builds the records, and `encode` fits the response
 //! to the client's size limit. These three modules do no I/O. `responder` and `lookup` connect them
-//! to the catalogue. `udp`, `tcp` and `recursors` own the sockets.
+//! to the catalog. `udp`, `tcp` and `recursors` own the sockets.
 //!
 //! Names, records and response codes match Consul's, so that resolvers, load balancers and scripts
 //! work unchanged.

@@ -1,4 +1,4 @@
-//! Builds DNS records from catalogue entries. Pure functions; the caller decides the order of the
+//! Builds DNS records from catalog entries. Pure functions; the caller decides the order of the
 //! instances.
 
 use std::collections::{BTreeMap, HashSet};
@@ -208,7 +208,7 @@ fn targets(instances: &[&Instance], question: &Question<'_>) -> Records {
     records
 }
 
-/// The SRV weight of an instance, capped at 16 bits. The catalogue can hold larger weights.
+/// The SRV weight of an instance, capped at 16 bits. The catalog can hold larger weights.
 fn weight(instance: &Instance) -> u16 {
     let weights = instance.service.service.weights;
     let weight = match instance.health() {

@@ -78,7 +78,7 @@ impl Zone {
     }
 
     /// Builds the zone's SOA record. The current time in seconds serves as the serial number,
-    /// because the servers share no common version number for the catalogue.
+    /// because the servers share no common version number for the catalog.
     pub(super) fn soa(&self, soa: &Soa, now_ms: u64) -> Record {
         let signed = |seconds: u32| i32::try_from(seconds).unwrap_or(i32::MAX);
         let data = SOA::new(

@@ -2,7 +2,7 @@
 //!
 //! There are three kinds of deadline. A TTL check expires if no client renews it. A service is
 //! deregistered if it stays critical for too long. To reduce load, a check's new output is written
-//! to the catalogue only after a delay.
+//! to the catalog only after a delay.
 
 use std::collections::BTreeSet;
 
@@ -75,7 +75,7 @@ impl Table {
 
     /// Stores the state that a client reports for a TTL check, and restarts the TTL.
     ///
-    /// Returns `Some(true)` if the catalogue must be updated immediately. Returns `None` if `id` is
+    /// Returns `Some(true)` if the catalog must be updated immediately. Returns `None` if `id` is
     /// not a TTL check.
     pub(super) fn update_ttl(
         &mut self,

@@ -1,4 +1,4 @@
-//! Works out which of this agent's services and checks must be written to the catalogue, and which
+//! Works out which of this agent's services and checks must be written to the catalog, and which
 //! must be removed from it.
 //!
 //! The agent is authoritative for its own node, except for two entries that the leader manages. One
@@ -24,7 +24,7 @@ const CHECKS_MAX: usize = 256;
 const BYTES_MAX: usize = 1 << 20;
 
 /// Identifies an item in the local [`Table`]: the node, a service or a check. The item is marked as
-/// synced once its change has been written to the catalogue.
+/// synced once its change has been written to the catalog.
 ///
 /// The `u64` is the version that was sent. If the item changes during the write, it gets a newer
 /// version and stays unsynced.
@@ -37,7 +37,7 @@ pub(super) enum Mark {
     GoneCheck(String),
 }
 
-/// A command that updates the catalogue, and the local items to mark as synced once the command is
+/// A command that updates the catalog, and the local items to mark as synced once the command is
 /// applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Batch {
@@ -48,9 +48,9 @@ pub(super) struct Batch {
 }
 
 impl Table {
-    /// Builds the next command to send to the catalogue; `None` if everything is in sync.
+    /// Builds the next command to send to the catalog; `None` if everything is in sync.
     ///
-    /// Deregistrations come first, because the catalogue ignores case in ids. If `Web` is renamed
+    /// Deregistrations come first, because the catalog ignores case in ids. If `Web` is renamed
     /// to `web`, removing `Web` last would also remove the new service.
     ///
     /// `one_at_a_time` limits the command to one service. The caller sets it after a larger command
@@ -181,7 +181,7 @@ impl Table {
         }
     }
 
-    /// Whether the catalogue is up to date, as far as this agent knows.
+    /// Whether the catalog is up to date, as far as this agent knows.
     pub(super) fn is_synced(&self) -> bool {
         self.gone_services.is_empty()
             && self.gone_checks.is_empty()
@@ -190,7 +190,7 @@ impl Table {
             && self.checks.values().all(|row| row.sync.is_synced())
     }
 
-    /// Records that the node data, services and checks in `marks` were written to the catalogue. An
+    /// Records that the node data, services and checks in `marks` were written to the catalog. An
     /// item stays unsynced if it changed again during the write.
     pub(super) fn confirm(&mut self, marks: &[Mark]) {
         for mark in marks {
@@ -217,8 +217,8 @@ impl Table {
         }
     }
 
-    /// Marks the local data as unsynced wherever it differs from the catalogue. `found` is what the
-    /// catalogue holds for this node, or `None` if the node is not registered.
+    /// Marks the local data as unsynced wherever it differs from the catalog. `found` is what the
+    /// catalog holds for this node, or `None` if the node is not registered.
     pub(super) fn compare(&mut self, found: Option<&NodeItems>) {
         let Some(found) = found else {
             self.mark_all_unsynced();
@@ -231,7 +231,7 @@ impl Table {
     }
 
     /// Marks the local node and all its services and checks as unsynced. Used when the node is
-    /// missing from the catalogue.
+    /// missing from the catalog.
     fn mark_all_unsynced(&mut self) {
         self.node_sync.synced = 0;
         for row in self.services.values_mut() {
@@ -282,7 +282,7 @@ impl Table {
             };
             if row.is_restored {
                 // The check has not run since the agent restarted, so adopt its last known state
-                // from the catalogue.
+                // from the catalog.
                 let check = Arc::make_mut(&mut row.check);
                 check.status = remote.status;
                 check.output.clone_from(&remote.output);
@@ -330,7 +330,7 @@ fn encoded_len(registration: &Registration) -> usize {
     postcard::serialize_with_flavor(registration, size).unwrap_or(usize::MAX)
 }
 
-/// Returns the new sync status of a local item after comparing it with the catalogue's copy. The
+/// Returns the new sync status of a local item after comparing it with the catalog's copy. The
 /// item counts as synced only if `is_same` is true.
 const fn after_comparison(sync: SyncStatus, is_same: bool) -> SyncStatus {
     SyncStatus {

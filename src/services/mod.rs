@@ -1,13 +1,13 @@
-//! The services and checks of this agent, and how the catalogue is kept up to date with them.
+//! The services and checks of this agent, and how the catalog is kept up to date with them.
 //!
 //! ```text
-//!  API, files --> table --> synchronisation --> catalogue (the agent decides what its node has)
+//!  API, files --> table --> synchronisation --> catalog (the agent decides what its node has)
 //!                  ^  |
 //!        results   |  +---> runs: HTTP, TCP, programs, ...      files of the data directory
 //! ```
 //!
 //! The table is the in-memory list of services and checks. It does no I/O, and only decides which
-//! changes the catalogue lacks, when a TTL check has expired, and when to deregister a service. The
+//! changes the catalog lacks, when a TTL check has expired, and when to deregister a service. The
 //! agent implements [`Catalogue`] and [`Keeper`] for access to the servers and the data directory.
 
 mod alias;
@@ -54,8 +54,8 @@ pub use table::{Origin, Rules};
 #[derive(Clone)]
 pub struct Services(Arc<Shared>, Caller);
 
-/// Returns the catalogue as it acts for one caller.
-pub(crate) type CatalogueFor = Arc<dyn Fn(Caller) -> Arc<dyn Catalogue> + Send + Sync>;
+/// Returns the catalog as it acts for one caller.
+pub(crate) type CatalogFor = Arc<dyn Fn(Caller) -> Arc<dyn Catalogue> + Send + Sync>;
 
 struct Shared {
     table: Mutex<Table>,
@@ -70,13 +70,13 @@ struct Shared {
     checks_changed: watch::Sender<()>,
     /// Wakes the timer task when the next deadline, such as a TTL expiry, moves to an earlier time.
     deadline_changed: Notify,
-    /// Counts requests to write local changes to the catalogue. [`Services::synced`] increments the
+    /// Counts requests to write local changes to the catalog. [`Services::synced`] increments the
     /// count to wake the background task that does the writing.
     sync_requests: watch::Sender<u64>,
-    /// Incremented to make the sync task compare all local services and checks with the catalogue.
+    /// Incremented to make the sync task compare all local services and checks with the catalog.
     compare_requests: watch::Sender<u64>,
     progress: watch::Sender<Progress>,
-    /// Whether this node is in the catalogue.
+    /// Whether this node is in the catalog.
     is_listed: watch::Sender<bool>,
 }
 
@@ -145,21 +145,21 @@ impl Services {
         self.0.connector.store(Arc::new(run::Connector::new(tls)));
     }
 
-    /// Runs the checks and keeps the catalogue up to date. Dropping the future stops both.
-    pub async fn run(&self, catalogue: Arc<dyn Catalogue>) {
-        self.run_for(Arc::new(move |_caller| Arc::clone(&catalogue)))
+    /// Runs the checks and keeps the catalog up to date. Dropping the future stops both.
+    pub async fn run(&self, catalog: Arc<dyn Catalogue>) {
+        self.run_for(Arc::new(move |_caller| Arc::clone(&catalog)))
             .await;
     }
 
-    /// Like [`Self::run`], with a catalogue that knows its callers.
-    pub(crate) async fn run_for(&self, catalogue: CatalogueFor) {
-        let synchronising = Box::pin(self.synchronise(&catalogue));
-        let running = Box::pin(run::supervise(self.clone(), Arc::clone(&catalogue)));
+    /// Like [`Self::run`], with a catalog that knows its callers.
+    pub(crate) async fn run_for(&self, catalog: CatalogFor) {
+        let synchronising = Box::pin(self.synchronise(&catalog));
+        let running = Box::pin(run::supervise(self.clone(), Arc::clone(&catalog)));
         let watching = Box::pin(self.run_timers());
         tokio::join!(synchronising, running, watching);
     }
 
-    /// Whether this node is in the catalogue.
+    /// Whether this node is in the catalog.
     pub fn listed(&self) -> watch::Receiver<bool> {
         self.0.is_listed.subscribe()
     }
@@ -183,12 +183,12 @@ impl Services {
         self.read(|table| Some(Arc::clone(&table.services.get(id)?.service)))
     }
 
-    /// All checks, sorted by id, as catalogue entries.
+    /// All checks, sorted by id, as catalog entries.
     pub fn checks(&self) -> Vec<CheckEntry> {
         self.read(Table::entries)
     }
 
-    /// The check with this id, as a catalogue entry.
+    /// The check with this id, as a catalog entry.
     pub(crate) fn check(&self, id: &str) -> Option<CheckEntry> {
         self.read(|table| Some(table.entry(table.checks.get(id)?)))
     }

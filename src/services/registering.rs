@@ -126,7 +126,7 @@ impl Services {
         self.persist(FileChange::no_check(id).into()).await
     }
 
-    /// Stores the state that a client reports for a TTL check. Returns whether the catalogue must
+    /// Stores the state that a client reports for a TTL check. Returns whether the catalog must
     /// be updated immediately.
     ///
     /// # Errors

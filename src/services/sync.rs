@@ -1,8 +1,8 @@
-//! Keeps the catalogue up to date with the agent's services and checks.
+//! Keeps the catalog up to date with the agent's services and checks.
 //!
-//! A single task performs all writes in order, so the catalogue converges on the agent's latest
+//! A single task performs all writes in order, so the catalog converges on the agent's latest
 //! state. Callers may wait until their change is written; concurrent changes are batched into one
-//! command. The agent also runs a full comparison with the catalogue (anti-entropy) at startup,
+//! command. The agent also runs a full comparison with the catalog (anti-entropy) at startup,
 //! when the servers change, and every one to two minutes.
 
 use std::time::Duration;
@@ -14,33 +14,33 @@ use tracing::{debug, error, info, warn};
 
 use super::difference::{Batch, Mark};
 use super::table::Table;
-use super::{CatalogueFor, Services};
+use super::{CatalogFor, Services};
 use crate::acl::{self, Caller, TokenSetting};
 use crate::state::{Applied, Command, NodeInfo, NodeItems};
 
 /// The base interval between anti-entropy runs. Each run compares all local services and checks
-/// with the catalogue. Random jitter can make the actual wait up to twice as long.
+/// with the catalog. Random jitter can make the actual wait up to twice as long.
 const COMPARE_EVERY: Duration = Duration::from_mins(1);
 
-/// Each agent periodically compares its services with the catalogue. In clusters with more agents
+/// Each agent periodically compares its services with the catalog. In clusters with more agents
 /// than this, the interval between comparisons grows, as in Consul.
 const SCALE_THRESHOLD: usize = 128;
 
-/// How long to wait before retrying a failed sync with the catalogue. A short delay is enough.
+/// How long to wait before retrying a failed sync with the catalog. A short delay is enough.
 /// Servers wait a while before they fail a request, so the retries are already spaced out.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// Backoff after the catalogue rejected a write. The backoff is long because a retry can only
-/// succeed after the catalogue changes or an operator intervenes.
+/// Backoff after the catalog rejected a write. The backoff is long because a retry can only
+/// succeed after the catalog changes or an operator intervenes.
 const REJECTED_BACKOFF: Duration = Duration::from_secs(15);
 
-/// The result of reading a node from the catalogue, as `(raft index, node)`. The node is `None` if
+/// The result of reading a node from the catalog, as `(raft index, node)`. The node is `None` if
 /// it is not registered. Pass the index to a blocking query to wait for the next change.
 type IndexedNode = (u64, Option<NodeItems>);
 
-/// Access to the catalogue on the servers.
+/// Access to the catalog on the servers.
 pub trait Catalogue: Send + Sync + 'static {
-    /// Returns this agent's node as it should appear in the catalogue.
+    /// Returns this agent's node as it should appear in the catalog.
     fn node(&self) -> NodeInfo;
 
     /// The number of agents in the cluster.
@@ -49,7 +49,7 @@ pub trait Catalogue: Send + Sync + 'static {
     /// Completes once servers are known and this agent may register its node.
     fn ready(&self) -> BoxFuture<'_, ()>;
 
-    /// Reads a node's catalogue entry and the entry's raft index. If `newer_than` is set, first
+    /// Reads a node's catalog entry and the entry's raft index. If `newer_than` is set, first
     /// waits until the index exceeds `newer_than` or the query times out.
     fn look(
         &self,
@@ -68,7 +68,7 @@ pub trait Catalogue: Send + Sync + 'static {
     fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>>;
 }
 
-/// The progress of the background task that writes local changes to the catalogue.
+/// The progress of the background task that writes local changes to the catalog.
 /// [`Services::synced`] watches this value to learn when the pending changes have been written.
 #[derive(Debug, Clone)]
 pub(super) struct Progress {
@@ -79,7 +79,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// The value used while no task is syncing with the catalogue. It marks every sync request as
+    /// The value used while no task is syncing with the catalog. It marks every sync request as
     /// completed, so that callers do not block.
     pub(super) const IDLE: Self = Self {
         completed: u64::MAX,
@@ -87,13 +87,13 @@ impl Progress {
     };
 }
 
-/// State that is carried from one catalogue sync to the next.
+/// State that is carried from one catalog sync to the next.
 #[derive(Debug, Default)]
 struct SyncState {
     is_compared: bool,
     compare_at: Option<Instant>,
     last_error: Option<String>,
-    /// The error from the latest sync, if the catalogue rejected a write. It is remembered to avoid
+    /// The error from the latest sync, if the catalog rejected a write. It is remembered to avoid
     /// logging the same error twice.
     refused: Option<String>,
     /// Whether syncing is on hold because a server runs an old Quorate release that cannot store
@@ -102,10 +102,10 @@ struct SyncState {
 }
 
 impl Services {
-    /// Waits until all changes so far are in the catalogue.
+    /// Waits until all changes so far are in the catalog.
     ///
     /// # Errors
-    /// A change could not be written, or the catalogue rejected it. The agent keeps retrying in the
+    /// A change could not be written, or the catalog rejected it. The agent keeps retrying in the
     /// background.
     pub async fn synced(&self) -> Result<(), String> {
         if !self.read(Table::is_synced) {
@@ -114,7 +114,7 @@ impl Services {
         self.read(|table| table.refused.clone()).map_or(Ok(()), Err)
     }
 
-    /// Asks the sync task to write pending changes to the catalogue, and waits for the result.
+    /// Asks the sync task to write pending changes to the catalog, and waits for the result.
     async fn request_round(&self) -> Result<(), String> {
         let mut progress = self.0.progress.subscribe();
         let mut request = 0;
@@ -128,7 +128,7 @@ impl Services {
         }
     }
 
-    /// Schedules a comparison of all local services and checks with the catalogue. Call this after
+    /// Schedules a comparison of all local services and checks with the catalog. Call this after
     /// a change to the cluster's servers or to this node's own data.
     pub fn look_again(&self) {
         self.0.compare_requests.send_modify(|compare_requests| {
@@ -137,8 +137,8 @@ impl Services {
     }
 
     /// Synchronises until the future is dropped.
-    pub(super) async fn synchronise(&self, catalogue_for: &CatalogueFor) {
-        let catalogue = catalogue_for(Caller::default());
+    pub(super) async fn synchronise(&self, catalog_for: &CatalogFor) {
+        let catalog = catalog_for(Caller::default());
         let _idle_after = IdleOnDrop(self);
         let mut state = SyncState::default();
         let mut sync_requests = self.0.sync_requests.subscribe();
@@ -148,7 +148,7 @@ impl Services {
         loop {
             tokio::select! {
                 biased;
-                () = catalogue.ready() => {}
+                () = catalog.ready() => {}
                 () = self.fail_requests() => {}
             }
             let is_due = state.compare_at.is_none_or(|at| at <= Instant::now());
@@ -157,7 +157,7 @@ impl Services {
                 state.is_compared = false;
             }
             let request = *sync_requests.borrow_and_update();
-            let outcome = self.round(catalogue_for, &mut state).await;
+            let outcome = self.round(catalog_for, &mut state).await;
             Self::log_outcome(&outcome, &mut state);
             if outcome.is_err() {
                 // More sync requests may have arrived during the failed attempt. Fail them too.
@@ -185,7 +185,7 @@ impl Services {
         }
     }
 
-    /// Immediately fails every request to sync with the catalogue, so that callers do not block.
+    /// Immediately fails every request to sync with the catalog, so that callers do not block.
     /// This runs while the agent knows no servers. Never returns.
     async fn fail_requests(&self) {
         let mut sync_requests = self.0.sync_requests.subscribe();
@@ -217,31 +217,27 @@ impl Services {
         }
     }
 
-    /// Syncs once: writes the unsynced services and checks to the catalogue. If a full comparison
-    /// with the catalogue is due, runs the comparison first.
-    async fn round(
-        &self,
-        catalogue_for: &CatalogueFor,
-        state: &mut SyncState,
-    ) -> Result<(), String> {
+    /// Syncs once: writes the unsynced services and checks to the catalog. If a full comparison
+    /// with the catalog is due, runs the comparison first.
+    async fn round(&self, catalog_for: &CatalogFor, state: &mut SyncState) -> Result<(), String> {
         let agent = Caller::of(TokenSetting::Agent);
-        let catalogue = catalogue_for(self.read(|table| table.tokens.identify(&agent)));
+        let catalog = catalog_for(self.read(|table| table.tokens.identify(&agent)));
         let waited = state.waits_for_upgrade;
-        state.waits_for_upgrade = catalogue.enter_as_before().await?;
+        state.waits_for_upgrade = catalog.enter_as_before().await?;
         if state.waits_for_upgrade {
             self.0.is_listed.send_replace(true);
-            state.compare_at = Some(next_comparison(catalogue.agents()));
+            state.compare_at = Some(next_comparison(catalog.agents()));
             if !waited {
                 warn!(target: "agent.anti_entropy",
                     "cannot sync services and checks until all servers are upgraded");
             }
             return Ok(());
         }
-        self.change(|table, _| table.set_node(catalogue.node()));
+        self.change(|table, _| table.set_node(catalog.node()));
         let is_comparing = !state.is_compared;
         if is_comparing {
             let node = self.read(|table| table.node.name.to_string());
-            let found = match catalogue.look(node, None).await {
+            let found = match catalog.look(node, None).await {
                 // Writing the node is refused too, and reports why.
                 Err(why) if acl::is_refusal(&why) => None,
                 found => found?.1,
@@ -251,13 +247,13 @@ impl Services {
                 table.compare(found.as_ref());
             });
             state.is_compared = true;
-            state.compare_at = Some(next_comparison(catalogue.agents()));
+            state.compare_at = Some(next_comparison(catalog.agents()));
         }
-        let refused = self.write_all(catalogue_for).await?;
+        let refused = self.write_all(catalog_for).await?;
         if refused != state.refused
             && let Some(error) = &refused
         {
-            error!(target: "agent.anti_entropy", %error, "catalogue rejected an update");
+            error!(target: "agent.anti_entropy", %error, "catalog rejected an update");
         }
         if refused.is_some() {
             state.compare_at = Some(Instant::now() + REJECTED_BACKOFF);
@@ -273,14 +269,14 @@ impl Services {
         Ok(())
     }
 
-    /// Writes all pending local changes to the catalogue. If the catalogue rejects any writes,
+    /// Writes all pending local changes to the catalog. If the catalog rejects any writes,
     /// returns `Ok(Some(_))` with a description of the first few.
-    async fn write_all(&self, catalogue_for: &CatalogueFor) -> Result<Option<String>, String> {
+    async fn write_all(&self, catalog_for: &CatalogFor) -> Result<Option<String>, String> {
         let mut one_at_a_time = false;
         let mut refused = Vec::new();
         while let Some(batch) = self.read(|table| table.next_batch(one_at_a_time)) {
-            let catalogue = catalogue_for(self.read(|table| table.tokens.identify(&batch.caller)));
-            let why = match catalogue.write(batch.command.clone()).await {
+            let catalog = catalog_for(self.read(|table| table.tokens.identify(&batch.caller)));
+            let why = match catalog.write(batch.command.clone()).await {
                 Ok(Applied::Refused(why)) => why,
                 Err(why) if acl::is_refusal(&why) => format!("{why} ({})", self.advice(&batch)),
                 written => {
@@ -292,9 +288,9 @@ impl Services {
             };
             if one_at_a_time {
                 refused.push(format!("{}: {why}", named(&batch)));
-                // The catalogue rejected this batch. Mark it as written anyway, so that it does
+                // The catalog rejected this batch. Mark it as written anyway, so that it does
                 // not block later batches. It is retried after the next periodic comparison of
-                // local state with the catalogue.
+                // local state with the catalog.
                 self.change(|table, _| {
                     table.refused = Some(summary(&refused));
                     table.confirm(&batch.marks);
@@ -320,7 +316,7 @@ impl Services {
         format!("{token} needs the rule {}", rule.unwrap_or_default())
     }
 
-    /// What ACLs have kept out of the catalogue in the last sync.
+    /// What ACLs have kept out of the catalog in the last sync.
     pub(crate) fn denied(&self) -> Option<String> {
         self.read(|table| table.denied.clone())
     }
@@ -334,7 +330,7 @@ fn summary(refused: &[String]) -> String {
 }
 
 /// A guard held by the sync task. When the task ends, the guard releases all callers that are
-/// waiting for a catalogue sync. Otherwise they would wait forever.
+/// waiting for a catalog sync. Otherwise they would wait forever.
 struct IdleOnDrop<'a>(&'a Services);
 
 impl Drop for IdleOnDrop<'_> {
@@ -343,7 +339,7 @@ impl Drop for IdleOnDrop<'_> {
     }
 }
 
-/// Returns the next time to compare all local services and checks with the catalogue. Larger
+/// Returns the next time to compare all local services and checks with the catalog. Larger
 /// clusters use a longer interval, to limit the load on the servers.
 fn next_comparison(agents: usize) -> Instant {
     let doublings = agents.div_ceil(SCALE_THRESHOLD).next_power_of_two().ilog2();

@@ -1,7 +1,7 @@
 //! The in-memory table of this agent's services and checks, with their sync status.
 //!
 //! The caller passes in the current time, so the table can be tested without a clock. Each change
-//! gives its row a new version number. A row is synced once that version is in the catalogue.
+//! gives its row a new version number. A row is synced once that version is in the catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::types::{Check, Health, Service};
 /// Settings for all checks of an agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
-    /// How long to defer the catalogue write when a check's output changes but its state doesn't.
+    /// How long to defer the catalog write when a check's output changes but its state doesn't.
     /// If this is zero, the write happens immediately.
     pub output_defer: Duration,
     /// Maximum number of bytes of output to store per check.
@@ -47,8 +47,8 @@ pub(super) struct Moment {
     pub(super) jitter: f64,
 }
 
-/// Tracks whether the catalogue has the latest version of a service, check or node. `changed` is
-/// the current local version. `synced` is the version last written to the catalogue.
+/// Tracks whether the catalog has the latest version of a service, check or node. `changed` is
+/// the current local version. `synced` is the version last written to the catalog.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct SyncStatus {
     pub(super) changed: u64,
@@ -65,7 +65,7 @@ impl SyncStatus {
 pub(super) struct ServiceRow {
     pub(super) service: Arc<Service>,
     pub(super) origin: Origin,
-    /// Who registered it. It is written to the catalogue with that token.
+    /// Who registered it. It is written to the catalog with that token.
     pub(super) caller: Caller,
     pub(super) sync: SyncStatus,
 }
@@ -75,7 +75,7 @@ pub(super) struct CheckRow {
     pub(super) check: Arc<Check>,
     pub(super) definition: Option<Arc<CheckDefinition>>,
     pub(super) origin: Origin,
-    /// Who registered it. It is written to the catalogue with that token.
+    /// Who registered it. It is written to the catalog with that token.
     pub(super) caller: Caller,
     pub(super) sync: SyncStatus,
     /// The version of the check's definition. If the check is redefined while it runs, the result
@@ -86,7 +86,7 @@ pub(super) struct CheckRow {
     pub(super) is_restored: bool,
     /// When a TTL check expires.
     pub(super) expires: Option<Instant>,
-    /// The time at which the check's new output must be written to the catalogue. When the output
+    /// The time at which the check's new output must be written to the catalog. When the output
     /// changes but the status does not, the write is delayed until this time to reduce load.
     pub(super) output_due: Option<Instant>,
     pub(super) critical_since: Option<Instant>,
@@ -100,9 +100,9 @@ pub(super) struct Table {
     pub(super) node_sync: SyncStatus,
     pub(super) services: BTreeMap<String, ServiceRow>,
     pub(super) checks: BTreeMap<String, CheckRow>,
-    /// The ids of the services that still have to be removed from the catalogue.
+    /// The ids of the services that still have to be removed from the catalog.
     pub(super) gone_services: BTreeSet<String>,
-    /// The checks that still have to be removed from the catalogue. Maps each check id to its
+    /// The checks that still have to be removed from the catalog. Maps each check id to its
     /// service id.
     pub(super) gone_checks: BTreeMap<String, String>,
     /// The time at which to wake up for the next timed action, such as a TTL expiry. This time may
@@ -110,8 +110,8 @@ pub(super) struct Table {
     pub(super) next_deadline: Option<Instant>,
     /// The version of the set of checks. Changes when a check is added, redefined or removed.
     pub(super) checks_version: u64,
-    /// Describes the last write that the catalogue rejected. This field is cleared whenever the
-    /// agent compares all of its services and checks with the catalogue.
+    /// Describes the last write that the catalog rejected. This field is cleared whenever the
+    /// agent compares all of its services and checks with the catalog.
     pub(super) refused: Option<String>,
     /// Like `refused`, for writes that ACLs denied. It stays while they are tried again.
     pub(super) denied: Option<String>,
@@ -147,7 +147,7 @@ impl Table {
         self.last
     }
 
-    /// Sets the node's data for the catalogue.
+    /// Sets the node's data for the catalog.
     pub(super) fn set_node(&mut self, node: NodeInfo) {
         if self.node != node {
             self.node = node;
@@ -261,7 +261,7 @@ impl Table {
     }
 
     /// Stores a check's result locally. Returns whether the result must be sent to the servers'
-    /// catalogue immediately.
+    /// catalog immediately.
     pub(super) fn update(&mut self, id: &str, status: Health, output: &str, at: Moment) -> bool {
         let needs_sync = self.set_state(id, status, output, at);
         if needs_sync {
@@ -288,7 +288,7 @@ impl Table {
             self.wake_at(deregister_at);
             return false;
         }
-        // When only a check's output changes, the catalogue write is normally delayed. The first
+        // When only a check's output changes, the catalog write is normally delayed. The first
         // output is written immediately, because it explains the new check's status.
         let is_first = row.check.output.is_empty();
         let needs_sync = is_new_status || is_first || rules.output_defer.is_zero();
@@ -314,7 +314,7 @@ impl Table {
         self.next_deadline = self.next_deadline.into_iter().chain(at).min();
     }
 
-    /// All checks, as catalogue entries.
+    /// All checks, as catalog entries.
     pub(super) fn entries(&self) -> Vec<CheckEntry> {
         let rows = self.checks.values();
         rows.map(|row| self.entry(row)).collect()

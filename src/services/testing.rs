@@ -1,4 +1,4 @@
-//! Helpers for tests of services: files in memory, and a catalogue without servers.
+//! Helpers for tests of services: files in memory, and a catalog without servers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -66,7 +66,7 @@ impl Keeper for MemoryKeeper {
     }
 }
 
-/// A node of the catalogue.
+/// A node of the catalog.
 pub(super) fn node(name: &str) -> NodeInfo {
     NodeInfo {
         id: Some(NodeId::new(7)),
@@ -79,14 +79,14 @@ pub(super) fn node(name: &str) -> NodeInfo {
     }
 }
 
-/// Creates a `Services` for node `name`. The result does not run checks or sync with a catalogue.
+/// Creates a `Services` for node `name`. The result does not run checks or sync with a catalog.
 pub(crate) fn idle(name: &str) -> Services {
     Services::new(RULES, node(name), Arc::new(MemoryKeeper::default()))
 }
 
-/// An in-memory catalogue for tests. It stands in for a cluster with one server.
+/// An in-memory catalog for tests. It stands in for a cluster with one server.
 #[derive(Debug)]
-pub(super) struct FakeCatalogue {
+pub(super) struct FakeCatalog {
     /// The replicated state, paired with the raft index of its latest write.
     pub(super) state: watch::Sender<(u64, State)>,
     /// The error that every request fails with, if set.
@@ -95,7 +95,7 @@ pub(super) struct FakeCatalogue {
     pub(super) written: Mutex<Vec<Command>>,
 }
 
-impl Default for FakeCatalogue {
+impl Default for FakeCatalog {
     fn default() -> Self {
         Self {
             state: watch::Sender::new((1, State::default())),
@@ -105,8 +105,8 @@ impl Default for FakeCatalogue {
     }
 }
 
-impl FakeCatalogue {
-    /// Writes to the catalogue as another client.
+impl FakeCatalog {
+    /// Writes to the catalog as another client.
     pub(super) fn apply(&self, command: &Command) -> Applied {
         let mut applied = Applied::Done;
         self.state.send_modify(|(index, state)| {
@@ -116,7 +116,7 @@ impl FakeCatalogue {
         applied
     }
 
-    /// The catalogue's entry for a node.
+    /// The catalog's entry for a node.
     pub(super) fn items(&self, node: &str) -> Option<NodeItems> {
         let query = Query::NodeItems {
             node: node.to_owned(),
@@ -132,7 +132,7 @@ impl FakeCatalogue {
     }
 }
 
-impl Catalogue for FakeCatalogue {
+impl Catalogue for FakeCatalog {
     fn node(&self) -> NodeInfo {
         node("n1")
     }

@@ -1,4 +1,4 @@
-//! Services with a catalogue, in virtual time.
+//! Services with a catalog, in virtual time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,16 +7,16 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, advance, sleep};
 
-use super::testing::{FakeCatalogue, MemoryKeeper, RULES, node};
+use super::testing::{FakeCatalog, MemoryKeeper, RULES, node};
 use super::*;
 use crate::definition::{CheckDefinition, ServiceDefinition};
 use crate::state::{Command, Deregistration, NodeItems, Registration, SERF_HEALTH};
 use crate::types::{Check, Health, Loose, Service};
 
-/// An agent with its files and the catalogue of its cluster.
+/// An agent with its files and the catalog of its cluster.
 struct World {
     services: Services,
-    catalogue: Arc<FakeCatalogue>,
+    catalog: Arc<FakeCatalog>,
     keeper: Arc<MemoryKeeper>,
     running: JoinHandle<()>,
 }
@@ -26,20 +26,20 @@ impl World {
         Self::on(Arc::default(), Arc::default(), &[]).await
     }
 
-    async fn on(catalogue: Arc<FakeCatalogue>, keeper: Arc<MemoryKeeper>, files: &[Value]) -> Self {
+    async fn on(catalog: Arc<FakeCatalog>, keeper: Arc<MemoryKeeper>, files: &[Value]) -> Self {
         let kept = Arc::<MemoryKeeper>::clone(&keeper);
         let services = Services::new(RULES, node("n1"), kept);
         services.take_files(files, &[]).await;
         services.restore().await;
         let running = tokio::spawn({
-            let (services, catalogue) = (services.clone(), Arc::clone(&catalogue));
-            async move { services.run(catalogue).await }
+            let (services, catalog) = (services.clone(), Arc::clone(&catalog));
+            async move { services.run(catalog).await }
         });
         let mut listed = services.listed();
         listed.wait_for(|is_listed| *is_listed).await.unwrap();
         Self {
             services,
-            catalogue,
+            catalog,
             keeper,
             running,
         }
@@ -48,7 +48,7 @@ impl World {
     /// The same agent after its process was killed and started again.
     async fn restarted(self, files: &[Value]) -> Self {
         self.running.abort();
-        Self::on(self.catalogue, self.keeper, files).await
+        Self::on(self.catalog, self.keeper, files).await
     }
 
     async fn register(&self, body: Value) {
@@ -58,7 +58,7 @@ impl World {
     }
 
     fn items(&self) -> NodeItems {
-        self.catalogue.items("n1").unwrap()
+        self.catalog.items("n1").unwrap()
     }
 
     fn service_ids(&self) -> Vec<String> {
@@ -66,7 +66,7 @@ impl World {
         services.map(|entry| entry.service.id.clone()).collect()
     }
 
-    /// State and output of a check in the catalogue.
+    /// State and output of a check in the catalog.
     fn health(&self, id: &str) -> Option<(Health, String)> {
         let checks = self.items().checks;
         let found = checks.iter().find(|entry| entry.check.id == id)?;
@@ -119,7 +119,7 @@ async fn backlog_larger_than_a_log_entry_is_synced() {
                 .register(json!({"Name": format!("web{n}"), "Checks": checks}))
                 .await;
         }
-        *world.catalogue.failure.lock().unwrap() = Some("no leader".to_owned());
+        *world.catalog.failure.lock().unwrap() = Some("no leader".to_owned());
         let output = "x".repeat(output_bytes);
         for entry in world.items().checks {
             let updating = world
@@ -127,7 +127,7 @@ async fn backlog_larger_than_a_log_entry_is_synced() {
                 .update_ttl(&entry.check.id, Health::Warning, &output);
             updating.await.unwrap();
         }
-        *world.catalogue.failure.lock().unwrap() = None;
+        *world.catalog.failure.lock().unwrap() = None;
         world.services.synced().await.unwrap();
         let statuses: Vec<_> = world
             .items()
@@ -180,7 +180,7 @@ async fn output_update_is_deferred_while_status_is_unchanged() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
     world.update_ttl("service:web", Health::Passing, "1").await;
-    let written = || world.catalogue.written.lock().unwrap().len();
+    let written = || world.catalog.written.lock().unwrap().len();
     let before = written();
     let begun = Instant::now();
     while world.health("service:web").unwrap().1 == "1" {
@@ -211,7 +211,7 @@ async fn sync_removes_foreign_entries_except_leader_managed() {
         ..others.clone()
     };
     let all = vec![others.clone(), of("consul"), of("stray")];
-    world.catalogue.apply(&Command::Register(all));
+    world.catalog.apply(&Command::Register(all));
     world.register(with_ttl("web")).await;
     world.services.look_again();
     sleep(Duration::from_secs(1)).await;
@@ -239,7 +239,7 @@ fn service(id: &str) -> Service {
 async fn missing_catalog_entry_is_restored_within_two_minutes() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
-    world.catalogue.apply(&Command::Deregister(Deregistration {
+    world.catalog.apply(&Command::Deregister(Deregistration {
         node: "n1".to_owned(),
         service_id: Some("web".to_owned()),
         check_id: None,
@@ -259,7 +259,7 @@ async fn tag_override_keeps_catalog_tags() {
             .await;
         let mut changed = (*world.services.service(name).unwrap()).clone();
         changed.tags = vec!["other".to_owned()];
-        world.catalogue.apply(&Command::Register(vec![Registration {
+        world.catalog.apply(&Command::Register(vec![Registration {
             node: node("n1"),
             skip_node_update: true,
             service: Some(changed),
@@ -281,7 +281,7 @@ async fn tag_override_keeps_catalog_tags() {
 async fn registration_without_leader_syncs_later() {
     let world = World::new().await;
     let set = |failure: Option<&str>| {
-        *world.catalogue.failure.lock().unwrap() = failure.map(str::to_owned);
+        *world.catalog.failure.lock().unwrap() = failure.map(str::to_owned);
     };
     set(Some("No cluster leader"));
     let definition = ServiceDefinition::read(Loose::new(with_ttl("web")).unwrap()).unwrap();
@@ -296,12 +296,12 @@ async fn registration_without_leader_syncs_later() {
 #[tokio::test(start_paused = true)]
 async fn concurrent_registrations_are_batched() {
     let world = World::new().await;
-    let before = world.catalogue.written.lock().unwrap().len();
+    let before = world.catalog.written.lock().unwrap().len();
     let names: Vec<String> = (0..20).map(|n| format!("s{n}")).collect();
     let all = names.iter().map(|name| world.register(with_ttl(name)));
     futures_util::future::join_all(all).await;
     assert_eq!(world.service_ids().len(), 20);
-    let written = world.catalogue.written.lock().unwrap().len() - before;
+    let written = world.catalog.written.lock().unwrap().len() - before;
     assert!(written <= 3, "{written} commands");
 }
 
@@ -425,8 +425,8 @@ fn definition(body: Value) -> ServiceDefinition {
 async fn rejected_write_is_an_error_until_it_is_repaired() {
     let world = World::new().await;
     world.register(with_ttl("web")).await;
-    // The catalogue rejects a check whose service it doesn't have.
-    world.catalogue.apply(&Command::Deregister(Deregistration {
+    // The catalog rejects a check whose service it doesn't have.
+    world.catalog.apply(&Command::Deregister(Deregistration {
         node: "n1".to_owned(),
         service_id: Some("web".to_owned()),
         check_id: None,

@@ -13,7 +13,7 @@ use crate::types::SessionId;
 pub(crate) enum Topic {
     /// One key of the key-value store.
     Key(Key),
-    /// Any node of the catalogue.
+    /// Any node of the catalog.
     Nodes,
     /// The node with this lower-case name, including its services and checks.
     Node(Key),

@@ -43,9 +43,9 @@ pub enum Command {
         /// The prefix; empty means every key.
         prefix: String,
     },
-    /// Writes a node to the catalogue, replacing any node with the same name or id.
+    /// Writes a node to the catalog, replacing any node with the same name or id.
     RegisterNode(NodeRecord),
-    /// Removes the node with this id from the catalogue, if there is one.
+    /// Removes the node with this id from the catalog, if there is one.
     DeregisterNode {
         /// The node.
         id: NodeId,
@@ -63,7 +63,7 @@ pub enum Command {
     /// Registers nodes with their services and checks. Each registration succeeds or fails as a
     /// whole. If several fail, only the first error is returned.
     Register(Vec<Registration>),
-    /// Removes a node, or one of its services or checks, from the catalogue.
+    /// Removes a node, or one of its services or checks, from the catalog.
     Deregister(Deregistration),
     /// Creates a session.
     BeginSession(Session),
@@ -84,7 +84,7 @@ pub enum Command {
     },
     /// Applies the operations atomically. If any operation fails, nothing changes.
     Txn(Vec<TxnOp>),
-    /// Writes the network coordinates of nodes. Nodes that are not in the catalogue are skipped.
+    /// Writes the network coordinates of nodes. Nodes that are not in the catalog are skipped.
     SetCoordinates(Vec<(String, Coordinate)>),
     /// Stores a user event for agents to fetch.
     FireEvent(UserEvent),
@@ -160,7 +160,7 @@ pub struct Registration {
     pub checks: Vec<Check>,
 }
 
-/// A node in the catalogue. It may be an external machine that runs no agent.
+/// A node in the catalog. It may be an external machine that runs no agent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
     /// The node's id, if it has one.
@@ -181,7 +181,7 @@ pub struct NodeInfo {
     pub locality: Option<Locality>,
 }
 
-/// A request to remove a node, a service or a check from the catalogue.
+/// A request to remove a node, a service or a check from the catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deregistration {
     /// The node's name, case-insensitive.
@@ -192,7 +192,7 @@ pub struct Deregistration {
     pub check_id: Option<String>,
 }
 
-/// A node in the catalogue.
+/// A node in the catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeRecord {
     /// The node.

@@ -33,11 +33,11 @@ pub enum Query {
         /// `a/b/c` and `a/b/d` yield the single name `a/b/`.
         separator: Option<String>,
     },
-    /// The nodes of the catalogue.
+    /// The nodes of the catalog.
     Nodes,
     /// The settings of autopilot.
     Autopilot,
-    /// One node of the catalogue.
+    /// One node of the catalog.
     Node {
         /// The node's name, case-insensitive.
         name: String,
@@ -52,7 +52,7 @@ pub enum Query {
         /// The prefix; empty means all.
         prefix: String,
     },
-    /// The nodes of the catalogue, including their tagged addresses and locality.
+    /// The nodes of the catalog, including their tagged addresses and locality.
     CatalogNodes,
     /// Lists every service with its name, its tags and the health of its instances.
     Services {
@@ -168,7 +168,7 @@ pub struct LockedEntry {
     pub session: Option<SessionId>,
 }
 
-/// A node of the catalogue, including its tagged addresses and locality.
+/// A node of the catalog, including its tagged addresses and locality.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CatalogNode {
     /// The node.
@@ -276,7 +276,7 @@ pub struct KvEntry {
     pub modify_index: u64,
 }
 
-/// A stored node of the catalogue.
+/// A stored node of the catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEntry {
     /// The node as it was registered.

@@ -21,7 +21,7 @@ impl State {
         self.kv.len()
     }
 
-    /// Whether a node is in the catalogue.
+    /// Whether a node is in the catalog.
     pub(crate) fn has_node(&self, name: &str) -> bool {
         self.nodes.get(name).is_some()
     }

@@ -27,8 +27,8 @@ macro_rules! series {
 series! {
     ACL_DENIED: Counter "acl.denied" "Requests that lacked a permission";
     ACL_WOULD_DENY: Counter "acl.would_deny" "Requests that only the default policy allowed";
-    CATALOG_DEREGISTER: Timer "catalog.deregister" "Milliseconds to remove a catalogue entry";
-    CATALOG_REGISTER: Timer "catalog.register" "Milliseconds to write catalogue entries";
+    CATALOG_DEREGISTER: Timer "catalog.deregister" "Milliseconds to remove a catalog entry";
+    CATALOG_REGISTER: Timer "catalog.register" "Milliseconds to write catalog entries";
     CLIENT_RPC: Counter "client.rpc" "Requests from this agent to the servers";
     CLIENT_RPC_FAILED: Counter "client.rpc.failed" "Requests to the servers that failed";
     DNS_DOMAIN_QUERY: Timer "dns.domain_query" "Milliseconds to look up a name in the domain";

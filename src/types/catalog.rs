@@ -1,4 +1,4 @@
-//! Services and health checks as stored in the catalogue.
+//! Services and health checks as stored in the catalog.
 //!
 //! Some fields, such as a proxy's settings, hold arbitrary JSON that the agent never interprets.
 //! The JSON is stored as a string, because the raft log and RPCs are encoded with postcard, and
@@ -33,7 +33,7 @@ pub struct Service {
     pub tagged_addresses: BTreeMap<String, ServiceAddress>,
     /// The instance's weights in DNS SRV records.
     pub weights: Weights,
-    /// Allows this instance's tags to be edited directly in the catalogue. Normally the agent that
+    /// Allows this instance's tags to be edited directly in the catalog. Normally the agent that
     /// registered the instance would overwrite such edits with its own tags.
     pub enable_tag_override: bool,
     /// Settings of a proxy as JSON; empty if there are none.

@@ -89,7 +89,7 @@ macro_rules! id {
 }
 
 id! {
-    /// Identifies an agent in gossip and in the catalogue. Generated at the first start, or set
+    /// Identifies an agent in gossip and in the catalog. Generated at the first start, or set
     /// with `-node-id`.
     NodeId
 }

@@ -61,7 +61,7 @@ pub struct NodeName(String);
 pub struct Datacenter(String);
 
 impl NodeName {
-    /// The name of a node in the catalogue. Unlike that of an agent, it may have spaces and slashes.
+    /// The name of a node in the catalog. Unlike that of an agent, it may have spaces and slashes.
     pub(crate) fn in_catalog(text: &str) -> Result<Self, NameError> {
         check(text, |c| !c.is_control(), "use printable characters")?;
         Ok(Self(text.to_owned()))

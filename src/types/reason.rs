@@ -103,7 +103,7 @@ reasons! {
     Formed, Well, "formed",
         "the agent is in a cluster with a leader and is catching up",
         "Nothing; it is ready once it has applied what was committed and its node is in the \
-         catalogue.";
+         catalog.";
     Leaving, Well, "leaving",
         "the agent is leaving",
         "Nothing; start it again if that was not intended.";

@@ -103,7 +103,7 @@ pub struct Facts {
     pub is_alone: bool,
     /// Whether this agent is a server and knows of a leader.
     pub is_led: bool,
-    /// Whether this agent has caught up with the cluster. Its node must be in the catalogue. The
+    /// Whether this agent has caught up with the cluster. Its node must be in the catalog. The
     /// agent must also have applied all log entries that were already committed when it learned of
     /// the leader.
     pub is_current: bool,

@@ -59,7 +59,7 @@ async fn main() {
             |world| restarted(world).boxed_local(),
         ),
         (
-            "client started, to its name in the catalogue",
+            "client started, to its name in the catalog",
             0.15,
             |world| client(world).boxed_local(),
         ),
@@ -127,7 +127,7 @@ async fn client(world: World) -> f64 {
     let _servers = formed(&world).await;
     let started = Instant::now();
     let newcomer = world.agent(9, &[&world.list([1])[0]]);
-    until("in the catalogue", started, || async {
+    until("in the catalog", started, || async {
         let nodes = newcomer.try_get("/v1/catalog/nodes").await;
         nodes.is_some_and(|(_, body)| body.contains("\"n9\""))
     })

@@ -1,6 +1,6 @@
 //! 200 clients that start at the same time against three servers, on one machine.
 //!
-//! `just herd` prints how long it takes until all are in the catalogue, how long a read takes
+//! `just herd` prints how long it takes until all are in the catalog, how long a read takes
 //! meanwhile, and how much memory each client uses. `-- 3` makes three runs. The servers have the
 //! same priority as in the systemd unit, which needs root. Without root, `nice` prints a warning,
 //! and the servers get less processor time. With `--secure`, the cluster has mutual TLS and a
@@ -40,7 +40,7 @@ const FIRST: u8 = 11;
 const NICE: &str = "nice -n -10";
 /// Pause between two reads.
 const READ_EVERY: Duration = Duration::from_millis(10);
-/// How often the catalogue is checked.
+/// How often the catalog is checked.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Pause before the memory is measured.
 const SETTLE: Duration = Duration::from_secs(5);
@@ -49,11 +49,7 @@ const SETTLE: Duration = Duration::from_secs(5);
 async fn main() {
     let wish = Wish::of_command_line(1);
     let mut rows = [
-        Row::new(
-            "200 clients started at once, all in the catalogue",
-            "s",
-            20.0,
-        ),
+        Row::new("200 clients started at once, all in the catalog", "s", 20.0),
         Row::new("a read meanwhile, the median", "ms", 100.0),
         Row::new("a read meanwhile, of a hundred all but one", "ms", 100.0),
         Row::new("a read meanwhile, the longest", "ms", 1_000.0),
@@ -146,7 +142,7 @@ fn secure_settings(world: &World) -> String {
     )
 }
 
-/// Starts all clients. Returns them, and the seconds until all are in the catalogue.
+/// Starts all clients. Returns them, and the seconds until all are in the catalog.
 async fn start_all(world: &World, server: &Agent) -> (Vec<Agent>, f64) {
     let mut joins = world.list(1..=3);
     if is_secure() {
@@ -167,8 +163,8 @@ async fn start_all(world: &World, server: &Agent) -> (Vec<Agent>, f64) {
         tokio::task::yield_now().await;
     }
     let all = usize::from(CLIENTS) + 3;
-    let is_so = || async { server.catalogue().await.len() == all };
-    let took = until_every(LOOK_EVERY, "all in the catalogue", started, is_so).await;
+    let is_so = || async { server.catalog().await.len() == all };
+    let took = until_every(LOOK_EVERY, "all in the catalog", started, is_so).await;
     (clients, took)
 }
 

@@ -67,11 +67,11 @@ async fn main() {
 /// The rows, in the order in which they are measured.
 fn empty_rows() -> Vec<Row> {
     vec![
-        Row::new("a client started, to its name in the catalogue", "s", 0.15),
+        Row::new("a client started, to its name in the catalog", "s", 0.15),
         Row::new("CPU of the busiest of three idle servers", "ms/s", 4.0),
         Row::new("CPU of an idle client", "ms/s", 1.0),
         Row::new(
-            "50 clients started at once, to all in the catalogue",
+            "50 clients started at once, to all in the catalog",
             "s",
             5.0,
         ),
@@ -143,7 +143,7 @@ impl Life {
         tell(self.all_restarted().await);
     }
 
-    /// Starts clients. Returns the time until all are in the catalogue.
+    /// Starts clients. Returns the time until all are in the catalog.
     async fn start(&mut self, numbers: impl IntoIterator<Item = u8>) -> f64 {
         let joins = self.world.list(1..=3);
         let joins: Vec<&str> = joins.iter().map(String::as_str).collect();
@@ -153,7 +153,7 @@ impl Life {
             tokio::task::yield_now().await;
         }
         let all = self.servers.len() + self.clients.len();
-        until("all in the catalogue", started, || async {
+        until("all in the catalog", started, || async {
             let nodes = self.servers[0].try_get("/v1/catalog/nodes").await;
             nodes.is_some_and(|(_, body)| body.matches("\"Node\":").count() == all)
         })

@@ -4,9 +4,9 @@ use serde_json::Value;
 
 use crate::support::{Agent, World, eventually};
 
-async fn in_catalogue(at: &Agent, name: &str) {
+async fn in_catalog(at: &Agent, name: &str) {
     eventually(
-        &format!("{name} is in the catalogue of {}", at.addr()),
+        &format!("{name} is in the catalog of {}", at.addr()),
         || async {
             let (200, body) = at.try_get("/v1/catalog/nodes").await? else {
                 return None;
@@ -24,9 +24,9 @@ async fn client_that_joins_another_client_finds_the_servers() {
     let servers = world.servers(3, &[]);
     servers[0].write("probe", "x").await;
     let first = world.agent(4, &[&format!("-retry-join={}", world.addr(3))]);
-    in_catalogue(&servers[0], "n4").await;
+    in_catalog(&servers[0], "n4").await;
     let second = world.agent(5, &[&format!("-join={}", world.addr(4))]);
-    in_catalogue(&first, "n5").await;
+    in_catalog(&first, "n5").await;
     second.write("through/client", "yes").await;
     assert_eq!(
         servers[1].read("through/client").await,
@@ -44,7 +44,7 @@ async fn client_started_before_the_servers_works_once_they_are_there() {
     assert_eq!((status, body.as_str()), (500, "No known Consul servers"));
     let servers = world.servers(3, &[]);
     client.write("late", "1").await;
-    in_catalogue(&servers[0], "n4").await;
+    in_catalog(&servers[0], "n4").await;
 }
 
 #[tokio::test]
@@ -68,10 +68,10 @@ async fn client_that_leaves_goes_from_the_catalog_and_exits_0() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     let mut client = world.agent(2, &[&format!("-retry-join={}", world.addr(1))]);
-    in_catalogue(&server, "n2").await;
+    in_catalog(&server, "n2").await;
     assert_eq!(client.put("/v1/agent/leave", "").await.0, 200);
     assert_eq!(client.ended().await, Some(0));
-    eventually("n2 has left the catalogue", || async {
+    eventually("n2 has left the catalog", || async {
         let nodes = server.get_json("/v1/catalog/nodes").await;
         nodes
             .as_array()
@@ -89,7 +89,7 @@ async fn dead_client_is_failed_until_it_is_forced_to_leave() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     let mut client = world.agent(2, &[&format!("-retry-join={}", world.addr(1))]);
-    in_catalogue(&server, "n2").await;
+    in_catalog(&server, "n2").await;
     client.kill().await;
     eventually("n2 is failed", || async {
         (server.members(4).await == ["n2"]).then_some(())

@@ -13,7 +13,7 @@ use crate::support::{Agent, PATIENCE, World, quorate};
 async fn server(world: &World) -> Agent {
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.write("ready", "").await;
-    // Sessions need the node's health check in the catalogue.
+    // Sessions need the node's health check in the catalog.
     crate::support::eventually("the node has its check", || async {
         let (_, checks) = server.get("/v1/health/state/passing").await;
         checks.contains("serfHealth").then_some(())

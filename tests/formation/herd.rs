@@ -39,8 +39,8 @@ async fn simultaneous_clients_register_without_election() {
     let all = (FIRST..FIRST + CLIENTS).chain(1..=3);
     let mut all: Vec<String> = all.map(|n| format!("n{n}")).collect();
     all.sort();
-    eventually("all are in the catalogue", || async {
-        (servers[0].catalogue().await == all).then_some(())
+    eventually("all are in the catalog", || async {
+        (servers[0].catalog().await == all).then_some(())
     })
     .await;
     let reads = clients.iter().map(|client| client.read("before"));

@@ -1,4 +1,4 @@
-//! Join sources without a cloud: a file, a program, the catalogue of an agent.
+//! Join sources without a cloud: a file, a program, the catalog of an agent.
 
 use quorate_providers::{Answer, Io, Query, resolve};
 
@@ -49,7 +49,7 @@ async fn catalog_of_an_agent_gives_its_nodes_and_its_servers() {
     let client = world.agent(2, &[&format!("-retry-join={}", world.addr(1))]);
     let (first, second) = (server.addr().to_string(), client.addr().to_string());
     let nodes = format!("provider=consul server={}:8500 port=8301", client.addr());
-    let answer = eventually("both nodes are in the catalogue", || async {
+    let answer = eventually("both nodes are in the catalog", || async {
         let answer = found(&nodes).await?;
         (answer.contacts.len() == 2).then_some(answer)
     })

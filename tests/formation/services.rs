@@ -1,4 +1,4 @@
-//! Services and checks, from registration at an agent to the cluster's catalogue.
+//! Services and checks, from registration at an agent to the cluster's catalog.
 
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ async fn killed_server_loses_no_service_or_check_status() {
     }
     leader.signal("KILL").await;
     others[0].write("after", "1").await;
-    // After a change of the leader, all agents compare their services with the catalogue within
+    // After a change of the leader, all agents compare their services with the catalog within
     // three seconds.
     for other in &others {
         let path = format!("/v1/kv/{}", other.addr());

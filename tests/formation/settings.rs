@@ -193,7 +193,7 @@ async fn pid_file_addresses_query_times_and_log_rotation_take_effect() {
         "lan": agent.addr(), "lan_ipv4": "192.0.2.1", "lan_ipv6": "2001:db8::1",
         "wan": "192.0.2.2", "wan_ipv4": "192.0.2.3", "wan_ipv6": "2001:db8::3",
     });
-    eventually("the catalogue has the addresses", || async {
+    eventually("the catalog has the addresses", || async {
         let node = agent.get_json("/v1/catalog/node/n1").await;
         (node["Node"]["TaggedAddresses"] == addresses).then_some(())
     })

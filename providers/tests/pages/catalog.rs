@@ -131,11 +131,7 @@ const ROWS: [Row; 33] = [
         "",
         "provider=mdns service=_quorate._tcp",
     ),
-    (
-        "a catalogue of Consul",
-        "",
-        "provider=consul service=quorate",
-    ),
+    ("a catalog of Consul", "", "provider=consul service=quorate"),
     (
         "a list over HTTP",
         "",

@@ -1,7 +1,7 @@
-//! Publishes this agent's network coordinate in the catalogue.
+//! Publishes this agent's network coordinate in the catalog.
 //!
 //! A coordinate estimates round-trip times to other agents, and changes a little with every gossip
-//! probe. The coordinate is written only if it has moved far enough from the catalogue's copy. If
+//! probe. The coordinate is written only if it has moved far enough from the catalog's copy. If
 //! the coordinate keeps moving, as on an overloaded host, the agent writes less and less often.
 
 use std::sync::Arc;
@@ -57,7 +57,7 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
         let Some(own) = node.coordinate() else {
             return std::future::pending().await;
         };
-        // Skip this round if the node is not in the catalogue yet, or if a server runs version 0.1.
+        // Skip this round if the node is not in the catalog yet, or if a server runs version 0.1.
         // That version can neither read nor store coordinates.
         if upgrade::has_server_before(upgrade::V0_2, &parts.gossip.members())
             || !*parts.registered.borrow()
@@ -72,10 +72,10 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
     }
 }
 
-/// Writes this agent's network coordinate to the catalogue if the coordinate has moved. Returns
+/// Writes this agent's network coordinate to the catalog if the coordinate has moved. Returns
 /// `true` if it was written.
 ///
-/// Compares against a fresh read of the catalogue, because deregistering the node or restoring a
+/// Compares against a fresh read of the catalog, because deregistering the node or restoring a
 /// snapshot may have removed the stored coordinate.
 async fn update(node: &dyn Node, name: &str, own: Coordinate) -> Result<bool, NodeError> {
     let read = Read {

@@ -1,4 +1,4 @@
-//! Connects the DNS server with the catalogue.
+//! Connects the DNS server with the catalog.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;

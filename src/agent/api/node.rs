@@ -144,7 +144,7 @@ impl Node for AgentNode {
     fn leader(&self) -> BoxFuture<'_, Result<Option<SocketAddr>, NodeError>> {
         async {
             // Report no leader until this node is registered: an API client that sees a leader may
-            // expect to find this node in the catalogue.
+            // expect to find this node in the catalog.
             let is_listed = *self.parts.registered.borrow();
             let leader = self.ask(call::leader()).await?;
             Ok(leader.filter(|_| is_listed))
@@ -226,14 +226,14 @@ impl Node for AgentNode {
             let read = self.parts.settings.request_reload().await;
             read.map_err(NodeError::Failed)?;
             // Sync before returning, because the caller expects the reloaded services to be in the
-            // catalogue.
+            // catalog.
             let settings = self.parts.settings.now();
             self.parts.access.tokens.reload(&settings.acl.tokens);
             let (services, definitions) = (&self.parts.services, &settings.definitions);
             services
                 .take_files(&definitions.services, &definitions.checks)
                 .await;
-            // Ignore a failed catalogue write: it has already been logged and will be retried.
+            // Ignore a failed catalog write: it has already been logged and will be retried.
             drop(services.synced().await);
             Ok(())
         }

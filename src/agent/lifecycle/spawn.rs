@@ -16,7 +16,7 @@ use crate::agent::membership::{adopt, conflicts, duplicate, lost_cluster, member
 use crate::agent::peers::Prober;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::route::session_timers;
-use crate::agent::running::register::AgentCatalogue;
+use crate::agent::running::register::AgentCatalog;
 use crate::agent::running::{Parts, acl_warnings, register, removal, succession};
 use crate::agent::server::leader::Reconciler;
 use crate::agent::server::leader::health::Health;
@@ -62,17 +62,15 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
     }
 }
 
-/// Starts the tasks that run health checks and sync this agent's services to the catalogue.
+/// Starts the tasks that run health checks and sync this agent's services to the catalog.
 fn services(parts: &Arc<Parts>, tasks: &Tasks) {
     let sync = register::sync_on_changes(Arc::clone(parts), parts.settings.watch());
     tasks.spawn("services-sync", sync);
-    let catalogue = AgentCatalogue::new(parts);
+    let catalog = AgentCatalog::new(parts);
     let services = parts.services.clone();
     tasks.spawn("services", async move {
         services
-            .run_for(Arc::new(move |caller| {
-                Arc::new(catalogue.for_caller(caller))
-            }))
+            .run_for(Arc::new(move |caller| Arc::new(catalog.for_caller(caller))))
             .await;
     });
 }

@@ -189,7 +189,7 @@ async fn client_rounds(peers: &Peers, mut registered: watch::Receiver<bool>) {
         tokio::select! {
             () = sleep_until(now + pause), if !known.is_empty() => {}
             Ok(()) = members.changed(), if known.is_empty() => {}
-            // This agent has just registered in the catalogue, so there must be a leader. Check
+            // This agent has just registered in the catalog, so there must be a leader. Check
             // readiness again immediately.
             Ok(()) = registered.changed() => {}
             else => return,

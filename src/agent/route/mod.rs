@@ -299,7 +299,7 @@ impl Router {
             .collect()
     }
 
-    /// Returns whether this agent may register its own node in the catalogue. A client always may.
+    /// Returns whether this agent may register its own node in the catalog. A client always may.
     /// A server may only while it is in the raft configuration.
     pub(crate) fn may_register(&self) -> bool {
         self.local.as_ref().is_none_or(Local::is_peer)

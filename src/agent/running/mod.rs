@@ -56,7 +56,7 @@ pub(crate) struct Parts {
     pub(crate) joiner: Option<Arc<crate::enrol::Joiner>>,
     /// The services registered with this agent.
     pub(crate) services: Services,
-    /// Whether this node is in the catalogue.
+    /// Whether this node is in the catalog.
     pub(crate) registered: watch::Receiver<bool>,
     pub(crate) end: mpsc::Sender<End>,
     /// The current settings. A reload changes some of them, while `config` stays as it was at the

@@ -1,4 +1,4 @@
-//! Writes this agent's node, services and checks to the catalogue.
+//! Writes this agent's node, services and checks to the catalog.
 //!
 //! The `services` module decides what to write and when. This module sends those writes to the
 //! servers. It also notifies `services` when the servers, the leader or the settings change.
@@ -29,16 +29,16 @@ use crate::state::{
 };
 use crate::types::{Announcement, CONSUL_VERSION, MemberStatus};
 
-/// How long a blocking read of another node's catalogue entry waits for a change.
+/// How long a blocking read of another node's catalog entry waits for a change.
 const BLOCKING_WAIT: Duration = Duration::from_mins(5);
 /// When the leader or the set of servers changes, every agent syncs its services with the
-/// catalogue. Each agent first waits a random time up to this limit, to spread the load (as in
+/// catalog. Each agent first waits a random time up to this limit, to spread the load (as in
 /// Consul).
 const SYNC_JITTER: Duration = Duration::from_secs(3);
 
-/// Reads and writes the service catalogue by sending requests to the servers.
+/// Reads and writes the service catalog by sending requests to the servers.
 #[derive(Debug, Clone)]
-pub(crate) struct AgentCatalogue {
+pub(crate) struct AgentCatalog {
     caller: Caller,
     router: Arc<Router>,
     gossip: Gossip,
@@ -48,7 +48,7 @@ pub(crate) struct AgentCatalogue {
     was_refused: Arc<AtomicBool>,
 }
 
-impl AgentCatalogue {
+impl AgentCatalog {
     pub(crate) fn new(parts: &Parts) -> Self {
         Self {
             router: Arc::clone(&parts.router),
@@ -98,7 +98,7 @@ impl AgentCatalogue {
     }
 
     /// Registers this agent's node without its services and checks, in the format of version 0.1.
-    /// Does nothing if the catalogue already has the node.
+    /// Does nothing if the catalog already has the node.
     async fn enter_node(&self) -> Result<(), NodeError> {
         let record = self.record();
         let name = record.name.to_string();
@@ -111,7 +111,7 @@ impl AgentCatalogue {
     }
 }
 
-impl Catalogue for AgentCatalogue {
+impl Catalogue for AgentCatalog {
     fn node(&self) -> NodeInfo {
         let tagged = &self.settings.borrow().tagged_addresses;
         tagged_node(self.record(), tagged)
@@ -189,7 +189,7 @@ impl Catalogue for AgentCatalogue {
     }
 }
 
-/// Triggers a catalogue sync when the servers, the leader or the settings change, and passes
+/// Triggers a catalog sync when the servers, the leader or the settings change, and passes
 /// reloaded service definitions to `services`.
 pub(crate) async fn sync_on_changes(
     parts: Arc<Parts>,
@@ -236,7 +236,7 @@ pub(crate) fn node_meta(meta: &BTreeMap<String, String>) -> BTreeMap<String, Str
     all
 }
 
-/// Builds this agent's catalogue record in the format that Quorate 0.1 understands.
+/// Builds this agent's catalog record in the format that Quorate 0.1 understands.
 fn record(says: &Announcement, meta: &BTreeMap<String, String>) -> NodeRecord {
     NodeRecord {
         id: says.node_id,
@@ -247,7 +247,7 @@ fn record(says: &Announcement, meta: &BTreeMap<String, String>) -> NodeRecord {
     }
 }
 
-/// Builds this agent's full catalogue entry from `record`, and adds the extra addresses in
+/// Builds this agent's full catalog entry from `record`, and adds the extra addresses in
 /// `tagged`.
 fn tagged_node(record: NodeRecord, tagged: &BTreeMap<String, String>) -> NodeInfo {
     let entry = NodeEntry {
@@ -260,7 +260,7 @@ fn tagged_node(record: NodeRecord, tagged: &BTreeMap<String, String>) -> NodeInf
     info
 }
 
-/// This agent's catalogue entry at startup.
+/// This agent's catalog entry at startup.
 pub(crate) fn own_node(gossip: &Gossip, config: &Config) -> NodeInfo {
     let record = record(&gossip.own(), &config.node_meta);
     tagged_node(record, &config.tagged_addresses)

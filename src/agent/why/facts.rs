@@ -110,7 +110,7 @@ impl Gatherer {
         }
     }
 
-    /// Returns whether this agent is up to date. Every agent must be registered in the catalogue. A
+    /// Returns whether this agent is up to date. Every agent must be registered in the catalog. A
     /// server must also have caught up with the raft log.
     fn is_current(&mut self, status: Option<&Status>, is_registered: bool) -> bool {
         let is_caught_up = status.is_none_or(|status| self.is_caught_up(status));

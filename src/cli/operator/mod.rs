@@ -21,7 +21,7 @@ pub(super) enum Operator {
     /// Abandon a bootstrap that cannot finish
     #[command(subcommand, arg_required_else_help = true)]
     Bootstrap(Bootstrap),
-    /// Show catalogue usage statistics
+    /// Show catalog usage statistics
     #[command(subcommand, arg_required_else_help = true)]
     Usage(Usage),
 }

@@ -1,4 +1,4 @@
-//! The commands on the catalogue, events, exports and watches.
+//! The commands on the catalog, events, exports and watches.
 
 use std::collections::BTreeMap;
 

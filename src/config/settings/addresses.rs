@@ -20,28 +20,28 @@ settings! {
     /// the machine's only private IPv4 address is used; if it is ::, its only public IPv6 address.
     "advertise_addr" => advertise_addr = advertise_addr, flag("advertise");
 
-    /// IPv4 address that the catalogue shows as lan_ipv4, if it differs from advertise_addr.
+    /// IPv4 address that the catalog shows as lan_ipv4, if it differs from advertise_addr.
     "advertise_addr_ipv4" => tagged_addresses = |it| tag(it, "lan_ipv4"),
         written_as_string, show(|c| json!(c.tagged_addresses.get("lan_ipv4")));
 
-    /// IPv6 address that the catalogue shows as lan_ipv6, if it differs from advertise_addr.
+    /// IPv6 address that the catalog shows as lan_ipv6, if it differs from advertise_addr.
     "advertise_addr_ipv6" => tagged_addresses = |it| tag(it, "lan_ipv6"),
         written_as_string, show(|c| json!(c.tagged_addresses.get("lan_ipv6")));
 
-    /// Address of this node for other networks, which the catalogue shows as wan. Defaults to
+    /// Address of this node for other networks, which the catalog shows as wan. Defaults to
     /// advertise_addr.
     "advertise_addr_wan" => tagged_addresses = |it| tag(it, "wan"),
         flag("advertise-wan"), written_as_string, show(|c| json!(c.tagged_addresses.get("wan")));
 
-    /// IPv4 address for other networks, which the catalogue shows as wan_ipv4.
+    /// IPv4 address for other networks, which the catalog shows as wan_ipv4.
     "advertise_addr_wan_ipv4" => tagged_addresses = |it| tag(it, "wan_ipv4"),
         written_as_string, show(|c| json!(c.tagged_addresses.get("wan_ipv4")));
 
-    /// IPv6 address for other networks, which the catalogue shows as wan_ipv6.
+    /// IPv6 address for other networks, which the catalog shows as wan_ipv6.
     "advertise_addr_wan_ipv6" => tagged_addresses = |it| tag(it, "wan_ipv6"),
         written_as_string, show(|c| json!(c.tagged_addresses.get("wan_ipv6")));
 
-    /// Additional addresses of this node for the catalogue, with names of your choice.
+    /// Additional addresses of this node for the catalog, with names of your choice.
     "tagged_addresses" => tagged_addresses = tagged_addresses;
 
     /// IP addresses that the HTTP API and DNS listen on, separated by spaces.

@@ -37,7 +37,7 @@ settings! {
         flag("enable-local-script-checks"), default("false"),
         show(|c| json!(c.script_checks != ScriptChecks::Off));
 
-    /// Maximum delay before a check's new output is written to the catalogue when its status has
+    /// Maximum delay before a check's new output is written to the catalog when its status has
     /// not changed.
     "check_update_interval" => check_update_interval, default("5m");
 

@@ -1,4 +1,4 @@
-//! DNS queries and responses as a client sees them, with a fake catalogue.
+//! DNS queries and responses as a client sees them, with a fake catalog.
 
 mod hosts;
 mod names;
@@ -36,7 +36,7 @@ pub(super) fn settings(hcl: &str) -> DnsConfig {
     config::load(&matches, |_| Ok(())).unwrap().config.dns
 }
 
-/// A catalogue with the entries that the test adds.
+/// A catalog with the entries that the test adds.
 #[derive(Default)]
 pub(super) struct Fake {
     state: State,
@@ -111,7 +111,7 @@ impl Fake {
         responder
     }
 
-    /// A responder for this catalogue, which the test can still inspect.
+    /// A responder for this catalog, which the test can still inspect.
     fn shared(self, hcl: &str) -> (Responder, Arc<Self>) {
         let (settings, datacenter) = (settings(hcl), "dc1".parse().unwrap());
         let domains = [Some(&settings.domain), settings.alt_domain.as_ref()];

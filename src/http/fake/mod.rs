@@ -53,7 +53,7 @@ pub(crate) struct FakeNode {
     /// The readiness report that `why` returns.
     pub(crate) report: Mutex<Report>,
     /// The services registered with this agent. The fake neither runs their health checks nor syncs
-    /// them to a catalogue.
+    /// them to a catalog.
     pub(crate) services: Services,
     /// Notified when the report changes.
     pub(crate) reports: watch::Sender<()>,

@@ -206,7 +206,7 @@ pub struct VersionJson {
     pub fips: String,
 }
 
-/// A node of the catalogue.
+/// A node of the catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct NodeJson {

@@ -108,7 +108,7 @@ pub(in crate::http) fn node_of(
     })
 }
 
-/// Parses a service instance in the catalogue's JSON format, where the `Service` field holds the
+/// Parses a service instance in the catalog's JSON format, where the `Service` field holds the
 /// service name.
 pub(in crate::http) fn service_of(body: &mut Loose) -> Result<Service, Refusal> {
     let (id, name) = (body.text("ID")?, body.text("Service")?);

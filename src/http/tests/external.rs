@@ -1,4 +1,4 @@
-//! Entries of the catalogue that no agent would write, and lists of absent features.
+//! Entries of the catalog that no agent would write, and lists of absent features.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-// The machines: as gossip sees them, and as the catalogue lists them.
+// The machines: as gossip sees them, and as the catalog lists them.
 
 const NODES_MOST = 2_000;
 
@@ -50,7 +50,7 @@ function failures(checks) {
   return checks.length ? state("warn", `${checks.length} warning`) : "none failing";
 }
 
-/** Every node that gossip or the catalogue knows. */
+/** Every node that gossip or the catalog knows. */
 function nodesOf(members, entries) {
   const listed = new Map((entries ?? []).map((entry) => [entry.Node, entry]));
   const all = members.map((member) => {
@@ -83,7 +83,7 @@ pages.node = ({ name }) => {
     body: [
       h("div", { key: "facts", class: "two" },
         panel("Node", `internal/ui/node/${part(name)}`,
-          isAbsent && h("p", { key: "absent" }, "Neither gossip nor the catalogue knows a node of this name."),
+          isAbsent && h("p", { key: "absent" }, "Neither gossip nor the catalog knows a node of this name."),
           !isAbsent && trouble(members, entry),
           h("dl", { key: "facts", class: "pairs" },
             member && [

@@ -102,7 +102,7 @@ pub(in crate::http) async fn update(context: Context, request: ApiRequest) -> Ha
 }
 
 /// Sets the status of a TTL check. Some updates, such as a change of status, must reach the
-/// cluster's catalogue immediately. For those, the reply waits for the catalogue write.
+/// cluster's catalog immediately. For those, the reply waits for the catalog write.
 async fn update_ttl(context: &Context, id: &str, status: Health, text: &str) -> HandlerResult {
     let services = context.services()?;
     require_write(context, id).await?;

@@ -176,7 +176,7 @@ pub(super) async fn require(
     context.enforce(permit).await
 }
 
-/// Replies once this agent's services and checks have been written to the catalogue. If the write
+/// Replies once this agent's services and checks have been written to the catalog. If the write
 /// fails, the HTTP client still gets a success response, because the agent retries later.
 pub(super) async fn reply_after_sync(services: &Services) -> Reply {
     if let Err(error) = services.synced().await {

@@ -18,7 +18,7 @@ pub(in crate::http) async fn datacenters(context: Context, request: ApiRequest) 
     Reply::json(&request.params, &[own.as_str()])
 }
 
-/// Registers a node in the catalogue, along with any service and checks in the request.
+/// Registers a node in the catalog, along with any service and checks in the request.
 pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> HandlerResult {
     let params = request.params.clone();
     let own = context.own.datacenter.clone();

@@ -1,4 +1,4 @@
-//! `/v1/operator/usage`: the number of entries in the catalogue.
+//! `/v1/operator/usage`: the number of entries in the catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
 

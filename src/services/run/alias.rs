@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{CatalogueFor, Outcome, Services};
+use super::{CatalogFor, Outcome, Services};
 use crate::services::alias::state_of;
 use crate::state::NodeItems;
 
-/// Backoff after a failed catalogue query.
+/// Backoff after a failed catalog query.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// Runs the alias check `id`, which mirrors the health that the catalogue reports for `service` on
+/// Runs the alias check `id`, which mirrors the health that the catalog reports for `service` on
 /// `node`. If `service` is empty, the check mirrors the node itself. Never returns.
 #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
 pub(super) async fn follow(
@@ -20,7 +20,7 @@ pub(super) async fn follow(
     run: u64,
     id: &str,
     (node, service): (&str, &str),
-    catalogue: &CatalogueFor,
+    catalog: &CatalogFor,
 ) {
     let mut seen = None;
     loop {
@@ -28,7 +28,7 @@ pub(super) async fn follow(
             let row = table.checks.get(id);
             row.map(|row| table.tokens.identify(&row.caller))
         });
-        match catalogue(caller.unwrap_or_default())
+        match catalog(caller.unwrap_or_default())
             .look(node.to_owned(), seen)
             .await
         {

@@ -27,7 +27,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
-use super::{CatalogueFor, Services};
+use super::{CatalogFor, Services};
 use crate::definition::{CheckDefinition, Probe};
 use crate::host::propagate_panic;
 use crate::types::Health;
@@ -82,7 +82,7 @@ impl Outcome {
 struct Resources {
     sockets: Semaphore,
     programs: Semaphore,
-    catalogue: CatalogueFor,
+    catalog: CatalogFor,
 }
 
 /// Returns how many bytes of a check's output to keep. This is the lower of the agent-wide limit
@@ -99,11 +99,11 @@ pub(super) fn output_max(of_agent: usize, own: usize) -> usize {
 
 /// Runs this agent's checks in background tasks. Starts and stops the tasks as checks are added,
 /// redefined or removed. Never returns.
-pub(super) async fn supervise(services: Services, catalogue: CatalogueFor) {
+pub(super) async fn supervise(services: Services, catalog: CatalogFor) {
     let resources = Arc::new(Resources {
         sockets: Semaphore::new(SOCKETS_MAX),
         programs: Semaphore::new(PROGRAMS_MAX),
-        catalogue,
+        catalog,
     });
     let mut checks_changed = services.0.checks_changed.subscribe();
     let mut tasks = JoinSet::new();
@@ -149,7 +149,7 @@ async fn repeat(
             run,
             &check.id,
             (node, service),
-            &resources.catalogue,
+            &resources.catalog,
         )
         .await;
     }

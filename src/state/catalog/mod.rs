@@ -1,4 +1,4 @@
-//! The services and checks of the catalogue, and the node details that are not in a
+//! The services and checks of the catalog, and the node details that are not in a
 //! [`NodeRecord`](crate::state::NodeRecord).
 //!
 //! Nodes, service instances and checks are keyed in lower case, because Consul's lookups are

@@ -1,4 +1,4 @@
-//! The nodes of the catalogue.
+//! The nodes of the catalog.
 //!
 //! Node ids and names are unique, and names ignore case. If a new node reuses an id or a name, it
 //! replaces the old node. An attempt to take a healthy node's name never reaches this module,

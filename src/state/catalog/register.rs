@@ -1,4 +1,4 @@
-//! Registers and deregisters nodes, services and checks in the catalogue.
+//! Registers and deregisters nodes, services and checks in the catalog.
 //!
 //! Removals cascade: from a node to its services, checks and sessions, from a service to its
 //! checks, and from a check to the sessions that depend on it.

@@ -2,12 +2,12 @@
 
 use crate::support::{Agent, Clock, SOON, World, eventually, vote};
 
-/// Waits until the member list of an agent and the catalogue have exactly these nodes, all alive.
+/// Waits until the member list of an agent and the catalog have exactly these nodes, all alive.
 async fn only_these(at: &Agent, names: &[&str]) {
     eventually(&format!("{} knows {names:?} only", at.addr()), || async {
         let alive = at.members(1).await;
         let gone = [at.members(3).await, at.members(4).await].concat();
-        let is_so = alive == names && gone.is_empty() && at.catalogue().await == names;
+        let is_so = alive == names && gone.is_empty() && at.catalog().await == names;
         is_so.then_some(())
     })
     .await;
@@ -26,7 +26,7 @@ async fn left_server_returns_as_voter_without_stale_entry() {
     assert_eq!(servers[2].ended().await, Some(0));
     vote(&[&servers[0], &servers[1]]).await;
     eventually("n3 has left", || async {
-        let is_gone = servers[0].catalogue().await == ["n1", "n2"];
+        let is_gone = servers[0].catalog().await == ["n1", "n2"];
         (is_gone && servers[0].members(3).await == ["n3"]).then_some(())
     })
     .await;
@@ -46,8 +46,8 @@ async fn member_that_is_pruned_is_gone_for_good() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     let mut client = world.agent(2, &[&world.list([1])[0]]);
-    eventually("n2 is in the catalogue", || async {
-        (server.catalogue().await == ["n1", "n2"]).then_some(())
+    eventually("n2 is in the catalog", || async {
+        (server.catalog().await == ["n1", "n2"]).then_some(())
     })
     .await;
     client.kill().await;

@@ -130,8 +130,8 @@ impl Agent {
         names
     }
 
-    /// The node names in the catalogue, sorted; empty if the request fails.
-    pub(crate) async fn catalogue(&self) -> Vec<String> {
+    /// The node names in the catalog, sorted; empty if the request fails.
+    pub(crate) async fn catalog(&self) -> Vec<String> {
         let Some((200, body)) = self.try_get("/v1/catalog/nodes").await else {
             return Vec::new();
         };

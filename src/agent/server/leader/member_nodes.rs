@@ -1,8 +1,8 @@
-//! Mirrors the gossip member list into the catalogue. The leader writes a `serfHealth` check for
+//! Mirrors the gossip member list into the catalog. The leader writes a `serfHealth` check for
 //! each member, and a `consul` service for each server.
 //!
 //! Sessions and DNS rely on `serfHealth` to tell whether a node is alive. Each agent writes the
-//! rest of its catalogue entry itself.
+//! rest of its catalog entry itself.
 
 use std::time::Duration;
 
@@ -16,17 +16,17 @@ use crate::types::{Check, Health, Member, MemberStatus, ServerRole, Service};
 /// Name and id of the service that every server has.
 const CONSUL: &str = "consul";
 
-/// Retry delay after a failed write to the catalogue.
+/// Retry delay after a failed write to the catalog.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Keeps the catalogue in line with the member list while this server leads.
+/// Keeps the catalog in line with the member list while this server leads.
 #[derive(Debug, Default)]
 pub(crate) struct MemberNodes {
     failed_at: Option<Instant>,
 }
 
 impl MemberNodes {
-    /// Updates the catalogue for each gossip member whose record is missing or outdated. All
+    /// Updates the catalog for each gossip member whose record is missing or outdated. All
     /// updates go into a single raft write.
     pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
         if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
@@ -41,7 +41,7 @@ impl MemberNodes {
         }
         let written = raft.write(Command::Register(missing)).await;
         self.failed_at = written.err().map(|error| {
-            warn!(target: "agent.server", %error, "cannot write members to the catalogue, will retry");
+            warn!(target: "agent.server", %error, "cannot write members to the catalog, will retry");
             Instant::now()
         });
     }
@@ -59,8 +59,8 @@ fn log_registration(registration: &Registration) {
     }
 }
 
-/// The registrations needed to bring the catalogue up to date. A failed member that is not in the
-/// catalogue is not added; members that left are removed elsewhere.
+/// The registrations needed to bring the catalog up to date. A failed member that is not in the
+/// catalog is not added; members that left are removed elsewhere.
 fn missing(members: &[Member], state: &State) -> Vec<Registration> {
     members
         .iter()
@@ -124,7 +124,7 @@ fn service(server: &ServerRole) -> Service {
     }
 }
 
-/// Builds a catalogue node from gossip data, for a member that has not registered itself yet.
+/// Builds a catalog node from gossip data, for a member that has not registered itself yet.
 fn node(member: &Member) -> NodeInfo {
     let says = &member.says;
     NodeInfo {

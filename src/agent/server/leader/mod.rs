@@ -1,4 +1,4 @@
-//! The duties of a leader: keeps raft's configuration and the catalogue in line with the member
+//! The duties of a leader: keeps raft's configuration and the catalog in line with the member
 //! list.
 //!
 //! [`autopilot`](crate::autopilot) makes the decisions, and this module executes them. The task

@@ -1,4 +1,4 @@
-//! Removes nodes from the catalogue once they are no longer members of the cluster.
+//! Removes nodes from the catalog once they are no longer members of the cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,15 +10,15 @@ use crate::raft::Raft;
 use crate::state::{Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State};
 use crate::types::{Member, MemberStatus, NodeId};
 
-/// A node is removed from the catalogue once it has been missing from the gossip member list for
+/// A node is removed from the catalog once it has been missing from the gossip member list for
 /// this long. The delay gives a newly started leader ample time to learn of all members.
 const STALE_AFTER: Duration = Duration::from_secs(15);
 
-/// Retry delay after a failed catalogue write. It limits log noise on a partitioned leader, where
+/// Retry delay after a failed catalog write. It limits log noise on a partitioned leader, where
 /// every write fails until the leader steps down.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Tracks how long each catalogue node has been missing from the member list.
+/// Tracks how long each catalog node has been missing from the member list.
 #[derive(Debug, Default)]
 pub(crate) struct StaleNodes {
     since: BTreeMap<NodeId, Instant>,
@@ -27,7 +27,7 @@ pub(crate) struct StaleNodes {
 }
 
 impl StaleNodes {
-    /// Removes a node from the catalogue if it left the cluster, or has been missing from the
+    /// Removes a node from the catalog if it left the cluster, or has been missing from the
     /// member list for a while. A node goes missing when gossip forgets a failed member or an
     /// operator removes that member.
     pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
@@ -94,7 +94,7 @@ fn longest_ttl(state: &State, node: &NodeRecord) -> Duration {
     ttls.max().unwrap_or_default()
 }
 
-/// Returns whether an agent runs on this catalogue node. Nodes without an agent were registered
+/// Returns whether an agent runs on this catalog node. Nodes without an agent were registered
 /// through the API and never appear in gossip.
 ///
 /// An agent's node normally has a `serfHealth` check. Version 0.1 did not write that check, so
@@ -112,7 +112,7 @@ mod tests {
     use crate::raft::tests::{Cluster, leader};
     use crate::types::{RaftId, Session, SessionBehavior, SessionId};
 
-    /// A node that is in the catalogue, and in no member list.
+    /// A node that is in the catalog, and in no member list.
     const STALE_NODE: u8 = 7;
 
     fn register(n: u8) -> Command {
@@ -125,7 +125,7 @@ mod tests {
         })
     }
 
-    fn catalogue(raft: &Raft) -> Vec<String> {
+    fn catalog(raft: &Raft) -> Vec<String> {
         let (_, Answer::Nodes(nodes)) = raft.state().query(&Query::Nodes) else {
             panic!();
         };
@@ -133,7 +133,7 @@ mod tests {
         names.collect()
     }
 
-    /// A leader whose catalogue has `s1` and the stale node, and a follower with the same state.
+    /// A leader whose catalog has `s1` and the stale node, and a follower with the same state.
     async fn two() -> (Raft, Raft) {
         let cluster = Cluster::in_memory();
         let nodes = cluster.bootstrap(&[RaftId::new(1), RaftId::new(2)]).await;
@@ -165,14 +165,14 @@ mod tests {
         stale_nodes.sweep(&raft, &known).await;
         tokio::time::sleep(STALE_AFTER.mul_f64(0.9)).await;
         stale_nodes.sweep(&raft, &known).await;
-        assert_eq!(catalogue(&raft), ["s1", "s7"]);
+        assert_eq!(catalog(&raft), ["s1", "s7"]);
         tokio::time::sleep(STALE_AFTER.mul_f64(0.2)).await;
         stale_nodes.sweep(&raft, &known).await;
-        assert_eq!(catalogue(&raft), ["s1"]);
+        assert_eq!(catalog(&raft), ["s1"]);
         stale_nodes
             .sweep(&raft, &[server(1, "s1", MemberStatus::Left)])
             .await;
-        assert_eq!(catalogue(&raft), [""; 0], "who left goes at once");
+        assert_eq!(catalog(&raft), [""; 0], "who left goes at once");
     }
 
     #[tokio::test(start_paused = true)]
@@ -185,10 +185,10 @@ mod tests {
         // The follower cannot write.
         stale_nodes.sweep(&follower, &known).await;
         stale_nodes.sweep(&leading, &known).await;
-        assert_eq!(catalogue(&leading), ["s1", "s7"], "it rests");
+        assert_eq!(catalog(&leading), ["s1", "s7"], "it rests");
         tokio::time::sleep(RETRY_DELAY).await;
         stale_nodes.sweep(&leading, &known).await;
-        assert_eq!(catalogue(&leading), ["s1"]);
+        assert_eq!(catalog(&leading), ["s1"]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -211,7 +211,7 @@ mod tests {
         for (wait, left) in [(0.0, 2), (0.9, 1), (0.2, 0)] {
             tokio::time::sleep(ttl.mul_f64(wait)).await;
             stale.sweep(&raft, &[]).await;
-            assert_eq!(catalogue(&raft).len(), left);
+            assert_eq!(catalog(&raft).len(), left);
         }
     }
 
@@ -227,6 +227,6 @@ mod tests {
         stale.sweep(&raft, &[]).await;
         tokio::time::sleep(STALE_AFTER).await;
         stale.sweep(&raft, &[]).await;
-        assert_eq!(catalogue(&raft), ["s9"]);
+        assert_eq!(catalog(&raft), ["s9"]);
     }
 }
