@@ -77,7 +77,7 @@ struct Reads {
 
 async fn one_herd(program: &Program) -> [f64; 9] {
     let world = program.world();
-    let servers = start_servers(&world);
+    let servers = start_servers(&world, program);
     for server in &servers {
         server.write("herd", "x").await;
         server.sees(3).await;
@@ -105,15 +105,15 @@ async fn one_herd(program: &Program) -> [f64; 9] {
 }
 
 /// Three servers, as the unit in `config/` starts them.
-fn start_servers(world: &World) -> Vec<Agent> {
+fn start_servers(world: &World, program: &Program) -> Vec<Agent> {
     let secure = is_secure().then(|| secure_settings(world));
     let start = |n| {
         let mut flags = world.flags(n);
         flags.extend(secure.clone());
         flags.extend(["-server", "-bootstrap-expect=3"].map(String::from));
         flags.extend(world.list(1..=3));
-        let nice = NICE.split(' ').map(String::from);
-        Agent::start_through(nice.collect(), world.addr(n), flags)
+        let nice = NICE.split(' ').chain([&*program.path]).map(String::from);
+        Agent::launch(nice.collect(), world.addr(n), flags, Vec::new())
     };
     (1..=3).map(start).collect()
 }

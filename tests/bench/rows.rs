@@ -20,7 +20,7 @@ const QUIET: [&str; 2] = ["-log-level=error", "-hcl=disable_update_check = true"
 #[derive(Debug, Clone)]
 pub(crate) struct Program {
     pub(crate) name: &'static str,
-    path: String,
+    pub(crate) path: String,
     flags: Vec<String>,
 }
 

@@ -55,7 +55,8 @@ impl Agent {
         Self::launch(words, addr, flags, Vec::new())
     }
 
-    fn launch(
+    /// Starts the command `words`, whose last word is the program.
+    pub(crate) fn launch(
         words: Vec<String>,
         addr: Ipv4Addr,
         flags: Vec<String>,
