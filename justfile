@@ -77,6 +77,10 @@ programs:
 browser *ARGS:
     cargo test -p quorate-browser -- --test-threads=1 --nocapture {{ARGS}}
 
+# Run gossip between fifty agents in simulated time with many seeds, and print the figures of gossip.md.
+crowd:
+    cargo test --release {{small}} -p quorate --lib crowd -- --ignored --nocapture
+
 # Run one simulation with random faults, and print it line by line: just simulate 7
 simulate SEED:
     cargo run --release -p quorate-simulation -- {{SEED}}

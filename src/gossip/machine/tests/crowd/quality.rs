@@ -198,7 +198,7 @@ fn hung_process_is_failed_within_12_s() {
 }
 
 #[test]
-#[ignore = "minutes of a processor; the gate runs it in release"]
+#[ignore = "takes minutes: just crowd"]
 fn detection_and_healing_limits_hold_for_many_seeds() {
     let second = Duration::from_secs(1);
     find(1..=40, Life::Killed).all_below("process killed, seen by all", 5 * second);
