@@ -222,7 +222,13 @@ pub async fn run(args: Vec<OsString>, mut world: World) -> ExitCode {
 async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
     let program = words.first().map(Path::new).and_then(Path::file_name);
     let as_consul = program.is_some_and(|name| name == "consul");
-    let mut command = command();
+    // The definitions of all commands take over a megabyte, which an agent would hold for good.
+    let is_agent = words.get(1).is_some_and(|word| word == AGENT);
+    let mut command = if is_agent {
+        with_agent(root())
+    } else {
+        command()
+    };
     if completion::answer_shell(&command, world) {
         return DONE;
     }
@@ -259,17 +265,24 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
     })
 }
 
-fn command() -> clap::Command {
-    let root = clap::Command::new("quorate")
+fn root() -> clap::Command {
+    clap::Command::new("quorate")
         .after_help("`quorate COMMAND -h` explains a command. Options take one dash or two.")
         // As in Go, if a flag is repeated, its last value is used.
         .args_override_self(true)
         .subcommand_required(true)
         .arg_required_else_help(true)
-        .disable_help_subcommand(true);
+        .disable_help_subcommand(true)
+}
+
+fn command() -> clap::Command {
     // Call `augment_subcommands` before setting `about`, because that call overwrites `about` with
     // the doc comment of `Command`.
-    let root = Command::augment_subcommands(root).about(ABOUT);
+    with_agent(Command::augment_subcommands(root()).about(ABOUT))
+}
+
+/// Adds the commands that take an agent's flags, and completes the definition.
+fn with_agent(root: clap::Command) -> clap::Command {
     let mut root = root
         .subcommand(crate::config::command())
         .subcommand(explain::command());
