@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use super::selection::{Data, Owners, Subject};
 use super::{Criteria, Selection, Usage};
@@ -31,7 +32,7 @@ impl<T> Typed<T> {
 
     /// Selects and orders the items.
     pub(crate) fn with(mut self, criteria: Criteria) -> Self {
-        self.selection.criteria = criteria;
+        Arc::make_mut(&mut self.selection.0).criteria = criteria;
         self
     }
 }
@@ -50,10 +51,7 @@ macro_rules! queries {
     })*) => {$(
         pub(crate) fn $name($($arg: $type),*) -> Typed<$result> {
             Typed {
-                selection: Selection {
-                    subject: $subject.into(),
-                    criteria: Criteria::default(),
-                },
+                selection: Selection::new($subject.into()),
                 pick: |data| match data {
                     $data => Some($value),
                     _ => None,

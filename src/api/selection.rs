@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -21,11 +22,23 @@ use crate::types::{Coordinate, Health, Service};
 /// How many names a reverse lookup returns of each kind. DNS uses the first that is a valid name.
 const OWNERS_MAX: usize = 8;
 
+/// What a read asks for. It is shared, because every layer of a waiting read holds it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Selection(pub(super) Arc<Terms>);
+
 /// A subject, and the criteria that select and order its items.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Selection {
-    pub(super) subject: Subject,
+pub(crate) struct Terms {
+    subject: Subject,
     pub(super) criteria: Criteria,
+}
+
+impl Deref for Selection {
+    type Target = Terms;
+
+    fn deref(&self) -> &Terms {
+        &self.0
+    }
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -99,12 +112,15 @@ pub(super) struct Inputs {
 }
 
 impl Selection {
+    /// All items of a subject.
+    pub(super) fn new(subject: Subject) -> Self {
+        let criteria = Criteria::default();
+        Self(Arc::new(Terms { subject, criteria }))
+    }
+
     /// What a plain read asks for.
     pub(crate) fn plain(query: Query) -> Self {
-        Self {
-            subject: Subject::Plain(query),
-            criteria: Criteria::default(),
-        }
+        Self::new(Subject::Plain(query))
     }
 
     /// Checks that `it` may read this at all. `guards_lists` is `acl.enable_key_list_policy`.
@@ -152,7 +168,7 @@ impl Selection {
     }
 
     /// Whether this reads ACL objects.
-    pub(crate) const fn is_acl(&self) -> bool {
+    pub(crate) fn is_acl(&self) -> bool {
         matches!(
             self.subject,
             Subject::Query(Query::Acl(_)) | Subject::Plain(Query::Acl(_))
@@ -160,7 +176,7 @@ impl Selection {
     }
 
     /// Whether this is a transaction, whose errors name the caller.
-    pub(crate) const fn is_txn(&self) -> bool {
+    pub(crate) fn is_txn(&self) -> bool {
         matches!(
             self.subject,
             Subject::Query(Query::Txn(_)) | Subject::Plain(Query::Txn(_))
@@ -194,13 +210,19 @@ impl Selection {
 
     /// The version of the result: it increases whenever the items change, and may also without.
     pub(crate) fn index(&self, state: &State) -> u64 {
+        if let Subject::Query(query) = &self.subject
+            && !self.needs_nodes()
+        {
+            // The usual case needs no copy of the query.
+            return state.index_of(query);
+        }
         let indexes = self.dependencies().map(|query| state.index_of(&query));
         indexes.max().unwrap_or(1)
     }
 
     /// Whether a blocking read returns at every write in its scope, even if the result stays the
     /// same. Programs watch the names under a prefix to learn that a value has changed.
-    pub(crate) const fn wakes_at_every_write(&self) -> bool {
+    pub(crate) fn wakes_at_every_write(&self) -> bool {
         matches!(
             self.subject,
             Subject::Query(Query::KvKeys { .. }) | Subject::Plain(_)
@@ -208,12 +230,12 @@ impl Selection {
     }
 
     /// Whether two results with the same index are equal. Distances change without the index.
-    pub(crate) const fn is_versioned(&self) -> bool {
+    pub(crate) fn is_versioned(&self) -> bool {
         self.criteria.near.is_none()
     }
 
     /// Whether [`Self::index`] has to visit every key under a prefix.
-    pub(crate) const fn is_prefix(&self) -> bool {
+    pub(crate) fn is_prefix(&self) -> bool {
         matches!(
             self.subject,
             Subject::Query(Query::Tree { .. } | Query::KvKeys { .. })
@@ -222,7 +244,7 @@ impl Selection {
     }
 
     /// Whether this reads one key.
-    pub(crate) const fn is_key(&self) -> bool {
+    pub(crate) fn is_key(&self) -> bool {
         matches!(
             self.subject,
             Subject::Query(Query::Key { .. })
@@ -231,7 +253,7 @@ impl Selection {
     }
 
     /// Whether computing the result again costs less than finding callers to share it with.
-    pub(crate) const fn is_single(&self) -> bool {
+    pub(crate) fn is_single(&self) -> bool {
         self.is_key() || self.is_txn()
     }
 
@@ -337,7 +359,7 @@ impl Selection {
         }
     }
 
-    const fn is_unfiltered(&self) -> bool {
+    fn is_unfiltered(&self) -> bool {
         self.criteria.filter.is_empty() && self.criteria.node_meta.is_empty()
     }
 

@@ -74,7 +74,8 @@ impl AgentNode {
 impl Source for AgentNode {
     fn select<'a>(&'a self, caller: &'a Caller, select: Select) -> BoxFuture<'a, Outcome> {
         async move {
-            match self.parts.router.select(caller, select.clone()).await {
+            let outcome = self.parts.router.select(caller, &select).await;
+            match outcome {
                 Err(NodeError::Failed(text)) if text.starts_with(upgrade::TOO_OLD) => {
                     let node = self.for_caller(caller.clone());
                     Box::pin(select_by_queries(select, self.workers(), |read| {

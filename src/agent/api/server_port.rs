@@ -13,6 +13,7 @@ use crate::agent::peers::Peers;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::protocol::{self, RaftAnswer, RaftMessage, Request, Response};
 use crate::agent::route::Router;
+use crate::agent::route::local::Local;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::bootstrap::{Offer, Speech};
@@ -162,41 +163,58 @@ impl Service for ServerPort {
 }
 
 /// Answers a request on behalf of `user`, or forwards it to the leader.
-async fn serve(
+#[expect(
+    clippy::manual_async_fn,
+    reason = "an `async fn` would hold a second copy of the request"
+)]
+fn serve(
     router: Arc<Router>,
     user: crate::api::Caller,
     is_last_hop: bool,
     request: Request,
-) -> Result<Response, Refusal> {
-    let local = router
-        .local()
-        .ok_or_else(|| Refusal::new("this agent is no server"))?;
-    let response = if is_last_hop {
-        Box::pin(local.answer(&user, &request)).await
-    } else {
-        // A client may know a server that has a leader, so do not hold its read at one that is cut
-        // off. The client keeps trying by itself.
-        let needs_leader =
-            matches!(&request, Request::Select(it) if it.consistency != Consistency::Stale);
-        let forwarded = Box::pin(async {
-            tokio::select! {
-                biased;
-                forwarded = router.forward(user, request) => forwarded,
-                () = local.lost_quorum(), if needs_leader => Err(NodeError::NoLeader),
-            }
-        });
-        match forwarded.await {
+) -> impl Future<Output = Result<Response, Refusal>> {
+    async move {
+        let local = router
+            .local()
+            .ok_or_else(|| Refusal::new("this agent is no server"))?;
+        let mut response = if is_last_hop {
+            local.answer(&user, &request).await
+        } else {
+            Box::pin(forward(&router, local, user, request)).await
+        };
+        let encoded = local.encode_result(&mut response).await;
+        Ok(encoded.map_or_else(Response::Failed, |()| response))
+    }
+}
+
+/// Routes the request of a client.
+fn forward(
+    router: &Router,
+    local: &Local,
+    user: crate::api::Caller,
+    request: Request,
+) -> impl Future<Output = Response> {
+    // A client may know a server that has a leader, so do not hold its read at one that is cut
+    // off. The client keeps trying by itself.
+    let needs_leader =
+        matches!(&request, Request::Select(it) if it.consistency != Consistency::Stale);
+    async move {
+        let forwarded = tokio::select! {
+            biased;
+            forwarded = router.forward(user, request) => forwarded,
+            () = local.lost_quorum(), if needs_leader => Err(NodeError::NoLeader),
+        };
+        match forwarded {
             Ok(response) => response,
             Err(NodeError::NoLeader) if router.is_stopping() => Response::NotLeader,
             Err(error) => Response::Failed(error),
         }
-    };
-    Ok(local.for_wire(response).await)
+    }
 }
 
 /// Whether a request may take long, or wake together with thousands of others. The rest takes less
 /// time than handing it to another thread.
-const fn is_heavy(request: &Request) -> bool {
+fn is_heavy(request: &Request) -> bool {
     match request {
         Request::Select(select) => select.min_index.is_some() || !select.selection.is_key(),
         Request::Read(_) | Request::Write(Command::Txn(_)) => true,

@@ -225,16 +225,14 @@ impl Local {
     }
 
     /// Prepares a response for another agent: encodes a result of this server.
-    pub(crate) async fn for_wire(&self, mut response: Response) -> Response {
-        if let Response::Selected(reading) = &mut response
+    pub(crate) async fn encode_result(&self, response: &mut Response) -> Result<(), NodeError> {
+        if let Response::Selected(reading) = response
             && let Payload::Local(data) = &reading.data
         {
-            match data.to_wire(&self.workers).await {
-                Ok(bytes) => reading.data = self.transfers.offer(bytes, || self.addr()),
-                Err(error) => return Response::Failed(error),
-            }
+            let bytes = data.to_wire(&self.workers).await?;
+            reading.data = self.transfers.offer(bytes, || self.addr());
         }
-        response
+        Ok(())
     }
 
     async fn remove(&self, peer: &PeerName, through: Option<NodeName>) -> Response {

@@ -126,8 +126,6 @@ impl Router {
         call: Call<T>,
     ) -> impl Future<Output = Result<T, NodeError>> {
         series::CLIENT_RPC.count();
-        // This is not an `async fn`, in order to save memory. The future of an `async fn` would
-        // hold a second copy of the request for the whole duration of a blocking query.
         let Call { request, answer } = call;
         self.forward(caller, request).map(move |response| {
             answer(response.inspect_err(|_| series::CLIENT_RPC_FAILED.count())?)
@@ -136,35 +134,45 @@ impl Router {
 
     /// Routes a request like [`Self::ask`] does, but returns the raw response. The response can
     /// then be relayed to the agent that sent the request.
-    pub(crate) async fn forward(
+    ///
+    /// This is not an `async fn`, whose future would hold a second copy of the request for the whole
+    /// duration of a blocking query.
+    pub(crate) fn forward(
         &self,
         mut caller: Caller,
         mut request: Request,
-    ) -> Result<Response, NodeError> {
+    ) -> impl Future<Output = Result<Response, NodeError>> {
         let is_status = caller.is_server || matches!(request, Request::Leader | Request::Peers);
         caller.needs_acls |= self.needs_acls && !is_status;
-        let deadline = Instant::now() + self.hold + request.wait();
-        let mut pause = PAUSE_MIN;
-        loop {
-            let leader = self.local.as_ref().and_then(Local::leader);
-            let last = match self.attempt(&caller, &request, deadline).await {
-                Attempt::Answer(response) => return Ok(response),
-                Attempt::Fatal(error) => {
-                    let waited = (Instant::now() + self.hold).saturating_duration_since(deadline);
-                    if matches!(request, Request::Write(_)) && waited > CHECK_FIRST {
-                        self.peers.write_timed_out(waited);
+        async move {
+            let deadline = Instant::now() + self.hold + request.wait();
+            let mut pause = PAUSE_MIN;
+            loop {
+                let leader = self.local.as_ref().and_then(Local::leader);
+                let last = match self.attempt(&caller, &request, deadline).await {
+                    Attempt::Answer(response) => return Ok(response),
+                    Attempt::Fatal(error) => {
+                        self.note_failure(&request, deadline);
+                        return Err(error);
                     }
-                    return Err(error);
+                    Attempt::Retry(_) if request.is_poll() => return Err(NodeError::NoLeader),
+                    Attempt::Retry(error) => error,
+                };
+                if Instant::now() + pause >= deadline || self.is_stopping() {
+                    return Err(last);
                 }
-                Attempt::Retry(_) if request.is_poll() => return Err(NodeError::NoLeader),
-                Attempt::Retry(error) => error,
-            };
-            if Instant::now() + pause >= deadline || self.is_stopping() {
-                return Err(last);
+                Box::pin(self.wait(pause, leader)).await;
+                pause = (pause * 2).min(PAUSE_MAX);
+                request.limit_wait(deadline.saturating_duration_since(Instant::now() + self.hold));
             }
-            Box::pin(self.wait(pause, leader)).await;
-            pause = (pause * 2).min(PAUSE_MAX);
-            request.limit_wait(deadline.saturating_duration_since(Instant::now() + self.hold));
+        }
+    }
+
+    /// Tells readiness about a write that has failed after a long wait.
+    fn note_failure(&self, request: &Request, deadline: Instant) {
+        let waited = (Instant::now() + self.hold).saturating_duration_since(deadline);
+        if matches!(request, Request::Write(_)) && waited > CHECK_FIRST {
+            self.peers.write_timed_out(waited);
         }
     }
 

@@ -67,8 +67,10 @@ impl Transfers {
 
 impl Router {
     /// Routes a read, and fetches its result.
-    pub(crate) async fn select(&self, caller: &Caller, select: Select) -> Outcome {
-        let reading = self.ask_for(caller.clone(), call::select(select)).await?;
+    pub(crate) async fn select(&self, caller: &Caller, select: &Select) -> Outcome {
+        let reading = self
+            .ask_for(caller.clone(), call::select(select.clone()))
+            .await?;
         let shown = reading.with(());
         Ok(shown.with(match reading.data {
             Payload::Known => None,

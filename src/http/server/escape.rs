@@ -63,9 +63,11 @@ impl<S> Escaping<S> {
                 }
                 (Position::Headers(len), b'\n') => self.end_header(len),
                 (Position::Headers(len), _) => {
-                    if self.line.len() < LINE_MAX {
-                        self.line.push(byte.to_ascii_lowercase());
-                    }
+                    let rest = input.get(at..).unwrap_or_default();
+                    let text = rest.split(|byte| *byte == b'\n').next().unwrap_or(rest);
+                    let wanted = text.iter().take(LINE_MAX - self.line.len());
+                    self.line.extend(wanted.map(u8::to_ascii_lowercase));
+                    step = text.len();
                     Position::Headers(len)
                 }
                 (Position::Body(len), _) => {
