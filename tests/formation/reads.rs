@@ -21,7 +21,9 @@ async fn server_and_client(world: &World, more: &[&str]) -> (Agent, Agent) {
 #[ignore = "takes over ten seconds: just long"]
 async fn result_larger_than_a_frame_arrives_through_a_client() {
     let world = World::new();
-    let (server, client) = server_and_client(&world, &[]).await;
+    // On a busy machine, an unoptimised server needs longer than the default to encode the result.
+    let patient = "-hcl=performance { rpc_hold_timeout = \"30s\" }";
+    let (server, client) = server_and_client(&world, &[patient]).await;
     let value = "v".repeat(512 << 10);
     for n in 0..132 {
         server.write(&format!("big/{n:03}"), &value).await;
