@@ -27,7 +27,7 @@ pub(in crate::http) async fn all(context: Context, request: ApiRequest) -> Handl
     if request.method == Method::GET {
         let list = query::prepared(PreparedRead::List);
         return listing::serve(&context, &request, list, |answer, json| {
-            json.value(&content(answer)?.queries)
+            json.list(&content(answer)?.queries, |query| to_json(query))
         })
         .await;
     }
@@ -54,7 +54,7 @@ pub(in crate::http) async fn one(context: Context, request: ApiRequest) -> Handl
             let shown = body(
                 &found.reading,
                 consistency,
-                [("Query", json!(first(&found)?))],
+                [("Query", to_json(first(&found)?))],
             );
             let reply = Reply::json(&request.params, &shown)?;
             Ok(reply.with_freshness(&found.reading, consistency))
@@ -62,7 +62,7 @@ pub(in crate::http) async fn one(context: Context, request: ApiRequest) -> Handl
         (&Method::GET, _) => {
             let query = query::prepared(PreparedRead::Get(id));
             let found = listing::read(&context, &request, query).await?;
-            let reply = Reply::json(&request.params, &[first(&found)?])?;
+            let reply = Reply::json(&request.params, &[to_json(first(&found)?)])?;
             Ok(reply.with_freshness(&found.reading, request.params.consistency()?))
         }
         (_, Some((_, "execute" | "explain"))) => Err(Refusal::not_allowed(format!(
@@ -76,6 +76,21 @@ pub(in crate::http) async fn one(context: Context, request: ApiRequest) -> Handl
             change(&context, PreparedWrite::Update(Arc::new(query))).await
         }
     }
+}
+
+/// An empty list or map is `null`, so that a Go client reads back what it sent.
+fn to_json(query: &PreparedQuery) -> Value {
+    fn empty_to_null(value: &mut Value) {
+        match value {
+            Value::Array(list) if list.is_empty() => *value = Value::Null,
+            Value::Object(map) if map.is_empty() => *value = Value::Null,
+            Value::Object(map) => map.values_mut().for_each(empty_to_null),
+            _ => {}
+        }
+    }
+    let mut shown = json!(query);
+    empty_to_null(&mut shown);
+    shown
 }
 
 async fn definition(request: ApiRequest) -> Result<PreparedQuery, Refusal> {

@@ -37,6 +37,8 @@ async fn query_is_managed_by_its_rules_and_runs_with_its_own_token() {
         let reply = write(&owner, method, path, name, "").await;
         assert_eq!(reply.status, 403, "{method} {path}");
     }
+    let stored = get(&server, ROOT, &own).await.json();
+    assert_eq!(stored[0]["Service"].get("Tags"), Some(&Value::Null));
     for path in ["query", &own, "query/own/explain"] {
         let text = get(&server, &owner, path).await.text;
         assert!(
