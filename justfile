@@ -97,7 +97,7 @@ simulate-succession SEED:
 simulate-many N="200" FIRST="0":
     cargo run --release -p quorate-simulation -- --many {{N}} {{FIRST}}
 
-# Build the program for distribution: 24 MB with all SDKs, instead of 36 with `cargo build --release`.
+# Build the program for distribution: about two thirds of the size of `cargo build --release`.
 dist *ARGS:
     cargo build --profile dist --bin quorate {{ARGS}}
 
