@@ -147,9 +147,14 @@ impl Agent {
         }
     }
 
-    /// Waits for the process to exit and returns its exit code.
+    /// Waits for the process to exit and for its log to be read, and returns its exit code.
     pub(crate) async fn ended(&mut self) -> Option<i32> {
-        let status = tokio::time::timeout(PATIENCE, self.child.wait()).await;
+        let ending = async {
+            let status = self.child.wait().await;
+            while self.log.changed().await.is_ok() {}
+            status
+        };
+        let status = tokio::time::timeout(PATIENCE, ending).await;
         status
             .unwrap_or_else(|_| panic!("still runs:\n{}", self.log_text()))
             .unwrap()
