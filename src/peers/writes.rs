@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// How long a timeout counts.
-const MEMORY: Duration = Duration::from_mins(1);
+const WINDOW: Duration = Duration::from_mins(1);
 
 /// When the last two writes timed out, in time since the agent's start.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ impl WriteTimeouts {
     /// The number of timeouts in the last minute, up to two.
     pub(crate) fn recent(&self, now: Duration) -> usize {
         let all = self.0.iter().flatten();
-        all.filter(|at| now.saturating_sub(**at) < MEMORY).count()
+        all.filter(|at| now.saturating_sub(**at) < WINDOW).count()
     }
 }
 
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_consecutive_timeouts_of_the_last_minute_count() {
+    fn overlapping_timeouts_count_once_and_expire_after_a_minute() {
         let (mut timeouts, at) = (WriteTimeouts::default(), Duration::from_secs);
         timeouts.record(at(0), at(7));
         timeouts.record(at(1), at(8));

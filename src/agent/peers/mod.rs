@@ -93,7 +93,7 @@ impl Peers {
         lock(&self.write_timeouts).record(now.saturating_sub(waited), now);
     }
 
-    /// How many writes have recently timed out one after the other, up to two.
+    /// How many writes have timed out in the last minute, up to two. Overlapping ones count once.
     pub(crate) fn write_timeouts(&self) -> usize {
         lock(&self.write_timeouts).recent(self.now())
     }

@@ -17,8 +17,8 @@ use crate::why::{Warning, WarningCode};
 const ASK_EVERY: Duration = Duration::from_secs(2);
 /// The interval at which a server sends a large request to the other servers.
 const LARGE_EVERY: Duration = Duration::from_secs(5);
-/// A client sends one only in every so many intervals (5 min), because there may be thousands, or
-/// after a write has timed out.
+/// A client sends one only in every so many intervals (5 min), because there may be thousands. It
+/// uses every interval while it warns, and for a minute after a write has timed out.
 const CLIENT_INTERVALS: usize = 60;
 
 /// On a server, fetches the status of those whose trouble it repeats: of the leader, which alone
@@ -56,8 +56,8 @@ pub(super) async fn send_large(inputs: &Inputs) {
     let mut is_raised = false;
     for interval in (0..CLIENT_INTERVALS).cycle() {
         sleep(LARGE_EVERY).await;
-        let has_reason = is_raised || inputs.peers.write_timeouts() > 0;
-        if own.server().is_none() && interval > 0 && !has_reason {
+        let suspects_loss = is_raised || inputs.peers.write_timeouts() > 0;
+        if own.server().is_none() && interval > 0 && !suspects_loss {
             continue;
         }
         let members = inputs.gossip.members();
