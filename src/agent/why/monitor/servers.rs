@@ -17,9 +17,34 @@ use crate::why::{Warning, WarningCode};
 const ASK_EVERY: Duration = Duration::from_secs(2);
 /// The interval at which a server sends a large request to the other servers.
 const LARGE_EVERY: Duration = Duration::from_secs(5);
-/// A client sends one only in every so many intervals (5 min), because there may be thousands. It
-/// uses every interval while it warns, and for a minute after a write has timed out.
-const CLIENT_INTERVALS: usize = 60;
+/// A client sends one only in every so many intervals (5 min), because there may be thousands.
+const CLIENT_INTERVALS: u8 = 60;
+/// A client also sends one when a write has timed out, but only once in this many intervals (1 min).
+/// Overload makes the writes of all clients time out, and their probes must not add to it.
+const TIMEOUT_INTERVALS: u8 = 12;
+
+/// How many intervals a client has to wait for each kind of large request.
+#[derive(Debug, Default)]
+struct ClientSchedule {
+    routine: u8,
+    after_timeout: u8,
+}
+
+impl ClientSchedule {
+    /// Counts an interval, and returns whether a large request is due in it.
+    fn tick(&mut self, has_timeouts: bool) -> bool {
+        let tick = |left: &mut u8, intervals, is_wanted| {
+            *left = left.saturating_sub(1);
+            let is_due = is_wanted && *left == 0;
+            if is_due {
+                *left = intervals;
+            }
+            is_due
+        };
+        let is_routine = tick(&mut self.routine, CLIENT_INTERVALS, true);
+        tick(&mut self.after_timeout, TIMEOUT_INTERVALS, has_timeouts) || is_routine
+    }
+}
 
 /// On a server, fetches the status of those whose trouble it repeats: of the leader, which alone
 /// knows whether entries get through, or of all servers while there is no cluster.
@@ -51,13 +76,14 @@ pub(super) async fn ask_reasons(inputs: &Inputs) {
 }
 
 /// Warns of servers that answer small requests but no large ones, before a write runs into that.
+#[expect(clippy::infinite_loop, reason = "it ends with the monitor")]
 pub(super) async fn send_large(inputs: &Inputs) {
     let own = inputs.gossip.own();
-    let mut is_raised = false;
-    for interval in (0..CLIENT_INTERVALS).cycle() {
+    let (mut schedule, mut is_raised) = (ClientSchedule::default(), false);
+    loop {
         sleep(LARGE_EVERY).await;
-        let suspects_loss = is_raised || inputs.peers.write_timeouts() > 0;
-        if own.server().is_none() && interval > 0 && !suspects_loss {
+        let is_due = schedule.tick(inputs.peers.write_timeouts() > 0);
+        if own.server().is_none() && !is_due && !is_raised {
             continue;
         }
         let members = inputs.gossip.members();
@@ -83,5 +109,17 @@ pub(super) async fn send_large(inputs: &Inputs) {
             .why
             .warnings
             .set(WarningCode::LargePacketsLost, warning);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_probes_at_the_first_timeout_and_then_once_a_minute() {
+        let mut schedule = ClientSchedule::default();
+        let due = (0..70).filter(|interval| schedule.tick((3..30).contains(interval)));
+        assert_eq!(due.collect::<Vec<_>>(), [0, 3, 15, 27, 60]);
     }
 }
