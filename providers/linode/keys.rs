@@ -20,7 +20,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::optional("region", "region, such as `eu-central`; default: any"),
     Key::optional(
         "status",
-        "states to include, separated by commas; default: `running,migrating`",
+        "states to include, separated by commas; default: `running,cloning,migrating`",
     )
     .checked(|list| check_list(list, STATES, None)),
     Key::optional(
