@@ -121,3 +121,27 @@ fn open(path: &Path) -> Result<BufReader<File>, Failure> {
         Failure::new(format!("Error opening snapshot file: {path}: {error}"))
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use std::io::SeekFrom;
+
+    use super::*;
+
+    #[test]
+    fn progress_follows_the_position_in_the_file() {
+        let mut file = tempfile::tempfile().unwrap();
+        file.set_len(3 << 20).unwrap();
+        for (mib, stage) in [
+            (1, "uploaded 1 of 3 MiB"),
+            (3, "uploaded; the agent verifies"),
+        ] {
+            file.seek(SeekFrom::Start(mib << 20)).unwrap();
+            let line = progress(Some(&file), PROGRESS_INTERVAL);
+            assert!(
+                line.starts_with(&format!("Restoring for 5 s: {stage}")),
+                "{line}"
+            );
+        }
+    }
+}

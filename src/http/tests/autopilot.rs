@@ -47,9 +47,9 @@ async fn autopilot_update_honours_cas() {
 }
 
 #[tokio::test]
-async fn autopilot_keys_are_case_insensitive() {
+async fn autopilot_body_ignores_case_and_trailing_text() {
     let served = serve_fake().await;
-    let body = r#"{"cleanupdeadservers":false,"MINQUORUM":3}"#;
+    let body = r#"{"cleanupdeadservers":false,"MINQUORUM":3} trailing"#;
     let seen = send(&served, &format!("PUT {CONFIGURATION}"), body).await;
     assert_eq!((seen.status, seen.body.as_str()), (200, "true"));
     let [call] = served.node.calls().try_into().unwrap();
