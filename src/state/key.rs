@@ -1,15 +1,20 @@
-//! A reference-counted string for KV keys and names, shared between versions of the state.
+//! A string for KV keys and names that versions of the state can share.
 
 use std::borrow::Borrow;
-use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use ecow::EcoString;
+use serde::{Deserialize, Deserializer, Serialize};
 
-/// A reference-counted string for use as a map key. Cloning must be cheap, because a write to a
-/// copy-on-write map also clones the neighbouring keys.
+/// A string for use as a map key. Cloning must be cheap, because a write to a copy-on-write map also
+/// clones the neighbouring keys. Up to 15 bytes are stored inline; longer keys are reference-counted.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct Key(Arc<str>);
+pub(crate) struct Key(#[serde(deserialize_with = "owned")] EcoString);
+
+/// `EcoString` would ask to borrow its text, which a snapshot that is streamed cannot lend.
+fn owned<'de, D: Deserializer<'de>>(deserializer: D) -> Result<EcoString, D::Error> {
+    String::deserialize(deserializer).map(EcoString::from)
+}
 
 impl Key {
     pub(crate) fn as_str(&self) -> &str {
@@ -19,7 +24,7 @@ impl Key {
 
 impl From<&str> for Key {
     fn from(text: &str) -> Self {
-        Self(Arc::from(text))
+        Self(text.into())
     }
 }
 

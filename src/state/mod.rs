@@ -283,7 +283,9 @@ impl State {
             }
             Query::Nodes => Answer::Nodes(self.nodes.list()),
             Query::Autopilot => Answer::Autopilot(self.autopilot.entry().cloned()),
-            Query::Node { name } => Answer::Nodes(self.nodes.get(name).into_iter().collect()),
+            Query::Node { name } => {
+                Answer::Nodes(self.nodes.get(name).into_iter().cloned().collect())
+            }
             Query::Key { key } => {
                 let entry = self.kv.get(key).into_iter();
                 Answer::Locked(entry.map(|entry| self.locked(entry)).collect())

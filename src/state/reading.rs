@@ -100,7 +100,7 @@ impl State {
                     continue;
                 };
                 let known = (
-                    Arc::new(self.catalog_node(entry)),
+                    Arc::new(self.catalog_node(entry.clone())),
                     catalog.checks_of(node, ""),
                 );
                 nodes.insert(node, known);
@@ -135,7 +135,7 @@ impl State {
                 .first()
                 .and_then(|(name, _)| self.nodes.get(name.as_str()));
             let Some(entry) = entry else { continue };
-            let node = Arc::new(self.catalog_node(entry));
+            let node = Arc::new(self.catalog_node(entry.clone()));
             instances.extend(of_node.iter().map(|(_, service)| Instance {
                 node: Arc::clone(&node),
                 service: (*service).clone(),
@@ -207,7 +207,7 @@ impl State {
         let name = self.node_key(name_or_id);
         let entry = self.nodes.get(name.as_str())?;
         Some(NodeItems {
-            node: self.catalog_node(entry),
+            node: self.catalog_node(entry.clone()),
             services: self.tables.catalog.services_of(&name).cloned().collect(),
             checks: self.tables.catalog.checks(&name),
         })

@@ -431,6 +431,9 @@ fn registration_is_atomic() {
     let text = "failed inserting check on node \"m\": Missing service registration";
     assert_eq!(state.apply(12, &orphan), Applied::Refused(text.to_owned()));
     assert_eq!(state, before);
+    let checks = ["W1", "W2"].map(|id| check(id, id, Health::Passing));
+    let of_old_and_new = on_node("N", service("w2", "web"), checks.into());
+    assert_eq!(state.apply(13, &of_old_and_new), Applied::Done);
 }
 
 #[test]

@@ -386,7 +386,7 @@ impl State {
         }
         let entry = self.nodes.get(lower(shown).as_str());
         let entry = entry.or_else(|| self.nodes.get(name.as_str()));
-        let result = entry.map(|entry| TxnResult::Node(self.catalog_node(entry)));
+        let result = entry.map(|entry| TxnResult::Node(self.catalog_node(entry.clone())));
         Ok(result.into_iter().collect())
     }
 

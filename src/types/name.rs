@@ -52,12 +52,12 @@ fn check(name: &str, is_good: fn(char) -> bool, allowed: &'static str) -> Result
 
 /// The name of a node, unique in its cluster; compared without regard to case.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[serde(try_from = "String")]
 pub struct NodeName(String);
 
 /// The name of a datacenter, in lower case.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[serde(try_from = "String")]
 pub struct Datacenter(String);
 
 impl NodeName {

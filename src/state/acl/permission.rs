@@ -6,7 +6,9 @@
 use crate::acl::Level::{Read, Write};
 use crate::acl::{Authorizer, Denial, Resource};
 use crate::state::catalog::lower;
-use crate::state::{Command, Deregistration, KvVerb, Registration, State, TxnOp, TxnVerb};
+use crate::state::{
+    Command, Deregistration, KvVerb, NodeEntry, Registration, State, TxnOp, TxnVerb,
+};
 use crate::types::{Check, NodeId, Service, SessionId};
 
 type Decision = Result<(), Denial>;
@@ -23,7 +25,7 @@ impl State {
             Command::DeregisterNode { id } => {
                 let name = self.nodes.name_of(*id);
                 let name = name.and_then(|name| self.stored_name(name.as_str()));
-                it.require(Resource::Node, Write, &name.unwrap_or_default())
+                it.require(Resource::Node, Write, name.unwrap_or_default())
             }
             Command::Register(all) => all.iter().try_for_each(|one| self.permit_register(one, it)),
             Command::Deregister(what) => self.permit_deregister(what, it),
@@ -33,7 +35,7 @@ impl State {
             }
             Command::BeginSession(session) => {
                 let stored = self.stored_name(&session.node);
-                let mut names = std::iter::once(&session.node).chain(&stored);
+                let mut names = std::iter::once(session.node.as_str()).chain(stored);
                 names.try_for_each(|node| it.require(Resource::Session, Write, node))
             }
             Command::EndSession(id) => self.permit_session(*id, it),
@@ -61,8 +63,8 @@ impl State {
         })
     }
 
-    fn stored_name(&self, node: &str) -> Option<String> {
-        Some(self.nodes.get(node)?.record.name.to_string())
+    fn stored_name(&self, node: &str) -> Option<&str> {
+        Some(self.nodes.get(node)?.record.name.as_str())
     }
 
     /// Requires write access to a node, and to the node that has its id now.
@@ -72,7 +74,7 @@ impl State {
         let replaced =
             std::iter::once(name).chain(renamed.as_ref().map(crate::state::key::Key::as_str));
         let mut stored = replaced.filter_map(|name| self.stored_name(name));
-        stored.try_for_each(|name| it.require(Resource::Node, Write, &name))
+        stored.try_for_each(|name| it.require(Resource::Node, Write, name))
     }
 
     /// Requires write access to the instance that has this id now.
@@ -111,15 +113,18 @@ impl State {
 
     fn permit_register(&self, what: &Registration, it: &Authorizer) -> Decision {
         let node = what.node.name.as_str();
-        let is_kept = self.nodes.get(node).is_some_and(|stored| {
-            what.skip_node_update || self.catalog_node(stored).info == what.node
-        });
         if let Some(service) = &what.service {
             it.require_service(service)?;
             self.permit_stored_service(node, &service.id, it)?;
         }
-        if !is_kept {
-            self.permit_node(node, what.node.id, it)?;
+        // A node that stays as it is needs no permission.
+        let is_kept = |stored: &NodeEntry| {
+            what.skip_node_update || self.catalog_node(stored.clone()).info == what.node
+        };
+        if let Err(denial) = self.permit_node(node, what.node.id, it)
+            && !self.nodes.get(node).is_some_and(is_kept)
+        {
+            return Err(denial);
         }
         let mut checks = what.checks.iter();
         checks.try_for_each(|check| self.permit_check(node, check, what.service.as_ref(), it))

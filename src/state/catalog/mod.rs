@@ -92,13 +92,15 @@ impl Catalog {
 
     /// Stores a node's host name, tagged addresses and locality. Returns whether they changed.
     pub(super) fn set_details(&mut self, node: &Key, details: NodeDetails) -> bool {
-        if self.details.get(node) == Some(&details) {
+        let new = Some(details).filter(|it| *it != NodeDetails::default());
+        // Even removing an absent key would copy a part of the map.
+        if self.details.get(node) == new.as_ref() {
             return false;
         }
-        if details == NodeDetails::default() {
-            return self.details.remove(node).is_some();
-        }
-        self.details.insert(node.clone(), details);
+        match new {
+            Some(new) => self.details.insert(node.clone(), new),
+            None => self.details.remove(node),
+        };
         true
     }
 
@@ -208,6 +210,14 @@ impl Catalog {
         }
     }
 
+    /// Fails if the check belongs to a service that is not registered.
+    fn require_service_of(&self, node: &Key, check: &Check) -> Result<(), String> {
+        if check.service_id.is_empty() || self.service(node, &check.service_id).is_some() {
+            return Ok(());
+        }
+        Err("Missing service registration".to_owned())
+    }
+
     /// Writes a check of an existing node. Does nothing if the check is unchanged.
     ///
     /// # Errors
@@ -219,12 +229,8 @@ impl Catalog {
         check: &Check,
         changes: &mut Changes,
     ) -> Result<(), String> {
+        self.require_service_of(node, check)?;
         let service = lower(&check.service_id);
-        if !check.service_id.is_empty()
-            && !self.services.contains_key(&(node.clone(), service.clone()))
-        {
-            return Err("Missing service registration".to_owned());
-        }
         let at = (node.clone(), lower(&check.id));
         let old = self.checks.get(&at).cloned();
         if old.as_ref().is_some_and(|old| *old.check == *check) {

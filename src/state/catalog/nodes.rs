@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
+use crate::state::catalog::lower;
 use crate::state::key::Key;
 use crate::state::map::reindex_on_load;
 use crate::state::{NodeEntry, NodeRecord};
@@ -43,8 +44,8 @@ impl Nodes {
     /// Writes a node, replacing any node with the same id or name. Returns `false` if an identical
     /// record is already stored. A renamed node keeps its create index.
     pub(in crate::state) fn register(&mut self, index: u64, record: &NodeRecord) -> bool {
-        let name = record.name.as_str().to_ascii_lowercase();
-        let same_name = self.rows.get(name.as_str());
+        let name = lower(record.name.as_str());
+        let same_name = self.rows.get(&name);
         if same_name.is_some_and(|old| old.record == *record) {
             return false;
         }
@@ -59,13 +60,12 @@ impl Nodes {
         if let Some(renamed) = known.map(|(name, _)| name.clone()) {
             self.remove(index, renamed.as_str());
         }
-        self.remove(index, &name);
+        self.remove(index, name.as_str());
         let entry = NodeEntry {
             record: record.clone(),
             create_index,
             modify_index: index,
         };
-        let name = Key::from(name.as_str());
         self.by_id.insert((record.id, name.clone()));
         self.by_address.insert((record.address, name.clone()));
         self.rows.insert(name, entry);
@@ -116,8 +116,8 @@ impl Nodes {
     }
 
     /// Looks up a node by name, case-insensitively.
-    pub(in crate::state) fn get(&self, name: &str) -> Option<NodeEntry> {
-        self.rows.get(name.to_ascii_lowercase().as_str()).cloned()
+    pub(in crate::state) fn get(&self, name: &str) -> Option<&NodeEntry> {
+        self.rows.get(&lower(name))
     }
 
     /// Raft index of the last change of any node; 0 before the first.

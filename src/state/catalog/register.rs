@@ -25,16 +25,8 @@ impl State {
         registration: &Registration,
         changes: &mut Changes,
     ) -> Applied {
-        let before = self.clone();
-        let mark = changes.mark();
-        match self.try_register(index, registration, changes) {
-            Ok(()) => Applied::Done,
-            Err(text) => {
-                *self = before;
-                changes.roll_back(mark);
-                Applied::Refused(text)
-            }
-        }
+        let registered = self.try_register(index, registration, changes);
+        registered.map_or_else(Applied::Refused, |()| Applied::Done)
     }
 
     fn try_register(
@@ -43,7 +35,18 @@ impl State {
         registration: &Registration,
         changes: &mut Changes,
     ) -> Result<(), String> {
-        let node = lower(registration.node.name.as_str());
+        let name = registration.node.name.as_str();
+        let node = lower(name);
+        let bad_check = |error| format!("failed inserting check on node {name:?}: {error}");
+        // Refuse before the first write. Keeping a copy to roll back to would make each write copy
+        // its path in the tree again.
+        let own = registration.service.as_ref().map(|it| it.id.as_str());
+        for check in &registration.checks {
+            if !own.is_some_and(|id| id.eq_ignore_ascii_case(&check.service_id)) {
+                let found = self.tables.catalog.require_service_of(&node, check);
+                found.map_err(bad_check)?;
+            }
+        }
         if !registration.skip_node_update || !self.has_node(node.as_str()) {
             self.set_node(index, &registration.node, changes)
                 .map_err(|error| format!("failed inserting node: {error}"))?;
@@ -53,9 +56,8 @@ impl State {
             tables.catalog.set_service(index, &node, service, changes);
         }
         for check in &registration.checks {
-            let name = registration.node.name.as_str();
             self.set_check(index, name, check, changes)
-                .map_err(|error| format!("failed inserting check on node {name:?}: {error}"))?;
+                .map_err(bad_check)?;
         }
         Ok(())
     }
@@ -70,7 +72,7 @@ impl State {
         let name = lower(info.name.as_str());
         let same_name = self.nodes.get(name.as_str());
         let own_id = info.id.unwrap_or_default();
-        if let Some(same_name) = &same_name
+        if let Some(same_name) = same_name
             && info.id.is_some_and(|id| id != same_name.record.id)
             && same_name.record.id != NodeId::default()
             && self.is_healthy(&name)
@@ -82,12 +84,12 @@ impl State {
                 info.name, same_name.record.address
             ));
         }
+        let kept = same_name.map_or(own_id, |old| old.record.id);
         if let Some(id) = info.id
             && let Some(old) = self.nodes.name_of(id).filter(|old| *old != name)
         {
             self.clear_node(index, &old, changes);
         }
-        let kept = same_name.map_or(own_id, |old| old.record.id);
         let ip = info.address.parse();
         let record = NodeRecord {
             id: info.id.unwrap_or(kept),
