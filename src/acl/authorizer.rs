@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Bound::{Included, Unbounded};
 use std::sync::{Arc, LazyLock};
 
+use ecow::EcoString;
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
 
@@ -118,28 +118,28 @@ impl fmt::Display for Denial {
     }
 }
 
-type Levels = BTreeMap<Vec<u8>, Level>;
-
-/// The merged rules for one resource.
-#[derive(Debug, Default)]
-struct Rules {
-    exact: Levels,
-    prefixes: Levels,
-    has_deny: bool,
+/// A rule after merging. A short name is stored inline.
+#[derive(Debug)]
+struct Merged {
+    resource: Resource,
+    is_prefix: bool,
+    name: EcoString,
+    level: Level,
 }
 
-impl Rules {
-    fn longest_prefix<'a>(&'a self, mut name: &[u8]) -> Option<(&'a Vec<u8>, &'a Level)> {
-        loop {
-            let mut before = self.prefixes.range::<[u8], _>((Unbounded, Included(name)));
-            let found = before.next_back()?;
-            if name.starts_with(found.0) {
-                return Some(found);
-            }
-            // A longer prefix of `name` would sort between `found` and `name`.
-            let common = name.iter().zip(found.0).take_while(|(a, b)| a == b);
-            name = name.get(..common.count())?;
+/// Finds the longest of the sorted `prefixes` that `name` begins with.
+fn longest_prefix<'a>(prefixes: &'a [Merged], name: &str) -> Option<&'a Merged> {
+    let mut name = name.as_bytes();
+    loop {
+        let after = prefixes.partition_point(|it| it.name.as_bytes() <= name);
+        let found = prefixes.get(after.checked_sub(1)?)?;
+        let prefix = found.name.as_bytes();
+        if name.starts_with(prefix) {
+            return Some(found);
         }
+        // A longer prefix of `name` would sort between `found` and `name`.
+        let common = name.iter().zip(prefix).take_while(|(a, b)| a == b);
+        name = name.get(..common.count())?;
     }
 }
 
@@ -147,36 +147,41 @@ impl Rules {
 #[derive(Debug, Clone)]
 pub(crate) struct Authorizer {
     holder: Holder,
-    rules: Arc<BTreeMap<Resource, Rules>>,
+    /// Sorted by resource, kind and name. They lie in one allocation, because among thousands of
+    /// tokens every further pointer is a cache miss.
+    rules: Arc<[Merged]>,
+    /// The resources that have a `deny` rule.
+    denied: Vec<Resource>,
     digest: [u8; 32],
     default: Option<DefaultPolicy>,
     expires: Option<u64>,
     index: u64,
 }
 
-/// A rule as `(is_prefix, name, level)`.
-type Found<'a> = (bool, &'a [u8], Level);
-
 impl Authorizer {
     pub(crate) fn new(grant: &Grant) -> Self {
-        let mut merged: BTreeMap<Resource, Rules> = BTreeMap::new();
+        let (mut levels, mut denied) = (BTreeMap::new(), Vec::new());
         let mut digest = Context::new(&SHA256);
         for rule in grant.sources.iter().flat_map(|source| &*source.rules) {
-            let rules = merged.entry(rule.resource).or_default();
-            rules.has_deny |= rule.level == Level::Deny;
-            let levels = if rule.is_prefix {
-                &mut rules.prefixes
-            } else {
-                &mut rules.exact
-            };
-            let level = levels.entry(rule.name.clone().into()).or_insert(rule.level);
+            if rule.level == Level::Deny && !denied.contains(&rule.resource) {
+                denied.push(rule.resource);
+            }
+            let subject = (rule.resource, rule.is_prefix, rule.name.as_str());
+            let level = levels.entry(subject).or_insert(rule.level);
             *level = rule.level.max(*level);
             // Encoding into a `Vec` cannot fail.
             digest.update(&postcard::to_allocvec(rule).unwrap_or_default());
         }
+        let merged = |((resource, is_prefix, name), level)| Merged {
+            resource,
+            is_prefix,
+            name: EcoString::from(name),
+            level,
+        };
         Self {
             holder: grant.holder.clone(),
-            rules: Arc::new(merged),
+            rules: levels.into_iter().map(merged).collect(),
+            denied,
             digest: digest.finish().as_ref().try_into().unwrap_or_default(),
             default: grant.default,
             expires: grant.expires,
@@ -203,8 +208,8 @@ impl Authorizer {
         self.default.is_some()
     }
 
-    pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
-        self.expires.is_some_and(|at| at / 1_000_000 <= now_ms)
+    pub(crate) fn is_expired(&self, now_ms: impl FnOnce() -> u64) -> bool {
+        self.expires.is_some_and(|at| at / 1_000_000 <= now_ms())
     }
 
     /// The raft index of the last change to these rights.
@@ -225,18 +230,32 @@ impl Authorizer {
         })
     }
 
+    /// The rules of a resource for exact names, and those for prefixes.
+    fn rules(&self, resource: Resource) -> [&[Merged]; 2] {
+        [false, true].map(|is_prefix| {
+            let (kind, wanted) = (
+                |it: &Merged| (it.resource, it.is_prefix),
+                (resource, is_prefix),
+            );
+            let start = self.rules.partition_point(|it| kind(it) < wanted);
+            let end = self.rules.partition_point(|it| kind(it) <= wanted);
+            self.rules.get(start..end).unwrap_or_default()
+        })
+    }
+
     /// The rule that decides about a name.
-    fn find(&self, resource: Resource, name: &str) -> Option<Found<'_>> {
-        let rules = self.rules.get(&resource)?;
-        let exact = rules.exact.get_key_value(name.as_bytes());
-        let (name, level) = exact.or_else(|| rules.longest_prefix(name.as_bytes()))?;
-        Some((exact.is_none(), name, *level))
+    fn find(&self, resource: Resource, name: &str) -> Option<&Merged> {
+        let [exact, prefixes] = self.rules(self.governing(resource));
+        match exact.binary_search_by(|it| it.name.as_str().cmp(name)) {
+            Ok(at) => exact.get(at),
+            Err(_) => longest_prefix(prefixes, name),
+        }
     }
 
     /// Without a rule of their own, `mesh` and `peering` follow `operator`.
     fn governing(&self, resource: Resource) -> Resource {
         match resource {
-            Resource::Mesh | Resource::Peering if !self.rules.contains_key(&resource) => {
+            Resource::Mesh | Resource::Peering if matches!(self.rules(resource), [[], []]) => {
                 Resource::Operator
             }
             _ => resource,
@@ -245,13 +264,11 @@ impl Authorizer {
 
     /// The rule that decides about a name; `None` if the default policy does.
     pub(crate) fn deciding_rule(&self, resource: Resource, name: &str) -> Option<Rule> {
-        let resource = self.governing(resource);
-        let (is_prefix, name, level) = self.find(resource, name)?;
-        Some(Rule {
-            resource,
-            is_prefix,
-            name: String::from_utf8_lossy(name).into_owned(),
-            level,
+        self.find(resource, name).map(|found| Rule {
+            resource: found.resource,
+            is_prefix: found.is_prefix,
+            name: found.name.to_string(),
+            level: found.level,
         })
     }
 
@@ -262,8 +279,8 @@ impl Authorizer {
 
     /// Decides one access. The name is empty for a resource that has none.
     pub(crate) fn allows(&self, resource: Resource, wanted: Level, name: &str) -> bool {
-        match self.find(self.governing(resource), name) {
-            Some((.., level)) => level.includes(wanted),
+        match self.find(resource, name) {
+            Some(found) => found.level.includes(wanted),
             None => self.allows_by_default(resource),
         }
     }
@@ -288,17 +305,17 @@ impl Authorizer {
 
     /// Requires write access to every key that could exist under a prefix.
     pub(crate) fn require_tree(&self, prefix: &str) -> Result<(), Denial> {
-        let (rules, start) = (self.rules.get(&Resource::Key), prefix.as_bytes());
-        let covers = match rules.and_then(|rules| rules.longest_prefix(start)) {
-            Some((_, level)) => *level == Level::Write,
+        let [exact, prefixes] = self.rules(Resource::Key);
+        let covers = match longest_prefix(prefixes, prefix) {
+            Some(found) => found.level == Level::Write,
             None => self.allows_by_default(Resource::Key),
         };
-        let maps = rules.into_iter().flat_map(|it| [&it.exact, &it.prefixes]);
-        let mut below = maps.flat_map(|levels| {
-            let after = levels.range::<[u8], _>((Included(start), Unbounded));
-            after.take_while(|(name, _)| name.starts_with(start))
+        let mut below = [exact, prefixes].into_iter().flat_map(|rules| {
+            let start = rules.partition_point(|it| it.name.as_str() < prefix);
+            let after = rules.iter().skip(start);
+            after.take_while(|it| it.name.starts_with(prefix))
         });
-        if covers && below.all(|(_, level)| *level == Level::Write) {
+        if covers && below.all(|it| it.level == Level::Write) {
             return Ok(());
         }
         Err(self.denial(Rule {
@@ -334,17 +351,15 @@ impl Authorizer {
 
     /// Whether every name of a resource can be read, so that lists need no filter.
     pub(crate) fn reads_all(&self, resource: Resource) -> bool {
-        let rules = self.rules.get(&resource);
-        let is_covered = rules.is_some_and(|rules| rules.prefixes.contains_key([].as_slice()));
-        !rules.is_some_and(|rules| rules.has_deny)
-            && (is_covered || self.allows_by_default(resource))
+        let [_, prefixes] = self.rules(resource);
+        let is_covered = prefixes.first().is_some_and(|it| it.name.is_empty());
+        !self.denied.contains(&resource) && (is_covered || self.allows_by_default(resource))
     }
 
     /// Requires that at least one name of a resource can be read.
     pub(crate) fn require_any(&self, resource: Resource) -> Result<(), Denial> {
-        let rules = self.rules.get(&resource).into_iter();
-        let mut levels = rules.flat_map(|it| it.exact.values().chain(it.prefixes.values()));
-        if levels.any(|level| *level != Level::Deny) {
+        let mut rules = self.rules(resource).into_iter().flatten();
+        if rules.any(|it| it.level != Level::Deny) {
             return Ok(());
         }
         self.require(resource, Level::Read, "")

@@ -111,16 +111,27 @@ proptest! {
 
     #[test]
     fn lookup_agrees_with_a_scan_of_all_rules(
-        rules in prop::collection::vec(("[abé]{0,3}", any::<bool>(), 0..4_usize), 0..12),
+        rules in prop::collection::vec(("[abé]{0,3}", any::<bool>(), 0..4_usize, 0..5_usize), 0..16),
         key in "[abé]{0,4}",
     ) {
-        let rule = |(name, is_prefix, level): (String, bool, usize)| Rule {
-            resource: Key, is_prefix, name, level: [Read, List, Write, Deny][level],
+        let rule = |(name, is_prefix, level, resource): (String, bool, usize, usize)| Rule {
+            resource: [Resource::Event, Key, Key, Key, Resource::Node][resource],
+            is_prefix, name, level: [Read, List, Write, Deny][level],
         };
         let rules: Vec<Rule> = rules.into_iter().map(rule).collect();
+        let it = with_rules(DefaultPolicy::Deny, rules.clone());
+        let rules: Vec<Rule> = rules.into_iter().filter(|rule| rule.resource == Key).collect();
         let matches = |it: &&Rule| it.name == key || (it.is_prefix && key.starts_with(&it.name));
         let rank = |it: &&Rule| (!it.is_prefix, it.name.len(), it.level);
         let expected = rules.iter().filter(matches).max_by_key(rank).cloned();
-        prop_assert_eq!(with_rules(DefaultPolicy::Deny, rules).deciding_rule(Key, &key), expected);
+        prop_assert_eq!(it.deciding_rule(Key, &key), expected);
+
+        // No rule has a "z", so these names stand for all that no exact rule covers.
+        let names = rules.iter().map(|rule| &rule.name).chain([&key]);
+        let names = names.flat_map(|name| [name.clone(), format!("{name}z")]);
+        let mut below = names.clone().filter(|name| name.starts_with(&key));
+        prop_assert!(it.require_tree(&key).is_err() || below.all(|name| it.allows(Key, Write, &name)));
+        let mut all = names.chain(["z".to_owned()]);
+        prop_assert!(!it.reads_all(Key) || all.all(|name| it.allows(Key, Read, &name)));
     }
 }

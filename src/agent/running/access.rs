@@ -98,7 +98,7 @@ impl Access {
             Some(local) => self.resolver.at_server(local, &caller, how).await?,
             None => self.resolver.at_client(caller, how).await?,
         };
-        if authorizer.is_expired(self.host.now_ms()) {
+        if authorizer.is_expired(|| self.host.now_ms()) {
             return Err(NodeError::Failed(NOT_FOUND.to_owned()));
         }
         Ok(authorizer)
@@ -231,7 +231,7 @@ impl AccessControl for Access {
         }
         let cache = lock(&self.resolver.cache);
         let cached = cache.get(&caller.token);
-        cached.is_some_and(|it| it.authorizer.is_expired(self.host.now_ms()))
+        cached.is_some_and(|it| it.authorizer.is_expired(|| self.host.now_ms()))
     }
 
     fn authorizer(&self, caller: Caller, how: Resolution) -> BoxFuture<'_, Resolved> {

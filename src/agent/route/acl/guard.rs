@@ -164,7 +164,7 @@ impl Guard {
             Some(cached) => cached,
             None => self.remember(caller, &self.grant(caller, &state)?, rights_index),
         };
-        if authorizer.is_expired(self.now_ms()) {
+        if authorizer.is_expired(|| self.now_ms()) {
             return Err(not_found());
         }
         Ok(authorizer)
