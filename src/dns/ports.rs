@@ -147,7 +147,9 @@ impl Ports {
         };
         let mut serving = JoinSet::new();
         for (udp, tcp) in self.sockets {
-            serving.spawn(udp::serve(udp, Arc::clone(&responder)));
+            for reader in udp::readers(udp, &responder) {
+                serving.spawn(reader);
+            }
             serving.spawn(tcp::serve(tcp, Arc::clone(&responder)));
         }
         tokio::select! {

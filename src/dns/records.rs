@@ -138,7 +138,9 @@ pub(super) fn of_service(instances: &[&Instance], question: &Question<'_>) -> Re
 /// address records.
 fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
     let mut records = Records::default();
-    let mut seen = HashSet::new();
+    let most = instances.len().min(question.max_answers);
+    records.answers.reserve_exact(most);
+    let mut seen = HashSet::with_capacity(most);
     let mut host = None;
     for instance in instances {
         match Endpoint::of(instance, question) {

@@ -76,7 +76,7 @@ impl Responder {
             }
             None => match self.reverse(&query.name, query.query_type).await {
                 Some(found) => found,
-                None => return self.forward(packet, &request, transport).await,
+                None => return Box::pin(self.forward(packet, &request, transport)).await,
             },
         };
         let mut answer = self.compose(&request, found);

@@ -9,6 +9,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use hickory_proto::op::ResponseCode;
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
@@ -24,16 +25,30 @@ use crate::host::{Refused, propagate_panic};
 /// The limit is estimated to be far more than the number of queries in one second. It should be
 /// reached only if no server responds.
 const WAITING_MAX: usize = 1_024;
+/// Maximum number of tasks that read one socket. More would mostly wake each other.
+const READERS_MAX: usize = 4;
 /// Backoff after a failed receive, so that a persistent error doesn't cause a busy loop.
 const RECEIVE_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Answers queries on a socket. Never returns.
-///
+/// Returns the tasks that answer queries on a socket, one for each thread. They never end.
+pub(super) fn readers(
+    socket: Datagrams,
+    responder: &Arc<ArcSwap<Responder>>,
+) -> impl Iterator<Item = impl Future<Output = ()> + use<>> {
+    let (socket, slots) = (Arc::new(socket), Arc::new(Semaphore::new(WAITING_MAX)));
+    let threads = Handle::current().metrics().num_workers().min(READERS_MAX);
+    (0..threads).map(move |_| {
+        read(
+            Arc::clone(&socket),
+            Arc::clone(&slots),
+            Arc::clone(responder),
+        )
+    })
+}
+
 /// Queries that need no waiting are answered inline. A task is spawned only if a query has to wait
 /// on a cluster server or an upstream DNS server.
-pub(super) async fn serve(socket: Datagrams, responder: Arc<ArcSwap<Responder>>) {
-    let socket = Arc::new(socket);
-    let slots = Arc::new(Semaphore::new(WAITING_MAX));
+async fn read(socket: Arc<Datagrams>, slots: Arc<Semaphore>, responder: Arc<ArcSwap<Responder>>) {
     let mut waiting = JoinSet::new();
     let mut failed = Refused::default();
     let mut buffer = vec![0; QUERY_BYTES_MAX];
