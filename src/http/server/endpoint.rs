@@ -206,12 +206,20 @@ fn serve(
         let refusal = Refusal::not_allowed(format!("method {method} not allowed"));
         return at_once(with_allow(endpoint, refusal.into_response()));
     }
+    let mut spare = HeaderMap::new();
     let replying = match check(endpoint, context, &request, origin) {
         Ok(params) => {
             let cleaned = clean(rest).and_then(|cleaned| decode_path(&cleaned));
             let rest = path.strip_prefix(endpoint.path).unwrap_or_default();
             let context = context.for_caller(caller_of(&params, request.headers()));
-            let mut request = ApiRequest::new(request, rest.to_owned(), params, rand::random());
+            let ((head, body), rest) = (request.into_parts(), rest.to_owned());
+            let mut request = ApiRequest::new((&head, body), rest, params, rand::random());
+            // hyper passes the map of one response on to the next request, so reusing it saves the
+            // largest allocation. A blocking query would hold it for too long.
+            if !request.params.has("index") {
+                spare = head.headers;
+                spare.clear();
+            }
             let is_allowed = |rest: &String| context.rules.check_path(&whole(rest)).is_ok();
             request.cleaned_rest = cleaned.filter(is_allowed).map(Box::from);
             endpoint.call(context, request)
@@ -224,7 +232,7 @@ fn serve(
         refusal.into_response()
     };
     replying
-        .map_ok_or_else(refuse, Reply::into_response)
+        .map_ok_or_else(refuse, |reply| reply.into_response_with(spare))
         .boxed()
 }
 

@@ -20,7 +20,7 @@ const LINE_MAX: usize = 40;
 pub(super) struct Escaping<S> {
     stream: S,
     position: Position,
-    /// The beginning of the current header line, in lower case.
+    /// The beginning of the current header line.
     line: Vec<u8>,
     /// Escaped input that has not been read yet.
     pending: VecDeque<u8>,
@@ -57,16 +57,18 @@ impl<S> Escaping<S> {
                 (Position::BetweenRequests, b'\r' | b'\n') => Position::BetweenRequests,
                 (Position::RequestLine, b'\n') => Position::Headers(0),
                 (Position::BetweenRequests | Position::RequestLine, _) => {
-                    offsets
-                        .extend(matches!(byte, b'"' | b'<' | b'>' | b'`' | 0x80..).then_some(at));
+                    let text = until_newline(input, at);
+                    let is_refused = |byte: &u8| matches!(byte, b'"' | b'<' | b'>' | b'`' | 0x80..);
+                    let refused = (at..).zip(text).filter(|(_, byte)| is_refused(byte));
+                    offsets.extend(refused.map(|(offset, _)| offset));
+                    step = text.len();
                     Position::RequestLine
                 }
                 (Position::Headers(len), b'\n') => self.end_header(len),
                 (Position::Headers(len), _) => {
-                    let rest = input.get(at..).unwrap_or_default();
-                    let text = rest.split(|byte| *byte == b'\n').next().unwrap_or(rest);
-                    let wanted = text.iter().take(LINE_MAX - self.line.len());
-                    self.line.extend(wanted.map(u8::to_ascii_lowercase));
+                    let text = until_newline(input, at);
+                    let wanted = text.get(..LINE_MAX - self.line.len()).unwrap_or(text);
+                    self.line.extend_from_slice(wanted);
                     step = text.len();
                     Position::Headers(len)
                 }
@@ -81,6 +83,7 @@ impl<S> Escaping<S> {
     }
 
     fn end_header(&mut self, len: usize) -> Position {
+        self.line.make_ascii_lowercase();
         let position = if let Some(value) = self.line.strip_prefix(b"content-length:") {
             let value = str::from_utf8(value).ok();
             let value = value.filter(|_| self.line.len() < LINE_MAX);
@@ -96,6 +99,13 @@ impl<S> Escaping<S> {
         self.line.clear();
         position
     }
+}
+
+/// The bytes from `at` to the next line feed, or else to the end.
+fn until_newline(input: &[u8], at: usize) -> &[u8] {
+    let rest = input.get(at..).unwrap_or_default();
+    let end = memchr::memchr(b'\n', rest);
+    end.and_then(|end| rest.get(..end)).unwrap_or(rest)
 }
 
 impl Position {

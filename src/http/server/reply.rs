@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::header::{AGE, CONTENT_ENCODING, CONTENT_TYPE, HeaderName};
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -257,9 +257,11 @@ impl Reply {
     }
 
     fn with_body(content_type: HeaderValue, body: impl Into<Bytes>) -> Self {
+        let mut headers = Vec::with_capacity(HEADERS_CAPACITY / 2);
+        headers.push((CONTENT_TYPE, content_type));
         Self {
             body: body.into(),
-            headers: vec![(CONTENT_TYPE, content_type)],
+            headers,
             ..Self::empty()
         }
     }
@@ -408,10 +410,15 @@ impl Reply {
 
     /// The HTTP response.
     pub(in crate::http) fn into_response(self) -> Response {
+        self.into_response_with(HeaderMap::new())
+    }
+
+    /// The HTTP response, with its headers added to `headers`.
+    pub(in crate::http) fn into_response_with(self, mut headers: HeaderMap) -> Response {
+        headers.reserve(HEADERS_CAPACITY);
+        headers.extend(self.headers);
         let mut response = Response::new(self.stream.unwrap_or_else(|| self.body.into()));
-        *response.status_mut() = self.status;
-        response.headers_mut().reserve(HEADERS_CAPACITY);
-        response.headers_mut().extend(self.headers);
+        (*response.status_mut(), *response.headers_mut()) = (self.status, headers);
         response
     }
 }

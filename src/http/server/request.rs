@@ -7,7 +7,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody as _};
-use axum::extract::{Query as QueryString, Request};
+use axum::extract::Query as QueryString;
+use axum::http::request::Parts;
 use axum::http::{Method, Uri, header};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
@@ -248,15 +249,14 @@ impl ApiRequest {
     /// Wraps a request for a handler. `rest` is the decoded path after the endpoint's prefix, such
     /// as `a/b` for `/v1/kv/a/b`.
     pub(in crate::http) fn new(
-        request: Request,
+        (parts, body): (&Parts, Body),
         rest: String,
         params: Params,
         random: f64,
     ) -> Self {
-        let (parts, body) = request.into_parts();
         let accept = parts.headers.get(header::ACCEPT);
         Self {
-            method: parts.method,
+            method: parts.method.clone(),
             rest,
             cleaned_rest: None,
             params,

@@ -137,30 +137,32 @@ async fn read_either<T: 'static>(
     Ok(other)
 }
 
-async fn put(context: Context, request: ApiRequest) -> HandlerResult {
-    let key = request.require_rest("key name")?.to_owned();
-    let cas = request.params.number("cas")?;
-    let flags = request.params.number("flags")?.unwrap_or(0);
-    let lock = lock(&request.params)?;
-    let params = request.params.clone();
+fn put(context: Context, request: ApiRequest) -> impl Future<Output = HandlerResult> {
     let limit = BodyLimit::kv_value(context.rules.config.max_value_bytes);
-    let value = request.into_bytes(limit).await?;
-    let command = match lock {
-        Some((session, is_release)) => Command::KvLock {
-            key,
-            value,
-            flags,
-            session,
-            is_release,
-        },
-        None => Command::KvSet {
-            key,
-            value,
-            flags,
-            cas,
-        },
-    };
-    write(context, command, &params).await
+    async move {
+        let key = request.require_rest("key name")?.to_owned();
+        let cas = request.params.number("cas")?;
+        let flags = request.params.number("flags")?.unwrap_or(0);
+        let lock = lock(&request.params)?;
+        let params = request.params.clone();
+        let value = request.into_bytes(limit).await?;
+        let command = match lock {
+            Some((session, is_release)) => Command::KvLock {
+                key,
+                value,
+                flags,
+                session,
+                is_release,
+            },
+            None => Command::KvSet {
+                key,
+                value,
+                flags,
+                cas,
+            },
+        };
+        write(context, command, &params).await
+    }
 }
 
 /// A lock operation on a key: the session, and `true` to release the lock or `false` to acquire it.
