@@ -171,9 +171,26 @@ impl Client for Dns {
 }
 
 /// The result of [`drive`].
+#[derive(Default)]
 pub(crate) struct Load {
-    pub(crate) per_second: f64,
-    pub(crate) p99_ms: f64,
+    time: Duration,
+    latencies_ms: Vec<f64>,
+}
+
+impl Load {
+    /// Adds the requests of a further load.
+    pub(crate) fn add(&mut self, other: Self) {
+        self.time += other.time;
+        self.latencies_ms.extend(other.latencies_ms);
+    }
+
+    pub(crate) fn per_second(&self) -> f64 {
+        f64::from(u32::try_from(self.latencies_ms.len()).unwrap()) / self.time.as_secs_f64()
+    }
+
+    pub(crate) fn p99_ms(&self) -> f64 {
+        crate::rows::quantile(&self.latencies_ms, 0.99)
+    }
 }
 
 /// Sends requests over several connections. `request` gets the number of the request and the time
@@ -197,8 +214,8 @@ pub(crate) async fn drive<C: Client>(
     };
     let latencies = join_all(clients.iter_mut().map(send_all)).await;
     Load {
-        per_second: f64::from(sent.get()) / began.elapsed().as_secs_f64(),
-        p99_ms: crate::rows::quantile(&latencies.concat(), 0.99),
+        time: began.elapsed(),
+        latencies_ms: latencies.concat(),
     }
 }
 

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
+use futures_util::{StreamExt as _, stream};
+
 use crate::support::{Agent, OURS, World};
 
 /// The polling interval: 1% of the shortest target time.
@@ -93,14 +95,20 @@ impl Wish {
         self.programs.iter().map(|program| program.name).collect()
     }
 
-    /// Measures the programs in turn, and prints the medians of the runs and their ratio.
+    /// Measures the programs one after the other, and prints the medians of the runs and their ratio.
     pub(crate) async fn compare(&self, measure: impl AsyncFn(&Program) -> Figures) {
+        let each = || stream::iter(&self.programs).then(|program| measure(program));
+        self.compare_runs(async || each().collect().await).await;
+    }
+
+    /// Like [`Self::compare`], for a run that returns the figures of every program.
+    pub(crate) async fn compare_runs(&self, measure: impl AsyncFn() -> Vec<Figures>) {
         let mut columns = [Figures::new(), Figures::new()];
         println!("before: {}", load());
         for run in 1..=self.runs {
             println!("run {run} of {}", self.runs);
-            for (program, column) in self.programs.iter().zip(&mut columns) {
-                column.extend(measure(program).await);
+            for (figures, column) in measure().await.into_iter().zip(&mut columns) {
+                column.extend(figures);
             }
         }
         println!("| work | Quorate | beside | ratio |\n|---|---|---|---|");

@@ -1,8 +1,11 @@
 //! Three servers under load: keys, services, DNS, blocking queries, and the memory that they take.
 //!
 //! `cargo bench --bench load` prints the median of three runs. `--beside` and `--with` add a
-//! comparison program, as in the `life` benchmark; runs alternate between the two. `--only keys`
-//! and `--only services` each select half of the benchmark.
+//! comparison program, as in the `life` benchmark. `--only keys` and `--only services` each select
+//! half of the benchmark.
+//!
+//! Both clusters run at once and take turns in short steps. The speed of a shared machine drifts by
+//! more within a minute than two builds differ.
 
 #![expect(
     clippy::unwrap_used,
@@ -28,17 +31,25 @@ mod rows;
 )]
 mod support;
 
+use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use client::{Client as _, Dns, Http, drive, millis_since};
+use client::{Client, Dns, Http, Load, TOKENS, drive, millis_since};
+use futures_util::future::join_all;
 use rows::{Figures, Program, Wish, quantile, until};
 use serde_json::{Value, json};
 use support::{Agent, World};
 
-/// How long each rate is measured.
-const WINDOW: Duration = Duration::from_secs(3);
+/// Each rate is measured in this many turns.
+const TURNS: u32 = 10;
+/// How long each turn lasts.
+const WINDOW: Duration = Duration::from_millis(300);
+/// Positions in [`Cluster::servers`].
+const LEADER: usize = 0;
+const FOLLOWER: usize = 1;
 const CONNECTIONS: usize = 64;
 const FEW_KEYS: u32 = 40_000;
 const MANY_KEYS: u32 = 400_000;
@@ -50,12 +61,15 @@ const SERVICE_NAMES: u32 = 1_000;
 /// Blocking queries that are woken one by one.
 const WOKEN_ALONE: u32 = 300;
 
+/// Held by the cluster whose turn it is. The lock is fair, so two clusters alternate.
+static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     quorate::host::raise_descriptor_limit();
     let wish = Wish::of_command_line(3);
-    wish.compare(async |program| measure(&wish, program).await)
-        .await;
+    let all = || join_all(wish.programs.iter().map(|program| measure(&wish, program)));
+    wish.compare_runs(all).await;
 }
 
 async fn measure(wish: &Wish, program: &Program) -> Figures {
@@ -63,9 +77,9 @@ async fn measure(wish: &Wish, program: &Program) -> Figures {
     if wish.takes("keys") {
         let cluster = Cluster::start(program).await;
         let empty = cluster.resident_mib();
-        cluster.fill(0..FEW_KEYS).await;
+        cluster.turn(cluster.fill(0..FEW_KEYS)).await;
         figures.extend(cluster.keys(FEW_KEYS).await);
-        cluster.fill(FEW_KEYS..MANY_KEYS).await;
+        cluster.turn(cluster.fill(FEW_KEYS..MANY_KEYS)).await;
         let bytes = (cluster.resident_mib() - empty) * 1024.0 * 1024.0;
         figures.extend(cluster.keys(MANY_KEYS).await);
         let per_key = bytes / f64::from(MANY_KEYS);
@@ -74,7 +88,7 @@ async fn measure(wish: &Wish, program: &Program) -> Figures {
     if wish.takes("services") {
         let cluster = Cluster::start(program).await;
         figures.extend(cluster.services().await);
-        figures.extend(cluster.blocking_queries().await);
+        figures.extend(cluster.turn(cluster.blocking_queries()).await);
     }
     figures
 }
@@ -82,11 +96,14 @@ async fn measure(wish: &Wish, program: &Program) -> Figures {
 struct Cluster {
     /// The servers, leader first.
     servers: Vec<Agent>,
+    /// What [`TOKENS`] holds during this cluster's turns.
+    tokens: RefCell<VecDeque<String>>,
     _world: World,
 }
 
 impl Cluster {
     async fn start(program: &Program) -> Self {
+        let _turn = TURN.lock().await;
         let world = acl::configure(program).world();
         let flags = ["-hcl=limits { http_max_conns_per_client = 10000 }"];
         let mut servers = world.servers(3, &flags);
@@ -99,8 +116,39 @@ impl Cluster {
         acl::create_tokens(program, &servers[0], false).await;
         Self {
             servers,
+            tokens: RefCell::new(std::mem::take(&mut TOKENS.lock().unwrap())),
             _world: world,
         }
+    }
+
+    /// Runs a step while the other cluster has no load.
+    async fn turn<T>(&self, step: impl Future<Output = T>) -> T {
+        let _turn = TURN.lock().await;
+        let swap = || std::mem::swap(&mut *TOKENS.lock().unwrap(), &mut self.tokens.borrow_mut());
+        swap();
+        let result = step.await;
+        swap();
+        result
+    }
+
+    /// Sends requests for [`TURNS`] windows. `request` gets the number of the request.
+    async fn rate<C: Client>(
+        &self,
+        server: usize,
+        connections: usize,
+        request: impl Fn(u32) -> Vec<u8>,
+    ) -> Load {
+        let (addr, mut load, numbers) = (
+            self.servers[server].addr(),
+            Load::default(),
+            RefCell::new(0..),
+        );
+        for _ in 0..TURNS {
+            let next =
+                |_, time| (time < WINDOW).then(|| request(numbers.borrow_mut().next().unwrap()));
+            load.add(self.turn(drive::<C>(addr, connections, next)).await);
+        }
+        load
     }
 
     /// The mean resident memory of the servers.
@@ -112,7 +160,7 @@ impl Cluster {
     async fn fill(&self, keys: Range<u32>) {
         let value = BASE64_STANDARD.encode([b'x'; 100]);
         let set = |n| json!({"KV": {"Verb": "set", "Key": key(n), "Value": value}});
-        drive::<Http>(self.servers[0].addr(), 8, |n, _| {
+        drive::<Http>(self.servers[LEADER].addr(), 8, |n, _| {
             let first = keys.start + n * TXN_KEYS;
             let body: Value = (first..first + TXN_KEYS).map(set).collect();
             (first < keys.end).then(|| Http::request("PUT", "/v1/txn", &body.to_string()))
@@ -122,29 +170,24 @@ impl Cluster {
 
     /// Overwrites and reads existing keys at random.
     async fn keys(&self, keys: u32) -> Figures {
-        let (leader, follower) = (self.servers[0].addr(), self.servers[1].addr());
         let path = |mode| format!("/v1/kv/{}{mode}", key(rand::random_range(0..keys)));
-        let put = |n, time| {
-            (time < WINDOW).then(|| Http::request("PUT", &path(""), &format!("{n:0100}")))
-        };
-        let few = drive::<Http>(leader, 2, put).await;
-        let many = drive::<Http>(leader, CONNECTIONS, put).await;
+        let put = |n| Http::request("PUT", &path(""), &format!("{n:0100}"));
+        let few = self.rate::<Http>(LEADER, 2, put).await;
+        let many = self.rate::<Http>(LEADER, CONNECTIONS, put).await;
         let mut figures = vec![
-            ("PUT/s, 2 connections", few.per_second),
-            ("PUT/s", many.per_second),
-            ("PUT, p99, ms", many.p99_ms),
+            ("PUT/s, 2 connections", few.per_second()),
+            ("PUT/s", many.per_second()),
+            ("PUT, p99, ms", many.p99_ms()),
         ];
-        for (what, agent, mode) in [
-            ("GET/s at the leader", leader, ""),
-            ("GET/s at a follower", follower, ""),
-            ("GET/s at a follower, consistent", follower, "?consistent"),
-            ("GET/s at a follower, stale", follower, "?stale"),
+        for (what, server, mode) in [
+            ("GET/s at the leader", LEADER, ""),
+            ("GET/s at a follower", FOLLOWER, ""),
+            ("GET/s at a follower, consistent", FOLLOWER, "?consistent"),
+            ("GET/s at a follower, stale", FOLLOWER, "?stale"),
         ] {
-            let get = |_, time| (time < WINDOW).then(|| Http::request("GET", &path(mode), ""));
-            figures.push((
-                what,
-                drive::<Http>(agent, CONNECTIONS, get).await.per_second,
-            ));
+            let get = |_| Http::request("GET", &path(mode), "");
+            let load = self.rate::<Http>(server, CONNECTIONS, get).await;
+            figures.push((what, load.per_second()));
         }
         let named = |(what, value)| (format!("{keys} keys: {what}"), value);
         figures.into_iter().map(named).collect()
@@ -152,8 +195,7 @@ impl Cluster {
 
     /// Registers the instances, ten to a node, and looks them up.
     async fn services(&self) -> Figures {
-        let (leader, follower) = (self.servers[0].addr(), self.servers[1].addr());
-        let register = |n, _| {
+        let register = |n| {
             let (node, name) = (n / 10, service(n));
             let body = json!({
                 "Node": format!("node-{node}"),
@@ -161,27 +203,36 @@ impl Cluster {
                 "Service": {"ID": name, "Service": name, "Port": 8080, "Tags": ["v1"]},
                 "Check": {"CheckID": name, "Name": "up", "ServiceID": name, "Status": "passing"},
             });
-            (n < INSTANCES).then(|| Http::request("PUT", "/v1/catalog/register", &body.to_string()))
+            Http::request("PUT", "/v1/catalog/register", &body.to_string())
         };
-        let registered = drive::<Http>(leader, CONNECTIONS, register).await;
+        let (mut registered, share) = (Load::default(), INSTANCES / TURNS);
+        for turn in 0..TURNS {
+            let next = |n, _| (n < share).then(|| register(turn * share + n));
+            let step = drive::<Http>(self.servers[LEADER].addr(), CONNECTIONS, next);
+            registered.add(self.turn(step).await);
+        }
         let memory = self.resident_mib();
-        let health = |n, time| {
+        let health = |n| {
             let path = format!("/v1/health/service/{}?passing&stale", service(n));
-            (time < WINDOW).then(|| Http::request("GET", &path, ""))
+            Http::request("GET", &path, "")
         };
-        let health = drive::<Http>(follower, CONNECTIONS, health).await;
-        let resolve = |n, time| {
-            (time < WINDOW).then(|| Dns::request(&format!("{}.service.consul.", service(n))))
-        };
-        let resolved = drive::<Dns>(follower, CONNECTIONS, resolve).await;
+        let health = self.rate::<Http>(FOLLOWER, CONNECTIONS, health).await;
+        let resolve = |n| Dns::request(&format!("{}.service.consul.", service(n)));
+        let resolved = self.rate::<Dns>(FOLLOWER, CONNECTIONS, resolve).await;
         vec![
             (
                 "10000 services: registrations/s".into(),
-                registered.per_second,
+                registered.per_second(),
             ),
             ("10000 services: memory of a server, MiB".into(), memory),
-            ("10000 services: health queries/s".into(), health.per_second),
-            ("10000 services: DNS queries/s".into(), resolved.per_second),
+            (
+                "10000 services: health queries/s".into(),
+                health.per_second(),
+            ),
+            (
+                "10000 services: DNS queries/s".into(),
+                resolved.per_second(),
+            ),
         ]
     }
 
@@ -199,7 +250,7 @@ impl Cluster {
             waiting.push((reader, path));
         }
         let memory = self.resident_mib();
-        let mut writer = Http::connect(self.servers[0].addr()).await;
+        let mut writer = Http::connect(self.servers[LEADER].addr()).await;
         let mut alone = Vec::new();
         for (_, (reader, path)) in (0..WOKEN_ALONE).zip(&mut waiting) {
             let written = Instant::now();
