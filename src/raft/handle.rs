@@ -211,6 +211,7 @@ impl Raft {
             let max = COMMAND_BYTES_MAX;
             return Err(WriteError::TooLarge { bytes, max });
         }
+        let command = Arc::new(command);
         let room = self.inner.admission.enter(bytes).await;
         if !Admission::is_large(bytes) {
             return self.commit(command).await;
@@ -225,10 +226,10 @@ impl Raft {
         committing.await.unwrap_or(uncertain)
     }
 
-    async fn commit(&self, command: Command) -> Result<Applied, WriteError> {
+    async fn commit(&self, command: Arc<Command>) -> Result<Applied, WriteError> {
         self.await_lease().await;
         let applied = super::measure::write(&command);
-        let writing = Box::pin(self.inner.raft.client_write(Proposal(command.into())));
+        let writing = Box::pin(self.inner.raft.client_write(Proposal(command)));
         match timeout(COMMIT_TIMEOUT, writing).await {
             Ok(written) => Ok(written.inspect(|_| applied())?.data),
             Err(Elapsed { .. }) => Err(WriteError::Uncertain { leader: None }),
@@ -312,9 +313,9 @@ impl Raft {
         self.inner.published.state()
     }
 
-    /// Returns a watch that wakes when a later write may have changed the query's result.
-    pub(crate) fn watch(&self, query: &Query) -> Watch {
-        self.inner.published.watch(query)
+    /// Returns a watch that wakes when a later write may have changed the result of a query.
+    pub(crate) fn watch(&self, queries: impl IntoIterator<Item = Query>) -> Watch {
+        self.inner.published.watch(queries)
     }
 
     /// Whether the key is still under a lock delay. It cannot be locked for a while after the
@@ -343,6 +344,11 @@ impl Raft {
     pub(crate) fn contact(&self) -> Contact {
         let metrics = self.inner.metrics.borrow_watched();
         Contact::new(&metrics, &self.inner.inbox, self.inner.timers)
+    }
+
+    /// This node's role. Cheaper than [`Self::contact`].
+    pub(crate) fn role(&self) -> super::ServerState {
+        super::status::state(&self.inner.metrics.borrow_watched())
     }
 
     /// Like [`Self::state`], but cheaper for a reader that changes nothing.

@@ -54,9 +54,11 @@ impl Published {
         self.applied.subscribe()
     }
 
-    /// Watches for future changes that affect a query.
-    pub(super) fn watch(&self, query: &Query) -> Watch {
-        self.watchers.register(self.state.load().topics(query))
+    /// Watches for future changes that affect one of these queries.
+    pub(super) fn watch(&self, queries: impl IntoIterator<Item = Query>) -> Watch {
+        let state = self.state.load();
+        let interests = queries.into_iter().map(|query| state.topics(&query));
+        self.watchers.register(interests)
     }
 
     /// Whether the key is still under a lock delay. It cannot be locked for a while after the

@@ -235,10 +235,9 @@ impl Contact {
             |age: Option<Duration>| age.is_some_and(|age| age <= timers.contact_timeout());
         let has_leader = if state == ServerState::Leader {
             let answers = |id: &RaftId| *id == metrics.id || is_fresh(last_answer(metrics, *id));
-            let (answering, all) = membership.voter_ids().fold((0, 0), |(answering, all), id| {
-                (answering + usize::from(answers(&id)), all + 1)
-            });
-            answering * 2 > all
+            // `voter_ids` would build a set for each request.
+            let mut configs = membership.get_joint_config().iter();
+            configs.all(|voters| voters.iter().filter(|id| answers(id)).count() * 2 > voters.len())
         } else {
             let since_contact = inbox
                 .last_contact()
@@ -283,7 +282,7 @@ fn to_status(metrics: &RaftMetrics<TypeConfig>) -> Status {
     }
 }
 
-fn state(metrics: &RaftMetrics<TypeConfig>) -> ServerState {
+pub(super) fn state(metrics: &RaftMetrics<TypeConfig>) -> ServerState {
     if metrics.running_state.is_err() {
         return ServerState::Shutdown;
     }

@@ -42,7 +42,7 @@ struct Waiting {
 #[derive(Debug)]
 pub(crate) struct Watch {
     id: u64,
-    interest: Interest,
+    interests: Vec<Interest>,
     notify: Arc<Notify>,
     watchers: Arc<Watchers>,
 }
@@ -60,7 +60,7 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.watchers.unregister(self.id, &self.interest);
+        self.watchers.unregister(self.id, &self.interests);
     }
 }
 
@@ -71,24 +71,33 @@ impl Watchers {
     }
 
     /// Registers a watch for changes published after this call.
-    pub(super) fn register(self: &Arc<Self>, interest: Interest) -> Watch {
+    pub(super) fn register(
+        self: &Arc<Self>,
+        interests: impl IntoIterator<Item = Interest>,
+    ) -> Watch {
+        let interests: Vec<_> = interests.into_iter().collect();
         let notify = Arc::new(Notify::new());
         let mut waiting = self.lock();
         let id = waiting.next_id;
         waiting.next_id = id.wrapping_add(1);
-        waiting.add(id, &interest, &notify);
+        for interest in &interests {
+            waiting.add(id, interest, &notify);
+        }
         self.count.fetch_add(1, Ordering::AcqRel);
         drop(waiting);
         Watch {
             id,
-            interest,
+            interests,
             notify,
             watchers: Arc::clone(self),
         }
     }
 
-    fn unregister(&self, id: u64, interest: &Interest) {
-        self.lock().remove(id, interest);
+    fn unregister(&self, id: u64, interests: &[Interest]) {
+        let mut waiting = self.lock();
+        for interest in interests {
+            waiting.remove(id, interest);
+        }
         self.count.fetch_sub(1, Ordering::AcqRel);
     }
 
@@ -203,11 +212,11 @@ mod tests {
     #[test]
     fn change_wakes_only_matching_watchers() {
         let watchers = Arc::new(Watchers::default());
-        let own = watchers.register(Interest::Topics(vec![Topic::Key("a/b".into())]));
+        let own = watchers.register([Interest::Topics(vec![Topic::Key("a/b".into())])]);
         let (above, beside, all) = (
-            watchers.register(below("a/")),
-            watchers.register(below("b")),
-            watchers.register(below("")),
+            watchers.register([below("a/")]),
+            watchers.register([below("b")]),
+            watchers.register([below("")]),
         );
         let woken = |watch: &Watch| watch.changed().now_or_never().is_some();
         watchers.wake(&key("a/b"));
@@ -228,8 +237,10 @@ mod tests {
     fn dropped_watchers_are_unregistered() {
         let watchers = Arc::new(Watchers::default());
         let waiting = [below("a"), below("a"), Interest::Topics(vec![Topic::Nodes])];
-        let entered = waiting.map(|interest| watchers.register(interest));
-        drop(entered);
+        let entered = waiting
+            .clone()
+            .map(|interest| watchers.register([interest]));
+        drop((entered, watchers.register(waiting)));
         let left = watchers.lock();
         assert!(left.by_topic.is_empty() && left.by_prefix.is_empty() && left.lengths.is_empty());
         assert_eq!(watchers.count.load(Ordering::Acquire), 0);

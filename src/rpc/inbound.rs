@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use futures_util::StreamExt;
+use futures_util::{FutureExt as _, StreamExt};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
 use tokio_util::codec::FramedRead;
@@ -13,7 +13,7 @@ use tokio_util::codec::FramedRead;
 use super::frame::{Frame, FrameDecoder, Kind, READ_BYTES};
 use super::listener::Shared;
 use super::outbox::{Outbox, let_others_queue};
-use super::{Caller, Refusal, Remote, Service};
+use super::{Caller, Dispatch, Refusal, Remote};
 use crate::host::{Stream, propagate_panic};
 use crate::tls::{Fault, NodePeer};
 
@@ -45,7 +45,7 @@ pub(super) struct Inbound<S> {
     outbox: Outbox,
 }
 
-impl<S: Service> Inbound<S> {
+impl<S: Dispatch> Inbound<S> {
     pub(super) fn new(
         shared: Arc<Shared<S>>,
         remote: Arc<Remote>,
@@ -182,12 +182,15 @@ impl<S: Service> Inbound<S> {
             cluster,
             may_be_server: self.may_be_server,
         };
-        let service = Arc::clone(&self.shared.service);
-        self.running.spawn(async move {
-            let answer = service.call(caller, payload).await;
+        let (reply, runtime) = Arc::clone(&self.shared.service).dispatch(caller, payload);
+        let task = reply.map(move |answer| {
             drop(permit);
             Done { id, bytes, answer }
         });
+        match runtime {
+            Some(runtime) => self.running.spawn_on(task, &runtime),
+            None => self.running.spawn(task),
+        };
         Ok(())
     }
 

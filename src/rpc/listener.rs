@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::inbound::Inbound;
-use super::{HelloError, Identity, Limits, Remote, RpcError, Service, hello};
+use super::{Dispatch, HelloError, Identity, Limits, Remote, RpcError, Service, hello};
 use crate::host::{self, Host, Refused, Stream, propagate_panic};
 use crate::tls::{self, Accepted, Channel, Fault, Incoming, TLS_FIRST_BYTE};
 
@@ -107,6 +107,15 @@ impl Listener {
     ///
     /// Dropping the future closes the port and every connection at once.
     pub async fn serve<S: Service>(self, service: Arc<S>, shutdown: impl Future<Output = ()>) {
+        self.dispatch(service, shutdown).await;
+    }
+
+    /// Like [`Self::serve`], for a service that chooses where its requests run.
+    pub(crate) async fn dispatch<S: Dispatch>(
+        self,
+        service: Arc<S>,
+        shutdown: impl Future<Output = ()>,
+    ) {
         let Self {
             socket,
             identity,
@@ -183,7 +192,7 @@ pub(super) struct Shared<S> {
     pub(super) stop: CancellationToken,
 }
 
-impl<S: Service> Shared<S> {
+impl<S: Dispatch> Shared<S> {
     /// Performs the handshake and serves the connection until it ends.
     async fn serve(self: Arc<Self>, stream: Stream, from: SocketAddr) {
         let handshake = tokio::select! {

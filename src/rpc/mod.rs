@@ -42,8 +42,11 @@ pub(crate) use listener::Enrolments;
 pub use listener::Listener;
 pub use pool::Pool;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use tokio::runtime::Handle;
 
 /// A request handler's error, sent to the caller as plain text. If the caller needs to match on an
 /// error, the handler should encode that error in a normal response instead.
@@ -76,4 +79,21 @@ pub trait Service: Send + Sync + 'static {
     ///
     /// A [`Refusal`] reaches the caller as [`RpcError::Refused`].
     fn call(&self, caller: Caller, payload: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>>;
+}
+
+/// The encoded response to a request.
+pub(crate) type Reply = BoxFuture<'static, Result<Bytes, Refusal>>;
+
+/// Like [`Service`], but chooses where each request runs.
+pub(crate) trait Dispatch: Send + Sync + 'static {
+    /// Returns the work for a request, and its runtime unless that is the listener's. Must be quick,
+    /// because the connection waits.
+    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> (Reply, Option<Handle>);
+}
+
+impl<S: Service> Dispatch for S {
+    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> (Reply, Option<Handle>) {
+        let reply = async move { self.call(caller, payload).await };
+        (Box::pin(reply), None)
+    }
 }

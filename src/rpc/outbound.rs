@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -69,7 +70,11 @@ impl Connection {
 
     /// Queues a request; waits while the queue is full. False if the connection is closed.
     pub(super) async fn send(&self, request: Outgoing) -> bool {
-        self.requests.send(request).await.is_ok()
+        match self.requests.try_send(request) {
+            // Boxed, because a blocking query would keep room for this wait for minutes.
+            Err(TrySendError::Full(request)) => Box::pin(self.requests.send(request)).await.is_ok(),
+            sent => sent.is_ok(),
+        }
     }
 }
 

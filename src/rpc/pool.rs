@@ -104,29 +104,29 @@ impl Pool {
             at: Instant::now() + deadline,
             deadline,
         };
-        match self.attempt(addr, payload.clone(), until).await {
+        match self.attempt(&addr, &payload, &until).await {
             // The pooled connection broke or expired before the request was sent. Retry once on a
             // new connection.
             Err(RpcError::Broken {
                 outcome: Outcome::NotSent,
                 ..
-            }) => self.attempt(addr, payload, until).await,
+            }) => Box::pin(self.attempt(&addr, &payload, &until)).await,
             answer => answer,
         }
     }
 
     async fn attempt(
         &self,
-        addr: SocketAddr,
-        payload: Bytes,
-        until: Deadline,
+        addr: &SocketAddr,
+        payload: &Bytes,
+        until: &Deadline,
     ) -> Result<Bytes, RpcError> {
-        let connection = self.connection(addr);
+        let connection = self.connection(*addr);
         let frames_received = connection.frames_received();
         let claimed = Arc::new(AtomicBool::new(false));
         let (reply, answer) = oneshot::channel();
         let request = Outgoing {
-            payload,
+            payload: payload.clone(),
             claimed: Arc::clone(&claimed),
             reply,
         };
@@ -141,6 +141,7 @@ impl Pool {
         if let Ok(Some(answer)) = answered {
             return answer;
         }
+        let addr = *addr;
         let outcome = if claimed.swap(true, Ordering::AcqRel) {
             Outcome::Unknown
         } else {

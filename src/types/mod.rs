@@ -39,5 +39,5 @@ pub use reason::{Reason, ReasonError, Stage};
 pub use remedy::remedy;
 pub(crate) use session::SESSION_TTL_MAX;
 pub use session::{Session, SessionBehavior};
-pub(crate) use size::encoded_len;
+pub(crate) use size::{encode_exact, encoded_len};
 pub use switch::parse_switch;

@@ -8,3 +8,9 @@ pub(crate) fn encoded_len(value: &impl Serialize) -> usize {
     postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())
         .unwrap_or(usize::MAX)
 }
+
+/// Encodes `value` with postcard. Measuring it first costs less than growing the buffer.
+pub(crate) fn encode_exact(value: &impl Serialize) -> postcard::Result<Vec<u8>> {
+    let len = postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())?;
+    postcard::to_extend(value, Vec::with_capacity(len))
+}

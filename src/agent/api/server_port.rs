@@ -4,25 +4,24 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use futures_util::future::{BoxFuture, ready};
-use tokio_util::task::AbortOnDropHandle;
+use futures_util::future::ready;
+use tokio::runtime::Handle;
 
 use crate::agent::common::{chain, runtime};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::peers::Peers;
 use crate::agent::protocol::generations::Generations;
-use crate::agent::protocol::{self, RaftAnswer, RaftMessage, Request, Response};
+use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response};
 use crate::agent::route::Router;
 use crate::agent::route::local::Local;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::bootstrap::{Offer, Speech};
 use crate::gossip::Gossip;
-use crate::host::propagate_panic;
 use crate::http::{Consistency, NodeError};
 use crate::peers::Table;
 use crate::raft::Raft;
-use crate::rpc::{Caller, Refusal, Service};
+use crate::rpc::{Caller, Dispatch, Refusal, Reply};
 use crate::state::Command;
 use crate::tls::{Fault, Tls};
 use crate::types::Member;
@@ -43,12 +42,16 @@ pub(crate) struct ServerPort {
 }
 
 impl ServerPort {
-    /// Decodes a request and returns the future that handles it.
+    /// Returns the future that handles a request.
     ///
     /// Each request type has its own boxed future, because a single future for all types would be
     /// larger. Size matters because blocking queries stay in memory for minutes.
-    fn start(&self, caller: &Caller, payload: &[u8]) -> Result<Reply<'_>, Refusal> {
-        let (mut user, envelope) = protocol::decode_request(payload).map_err(malformed)?;
+    fn start(
+        self: Arc<Self>,
+        caller: &Caller,
+        mut user: crate::api::Caller,
+        envelope: Envelope,
+    ) -> Result<Reply, Refusal> {
         let party = &caller.remote.party;
         // Probes name no caller, because servers of every version must understand them.
         let is_probe = envelope.is_last_hop
@@ -65,7 +68,7 @@ impl ServerPort {
                 self.generations
                     .check_node(party.node_id, party.generation)
                     .map_err(|stale| Refusal::new(stale.to_string()))?;
-                reply(self.raft_message(message))
+                reply(async move { self.raft_message(message).await })
             }
             Request::Founding(message) => {
                 self.admit_server(caller)?;
@@ -99,14 +102,8 @@ impl ServerPort {
                 if envelope.is_last_hop {
                     self.peers.table(|table, _| table.note_request());
                 }
-                let is_heavy = is_heavy(&request);
                 let router = Arc::clone(&self.router);
-                let served = reply(serve(router, user, envelope.is_last_hop, request));
-                if is_heavy {
-                    on_user_threads(served)
-                } else {
-                    served
-                }
+                reply(serve(router, user, envelope.is_last_hop, request))
             }
         })
     }
@@ -155,10 +152,14 @@ impl ServerPort {
     }
 }
 
-impl Service for ServerPort {
-    fn call(&self, caller: Caller, payload: Bytes) -> Reply<'_> {
-        let started = self.start(&caller, &payload);
-        started.unwrap_or_else(|refusal| ready(Err(refusal)).boxed())
+impl Dispatch for ServerPort {
+    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> (Reply, Option<Handle>) {
+        let decoded = protocol::decode_request(&payload).map_err(malformed);
+        let started = decoded.and_then(|(user, envelope)| {
+            let runtime = is_heavy(&envelope.request).then(runtime::for_users);
+            Ok((self.start(&caller, user, envelope)?, runtime))
+        });
+        started.unwrap_or_else(|refusal| (ready(Err(refusal)).boxed(), None))
     }
 }
 
@@ -212,8 +213,8 @@ fn forward(
     }
 }
 
-/// Whether a request may take long, or wake together with thousands of others. The rest takes less
-/// time than handing it to another thread.
+/// Whether a request may take long, or wake together with thousands of others. It then runs away
+/// from the threads of raft and gossip. The rest takes less time than handing it to another thread.
 fn is_heavy(request: &Request) -> bool {
     match request {
         Request::Select(select) => select.min_index.is_some() || !select.selection.is_key(),
@@ -222,18 +223,7 @@ fn is_heavy(request: &Request) -> bool {
     }
 }
 
-/// Runs a request away from the threads of raft and gossip.
-fn on_user_threads(reply: Reply<'static>) -> Reply<'static> {
-    let task = AbortOnDropHandle::new(runtime::for_users().spawn(reply));
-    let stopped = || Err(Refusal::new("this server is stopping"));
-    task.map(move |ended| propagate_panic(ended).unwrap_or_else(stopped))
-        .boxed()
-}
-
-/// The encoded response to a request.
-type Reply<'a> = BoxFuture<'a, Result<Bytes, Refusal>>;
-
-fn reply<'a>(response: impl Future<Output = Result<Response, Refusal>> + Send + 'a) -> Reply<'a> {
+fn reply(response: impl Future<Output = Result<Response, Refusal>> + Send + 'static) -> Reply {
     let encoded = response.map(|response| protocol::encode(&response?).map_err(malformed));
     encoded.boxed()
 }

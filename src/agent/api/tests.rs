@@ -72,17 +72,15 @@ async fn blocking_reads_wake_only_for_data_that_they_show() {
     let checks = || query::checks(ChecksOf::State(None)).with(only_web());
     let own_session = query::sessions(SessionsOf::Id(SessionId::new(1))).into_selection();
     let (new_session, awaited) = (session(2, "a", &[], false), session(1, "a", &[], false));
+    let tags = || query::service_tags().with(only_web()).into_selection();
+    let key = || query::key("k".into()).into_selection();
+    let short_lived = Command::Txn(vec![key_op(KvVerb::Set, "k"), key_op(KvVerb::Delete, "k")]);
+    let (created, updated) = (set("k", "1", None), set("k", "2", None));
     for (selection, invisible, visible) in [
-        (
-            query::service_tags().with(only_web()).into_selection(),
-            &moved,
-            &tagged,
-        ),
-        (
-            query::service_tags().with(only_web()).into_selection(),
-            &other,
-            &tagged,
-        ),
+        (key(), &short_lived, &created),
+        (key(), &created, &updated),
+        (tags(), &moved, &tagged),
+        (tags(), &other, &tagged),
         (
             query::registrations("web".into()).into_selection(),
             &failing,

@@ -134,7 +134,7 @@ pub(super) fn server(
         tasks.stopping(),
         listener.with_enrolments(Arc::new(local.clone())),
     );
-    tasks.spawn_to_end("rpc", listener.serve(port, stopping.cancelled_owned()));
+    tasks.spawn_to_end("rpc", listener.dispatch(port, stopping.cancelled_owned()));
 }
 
 /// Watches raft's status on a server, and shuts the agent down if raft fails.

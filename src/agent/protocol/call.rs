@@ -111,7 +111,7 @@ calls! {
         Request::Write(command), Response::Written(applied) => applied
     }
     read(read: Read) -> Found {
-        Request::Read(read), Response::Found(found) => found
+        Request::Read(read), Response::Found(found) => *found
     }
     select(select: Select) -> Reading<Payload> {
         Request::Select(select), Response::Selected(reading) => reading
@@ -147,7 +147,7 @@ calls! {
         Request::Autopilot, Response::Autopilot(report) => report
     }
     renew_session(id: SessionId) -> Option<SessionEntry> {
-        Request::RenewSession(id), Response::Session(entry) => entry
+        Request::RenewSession(id), Response::Session(entry) => entry.map(|it| *it)
     }
     save_snapshot(consistency: Consistency) -> (SocketAddr, u64, SavedSnapshot) {
         Request::SaveSnapshot(consistency), Response::Snapshot(at, id, saved) => (at, id, saved)

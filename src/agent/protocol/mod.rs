@@ -24,7 +24,7 @@ use crate::http::{
     SavedSnapshot,
 };
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
-use crate::types::{ClusterId, NodeName, RaftId, Reason, SessionId};
+use crate::types::{ClusterId, NodeName, RaftId, Reason, SessionId, encode_exact};
 use crate::why::Said;
 
 /// Maximum wait of a blocking read: ten minutes plus up to one sixteenth as jitter.
@@ -178,7 +178,8 @@ pub(crate) struct Envelope<R = Request> {
     pub(crate) request: R,
 }
 
-/// The response, one variant for each kind of request.
+/// The response, one variant for each kind of request. Large ones are boxed, because every waiting
+/// request keeps room for its response.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Response {
     /// The response to `Raft`.
@@ -188,7 +189,7 @@ pub(crate) enum Response {
     /// The response to `Write`.
     Written(Applied),
     /// The response to `Read`.
-    Found(Found),
+    Found(Box<Found>),
     /// The response to `Leader`.
     Leader(Option<SocketAddr>),
     /// The response to `Peers`.
@@ -209,7 +210,7 @@ pub(crate) enum Response {
     /// The response to `Autopilot`.
     Autopilot(AutopilotReport),
     /// The response to `RenewSession`; `None` if there is no such session.
-    Session(Option<SessionEntry>),
+    Session(Option<Box<SessionEntry>>),
     /// The response to `SaveSnapshot`. It gives the address of the server to download the snapshot
     /// from, and the download's id.
     Snapshot(SocketAddr, u64, SavedSnapshot),
@@ -291,9 +292,7 @@ pub(crate) struct WireError(postcard::Error);
 
 /// Encodes a message.
 pub(crate) fn encode<T: Serialize>(message: &T) -> Result<Bytes, WireError> {
-    postcard::to_allocvec(message)
-        .map(Bytes::from)
-        .map_err(WireError)
+    encode_exact(message).map(Bytes::from).map_err(WireError)
 }
 
 /// Encodes a request with its caller.

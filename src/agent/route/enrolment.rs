@@ -22,7 +22,7 @@ impl Server for Local {
     }
 
     async fn commit(&self, command: Command) -> Result<Applied, NodeError> {
-        match self.writes.write(command).await {
+        match self.writes.write(&command).await {
             Response::Written(applied) => Ok(applied),
             Response::Failed(error) => Err(error),
             _ => Err(NodeError::NoLeader),

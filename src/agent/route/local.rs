@@ -113,7 +113,7 @@ impl Local {
 
     /// Whether this server is the leader, as far as it knows.
     pub(crate) fn is_leader(&self) -> bool {
-        self.raft.contact().state == ServerState::Leader
+        self.raft.role() == ServerState::Leader
     }
 
     /// Returns once this server has had no contact with the quorum for a while.
@@ -165,19 +165,19 @@ impl Local {
     pub(crate) async fn answer(&self, caller: &Caller, request: &Request) -> Response {
         let authorizer = match self.guard.admit(caller, request).await {
             Ok(authorizer) => authorizer,
-            Err(response) => return *response,
+            Err(response) => return response,
         };
         // Box the futures of the large match arms. Otherwise they would enlarge this function's
         // future, and every read would pay for allocating and moving it.
         match request {
-            Request::Write(command) => Box::pin(self.write(command.clone(), &authorizer)).await,
+            Request::Write(command) => Box::pin(self.write(command, &authorizer)).await,
             Request::Select(select) => {
                 let selected = self.reads.select((caller, authorizer), select).await;
-                selected.unwrap_or_else(|it| *it)
+                selected.unwrap_or_else(|it| it)
             }
             Request::Read(read) => Box::pin(self.reads.read((caller, authorizer), read))
                 .await
-                .unwrap_or_else(|it| *it),
+                .unwrap_or_else(|it| it),
             Request::Resolve(accessor) => {
                 let grant = self.guard.resolve(caller, accessor.as_deref());
                 grant.map_or_else(Response::Failed, |it| Response::Grant(Box::new(it)))
@@ -185,7 +185,7 @@ impl Local {
             Request::Enrolment(operation) => Box::pin(self.enrolment(operation)).await,
             Request::Acl(edit) => {
                 let edited = Box::pin(self.acls.edit(caller, edit.clone())).await;
-                edited.map_or_else(|it| *it, |object| Response::Acl(object.map(Box::new)))
+                edited.map_or_else(|it| it, |object| Response::Acl(object.map(Box::new)))
             }
             Request::Chunk { id, offset } => self.chunk(*id, *offset),
             Request::Leader => Response::Leader(self.leader()),
@@ -202,7 +202,7 @@ impl Local {
                 let chunk = Box::pin(self.snapshots.next(*id)).await;
                 chunk.map_or_else(Response::Failed, Response::SnapshotChunk)
             }
-            Request::RenewSession(id) => self.renew(*id).await,
+            Request::RenewSession(id) => Box::pin(self.renew(*id)).await,
             Request::TransferLeader(to) => {
                 Box::pin(voters::transfer(&self.raft, to.as_deref())).await
             }
@@ -254,7 +254,7 @@ impl Local {
         Response::Removal(said.filter(|_| !is_in))
     }
 
-    async fn write(&self, command: Command, authorizer: &Authorizer) -> Response {
+    async fn write(&self, command: &Command, authorizer: &Authorizer) -> Response {
         let is_restore = matches!(
             command,
             Command::Restore {
@@ -262,12 +262,12 @@ impl Local {
                 ..
             }
         );
-        let begun = match &command {
-            Command::BeginSession(session) => Some(session.clone()),
+        let begun = match command {
+            Command::BeginSession(session) => Some(session),
             _ => None,
         };
         // Only the leader's setting counts. Another server sends the client there.
-        if let Some(Err(text)) = begun.as_ref().map(|it| it.check_ttl(self.session_ttl_min))
+        if let Some(Err(text)) = begun.map(|it| it.check_ttl(self.session_ttl_min))
             && self.raft.status().is_leader()
         {
             return Response::Failed(NodeError::Failed(text));
@@ -277,10 +277,10 @@ impl Local {
             View::new(Some(authorizer)).filter_results(applied);
         }
         if is_restore {
-            self.acls.maintain(true).await;
+            Box::pin(self.acls.maintain(true)).await;
         }
         if let (Some(session), Response::Written(Applied::Done)) = (begun, &response) {
-            self.timers.renew(&session);
+            self.timers.renew(session);
         }
         response
     }
@@ -294,7 +294,7 @@ impl Local {
         if consistency != Consistency::Stale
             && let Err(response) = barrier(&self.raft, Freshness::Quorum).await
         {
-            return *response;
+            return response;
         }
         let (Some(age), Some(addr)) = (self.raft.state_age(), self.addr()) else {
             return Response::NotLeader;
@@ -315,7 +315,7 @@ impl Local {
     /// Renews a session, if it still exists.
     async fn renew(&self, id: SessionId) -> Response {
         if let Err(response) = barrier(&self.raft, Freshness::Lease).await {
-            return *response;
+            return response;
         }
         let query = Query::Sessions(SessionsOf::Id(id));
         let (_, Answer::Sessions(mut found)) = self.raft.state().query(&query) else {
@@ -325,7 +325,7 @@ impl Local {
         if let Some(entry) = &entry {
             self.timers.renew(&entry.session);
         }
-        Response::Session(entry)
+        Response::Session(entry.map(Box::new))
     }
 
     fn autopilot(&self) -> Response {

@@ -21,6 +21,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -69,10 +70,6 @@ pub(crate) struct Router {
 }
 
 /// The result of one attempt.
-#[expect(
-    clippy::large_enum_variant,
-    reason = "a box would cost every request an allocation"
-)]
 enum Attempt {
     Answer(Response),
     Retry(NodeError),
@@ -238,7 +235,7 @@ impl Router {
     ) -> Attempt {
         // Reads are safe to retry, so abandon this attempt as soon as the leader changes.
         tokio::select! {
-            tried = self.send(leader, (caller, request), true, deadline) => tried,
+            tried = self.send(&leader, (caller, request), true, deadline) => tried,
             () = local.leader_changed(Some(leader)), if !request.is_change() => {
                 Attempt::Retry(NodeError::NoLeader)
             }
@@ -258,7 +255,7 @@ impl Router {
         // probes. Reads are safe to retry.
         let is_read = !request.is_change();
         let tried = tokio::select! {
-            tried = self.send(server.addr, (caller, request), false, deadline) => tried,
+            tried = self.send(&server.addr, (caller, request), false, deadline) => tried,
             () = self.gone(server.addr), if is_read => Attempt::Retry(NodeError::NoLeader),
             () = self.silent(server), if is_read => Attempt::Retry(NodeError::NoLeader),
         };
@@ -292,7 +289,7 @@ impl Router {
         loop {
             sleep(pause).await;
             let since = self.peers.now().saturating_sub(CHECK_FIRST);
-            if !self.peers.answers(server.to, server.addr, since).await {
+            if !Box::pin(self.peers.answers(server.to, server.addr, since)).await {
                 return;
             }
             pause = (pause * 2).min(CHECK_MAX);
@@ -324,13 +321,13 @@ impl Router {
         }
     }
 
-    async fn send(
+    /// Encodes a request in a form that the server at `to` understands.
+    fn encode_for(
         &self,
         to: SocketAddr,
         (caller, request): (&Caller, &Request),
         is_last_hop: bool,
-        deadline: Instant,
-    ) -> Attempt {
+    ) -> Result<Bytes, String> {
         let is_new = matches!(
             request,
             Request::Select(_) | Request::Resolve(_) | Request::Acl(_) | Request::Enrolment(_)
@@ -338,19 +335,28 @@ impl Router {
         let is_too_old = (is_new || caller.is_sent())
             && !upgrade::server_runs(upgrade::V0_3, to, &self.gossip.members());
         if is_too_old && caller.needs_acls {
-            return Attempt::Fatal(NodeError::Failed(format!(
+            return Err(format!(
                 "{DENIED}: the server at {to} is too old to enforce ACLs; upgrade all servers before \
                  setting acl.default_policy to deny"
-            )));
+            ));
         } else if is_too_old && is_new {
-            return Attempt::Fatal(NodeError::Failed(upgrade::TOO_OLD.to_owned()));
+            return Err(upgrade::TOO_OLD.to_owned());
         }
         let anonymous = Caller::default();
         let caller = if is_too_old { &anonymous } else { caller };
-        let encoded = protocol::encode_request(is_last_hop, caller, request);
-        let payload = match encoded {
+        protocol::encode_request(is_last_hop, caller, request).map_err(|error| error.to_string())
+    }
+
+    async fn send(
+        &self,
+        to: &SocketAddr,
+        (caller, request): (&Caller, &Request),
+        is_last_hop: bool,
+        deadline: Instant,
+    ) -> Attempt {
+        let payload = match self.encode_for(*to, (caller, request), is_last_hop) {
             Ok(payload) => payload,
-            Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
+            Err(text) => return Attempt::Fatal(NodeError::Failed(text)),
         };
         // Wait slightly past the deadline. The remote server also retries until the deadline, and
         // its error is more informative than a local timeout. If that server may forward the
@@ -359,9 +365,9 @@ impl Router {
         let timeout = deadline.saturating_duration_since(Instant::now()) + slack;
         let is_bulk = payload.len() > INLINE_BYTES_MAX || matches!(request, Request::Chunk { .. });
         let pool = if is_bulk { &self.bulk } else { &self.pool };
-        let answer = match pool.call(to, payload, timeout).await {
+        let answer = match pool.call(*to, payload, timeout).await {
             Ok(answer) => answer,
-            Err(error) => return after_failure(request, to, &error),
+            Err(error) => return after_failure(request, *to, &error),
         };
         match protocol::decode(&answer) {
             Ok(response) => classify(response),

@@ -7,7 +7,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::future::select_all;
+use futures_util::TryFutureExt as _;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -36,7 +36,7 @@ const STALE_STAY: Duration = Duration::from_secs(2);
 const LOOKUP_BYTES_MAX: usize = 8 << 20;
 
 /// The response that ends a request early.
-pub(super) type Rejection = Box<Response>;
+pub(super) type Rejection = Response;
 
 /// A caller, and the rights with which the guard admitted it.
 type Admitted<'a> = (&'a Caller, Arc<Authorizer>);
@@ -81,14 +81,15 @@ impl Reads {
     }
 
     /// Answers a read that the server filters.
-    pub(super) async fn select(
+    pub(super) fn select(
         &self,
         admitted: Admitted<'_>,
         select: &Select,
-    ) -> Result<Response, Rejection> {
-        let (index, data) = self.find(admitted, select).await?;
-        let payload = data.map_or(Payload::Known, Payload::Local);
-        Ok(Response::Selected(self.reading(index, payload)))
+    ) -> impl Future<Output = Result<Response, Rejection>> {
+        self.find(admitted, select).map_ok(|(index, data)| {
+            let payload = data.map_or(Payload::Known, Payload::Local);
+            Response::Selected(self.reading(index, payload))
+        })
     }
 
     /// Answers a plain read. It wakes at every change of its index.
@@ -116,19 +117,18 @@ impl Reads {
         let (reading, data) = (self.reading(found.0, ()), found.1);
         let bytes = data.as_ref().map_or(0, |data| data.size());
         let copy = move || data.and_then(|it| it.answer()).ok_or(NodeError::NoLeader);
-        Ok(Response::Found(Found {
+        Ok(Response::Found(Box::new(Found {
             answer: self.workers.run(bytes, copy).await.map_err(failed)?,
             index: reading.index,
             known_leader: reading.known_leader,
             last_contact_ms: reading.last_contact_ms,
-        }))
+        })))
     }
 
     async fn find(&self, admitted: Admitted<'_>, select: &Select) -> Result<Update, Rejection> {
         self.admit(select.consistency).await?;
         if let Some(min) = select.min_index {
-            let changed = self.next(admitted, select, min);
-            return Box::pin(self.block(select.consistency, changed)).await;
+            return Box::pin(self.block(admitted, select, min)).await;
         }
         let (selection, authorizer) = (&select.selection, admitted.1);
         if authorizer.is_enforced() && selection.executes().is_some() {
@@ -177,33 +177,35 @@ impl Reads {
             Consistency::Consistent => barrier(&self.raft, Freshness::Quorum).await?,
             // A server that has never heard from a leader has no state to serve.
             Consistency::Stale if self.raft.state_age().is_none() => {
-                return Err(Response::NotLeader.into());
+                return Err(Response::NotLeader);
             }
             Consistency::Stale => {}
         }
         if self.stopping.is_cancelled() {
-            return Err(Response::NotLeader.into());
+            return Err(Response::NotLeader);
         }
         Ok(())
     }
 
-    /// Awaits `changed`, unless this server stops or can no longer learn of changes.
-    async fn block<T>(
+    /// Like [`Self::next`], but fails if this server stops or can no longer learn of changes.
+    async fn block(
         &self,
-        consistency: Consistency,
-        changed: impl Future<Output = Result<T, NodeError>>,
-    ) -> Result<T, Rejection> {
+        admitted: Admitted<'_>,
+        select: &Select,
+        min: u64,
+    ) -> Result<Update, Rejection> {
+        let consistency = select.consistency;
         let cut_off = async {
             if consistency == Consistency::Stale {
-                sleep(STALE_STAY).await;
+                Box::pin(sleep(STALE_STAY)).await;
             }
             self.raft.lost_quorum().await;
         };
         let changed = tokio::select! {
             biased;
-            changed = changed => changed.map_err(failed)?,
-            () = self.stopping.cancelled() => return Err(Response::NotLeader.into()),
-            () = cut_off => return Err(Response::NotLeader.into()),
+            changed = self.next(admitted, select, min) => changed.map_err(failed)?,
+            () = self.stopping.cancelled() => return Err(Response::NotLeader),
+            () = cut_off => return Err(Response::NotLeader),
         };
         // Leadership may have been lost while the read waited.
         self.admit(consistency).await?;
@@ -220,32 +222,38 @@ impl Reads {
     ) -> Result<Update, NodeError> {
         let (selection, deadline) = (&select.selection, Instant::now() + select.wait);
         let (caller, mut authorizer) = admitted;
-        let mut slot = self.slot(selection, &authorizer);
+        // A key is read again faster than it is shared, so its waiting read holds no result.
+        let slot_for = |it: &Authorizer| (!selection.is_key()).then(|| self.slot(selection, it));
+        let mut slot = slot_for(&authorizer);
         let rights = self.guard.config.enabled.then(|| Lookup::Rights.into());
-        let queries = selection.dependencies().chain(rights);
-        let watches: Vec<_> = queries.map(|query| self.raft.watch(&query)).collect();
+        let watch = self.raft.watch(selection.dependencies().chain(rights));
         let (mut seen, mut is_over) = (None, false);
         loop {
-            let (index, data) = self.shared(&slot, selection, &authorizer).await?;
+            let (index, data) = match &slot {
+                Some(slot) => self.shared(slot, selection, &authorizer).await?,
+                None => self.current(selection, &authorizer).await?,
+            };
             // Check after computing, so that no result is newer than the rights that it is sent by.
             let before = std::mem::replace(&mut authorizer, self.readmit(caller, selection)?);
             if before.fingerprint() != authorizer.fingerprint() {
-                slot = self.slot(selection, &authorizer);
+                slot = slot_for(&authorizer);
                 continue;
             }
             let index = index_for(selection, index, &authorizer);
             // An index covers more than a result shows. For example, a check's output moves the
             // index of its service, but not the list of the service's addresses.
-            let is_same = seen.is_some_and(|seen| Arc::ptr_eq(&seen, &data));
+            let is_same = seen.is_some_and(|seen: Arc<Selected>| {
+                Arc::ptr_eq(&seen, &data) || (seen.is_empty() && seen.equals(&data))
+            });
             if index > min && (!is_same || selection.wakes_at_every_write()) {
                 return Ok((index, Some(data)));
             }
             if is_over {
                 return Ok((index, None));
             }
-            seen = Some(data);
-            let changed = select_all(watches.iter().map(|watch| Box::pin(watch.changed())));
-            is_over = timeout_at(deadline, changed).await.is_err();
+            // A key shows its index. Only that of a missing key moves with other keys.
+            seen = Some(data).filter(|data| slot.is_some() || data.is_empty());
+            is_over = timeout_at(deadline, watch.changed()).await.is_err();
         }
     }
 
@@ -365,19 +373,19 @@ fn refresh(
 pub(super) async fn barrier(raft: &Raft, freshness: Freshness) -> Result<(), Rejection> {
     // Fast path for followers: raft would return the same error, but only after a round trip to its
     // task.
-    if raft.contact().state == ServerState::Follower {
-        return Err(Response::NotLeader.into());
+    if raft.role() == ServerState::Follower {
+        return Err(Response::NotLeader);
     }
     raft.read_barrier(freshness)
         .await
         .map_err(|error| match error {
-            ReadError::NotLeader { .. } => Response::NotLeader.into(),
+            ReadError::NotLeader { .. } => Response::NotLeader,
             // Return a retryable error: quorum may be restored or a new leader elected shortly.
             ReadError::NoQuorum => failed(NodeError::NoLeader),
             error @ ReadError::Stopped { .. } => failed(NodeError::Failed(error.to_string())),
         })
 }
 
-pub(super) fn failed(error: NodeError) -> Rejection {
-    Response::Failed(error).into()
+pub(super) const fn failed(error: NodeError) -> Rejection {
+    Response::Failed(error)
 }

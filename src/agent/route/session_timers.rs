@@ -109,7 +109,7 @@ pub(crate) async fn run(
 /// election.
 #[expect(clippy::infinite_loop, reason = "it is dropped when leadership ends")]
 async fn adopt(raft: &Raft, timers: &SessionTimers) {
-    let watch = raft.watch(&Query::Sessions(SessionsOf::All));
+    let watch = raft.watch([Query::Sessions(SessionsOf::All)]);
     loop {
         for session in sessions(raft, SessionsOf::All) {
             if !lock(&timers.deadlines).by_session.contains_key(&session.id) {

@@ -33,16 +33,16 @@ impl Writes {
     }
 
     /// Writes a command, and responds when it is applied.
-    pub(super) async fn write(&self, command: Command) -> Response {
-        let _turns = if upgrade::is_universal(&command) {
+    pub(super) async fn write(&self, command: &Command) -> Response {
+        let _turns = if upgrade::is_universal(command) {
             Vec::new()
         } else {
-            match Box::pin(self.admit(&command)).await {
+            match Box::pin(self.admit(command)).await {
                 Ok(turns) => turns,
-                Err(response) => return *response,
+                Err(response) => return response,
             }
         };
-        match self.raft.write(command).await {
+        match self.raft.write(command.clone()).await {
             // The keys grew after the dry run.
             Ok(Applied::Refused(text)) if text == RESULTS_TOO_LARGE => Response::Failed(
                 NodeError::Failed(format!("the transaction was applied, but {text}")),
@@ -62,7 +62,7 @@ impl Writes {
     async fn admit(&self, command: &Command) -> Result<Vec<MutexGuard<'_, ()>>, Rejection> {
         let status = self.raft.status();
         if !status.is_leader() {
-            return Err(Response::NotLeader.into());
+            return Err(Response::NotLeader);
         }
         upgrade::check(command, &self.gossip.members(), &status.peers).map_err(failed)?;
         let (mut turns, locks) = (Vec::new(), command.locks());
@@ -86,7 +86,7 @@ impl Writes {
         // Take the state before looking at the delays, which are recorded before it is published.
         let (state, copy) = (self.raft.shared_state(), command.clone());
         if let Some(refused) = command.refusal_by_lock_delay(|key| self.raft.is_lock_delayed(key)) {
-            return Err(Response::Written(refused).into());
+            return Err(Response::Written(refused));
         }
         let bytes = ROW_BYTES * state.rows_written(command, Workers::ROWS_MAX);
         let failure = self.workers.run(bytes, move || {
@@ -97,7 +97,7 @@ impl Writes {
             })
         });
         match failure.await.map_err(failed)? {
-            Some(failure) => Err(Response::Written(failure).into()),
+            Some(failure) => Err(Response::Written(failure)),
             None => Ok(turns),
         }
     }

@@ -103,7 +103,8 @@ impl Decode for StoredVote {
 
 impl Encode for StoredPayload {
     fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        let bytes = postcard::to_allocvec(&self.0).map_err(|error| damaged(error.to_string()))?;
+        let bytes =
+            crate::types::encode_exact(&self.0).map_err(|error| damaged(error.to_string()))?;
         let len = u32::try_from(bytes.len())
             .ok()
             .filter(|len| *len <= PAYLOAD_BYTES_MAX)

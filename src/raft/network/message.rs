@@ -79,7 +79,7 @@ pub(super) enum Reply {
 /// # Errors
 /// A description of the failure, if the message cannot be serialized or is too large.
 pub(super) fn encode(message: &impl Serialize) -> Result<Bytes, String> {
-    let bytes = postcard::to_allocvec(message).map_err(|error| error.to_string())?;
+    let bytes = crate::types::encode_exact(message).map_err(|error| error.to_string())?;
     check_size(bytes.len())?;
     Ok(bytes.into())
 }

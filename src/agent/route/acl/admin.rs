@@ -96,10 +96,10 @@ impl AclAdmin {
             Change::Create(it) | Change::Update(it) | Change::Bootstrap(it, _) => Some(it.clone()),
             Change::Delete(..) | Change::SetDefault(_) => None,
         };
-        match self.writes.write(change.into()).await {
+        match self.writes.write(&change.into()).await {
             Response::Written(Applied::Done) => {}
             Response::Written(Applied::Refused(text)) => return Err(invalid(text)),
-            other => return Err(other.into()),
+            other => return Err(other),
         }
         let state = self.raft.shared_state();
         let acls = state.acls();
@@ -218,11 +218,7 @@ impl AclAdmin {
         if !self.guard.config.enabled {
             return true;
         }
-        match self
-            .try_maintain(is_start)
-            .await
-            .map_err(|response| *response)
-        {
+        match self.try_maintain(is_start).await {
             Ok(()) => true,
             Err(Response::Failed(error)) => error.to_string().starts_with(upgrade::TOO_OLD),
             Err(_not_leader) => false,

@@ -21,7 +21,7 @@ use crate::host::{Host, lock};
 use crate::raft::{Freshness, Raft, ServerState};
 use crate::state::{Command, State};
 
-/// How many rules the cached authorizers may hold together, at about 100 bytes each. A token counts
+/// How many rules the cached authorizers may hold together, at 24 bytes each, plus long names. A token counts
 /// as ten rules more.
 const CACHED_RULES_MAX: usize = 500_000;
 
@@ -199,7 +199,7 @@ impl Guard {
         let authorizer = self.authorizer(caller).map_err(|error| {
             // The leader may know a token that has not reached this server yet.
             if self.follows() {
-                Response::NotLeader.into()
+                Response::NotLeader
             } else {
                 failed(error)
             }
@@ -229,7 +229,7 @@ impl Guard {
             return barrier(&self.raft, Freshness::Lease).await;
         }
         let has_state = self.raft.state_age().map(drop);
-        has_state.ok_or_else(|| Response::NotLeader.into())
+        has_state.ok_or(Response::NotLeader)
     }
 
     fn check(&self, caller: &Caller, request: &Request, it: &Authorizer) -> Result<(), Rejection> {
@@ -260,13 +260,12 @@ impl Guard {
         if !it.is_enforced() {
             return Ok(());
         }
-        let state = self.raft.shared_state();
         if let Request::Write(Command::Txn(ops)) = request
-            && let Some(refused) = state.refuse_txn(ops, it)
+            && let Some(refused) = self.raft.shared_state().refuse_txn(ops, it)
         {
-            return Err(Response::Written(refused).into());
+            return Err(Response::Written(refused));
         }
-        enforce(it, |it| self.permit(request, &state, it)).map_err(failed)?;
+        enforce(it, |it| self.permit(request, it)).map_err(failed)?;
         if let Some(selection) = selection {
             rehearse(it, |it| selection.check_visible(it));
         }
@@ -274,12 +273,13 @@ impl Guard {
     }
 
     /// The permission that each request needs.
-    fn permit(&self, request: &Request, state: &State, it: &Authorizer) -> Result<(), Denial> {
+    fn permit(&self, request: &Request, it: &Authorizer) -> Result<(), Denial> {
+        let state = || self.raft.shared_state();
         match request {
-            Request::Write(command) => state.permit(command, it),
+            Request::Write(command) => state().permit(command, it),
             Request::Select(select) => self.permit_read(&select.selection, it),
             Request::Read(read) => read.query.permit(it, self.config.guards_key_lists),
-            Request::RenewSession(id) => state.permit_session(*id, it),
+            Request::RenewSession(id) => state().permit_session(*id, it),
             Request::RaftConfiguration { .. } | Request::Autopilot => {
                 it.require(Operator, Read, "")
             }
@@ -320,8 +320,7 @@ impl Guard {
 
     /// Whether the caller may know more about this server's readiness than its reason code.
     pub(crate) fn shows_details(&self, caller: &Caller) -> bool {
-        let state = self.raft.shared_state();
-        let permits = |it: Arc<Authorizer>| self.permit(&Request::Why, &state, &it).is_ok();
+        let permits = |it: Arc<Authorizer>| self.permit(&Request::Why, &it).is_ok();
         caller.is_server || self.authorizer(caller).is_ok_and(permits)
     }
 
