@@ -120,23 +120,16 @@ async fn equal_blocking_reads_of_different_callers_share_one_computation() {
     for n in 0..300 {
         node.apply(set(&format!("k/{n}"), "v", None)).await.unwrap();
     }
-    let (tree, callers) = (
-        query::tree("k/".into()).into_selection(),
-        ["a", "b"].map(Caller::with_token),
-    );
-    let index = source
-        .select(&callers[0], select(&tree, None))
-        .await
-        .unwrap()
-        .index;
-    let [one, other] = callers
-        .each_ref()
-        .map(|caller| source.select(caller, select(&tree, Some(index))));
-    let (one, other, _) = tokio::join!(one, other, node.apply(set("k/new", "v", None)));
-    assert!(Arc::ptr_eq(
-        &one.unwrap().data.unwrap(),
-        &other.unwrap().data.unwrap()
-    ));
+    let callers = ["a", "b"].map(Caller::with_token);
+    let (tree, key) = (query::tree("k/".into()), query::key("k/new".into()));
+    for (selection, value) in [(key.into_selection(), "1"), (tree.into_selection(), "2")] {
+        let read = |caller, min_index| source.select(caller, select(&selection, min_index));
+        let index = read(&callers[0], None).await.unwrap().index;
+        let [one, other] = callers.each_ref().map(|caller| read(caller, Some(index)));
+        let (one, other, _) = tokio::join!(one, other, node.apply(set("k/new", value, None)));
+        let [one, other] = [one, other].map(|found| found.unwrap().data.unwrap());
+        assert!(Arc::ptr_eq(&one, &other), "{selection:?}");
+    }
     agent.stop().await;
 }
 

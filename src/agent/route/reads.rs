@@ -222,37 +222,29 @@ impl Reads {
     ) -> Result<Update, NodeError> {
         let (selection, deadline) = (&select.selection, Instant::now() + select.wait);
         let (caller, mut authorizer) = admitted;
-        // A key is read again faster than it is shared, so its waiting read holds no result.
-        let slot_for = |it: &Authorizer| (!selection.is_key()).then(|| self.slot(selection, it));
-        let mut slot = slot_for(&authorizer);
+        let mut slot = self.slot(selection, &authorizer);
         let rights = self.guard.config.enabled.then(|| Lookup::Rights.into());
         let watch = self.raft.watch(selection.dependencies().chain(rights));
         let (mut seen, mut is_over) = (None, false);
         loop {
-            let (index, data) = match &slot {
-                Some(slot) => self.shared(slot, selection, &authorizer).await?,
-                None => self.current(selection, &authorizer).await?,
-            };
+            let (index, data) = self.shared(&slot, selection, &authorizer).await?;
             // Check after computing, so that no result is newer than the rights that it is sent by.
             let before = std::mem::replace(&mut authorizer, self.readmit(caller, selection)?);
             if before.fingerprint() != authorizer.fingerprint() {
-                slot = slot_for(&authorizer);
+                slot = self.slot(selection, &authorizer);
                 continue;
             }
             let index = index_for(selection, index, &authorizer);
             // An index covers more than a result shows. For example, a check's output moves the
             // index of its service, but not the list of the service's addresses.
-            let is_same = seen.is_some_and(|seen: Arc<Selected>| {
-                Arc::ptr_eq(&seen, &data) || (seen.is_empty() && seen.equals(&data))
-            });
+            let is_same = seen.is_some_and(|seen| Arc::ptr_eq(&seen, &data));
             if index > min && (!is_same || selection.wakes_at_every_write()) {
                 return Ok((index, Some(data)));
             }
             if is_over {
                 return Ok((index, None));
             }
-            // A key shows its index. Only that of a missing key moves with other keys.
-            seen = Some(data).filter(|data| slot.is_some() || data.is_empty());
+            seen = Some(data);
             is_over = timeout_at(deadline, watch.changed()).await.is_err();
         }
     }
