@@ -30,7 +30,8 @@ const READERS_MAX: usize = 4;
 /// Backoff after a failed receive, so that a persistent error doesn't cause a busy loop.
 const RECEIVE_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Returns the tasks that answer queries on a socket, one for each thread. They never end.
+/// Returns the tasks that answer queries on a socket: one for each thread, up to
+/// [`READERS_MAX`]. They never end.
 pub(super) fn readers(
     socket: Datagrams,
     responder: &Arc<ArcSwap<Responder>>,

@@ -235,7 +235,7 @@ impl Contact {
             |age: Option<Duration>| age.is_some_and(|age| age <= timers.contact_timeout());
         let has_leader = if state == ServerState::Leader {
             let answers = |id: &RaftId| *id == metrics.id || is_fresh(last_answer(metrics, *id));
-            // `voter_ids` would build a set for each request.
+            // While the voters change, a quorum needs a majority of both the old and the new set.
             let mut configs = membership.get_joint_config().iter();
             configs.all(|voters| voters.iter().filter(|id| answers(id)).count() * 2 > voters.len())
         } else {

@@ -86,8 +86,8 @@ pub(crate) type Reply = BoxFuture<'static, Result<Bytes, Refusal>>;
 
 /// Like [`Service`], but chooses where each request runs.
 pub(crate) trait Dispatch: Send + Sync + 'static {
-    /// Returns the work for a request, and its runtime unless that is the listener's. Must be quick,
-    /// because the connection waits.
+    /// Returns the work for a request, and its runtime unless that is the listener's. The
+    /// connection waits meanwhile, so this should do little more than decode the request.
     fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> (Reply, Option<Handle>);
 }
 

@@ -214,8 +214,8 @@ fn serve(
             let context = context.for_caller(caller_of(&params, request.headers()));
             let ((head, body), rest) = (request.into_parts(), rest.to_owned());
             let mut request = ApiRequest::new((&head, body), rest, params, rand::random());
-            // hyper passes the map of one response on to the next request, so reusing it saves the
-            // largest allocation. A blocking query would hold it for too long.
+            // The response reuses the request's header map, and hyper recycles that for the next
+            // request. This saves the largest allocation. A blocking query frees its map instead.
             if !request.params.has("index") {
                 spare = head.headers;
                 spare.clear();

@@ -36,6 +36,8 @@ const X_CONSUL_CONSISTENCY: HeaderName = HeaderName::from_static("x-consul-effec
 
 /// Large enough that an ordinary response needs no reallocation.
 const HEADERS_CAPACITY: usize = 12;
+/// The headers that the handler of a read sets: the content type, and four for its freshness.
+const READ_HEADERS: usize = 5;
 
 pub(in crate::http) type HandlerResult = Result<Reply, Refusal>;
 
@@ -257,7 +259,7 @@ impl Reply {
     }
 
     fn with_body(content_type: HeaderValue, body: impl Into<Bytes>) -> Self {
-        let mut headers = Vec::with_capacity(HEADERS_CAPACITY / 2);
+        let mut headers = Vec::with_capacity(READ_HEADERS);
         headers.push((CONTENT_TYPE, content_type));
         Self {
             body: body.into(),

@@ -4,8 +4,8 @@
 //! comparison program, as in the `life` benchmark. `--only keys` and `--only services` each select
 //! half of the benchmark.
 //!
-//! Both clusters run at once and take turns in short steps. The speed of a shared machine drifts by
-//! more within a minute than two builds differ.
+//! Both clusters run at once and take turns in short steps. A shared machine's speed varies more
+//! within a minute than two builds differ from each other.
 
 #![expect(
     clippy::unwrap_used,

@@ -17,7 +17,8 @@ use crate::why::{Warning, WarningCode};
 const ASK_EVERY: Duration = Duration::from_secs(2);
 /// The interval at which a server sends a large request to the other servers.
 const LARGE_EVERY: Duration = Duration::from_secs(5);
-/// A client sends one only in every so many intervals (5 min), because there may be thousands.
+/// A client sends one only in every so many intervals (5 min), because there may be thousands. It
+/// uses every interval while it warns.
 const CLIENT_INTERVALS: u8 = 60;
 /// A client also sends one when a write has timed out, but only once in this many intervals (1 min).
 /// Overload makes the writes of all clients time out, and their probes must not add to it.
