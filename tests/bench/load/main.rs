@@ -4,8 +4,9 @@
 //! comparison program, as in the `life` benchmark. `--only keys` and `--only services` each select
 //! half of the benchmark.
 //!
-//! Both clusters run at once and take turns in short steps. A shared machine's speed varies more
-//! within a minute than two builds differ from each other.
+//! The programs run one after the other. With `--alternate`, both clusters run at once and take turns
+//! in short steps, because a shared machine's speed varies more within a minute than two builds
+//! differ. That is unfair if one program leaves more background work to the other's turn.
 
 #![expect(
     clippy::unwrap_used,
@@ -68,8 +69,13 @@ static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 async fn main() {
     quorate::host::raise_descriptor_limit();
     let wish = Wish::of_command_line(3);
-    let all = || join_all(wish.programs.iter().map(|program| measure(&wish, program)));
-    wish.compare_runs(all).await;
+    let one = async |program: &Program| measure(&wish, program).await;
+    if std::env::args().any(|word| word == "--alternate") {
+        wish.compare_runs(|| join_all(wish.programs.iter().map(|it| one(it))))
+            .await;
+    } else {
+        wish.compare(one).await;
+    }
 }
 
 async fn measure(wish: &Wish, program: &Program) -> Figures {
