@@ -115,6 +115,7 @@ impl Pool {
         }
     }
 
+    /// Borrows its arguments, because the future of a blocking query would hold each copy twice.
     async fn attempt(
         &self,
         addr: &SocketAddr,

@@ -137,6 +137,7 @@ async fn read_either<T: 'static>(
     Ok(other)
 }
 
+/// Writes a key. This is no `async fn`, whose future would hold the request twice.
 fn put(context: Context, request: ApiRequest) -> impl Future<Output = HandlerResult> {
     let limit = BodyLimit::kv_value(context.rules.config.max_value_bytes);
     async move {

@@ -21,8 +21,8 @@ use crate::host::{Host, lock};
 use crate::raft::{Freshness, Raft, ServerState};
 use crate::state::{Command, State};
 
-/// How many rules the cached authorizers may hold together, at 24 bytes each, plus long names. A token counts
-/// as ten rules more.
+/// How many rules the cached authorizers may hold together, at 24 bytes each, plus long names.
+/// A token counts as ten rules more.
 const CACHED_RULES_MAX: usize = 500_000;
 
 /// Authorizers by secret, all of one version of the rights.
