@@ -71,7 +71,7 @@ async fn main() {
     let wish = Wish::of_command_line(3);
     let one = async |program: &Program| measure(&wish, program).await;
     if std::env::args().any(|word| word == "--alternate") {
-        wish.compare_runs(|| join_all(wish.programs.iter().map(|it| one(it))))
+        wish.compare_runs(|| join_all(wish.programs.iter().map(&one)))
             .await;
     } else {
         wish.compare(one).await;
