@@ -147,8 +147,8 @@ fn longest_prefix<'a>(prefixes: &'a [Merged], name: &str) -> Option<&'a Merged> 
 #[derive(Debug, Clone)]
 pub(crate) struct Authorizer {
     holder: Holder,
-    /// Sorted by resource, kind and name. They lie in one allocation, because among thousands of
-    /// tokens every further pointer is a cache miss.
+    /// Sorted by resource, `is_prefix` and name. They lie in one allocation, because among
+    /// thousands of tokens every further pointer is a cache miss.
     rules: Arc<[Merged]>,
     /// The resources that have a `deny` rule.
     denied: Vec<Resource>,
@@ -232,13 +232,10 @@ impl Authorizer {
 
     /// The rules of a resource for exact names, and those for prefixes.
     fn rules(&self, resource: Resource) -> [&[Merged]; 2] {
-        [false, true].map(|is_prefix| {
-            let (kind, wanted) = (
-                |it: &Merged| (it.resource, it.is_prefix),
-                (resource, is_prefix),
-            );
-            let start = self.rules.partition_point(|it| kind(it) < wanted);
-            let end = self.rules.partition_point(|it| kind(it) <= wanted);
+        let group = |it: &Merged| (it.resource, it.is_prefix);
+        [(resource, false), (resource, true)].map(|wanted| {
+            let start = self.rules.partition_point(|it| group(it) < wanted);
+            let end = self.rules.partition_point(|it| group(it) <= wanted);
             self.rules.get(start..end).unwrap_or_default()
         })
     }

@@ -1,4 +1,4 @@
-//! The size of a value on the wire and in the log.
+//! The size of a value on the wire and in the log, and its encoding at that size.
 
 use serde::Serialize;
 

@@ -24,7 +24,7 @@ const CLIENT_INTERVALS: u8 = 60;
 /// Overload makes the writes of all clients time out, and their probes must not add to it.
 const TIMEOUT_INTERVALS: u8 = 12;
 
-/// How many intervals a client has to wait for each kind of large request.
+/// How many intervals remain until a client may send a large request again, for each of its reasons.
 #[derive(Debug, Default)]
 struct ClientSchedule {
     routine: u8,
