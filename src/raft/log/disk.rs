@@ -25,7 +25,7 @@ use super::check;
 use super::codec::{Owner, StoredLogId, StoredPayload, StoredVote};
 use super::mark::{Mark, Position};
 use super::writer::{LogTypes, Waiter, WriteCallback, Writes};
-use super::{LogBounds, LogError, next_index};
+use super::{LogBounds, LogError, SyncTimes, next_index};
 use crate::types::RaftId;
 
 /// File size at which the log rolls over to a new file. All entries of the current file are cached,
@@ -52,6 +52,7 @@ pub(super) struct DiskLog {
     writes: Arc<Writes>,
     /// The byte offset of the end of the log, including records that are not on disk yet.
     end: u64,
+    pub(super) sync_times: SyncTimes,
 }
 
 impl DiskLog {
@@ -77,6 +78,7 @@ impl DiskLog {
             log,
             writes: Arc::new(Writes::new(dir.to_owned(), mark)),
             end: position.bytes,
+            sync_times: SyncTimes::default(),
         };
         opened.check_owner(dir, own)?;
         Ok(opened)
@@ -117,7 +119,8 @@ impl DiskLog {
             bytes: self.end,
             last: self.log.log_state().last().map(|id| id.0),
         });
-        let synced = WriteCallback::new(waiter, position, Arc::clone(&self.writes));
+        let timer = sync.then(|| self.sync_times.start());
+        let synced = WriteCallback::new(waiter, position, timer, Arc::clone(&self.writes));
         let handed = self.log.flush(sync, Some(synced));
         handed.map_err(|error| self.failed(error))
     }

@@ -11,6 +11,7 @@ use openraft::storage::IOFlushed;
 use serde::{Deserialize, Serialize};
 
 use super::super::type_config::{Entry, LogId, TypeConfig, Vote};
+use super::SyncTimes;
 use super::memory::MemoryLog;
 use crate::host::Store;
 
@@ -29,6 +30,7 @@ enum Record {
 pub(super) struct JournalLog {
     memory: MemoryLog,
     store: Arc<dyn Store>,
+    pub(super) sync_times: SyncTimes,
 }
 
 impl JournalLog {
@@ -38,7 +40,11 @@ impl JournalLog {
             let record = postcard::from_bytes(&bytes).map_err(io::Error::other)?;
             replay(&mut memory, record);
         }
-        Ok(Self { memory, store })
+        Ok(Self {
+            memory,
+            store,
+            sync_times: SyncTimes::default(),
+        })
     }
 
     pub(super) const fn memory(&self) -> &MemoryLog {
@@ -51,7 +57,7 @@ impl JournalLog {
         vote: &Vote,
     ) -> io::Result<BoxFuture<'static, io::Result<()>>> {
         self.write(Record::Vote(*vote))?;
-        Ok(self.store.sync())
+        Ok(self.sync())
     }
 
     pub(super) fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
@@ -64,7 +70,7 @@ impl JournalLog {
         callback: IOFlushed<TypeConfig>,
     ) -> io::Result<()> {
         self.write(Record::Entries(entries.into_iter().collect()))?;
-        let synced = self.store.sync();
+        let synced = self.sync();
         tokio::spawn(async move { callback.io_completed(synced.await) });
         Ok(())
     }
@@ -75,11 +81,19 @@ impl JournalLog {
         keep: Option<LogId>,
     ) -> io::Result<BoxFuture<'static, io::Result<()>>> {
         self.write(Record::Truncated(keep))?;
-        Ok(self.store.sync())
+        Ok(self.sync())
     }
 
     pub(super) fn purge(&mut self, upto: LogId) -> io::Result<()> {
         self.write(Record::Purged(upto))
+    }
+
+    fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
+        let (timer, synced) = (self.sync_times.start(), self.store.sync());
+        Box::pin(async move {
+            let _timer = timer;
+            synced.await
+        })
     }
 
     fn write(&mut self, record: Record) -> io::Result<()> {

@@ -16,6 +16,7 @@ mod journal;
 mod mark;
 mod memory;
 mod scan;
+mod sync_times;
 mod writer;
 
 #[cfg(test)]
@@ -41,6 +42,7 @@ use disk::DiskLog;
 use journal::JournalLog;
 use memory::MemoryLog;
 pub(super) use scan::Scan;
+pub(crate) use sync_times::SyncTimes;
 
 pub use error::LogError;
 
@@ -63,6 +65,7 @@ struct Shared {
     log: Mutex<Kind>,
     /// Whether a vote has been persisted since the log was opened.
     voted: watch::Sender<bool>,
+    sync_times: SyncTimes,
     /// Never used for sending. Dropping it tells [`Closed`] that the log is no longer in use.
     _open: mpsc::Sender<()>,
 }
@@ -120,7 +123,13 @@ impl LogStore {
 
     fn new(kind: Kind) -> (Self, Closed) {
         let (open, closed) = mpsc::channel(1);
+        let sync_times = match &kind {
+            Kind::Disk(log) => log.sync_times.clone(),
+            Kind::Journal(log) => log.sync_times.clone(),
+            Kind::Memory(_) => SyncTimes::default(),
+        };
         let shared = Arc::new(Shared {
+            sync_times,
             log: Mutex::new(kind),
             voted: watch::Sender::new(false),
             _open: open,
@@ -169,6 +178,12 @@ impl LogStore {
     /// not keep the log open.
     pub(super) fn voted(&self) -> watch::Receiver<bool> {
         self.shared.voted.subscribe()
+    }
+
+    /// Returns a handle that tells how long this log's syncs take. It does not keep the log open.
+    #[expect(dead_code, reason = "the timers will use it")]
+    pub(super) fn sync_times(&self) -> SyncTimes {
+        self.shared.sync_times.clone()
     }
 
     fn lock(&self) -> io::Result<MutexGuard<'_, Kind>> {

@@ -18,6 +18,7 @@ use super::super::type_config::{TypeConfig, encoded_len};
 use super::codec::{Owner, StoredLogId, StoredPayload, StoredVote};
 use super::files;
 use super::mark::{Mark, Position};
+use super::sync_times::Timer;
 use crate::types::remedy;
 
 /// The type parameters for the `raft-log` crate.
@@ -92,6 +93,7 @@ pub(super) struct WriteCallback {
     waiter: Waiter,
     /// The position that is durable after this write; `None` if no sync was requested.
     position: Option<Position>,
+    timer: Option<Timer>,
     writes: Arc<Writes>,
 }
 
@@ -106,11 +108,13 @@ impl WriteCallback {
     pub(super) const fn new(
         waiter: Waiter,
         position: Option<Position>,
+        timer: Option<Timer>,
         writes: Arc<Writes>,
     ) -> Self {
         Self {
             waiter,
             position,
+            timer,
             writes,
         }
     }
@@ -120,6 +124,7 @@ impl WriteCallback {
             Some(position) => self.writes.mark.set(position),
             None => Ok(()),
         });
+        drop(self.timer.take());
         let outcome = marked.map_err(|error| self.writes.failed(&error));
         self.notify(outcome);
     }
