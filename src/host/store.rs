@@ -41,11 +41,26 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// A disk error, after which the contents of the disk are unknown.
     fn sync(&self) -> BoxFuture<'static, io::Result<()>>;
 
-    /// Reads all journal entries, oldest first.
+    /// Reads all journal entries, oldest first. Their concatenation is one raft log file, so a
+    /// store that implements [`Store::truncate_journal`] may split it anywhere.
     ///
     /// # Errors
     /// A disk error.
     fn journal(&self) -> io::Result<Vec<Vec<u8>>>;
+
+    /// Durably cuts the journal to its first `bytes` bytes. The raft log calls this at startup, to
+    /// drop a torn end.
+    ///
+    /// A store needs this method only if a power loss can keep a part of an unsynced entry: any
+    /// length of the unsynced bytes, with zeros in place of any of their sectors. Sectors have 512
+    /// bytes, and are counted from the start of the journal.
+    ///
+    /// # Errors
+    /// A disk error. The default implementation always fails, with `Unsupported`.
+    fn truncate_journal(&self, bytes: u64) -> io::Result<()> {
+        let text = format!("the store cannot cut its journal to {bytes} bytes");
+        Err(io::Error::new(io::ErrorKind::Unsupported, text))
+    }
 
     /// Durably removes the journal, and all files under `folder/`.
     ///

@@ -115,10 +115,9 @@ impl LogStore {
     /// Opens a log that is kept in `store`, such as a simulated disk, instead of in a directory.
     ///
     /// # Errors
-    /// `Open`.
+    /// `Open`, `Damaged`.
     pub(super) fn open_journal(store: Arc<dyn Store>) -> Result<(Self, Closed), LogError> {
-        let opened = JournalLog::open(store).map_err(LogError::io(Path::new("journal")))?;
-        Ok(Self::new(Kind::Journal(opened)))
+        Ok(Self::new(Kind::Journal(JournalLog::open(store)?)))
     }
 
     fn new(kind: Kind) -> (Self, Closed) {
