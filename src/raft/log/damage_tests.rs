@@ -13,9 +13,9 @@ use super::mark::{Mark, Position};
 use super::tests::{LOCAL, append, entry};
 use super::*;
 
-type Files = BTreeMap<OsString, Vec<u8>>;
+pub(super) type Files = BTreeMap<OsString, Vec<u8>>;
 
-fn files_in(dir: &Path) -> Files {
+pub(super) fn files_in(dir: &Path) -> Files {
     fs::read_dir(dir)
         .unwrap()
         .map(|entry| entry.unwrap())
@@ -24,7 +24,7 @@ fn files_in(dir: &Path) -> Files {
         .collect()
 }
 
-fn put_down(files: &Files) -> TempDir {
+pub(super) fn put_down(files: &Files) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     for (name, bytes) in files {
         fs::write(dir.path().join(name), bytes).unwrap();
@@ -32,7 +32,7 @@ fn put_down(files: &Files) -> TempDir {
     dir
 }
 
-fn wals(files: &Files) -> Vec<OsString> {
+pub(super) fn wals(files: &Files) -> Vec<OsString> {
     let is_wal = |name: &&OsString| name.to_string_lossy().ends_with(".wal");
     files.keys().filter(is_wal).cloned().collect()
 }
@@ -41,7 +41,7 @@ fn len_of(files: &Files, name: &OsString) -> u64 {
     u64::try_from(files[name].len()).unwrap()
 }
 
-async fn close(log: LogStore, mut closed: Closed) {
+pub(super) async fn close(log: LogStore, mut closed: Closed) {
     drop(log);
     closed.wait().await;
 }
@@ -66,7 +66,7 @@ async fn synced() -> (Files, Vec<u64>) {
     (files_in(dir.path()), ends)
 }
 
-fn with_mark(files: &Files, point: Position) -> Files {
+pub(super) fn with_mark(files: &Files, point: Position) -> Files {
     let dir = put_down(files);
     drop(Mark::open(dir.path(), point).unwrap());
     files_in(dir.path())

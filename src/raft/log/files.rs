@@ -14,6 +14,7 @@ use raft_log::{RaftLogAction, RaftLogRecord, WALRecord};
 use super::super::type_config::LogId;
 use super::LogError;
 use super::codec::Owner;
+use super::torn::has_lost_sector;
 use super::writer::LogTypes;
 use crate::types::RaftId;
 
@@ -78,7 +79,7 @@ pub(super) struct Contents {
 pub(super) struct Damage {
     /// Where the record begins, in bytes.
     pub(super) at: usize,
-    /// The bytes look like an interrupted write: a partial record, or zeros.
+    /// The bytes look like an interrupted write: a partial record, or a lost sector.
     pub(super) is_torn: bool,
     error: io::Error,
 }
@@ -117,10 +118,11 @@ pub(super) fn records(bytes: &[u8]) -> impl Iterator<Item = Result<Record, Damag
             return None;
         }
         let mut next = rest;
+        let at = bytes.len().saturating_sub(rest.len());
         let read = Record::decode(&mut next).map_err(|error| Damage {
-            at: bytes.len().saturating_sub(rest.len()),
+            at,
             is_torn: error.kind() == io::ErrorKind::UnexpectedEof
-                || rest.iter().all(|byte| *byte == 0),
+                || has_lost_sector(bytes, at..bytes.len().saturating_sub(next.len())),
             error,
         });
         rest = if read.is_ok() { next } else { &[] };

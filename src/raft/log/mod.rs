@@ -17,10 +17,13 @@ mod mark;
 mod memory;
 mod scan;
 mod sync_times;
+mod torn;
 mod writer;
 
 #[cfg(test)]
 mod damage_tests;
+#[cfg(test)]
+mod power_tests;
 #[cfg(test)]
 mod tests;
 

@@ -255,11 +255,32 @@ fn only_file(dir: &Path) -> (std::ffi::OsString, Vec<u8>) {
     (log.file_name(), std::fs::read(log.path()).unwrap())
 }
 
-/// A disk whose syncs never complete.
-#[derive(Debug)]
-struct NeverSynced;
+/// A store that has only a journal.
+#[derive(Debug, Default)]
+pub(super) struct Journal {
+    pub(super) pieces: Mutex<Vec<Vec<u8>>>,
+    /// Whether syncs never complete.
+    hangs: bool,
+}
 
-impl Store for NeverSynced {
+impl Journal {
+    pub(super) fn open(self: &Arc<Self>) -> (LogStore, Closed) {
+        LogStore::open_journal(Arc::<Self>::clone(self)).unwrap()
+    }
+
+    pub(super) fn bytes(&self) -> Vec<u8> {
+        self.pieces.lock().unwrap().concat()
+    }
+
+    fn hanging() -> Arc<Self> {
+        Arc::new(Self {
+            hangs: true,
+            ..Self::default()
+        })
+    }
+}
+
+impl Store for Journal {
     fn clear(&self, _folder: &str) -> io::Result<()> {
         Ok(())
     }
@@ -280,21 +301,47 @@ impl Store for NeverSynced {
         Ok(())
     }
 
-    fn append(&self, _entry: Vec<u8>) -> io::Result<()> {
+    fn append(&self, entry: Vec<u8>) -> io::Result<()> {
+        self.pieces.lock().unwrap().push(entry);
         Ok(())
     }
 
     fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
-        Box::pin(std::future::pending())
+        if self.hangs {
+            return Box::pin(std::future::pending());
+        }
+        Box::pin(async { Ok(()) })
     }
 
     fn journal(&self) -> io::Result<Vec<Vec<u8>>> {
-        Ok(Vec::new())
+        Ok(self.pieces.lock().unwrap().clone())
+    }
+
+    fn truncate_journal(&self, bytes: u64) -> io::Result<()> {
+        let kept = self.bytes()[..usize::try_from(bytes).unwrap()].to_vec();
+        *self.pieces.lock().unwrap() = vec![kept];
+        Ok(())
     }
 }
 
 #[tokio::test]
 async fn truncation_waits_for_sync() {
-    let (mut log, _closed) = LogStore::open_journal(Arc::new(NeverSynced)).unwrap();
+    let (mut log, _closed) = Journal::hanging().open();
     assert!(log.truncate_after(None).now_or_never().is_none());
+}
+
+#[tokio::test]
+async fn journal_of_an_earlier_release_is_continued() {
+    let store = Arc::new(Journal::default());
+    let vote = Vote::new_committed(1, LOCAL);
+    let entries = [entry(1, 0, 10), entry(1, 1, 10)];
+    let old = [
+        postcard::to_allocvec(&(0_u8, vote)).unwrap(),
+        postcard::to_allocvec(&(2_u8, &entries[..1])).unwrap(),
+    ];
+    store.pieces.lock().unwrap().extend(old);
+    append(&mut store.open().0, entries[1..].to_vec()).await;
+    let (mut log, _closed) = store.open();
+    assert_eq!(log.read_vote().await.unwrap(), Some(vote));
+    assert_eq!(log.try_get_log_entries(..).await.unwrap(), entries);
 }

@@ -160,7 +160,7 @@ async fn torn_tail_is_reported_and_kept() {
     let shortened = offline::look(&dir, id(1)).unwrap_err().to_string();
     assert!(shortened.contains("synced"), "{shortened}");
     assert_eq!(std::fs::read(path).unwrap(), cut);
-    let garbage = [bytes, &[0; 50][..], &[7; 50]].concat();
+    let garbage = [bytes, &[7; 50][..]].concat();
     std::fs::write(path, &garbage).unwrap();
     let damaged = offline::look(&dir, id(1)).unwrap_err();
     assert!(matches!(damaged, OfflineError::Log(_)), "{damaged}");
