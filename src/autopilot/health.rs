@@ -32,17 +32,17 @@ impl View {
         self.peers.iter().map(of).collect()
     }
 
-    /// Returns whether `peer` is healthy. The leader always is. Any other server must be alive in
-    /// gossip, have responded recently, and not lag too far behind in the log.
+    /// Returns whether `peer` is healthy. The leader is, unless its disk hangs, which shows as a late
+    /// response. Any other server must be alive in gossip, have responded recently, and not lag too far behind in the log.
     ///
     /// "Recently" means within `last_contact_threshold` plus two heartbeat intervals. The margin
     /// keeps one lost response from making a server unhealthy.
     pub(super) fn is_healthy(&self, peer: &Peer) -> bool {
-        if peer.raft_id == self.own {
-            return true;
-        }
         let threshold = self.config.last_contact_threshold;
         let timeout = threshold.saturating_add(self.heartbeat.saturating_mul(2));
+        if peer.raft_id == self.own {
+            return peer.last_answer.is_none_or(|ago| ago <= timeout);
+        }
         let in_time = peer.last_answer.is_some_and(|ago| ago <= timeout);
         let lag = self.last_index.saturating_sub(peer.matched);
         let keeps_up = peer.matched > 0 && lag <= self.config.max_trailing_logs;

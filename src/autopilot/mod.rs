@@ -62,7 +62,8 @@ pub struct Peer {
     /// The server responded to the leader recently. Always false unless the local server is the
     /// leader.
     pub is_answering: bool,
-    /// Time since the server last responded to the leader, if it ever did.
+    /// Time since the server last responded to the leader, if it ever did. For a server whose disk
+    /// hangs, including the leader, it is at least the time for which the disk has hung.
     pub last_answer: Option<Duration>,
 }
 

@@ -15,6 +15,7 @@ mod real;
 mod regular;
 mod store;
 mod stream;
+pub(crate) mod sync_times;
 
 use std::fmt;
 use std::io;
@@ -34,6 +35,7 @@ pub(crate) use real::host_name;
 pub use regular::open_regular;
 pub use store::{Storage, Store};
 pub(crate) use stream::{Counter, Hashed, chunked};
+pub(crate) use sync_times::SyncTimes;
 
 /// The computer that an agent runs on.
 pub trait Host: fmt::Debug + Send + Sync + 'static {

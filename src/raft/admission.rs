@@ -38,6 +38,11 @@ impl Admission {
         bytes > SMALL_BYTES_MAX
     }
 
+    /// Waits until the accepted writes have ended, and accepts no more until the result is dropped.
+    pub(super) async fn close(&self) -> [Option<OwnedSemaphorePermit>; 2] {
+        tokio::join!(take(&self.small, ROOM_BYTES), take(&self.large, ROOM_BYTES)).into()
+    }
+
     /// Waits for room for a write, and holds it until the result is dropped.
     pub(super) async fn enter(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         let queue = if Self::is_large(bytes) {
@@ -45,7 +50,11 @@ impl Admission {
         } else {
             &self.small
         };
-        let bytes = u32::try_from(bytes.min(ROOM_BYTES)).ok()?;
-        Arc::clone(queue).acquire_many_owned(bytes).await.ok()
+        take(queue, bytes).await
     }
+}
+
+async fn take(queue: &Arc<Semaphore>, bytes: usize) -> Option<OwnedSemaphorePermit> {
+    let bytes = u32::try_from(bytes.min(ROOM_BYTES)).ok()?;
+    Arc::clone(queue).acquire_many_owned(bytes).await.ok()
 }

@@ -8,7 +8,7 @@
 //! |---|---|---|---|
 //! | heartbeat | 190 | 76 | fits into a lease together with a slow round trip |
 //! | heartbeat timeout | 350 | 140 | a later response to a heartbeat is ignored |
-//! | vote timeout | 375 | 150 | covers one round trip and one fsync on the voter |
+//! | election gap | 375 | 150 | covers an election on fast disks; also the timeout of a pre-vote |
 //! | lease | 500 | 200 | openraft accepts writes only if a quorum responded this recently |
 //!
 //! # How long a dead leader goes unnoticed
@@ -16,7 +16,7 @@
 //! Voters start elections in a fixed order (see `pace`). The first voter probes the leader's port
 //! after 350 ms of silence. If the leader was killed, the port is closed, and the voter starts an
 //! election 15 ms after the lease expires. Pre-vote, vote and first entry take 10 to 40 ms, with
-//! two fsyncs. The last heartbeat was sent up to 190 ms before the kill, so writes resume **0.34 to
+//! three fsyncs. The last heartbeat was sent up to 190 ms before the kill, so writes resume **0.34 to
 //! 0.56 s** after the kill. If the probe times out (the machine is gone or stalled), the voter
 //! waits 200 ms longer. If the first voter has died too, or lacks entries, the next voter starts
 //! 375 ms later.
@@ -24,6 +24,11 @@
 //! A spurious election happens only if a majority of the voters stop hearing from the leader. The
 //! silence must last 500 ms if the leader's port is closed, and otherwise 700 ms (three
 //! heartbeats). A single voter that loses contact fails its pre-vote.
+//!
+//! # How slow a disk may be
+//!
+//! No timer here depends on the disks. Heartbeats are answered without waiting for an fsync, and an
+//! election lasts for as long as its fsyncs take (see `disks`).
 //!
 //! # How slow a link may be
 //!
@@ -66,6 +71,10 @@ const BACKOFF: &str = "20ms 50ms 100ms 200ms ...500ms";
 /// Maximum number of entries in one message to a peer. Their total size is limited by
 /// `log::READ_BYTES_MAX`.
 const ENTRIES_MAX: u64 = 1024;
+
+/// Timeout for a vote request, which includes the voter's fsync. It delays no other election, so it
+/// only has to exceed the fsync of any disk that is still of use.
+pub(super) const VOTE_DEADLINE: Duration = Duration::from_secs(20);
 
 /// Raft's settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -151,7 +160,8 @@ impl Timers {
         self.percent(70)
     }
 
-    /// Timeout for a vote request, including the voter's fsync.
+    /// The time that an election gets before the next one starts, not counting slow fsyncs. Also
+    /// the timeout of a pre-vote.
     pub(super) const fn vote(self) -> Duration {
         self.percent(75)
     }
@@ -202,9 +212,8 @@ impl Timers {
         self.percent(400)
     }
 
-    /// Timeout for replicating entries to a peer, including the peer's fsync. This is longer than
-    /// the heartbeat timeout, to allow for slow disks. An early retry would only make the peer
-    /// write the same entries twice.
+    /// Timeout for replicating entries to a peer, including a fast fsync. A peer that reports a slow
+    /// disk gets more time.
     pub(super) const fn append_deadline(self) -> Duration {
         self.contact_timeout()
     }
@@ -229,7 +238,7 @@ impl RaftConfig {
             cluster_name: "quorate".to_owned(),
             // Turn off openraft's timers, because `pace.rs` schedules heartbeats and elections. The
             // next three fields then mean something other than their names suggest. In order, they
-            // set the timeout of a heartbeat request, the timeout of a vote request, and the length
+            // set the timeout of a heartbeat request, the timeout of a pre-vote, and the length
             // of the leader lease.
             enable_tick: false,
             heartbeat_interval: millis(timers.heartbeat_timeout()),

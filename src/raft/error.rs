@@ -232,6 +232,9 @@ pub enum HandleError {
         /// The cause.
         reason: String,
     },
+    /// The message was ignored, because the disk has not finished an fsync for several seconds.
+    #[error("its disk does not finish an fsync")]
+    DiskHung,
 }
 
 impl HandleError {

@@ -17,7 +17,9 @@ use tokio::time::{Instant, timeout};
 use super::admission::Admission;
 use super::compaction::Compaction;
 use super::config::Timers;
+use super::disks::{self, Disks};
 use super::error::{HandleError, RaftError, ReadError, WriteError, root_cause};
+use super::lease::{Suspends, WallClock};
 use super::log::{Closed, Failure};
 use super::machine::{Machine, Published};
 use super::network::{AddressBook, COMMAND_BYTES_MAX, Connector, Inbox, Transport};
@@ -28,8 +30,8 @@ use super::stores::open_stores;
 use super::type_config::{Peer, Proposal, TypeConfig, encoded_len};
 use super::view::{self, RaftView};
 use super::watchers::Watch;
-use super::{RaftConfig, age, lease};
-use crate::host::Storage;
+use super::{RaftConfig, ServerState, age, lease};
+use crate::host::{Host as _, Real, Storage, SyncTimes};
 use crate::state::{Applied, Command, Query, State};
 use crate::types::RaftId;
 
@@ -66,7 +68,9 @@ pub(super) struct Inner {
     book: Arc<AddressBook>,
     view: watch::Receiver<RaftView>,
     read_batches: ReadBatches,
-    admission: Admission,
+    pub(super) admission: Admission,
+    suspends: Suspends,
+    pub(super) snapshot_syncs: SyncTimes,
     compaction: Compaction,
     /// The lowest term in which this node may serve reads under a leader lease. Starts at 0. When
     /// the node gives up leadership, this becomes the current term plus one.
@@ -102,6 +106,18 @@ impl Raft {
         storage: Storage,
         transport: Arc<dyn Transport>,
     ) -> Result<Self, RaftError> {
+        let wall = Box::new(|| Real.now_ms());
+        Self::start_with_clock(config, local_id, storage, transport, wall).await
+    }
+
+    /// Like [`Self::start`], with the wall clock of a host that may be simulated.
+    pub(crate) async fn start_with_clock(
+        config: RaftConfig,
+        local_id: RaftId,
+        storage: Storage,
+        transport: Arc<dyn Transport>,
+        wall: WallClock,
+    ) -> Result<Self, RaftError> {
         let began = Instant::now();
         let settings = Arc::new(config.to_openraft()?);
         let timers = config.timers();
@@ -114,14 +130,15 @@ impl Raft {
         let voted = log.voted();
         let snapshots = Arc::new(snapshots);
         let (machine, published, machine_ended) = Machine::new(Arc::clone(&snapshots));
-        let connector = Connector::new(local_id, timers, transport, Arc::clone(&snapshots));
+        let disks = Disks::new(local_id, log.sync_times(), log.vote_times());
+        let connector = Connector::new(local_id, timers, transport, snapshots, disks);
         let starting = openraft::Raft::new(local_id, settings, connector.clone(), log, machine);
         let raft = Box::pin(starting)
             .await
             .map_err(|fatal| RaftError::restore(&root_cause(&fatal)))?;
         connector.quorum.set_metrics(raft.metrics());
         let votes_from = began + wait_to_vote(&raft, timers).await?;
-        let inbox = Arc::new(Inbox::new(local_id, raft.clone(), snapshots, votes_from));
+        let inbox = Arc::new(Inbox::new(raft.clone(), &connector, votes_from));
         let pace = Pace {
             raft: raft.clone(),
             inbox: Arc::clone(&inbox),
@@ -131,12 +148,13 @@ impl Raft {
         tokio::spawn(pace.run());
         let compaction = Compaction::spawn(&raft, &published, &connector, config);
         let status = StatusWatch::new(&raft, Arc::clone(&inbox), timers);
-        let view = view::spawn(status, raft.metrics(), raft.server_metrics());
-        let inner = Inner {
-            view,
+        let inner = Arc::new(Inner {
+            view: view::spawn(status, raft.metrics(), raft.server_metrics()),
             lost: age::spawn(raft.metrics(), Arc::clone(&inbox), timers),
             read_batches: ReadBatches::default(),
             admission: Admission::default(),
+            suspends: Suspends::new(wall),
+            snapshot_syncs: connector.snapshots.sync_times.clone(),
             compaction,
             inbox,
             metrics: raft.metrics(),
@@ -144,17 +162,17 @@ impl Raft {
             id: local_id,
             timers,
             published,
-            book: connector.book,
+            book: Arc::clone(&connector.book),
             revoked: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
             log_failure,
             voted,
             machine_ended: Mutex::new(machine_ended),
             closed: Mutex::new(closed),
-        };
-        Ok(Self {
-            inner: Arc::new(inner),
-        })
+        });
+        let raft = Self { inner };
+        tokio::spawn(disks::run(raft.clone(), connector));
+        Ok(raft)
     }
 
     /// Whether this node has no log entry and has never voted. Only such a node may take part in
@@ -227,6 +245,8 @@ impl Raft {
     }
 
     async fn commit(&self, command: Arc<Command>) -> Result<Applied, WriteError> {
+        self.may_lead()
+            .map_err(|leader| WriteError::NotLeader { leader })?;
         self.await_lease().await;
         let applied = super::measure::write(&command);
         let writing = Box::pin(self.inner.raft.client_write(Proposal(command)));
@@ -234,6 +254,15 @@ impl Raft {
             Ok(written) => Ok(written.inspect(|_| applied())?.data),
             Err(Elapsed { .. }) => Err(WriteError::Uncertain { leader: None }),
         }
+    }
+
+    /// Fails with the leader, if one is known, when this node certainly does not lead. openraft would
+    /// say the same, but its core task may be waiting for the disk.
+    fn may_lead(&self) -> Result<(), Option<Peer>> {
+        if self.role() == ServerState::Follower || self.inner.inbox.disks.is_saving_vote() {
+            return Err(self.status().leader.map(|(_, peer)| peer));
+        }
+        Ok(())
     }
 
     /// Waits until this leader's lease is valid, that is, until a quorum has recently acknowledged
@@ -261,7 +290,9 @@ impl Raft {
     /// # Errors
     /// See [`ReadError`].
     pub async fn read_barrier(&self, freshness: Freshness) -> Result<(), ReadError> {
-        let lease = self.inner.timers.read_lease();
+        let timers = self.inner.timers;
+        let awake_for = self.inner.suspends.awake_for(timers.skew());
+        let lease = timers.read_lease().min(awake_for);
         match freshness {
             Freshness::Lease if self.is_lease_held(lease) => Ok(()),
             // There is no valid lease, for example at the start of a term. Have openraft confirm
@@ -279,12 +310,18 @@ impl Raft {
     /// Asks openraft to confirm that this node still leads, then waits until the state machine has
     /// applied the committed entries.
     async fn confirm(&self, option: LinearizerOption) -> Result<(), ReadError> {
+        self.may_lead()
+            .map_err(|leader| ReadError::NotLeader { leader })?;
         // On a slow link, confirming leadership can take two round trips. A heartbeat that is
         // already in flight must return before a new heartbeat is sent.
         let max_wait = self.inner.timers.lease() * 2;
         let raft = &self.inner.raft;
         let request = raft.get_read_linearizer(option.with_wait_timeout(max_wait));
-        let linearizer = request.await?;
+        // The core task enforces `max_wait`, unless it is waiting for the disk.
+        let Ok(linearizer) = timeout(max_wait * 2, request).await else {
+            return Err(ReadError::NoQuorum);
+        };
+        let linearizer = linearizer?;
         let ready = linearizer.try_await_ready(raft, Some(max_wait)).await;
         match ready {
             Ok(Ok(_)) => Ok(()),
@@ -347,8 +384,8 @@ impl Raft {
     }
 
     /// This node's role. Cheaper than [`Self::contact`].
-    pub(crate) fn role(&self) -> super::ServerState {
-        super::status::state(&self.inner.metrics.borrow_watched())
+    pub(crate) fn role(&self) -> ServerState {
+        super::status::state(&self.inner.metrics.borrow_watched(), &self.inner.inbox)
     }
 
     /// Like [`Self::state`], but cheaper for a reader that changes nothing.

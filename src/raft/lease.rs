@@ -14,13 +14,47 @@
 //! A restarted voter has forgotten when it last heard from the leader, so it waits out the read
 //! lease before voting (`Inbox::votes_from`). A leader can lose its role during a lease in only two
 //! ways: it transfers leadership, or it is removed from the voters. `holds` checks for both.
+//!
+//! The monotonic clock stands still while the machine is suspended, so it may show a lease as valid
+//! long after its end. [`Suspends`] detects this with the wall clock.
 
+use std::sync::Mutex;
 use std::time::Duration;
 
 use openraft::{Instant, RaftMetrics, ServerState};
 
 use super::type_config::TypeConfig;
+use crate::host::lock;
 use crate::types::RaftId;
+
+/// Returns the wall-clock time in milliseconds, like [`Host::now_ms`](crate::host::Host::now_ms).
+pub(crate) type WallClock = Box<dyn Fn() -> u64 + Send + Sync>;
+
+/// Notices when the wall clock and the monotonic clock have moved apart. That is either a suspend
+/// or a jump of the wall clock, and both are treated alike: earlier acknowledgements no longer count.
+pub(super) struct Suspends {
+    wall: WallClock,
+    /// Both clocks when they were last seen to have moved apart, or at the start.
+    last: Mutex<(tokio::time::Instant, u64)>,
+}
+
+impl Suspends {
+    pub(super) fn new(wall: WallClock) -> Self {
+        let last = Mutex::new((tokio::time::Instant::now(), wall()));
+        Self { wall, last }
+    }
+
+    /// How long the machine has certainly been running. Clocks may differ by `tolerance`.
+    pub(super) fn awake_for(&self, tolerance: Duration) -> Duration {
+        let mut last = lock(&self.last);
+        let (now, wall_ms) = (tokio::time::Instant::now(), (self.wall)());
+        let expected = Duration::from_millis(last.1).saturating_add(now - last.0);
+        if Duration::from_millis(wall_ms).abs_diff(expected) > tolerance {
+            *last = (now, wall_ms);
+        }
+        now - last.0
+    }
+}
 
 /// Whether this node may serve a read without contacting other servers.
 ///

@@ -6,16 +6,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::entry::RaftPayload;
 use openraft::error::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Membership, Precondition};
+use tokio::time::Instant;
 use tokio::time::error::Elapsed;
 
+use super::config::VOTE_DEADLINE;
+use super::disks::DiskTimes;
 use super::error::{MembershipError, TransferError, root_cause};
 use super::handle::{COMMIT_TIMEOUT, Raft};
-use super::status::{PeerStatus, Status};
+use super::status::Status;
 use super::type_config::{Payload, Peer, TypeConfig};
 use crate::types::RaftId;
 
@@ -54,7 +58,7 @@ impl Raft {
         let last = status.last_log.map_or(0, |(index, _)| index);
         let behind = peer.matched.map(|matched| last.saturating_sub(matched));
         let is_near = behind.is_some_and(|behind| behind <= PROMOTE_LAG_MAX);
-        if !(is_near && self.is_responsive(peer)) {
+        if !(is_near && peer.is_responsive(self.inner.timers)) {
             let matched = peer.matched;
             return Err(MembershipError::Behind { id, matched, last });
         }
@@ -115,7 +119,9 @@ impl Raft {
             .leading()
             .map_err(|leader| TransferError::NotLeader { leader })?;
         let candidates = status.voters().filter(|peer| {
-            peer.id != status.id && to.is_none_or(|to| to == peer.id) && self.is_responsive(peer)
+            peer.id != status.id
+                && to.is_none_or(|to| to == peer.id)
+                && peer.is_responsive(self.inner.timers)
         });
         let target = candidates
             .max_by_key(|peer| peer.matched)
@@ -126,17 +132,32 @@ impl Raft {
         let triggered = self.inner.raft.trigger().transfer_leader(id).await;
         triggered.map_err(|fatal| stopped(root_cause(&fatal)))?;
         let mut watch = self.watch_status();
-        let handed_over = watch.wait_for(|now| {
-            now.term > status.term && now.leader.as_ref().is_some_and(|(id, _)| *id != now.id)
-        });
-        let deadline = self.inner.timers.contact_timeout();
-        match tokio::time::timeout(deadline, handed_over).await {
-            Ok(Ok(now)) => match (to, now.leader) {
-                (Some(id), Some((by, _))) if by != id => Err(TransferError::TookOver { id, by }),
-                _ => Ok(()),
-            },
-            Ok(Err(error)) => Err(stopped(error.to_string())),
-            Err(_) => Err(TransferError::TimedOut { id }),
+        let handed_over =
+            watch.wait_for(|now| now.leader.as_ref().is_some_and(|(id, _)| *id != now.id));
+        let now = tokio::select! {
+            biased;
+            now = handed_over => now.map_err(|error| stopped(error.to_string()))?,
+            () = self.election_overdue(&status) => return Err(TransferError::TimedOut { id }),
+        };
+        match (to, now.leader) {
+            (Some(id), Some((by, _))) if by != id => Err(TransferError::TookOver { id, by }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns when an election that starts now should have ended. It needs up to three fsyncs in a
+    /// row: of the last entries, of the candidate's vote, and of the other votes.
+    async fn election_overdue(&self, status: &Status) {
+        let (began, normal) = (Instant::now(), self.inner.timers.contact_timeout());
+        let mut slowest = Duration::ZERO;
+        while began.elapsed() < (normal + slowest * 3).min(VOTE_DEADLINE) {
+            tokio::time::sleep(normal).await;
+            let disks = status.voters().map(|it| self.inner.inbox.disks.of(it.id));
+            let working = disks.filter(|disk| disk.hung_for().is_none());
+            let slow = working
+                .map(DiskTimes::slowest)
+                .filter(|it| *it > normal / 4);
+            slowest = slow.fold(slowest, Duration::max);
         }
     }
 
@@ -149,13 +170,6 @@ impl Raft {
         } else {
             Err(status.leader.map(|(_, peer)| peer))
         }
-    }
-
-    /// Whether a peer has responded within twice the duration of the leader lease. The factor of
-    /// two allows for healthy peers on slow links.
-    fn is_responsive(&self, peer: &PeerStatus) -> bool {
-        let recent = self.inner.timers.lease() * 2;
-        peer.last_answer.is_some_and(|ago| ago <= recent)
     }
 
     /// Applies `edit` to the raft configuration and commits the result.

@@ -10,7 +10,8 @@
 //! out, the leader may just be slow, so the voter waits longer.
 //!
 //! To avoid split votes, the remaining voters start their elections one after another, in the order
-//! of their ids. The gap between two elections equals the timeout of a vote request.
+//! of their ids. A server that is still saving a vote neither starts nor supports another election,
+//! so an election on slow disks gets the time that it needs.
 //!
 //! [Pre-Vote]: https://openraft.rs/docs/
 
@@ -104,7 +105,10 @@ impl Pace {
             }
             tokio::select! {
                 changed = node.changed() => changed.ok()?,
-                _ = beat.tick() => self.raft.trigger().heartbeat().await.ok()?,
+                // A leader saves a vote only when it is being replaced.
+                _ = beat.tick() => if !self.inbox.disks.is_saving_vote() {
+                    self.raft.trigger().heartbeat().await.ok()?;
+                },
             }
         }
         Some(())
@@ -162,7 +166,9 @@ impl Pace {
         sleep_until(timer.expires_at(self.timers, election_slot.turn)).await;
         if self.inbox.last_contact() == timer.heard {
             timer.voted = Some(Instant::now());
-            self.raft.trigger().elect(true).await.ok()?;
+            if !self.inbox.disks.delays_election(self.timers) {
+                self.raft.trigger().elect(true).await.ok()?;
+            }
         }
         Some(())
     }

@@ -85,10 +85,12 @@ impl Raft {
         // has failed and an earlier call into openraft was cancelled while waiting for the error.
         // The panic must not end the process before the real failure is reported.
         let raft = self.inner.raft.clone();
-        match tokio::spawn(async move { raft.shutdown().await }).await {
-            Ok(Ok(())) => {}
+        let stopping = tokio::spawn(async move { raft.shutdown().await });
+        match tokio::time::timeout(CLOSE_DEADLINE, stopping).await {
+            Ok(Ok(Ok(()))) => {}
+            Ok(Ok(Err(error))) => tracing::error!(%error, "raft did not shut down cleanly"),
             Ok(Err(error)) => tracing::error!(%error, "raft did not shut down cleanly"),
-            Err(error) => tracing::error!(%error, "raft did not shut down cleanly"),
+            Err(_) => return tracing::warn!("raft is still waiting for the disk"),
         }
         let mut closed = self.inner.closed.lock().await;
         if tokio::time::timeout(CLOSE_DEADLINE, closed.wait())

@@ -7,13 +7,14 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use openraft::error::Fatal;
 use openraft::{Instant, RaftMetrics};
+use tokio::sync::watch;
 
 use super::RaftError;
 use super::age::age;
 use super::config::Timers;
 use super::error::root_cause;
 use super::machine::Machine;
-use super::network::Inbox;
+use super::network::{Inbox, Newest};
 use super::type_config::{Peer, TypeConfig, index_and_term};
 use crate::types::RaftId;
 
@@ -91,8 +92,20 @@ pub struct PeerStatus {
     /// Index of the last entry replicated to this peer. Known only on the leader.
     pub matched: Option<u64>,
     /// The age of this peer's latest acknowledgement, counted from when the leader sent the
-    /// acknowledged message. Only the leader knows this.
+    /// acknowledged message. Only the leader knows this; for the leader itself it is zero.
+    ///
+    /// A server whose disk hangs still answers heartbeats, but cannot acknowledge an entry or a
+    /// vote. Its age is at least the time for which the disk has hung, even if it is the leader.
     pub last_answer: Option<Duration>,
+}
+
+impl PeerStatus {
+    /// Whether the peer has responded within twice the duration of the leader lease. The factor of
+    /// two allows for healthy peers on slow links.
+    pub(super) fn is_responsive(&self, timers: Timers) -> bool {
+        self.last_answer
+            .is_some_and(|ago| ago <= timers.lease() * 2)
+    }
 }
 
 impl Status {
@@ -131,6 +144,7 @@ pub struct StatusWatch {
     metrics: Metrics,
     data: DataMetrics,
     inbox: Arc<Inbox>,
+    newest: watch::Receiver<Option<Newest>>,
     /// If the leader is silent or lacks a quorum for `contact_timeout`, the status reports that
     /// there is no leader.
     ///
@@ -155,6 +169,7 @@ impl StatusWatch {
             timers,
             metrics: raft.metrics(),
             data: raft.data_metrics(),
+            newest: inbox.watch_newest(),
             inbox,
         }
     }
@@ -168,12 +183,9 @@ impl StatusWatch {
             .as_ref()
             .map(index_and_term);
         let metrics = self.metrics.borrow_watched();
-        let mut status = to_status(&metrics);
+        let mut status = to_status(&metrics, &self.inbox, self.timers);
         // `last_log` comes from openraft's data metrics, a separate channel from `metrics`.
         status.last_log = last_log;
-        let contact = Contact::new(&metrics, &self.inbox, self.timers);
-        status.last_contact = contact.age;
-        status.leader = status.leader.filter(|_| contact.leader.is_some());
         status
     }
 
@@ -186,7 +198,11 @@ impl StatusWatch {
     /// # Cancel safety
     /// No change is lost.
     pub async fn changed(&mut self) -> Result<(), RaftError> {
-        let ended = self.metrics.changed().await.is_err();
+        let ended = tokio::select! {
+            biased;
+            changed = self.metrics.changed() => changed.is_err(),
+            Ok(()) = self.newest.changed() => false,
+        };
         let failed = self.metrics.borrow_watched().running_state.clone().err();
         match failed {
             Some(fatal) => Err(RaftError::stopped(&fatal)),
@@ -230,50 +246,60 @@ pub(crate) struct Contact {
 
 impl Contact {
     pub(super) fn new(metrics: &RaftMetrics<TypeConfig>, inbox: &Inbox, timers: Timers) -> Self {
-        let (state, membership) = (state(metrics), &metrics.membership_config);
-        let is_fresh =
-            |age: Option<Duration>| age.is_some_and(|age| age <= timers.contact_timeout());
-        let has_leader = if state == ServerState::Leader {
-            let answers = |id: &RaftId| *id == metrics.id || is_fresh(last_answer(metrics, *id));
-            // While the voters change, a quorum needs a majority of both the old and the new set.
-            let mut configs = membership.get_joint_config().iter();
-            configs.all(|voters| voters.iter().filter(|id| answers(id)).count() * 2 > voters.len())
-        } else {
-            let since_contact = inbox
-                .last_contact()
-                .map(|since_contact| since_contact.elapsed());
-            is_fresh(since_contact) && !inbox.leader_lacks_quorum()
-        };
-        let leader = metrics.current_leader.filter(|_| has_leader);
+        let (state, membership) = (state(metrics, inbox), &metrics.membership_config);
+        let leader = leader(metrics, state, inbox, timers);
         let leader = leader.and_then(|id| Some(membership.get_node(&id)?.rpc_addr));
         let age = age(metrics, inbox, timers);
         Self { state, leader, age }
     }
 }
 
+/// The id of [`Status::leader`].
+fn leader(
+    metrics: &RaftMetrics<TypeConfig>,
+    state: ServerState,
+    inbox: &Inbox,
+    timers: Timers,
+) -> Option<RaftId> {
+    let is_fresh = |age: Option<Duration>| age.is_some_and(|age| age <= timers.contact_timeout());
+    let has_leader = if state == ServerState::Leader {
+        let answers = |id: &RaftId| *id == metrics.id || is_fresh(last_answer(metrics, *id));
+        // While the voters change, a quorum needs a majority of both the old and the new set.
+        let mut configs = metrics.membership_config.get_joint_config().iter();
+        configs.all(|voters| voters.iter().filter(|id| answers(id)).count() * 2 > voters.len())
+    } else if let Some(newest) = inbox.leader_after(metrics.current_term) {
+        return is_fresh(newest.heard.map(|at| at.elapsed())).then_some(newest.id);
+    } else {
+        is_fresh(inbox.last_contact().map(|at| at.elapsed()))
+            && !inbox.leader_lacks_quorum()
+            && metrics.current_leader != Some(metrics.id)
+    };
+    metrics.current_leader.filter(|_| has_leader)
+}
+
 fn last_answer(metrics: &RaftMetrics<TypeConfig>, id: RaftId) -> Option<Duration> {
     Some(metrics.heartbeat.as_ref()?.get(&id)?.as_ref()?.elapsed())
 }
 
-fn to_status(metrics: &RaftMetrics<TypeConfig>) -> Status {
-    let membership = &metrics.membership_config;
-    let leader = metrics.current_leader.and_then(|id| {
+fn to_status(metrics: &RaftMetrics<TypeConfig>, inbox: &Inbox, timers: Timers) -> Status {
+    let (state, membership) = (state(metrics, inbox), &metrics.membership_config);
+    let leader = leader(metrics, state, inbox, timers).and_then(|id| {
         let peer = membership.get_node(&id)?;
         Some((id, peer.clone()))
     });
     Status {
         id: metrics.id,
-        state: state(metrics),
+        state,
         term: metrics.current_term,
         leader,
         last_log: None,
         commit: metrics.local_committed.map(|id| id.index()),
         applied: metrics.last_applied.map(|id| id.index()),
         snapshot: metrics.snapshot.as_ref().map(index_and_term),
-        peers: peers(metrics),
+        peers: peers(metrics, inbox),
         membership_index: membership.log_id().map(|id| id.index()),
         is_membership_settled: metrics.committed_membership_config.log_id() == membership.log_id(),
-        last_contact: None,
+        last_contact: age(metrics, inbox, timers),
         failure: metrics
             .running_state
             .as_ref()
@@ -282,20 +308,30 @@ fn to_status(metrics: &RaftMetrics<TypeConfig>) -> Status {
     }
 }
 
-pub(super) fn state(metrics: &RaftMetrics<TypeConfig>) -> ServerState {
+/// This node's role. openraft shows a new role only after the vote is saved, which may take for
+/// ever.
+pub(super) fn state(metrics: &RaftMetrics<TypeConfig>, inbox: &Inbox) -> ServerState {
     if metrics.running_state.is_err() {
         return ServerState::Shutdown;
     }
+    let is_deposed =
+        || inbox.disks.is_saving_vote() || inbox.leader_after(metrics.current_term).is_some();
     match metrics.state {
         openraft::ServerState::Learner => ServerState::Learner,
         openraft::ServerState::Follower => ServerState::Follower,
         openraft::ServerState::Candidate => ServerState::Candidate,
+        openraft::ServerState::Leader if is_deposed() => ServerState::Follower,
         openraft::ServerState::Leader => ServerState::Leader,
         openraft::ServerState::Shutdown => ServerState::Shutdown,
     }
 }
 
-fn peers(metrics: &RaftMetrics<TypeConfig>) -> Vec<PeerStatus> {
+fn peers(metrics: &RaftMetrics<TypeConfig>, inbox: &Inbox) -> Vec<PeerStatus> {
+    let last_answer = |id: RaftId| {
+        let own = metrics.heartbeat.as_ref().filter(|_| id == metrics.id);
+        let ago = own.map_or_else(|| last_answer(metrics, id), |_| Some(Duration::ZERO))?;
+        Some(ago.max(inbox.disks.of(id).hung_for().unwrap_or_default()))
+    };
     let configs = metrics.membership_config.get_joint_config();
     let matched = |id: &RaftId| Some(metrics.replication.as_ref()?.get(id)?.as_ref()?.index());
     let peer_status = |(id, peer): (&RaftId, &Peer)| PeerStatus {
@@ -303,7 +339,7 @@ fn peers(metrics: &RaftMetrics<TypeConfig>) -> Vec<PeerStatus> {
         peer: peer.clone(),
         is_voter: configs.iter().any(|voters| voters.contains(id)),
         matched: matched(id),
-        last_answer: last_answer(metrics, *id),
+        last_answer: last_answer(*id),
     };
     metrics.membership_config.nodes().map(peer_status).collect()
 }

@@ -72,7 +72,10 @@ pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentEr
         trailing_logs: config.raft_trailing_logs,
     };
     let storage = base.dir.storage();
-    let raft = Raft::start(settings, raft_id, storage, Arc::new(transport)).await?;
+    let host = Arc::clone(&base.host);
+    let wall = Box::new(move || host.now_ms());
+    let raft =
+        Raft::start_with_clock(settings, raft_id, storage, Arc::new(transport), wall).await?;
     check_log(base, &ledger_store, &raft).await?;
     let role = ServerRole {
         raft_id,

@@ -362,7 +362,12 @@ impl Router {
         // its error is more informative than a local timeout. If that server may forward the
         // request, wait longer still, because the error has two hops to travel back.
         let slack = PAUSE_MAX * if is_last_hop { 1 } else { 3 };
-        let timeout = deadline.saturating_duration_since(Instant::now()) + slack;
+        let mut timeout = deadline.saturating_duration_since(Instant::now()) + slack;
+        if request.is_change() {
+            // A change cannot be repeated, so allow for slow disks. By default this outlasts the
+            // leader's own wait for the commit.
+            timeout += self.hold / 2;
+        }
         let is_bulk = payload.len() > INLINE_BYTES_MAX || matches!(request, Request::Chunk { .. });
         let pool = if is_bulk { &self.bulk } else { &self.pool };
         let answer = match pool.call(*to, payload, timeout).await {

@@ -322,7 +322,8 @@ impl Reads {
         Reading {
             data,
             index,
-            known_leader: contact.leader.is_some(),
+            // Without a known leader, a client agent moves on to another server.
+            known_leader: contact.leader.is_some() && !self.raft.is_frozen(),
             last_contact_ms: millis(age.unwrap_or_default()),
         }
     }

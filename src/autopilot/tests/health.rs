@@ -85,6 +85,14 @@ fn silent_lagging_or_failed_follower_is_unhealthy() {
 }
 
 #[test]
+fn leader_with_a_hung_disk_is_unhealthy() {
+    let mut view = calm();
+    view.peers[0].last_answer = Some(Duration::from_secs(5));
+    assert!(!view.health()[0].is_healthy);
+    assert_eq!(failure_tolerance(&view.health()), 0);
+}
+
+#[test]
 fn tolerance_counts_healthy_voters_beyond_a_majority() {
     let tolerance =
         |voters, dead, learners| failure_tolerance(&mourning(voters, dead, learners).health());

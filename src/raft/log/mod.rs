@@ -16,7 +16,6 @@ mod journal;
 mod mark;
 mod memory;
 mod scan;
-mod sync_times;
 mod torn;
 mod writer;
 
@@ -39,13 +38,12 @@ use openraft::{LogState, OptionalSend};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::type_config::{Entry, LogId, TypeConfig, Vote};
-use crate::host::Store;
+use crate::host::{Store, SyncTimes, sync_times};
 use crate::types::RaftId;
 use disk::DiskLog;
 use journal::JournalLog;
 use memory::MemoryLog;
 pub(super) use scan::Scan;
-pub(crate) use sync_times::SyncTimes;
 
 pub use error::LogError;
 
@@ -69,6 +67,7 @@ struct Shared {
     /// Whether a vote has been persisted since the log was opened.
     voted: watch::Sender<bool>,
     sync_times: SyncTimes,
+    vote_times: SyncTimes,
     /// Never used for sending. Dropping it tells [`Closed`] that the log is no longer in use.
     _open: mpsc::Sender<()>,
 }
@@ -132,6 +131,7 @@ impl LogStore {
         };
         let shared = Arc::new(Shared {
             sync_times,
+            vote_times: SyncTimes::default(),
             log: Mutex::new(kind),
             voted: watch::Sender::new(false),
             _open: open,
@@ -183,9 +183,13 @@ impl LogStore {
     }
 
     /// Returns a handle that tells how long this log's syncs take. It does not keep the log open.
-    #[expect(dead_code, reason = "the timers will use it")]
     pub(super) fn sync_times(&self) -> SyncTimes {
         self.shared.sync_times.clone()
+    }
+
+    /// Like [`Self::sync_times`], for votes only.
+    pub(super) fn vote_times(&self) -> SyncTimes {
+        self.shared.vote_times.clone()
     }
 
     fn lock(&self) -> io::Result<MutexGuard<'_, Kind>> {
@@ -239,7 +243,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.clone()
     }
 
+    /// Saves a vote, unless it differs from the saved one only in that the candidate has won. Raft
+    /// does not need that fact after a restart, and a new leader could send no heartbeat during
+    /// the fsync.
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        let saved = self.read_vote().await?;
+        if saved.is_some_and(|saved| saved.leader_id == vote.leader_id) {
+            return Ok(());
+        }
+        let _timer = self.shared.vote_times.start();
         let synced = match &mut *self.lock()? {
             Kind::Disk(log) => wait_synced(log.save_vote(vote)?).boxed(),
             Kind::Journal(log) => log.save_vote(vote)?,

@@ -17,7 +17,8 @@ use openraft::raft::{
 };
 use tokio::time::Instant;
 
-use super::super::config::Timers;
+use super::super::config::{Timers, VOTE_DEADLINE};
+use super::super::disks::{DiskTimes, Disks};
 use super::super::snapshot::SnapshotStore;
 use super::super::type_config::{Peer, Snapshot, SnapshotData, TypeConfig, Vote};
 use super::address_book::AddressBook;
@@ -38,6 +39,7 @@ pub(in crate::raft) struct Connector {
     pub(in crate::raft) book: Arc<AddressBook>,
     pub(in crate::raft) quorum: Arc<Quorum>,
     pub(in crate::raft) snapshots: Arc<SnapshotStore>,
+    pub(in crate::raft) disks: Arc<Disks>,
     /// Entries before this index are waiting to be purged, and must not be sent.
     pub(in crate::raft) kept_from: Arc<AtomicU64>,
 }
@@ -63,6 +65,7 @@ impl Connector {
         timers: Timers,
         transport: Arc<dyn Transport>,
         snapshots: Arc<SnapshotStore>,
+        disks: Disks,
     ) -> Self {
         Self {
             local_id,
@@ -71,6 +74,7 @@ impl Connector {
             book: Arc::default(),
             quorum: Arc::new(Quorum::new(timers)),
             snapshots,
+            disks: Arc::new(disks),
             kept_from: Arc::default(),
         }
     }
@@ -118,6 +122,29 @@ impl Client {
             Ok(_) | Err(RPCError::Timeout(_)) => false,
             Err(_) => true,
         }
+    }
+
+    /// Tells the peer the `known` times of disks, and returns those of its own disk.
+    pub(in crate::raft) async fn ask_disk(
+        &self,
+        known: Vec<(RaftId, DiskTimes)>,
+        deadline: Duration,
+    ) -> Option<DiskTimes> {
+        let response = self.send(RPCTypes::AppendEntries, Request::Disks(known), deadline);
+        match response.await {
+            Ok(Reply::Disk(times)) => Some(times),
+            _ => None,
+        }
+    }
+
+    /// The time to allow for the peer's disk, which may have to finish a sync before it starts ours.
+    fn disk_time(&self) -> Duration {
+        self.shared.disks.of(self.target).slowest() * 2
+    }
+
+    /// The timeout for a small message that the peer writes to its disk.
+    pub(super) fn write_deadline(&self) -> Duration {
+        self.shared.timers.append_deadline() + self.disk_time()
     }
 
     pub(super) async fn send(
@@ -193,13 +220,15 @@ impl Client {
         let bytes = self.link.fit(&mut rpc.entries);
         let cut_at = rpc.entries.last().filter(|_| rpc.entries.len() < offered);
         let cut_at = cut_at.map(|entry| entry.log_id);
-        let deadline = self
-            .link
-            .deadline(bytes, self.shared.timers.append_deadline());
+        let deadline = self.link.deadline(bytes, self.write_deadline());
         let began = Instant::now();
         let sent = self.send_append(rpc, deadline).await;
         let response = sent.inspect_err(|error| {
             if matches!(error, RPCError::Timeout(_)) {
+                if self.disk_time() > self.shared.timers.lease() {
+                    // The disk is to blame, not the link. The next attempt allows for it.
+                    return;
+                }
                 self.link.timed_out(bytes);
             }
             self.report("failed to replicate log entries", error);
@@ -261,10 +290,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        self.request_vote(Request::Vote(rpc), option.hard_ttl())
-            .await
+        self.request_vote(Request::Vote(rpc), VOTE_DEADLINE).await
     }
 
     async fn pre_vote(

@@ -5,13 +5,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
-use tokio::time::{Instant, sleep_until};
+use openraft::alias::InstantOf;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::type_config::TypeConfigExt as _;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep, sleep_until};
 
+use super::super::config::Timers;
+use super::super::disks::Disks;
 use super::super::error::HandleError;
 use super::super::machine::Machine;
 use super::super::snapshot::{self, SnapshotStore};
-use super::super::type_config::{Snapshot, SnapshotData, TypeConfig};
+use super::super::type_config::{LogId, Snapshot, SnapshotData, TypeConfig, Vote};
+use super::Connector;
 use super::assembly::{Assembly, Progress};
 use super::message::{Envelope, Piece, Reply, Request, decode, encode};
 use crate::host::lock;
@@ -21,6 +27,8 @@ use crate::types::RaftId;
 pub(in crate::raft) struct Inbox {
     own: RaftId,
     raft: openraft::Raft<TypeConfig, Machine>,
+    timers: Timers,
+    pub(in crate::raft) disks: Arc<Disks>,
     snapshots: Arc<SnapshotStore>,
     /// Held during disk writes, so async code must not wait for it. A panic leaves the assembly
     /// empty or intact, so a poisoned lock is safe to use.
@@ -31,19 +39,32 @@ pub(in crate::raft) struct Inbox {
     leader_lacks_quorum: AtomicBool,
     /// The earliest time at which this node may vote after a restart.
     votes_from: Instant,
+    /// The newest leader whose message has arrived. Receivers wake only when the term changes.
+    newest: watch::Sender<Option<Newest>>,
+}
+
+/// A leader whose message has arrived, whether or not openraft has handled it.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::raft) struct Newest {
+    pub(in crate::raft) id: RaftId,
+    term: u64,
+    /// When the last message arrived; `None` if it said that the leader lacks a quorum.
+    pub(in crate::raft) heard: Option<Instant>,
 }
 
 impl Inbox {
     pub(in crate::raft) fn new(
-        own: RaftId,
         raft: openraft::Raft<TypeConfig, Machine>,
-        snapshots: Arc<SnapshotStore>,
+        connector: &Connector,
         votes_from: Instant,
     ) -> Self {
         Self {
-            own,
+            own: connector.local_id,
             raft,
-            snapshots,
+            timers: connector.timers,
+            disks: Arc::clone(&connector.disks),
+            snapshots: Arc::clone(&connector.snapshots),
+            newest: watch::Sender::new(None),
             votes_from,
             assembly: Arc::default(),
             last_contact: Mutex::new(None),
@@ -82,6 +103,18 @@ impl Inbox {
         self.leader_lacks_quorum.load(Ordering::Relaxed)
     }
 
+    /// The leader of a term after `term`, if a slow disk keeps openraft from following it. This
+    /// server can forward requests to that leader all the same.
+    pub(in crate::raft) fn leader_after(&self, term: u64) -> Option<Newest> {
+        let newest = (*self.newest.borrow())?;
+        (newest.term > term && self.disks.own().slowest() >= self.timers.lease()).then_some(newest)
+    }
+
+    /// Watches for the first message of each new leader.
+    pub(in crate::raft) fn watch_newest(&self) -> watch::Receiver<Option<Newest>> {
+        self.newest.subscribe()
+    }
+
     /// Checks that a message decodes and is addressed to this node, without processing it.
     pub(in crate::raft) fn inspect(&self, payload: &[u8]) -> Result<(), HandleError> {
         self.open(payload).map(drop)
@@ -112,6 +145,9 @@ impl Inbox {
                 let answer = self.raft.vote(rpc).await;
                 Reply::Vote(answer.map_err(|error| HandleError::stopped(&error))?)
             }
+            Request::PreVote(_) if self.disks.delays_election(self.timers) => {
+                Reply::Vote(VoteResponse::new(Vote::new(0, self.own), None, false))
+            }
             Request::PreVote(rpc) => {
                 self.await_vote(&rpc).await;
                 let answer = self.raft.pre_vote(rpc).await;
@@ -122,6 +158,10 @@ impl Inbox {
                 Reply::Transfer(answer.map_err(|error| HandleError::stopped(&error))?)
             }
             Request::Piece(piece) => self.handle_piece(piece).await?,
+            Request::Disks(known) => {
+                self.disks.record(known);
+                Reply::Disk(self.disks.own())
+            }
         };
         encode(&reply).map_err(malformed)
     }
@@ -146,17 +186,66 @@ impl Inbox {
         if let Ok(mut assembly) = self.assembly.try_lock() {
             assembly.drop_idle(Instant::now());
         }
-        let answer = self.raft.append_entries(rpc).await;
-        let answer = answer.map_err(|error| HandleError::stopped(&error))?;
+        self.record_newest(rpc.vote, lacks_quorum);
+        let is_hung = self.disks.is_hung();
+        if is_hung && (!rpc.entries.is_empty() || self.disks.is_saving_vote()) {
+            // The leader's attempts would pile up in memory.
+            return Err(HandleError::DiskHung);
+        }
+        let heartbeat = rpc.entries.is_empty();
+        let accepted = self.accepted(rpc.vote, rpc.prev_log_id, TypeConfig::now());
+        let answer = tokio::select! {
+            biased;
+            answer = self.raft.append_entries(rpc) => {
+                answer.map_err(|error| HandleError::stopped(&error))?
+            }
+            Some(()) = accepted, if heartbeat => AppendEntriesResponse::Success,
+        };
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
             self.heard_leader();
             self.leader_lacks_quorum
                 .store(lacks_quorum, Ordering::Relaxed);
-            if !lacks_quorum {
+            // A server that takes no entries must not report its state as fresh.
+            if !lacks_quorum && !is_hung {
                 self.record_quorum_contact(Instant::now());
             }
         }
         Ok(Reply::Append(answer))
+    }
+
+    /// Returns `Some` once openraft has accepted a heartbeat that is passed to it after `arrived`.
+    ///
+    /// openraft responds only when all earlier entries are synced. But the response promises only
+    /// that the lease was renewed, and that the vote and the log up to `prev` are durable.
+    async fn accepted(
+        &self,
+        vote: Vote,
+        prev: Option<LogId>,
+        arrived: InstantOf<TypeConfig>,
+    ) -> Option<()> {
+        // On a fast disk, openraft responds first.
+        sleep(self.timers.skew()).await;
+        let (sender, renewed) = oneshot::channel();
+        let asking = self.raft.external_request(move |state| {
+            let is_renewed = state.vote_last_modified() >= Some(arrived);
+            let _maybe_cancelled = sender.send(is_renewed && *state.vote_ref() == vote);
+        });
+        Box::pin(asking).await.ok()?;
+        let is_renewed = renewed.await.ok()?;
+        let synced = self.raft.watch_log_progress().get()?;
+        (is_renewed && synced.vote == vote && synced.last_log_id >= prev).then_some(())
+    }
+
+    fn record_newest(&self, vote: Vote, lacks_quorum: bool) {
+        let (id, term) = (vote.leader_id.voted_for, vote.leader_id.term);
+        let heard = (!lacks_quorum).then(Instant::now);
+        self.newest.send_if_modified(|newest| {
+            let known = newest.map(|newest| newest.term);
+            if known <= Some(term) {
+                *newest = Some(Newest { id, term, heard });
+            }
+            known < Some(term)
+        });
     }
 
     async fn handle_piece(&self, piece: Piece) -> Result<Reply, HandleError> {

@@ -8,6 +8,7 @@ use openraft::raft::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::super::disks::DiskTimes;
 use super::super::type_config::{LogId, TypeConfig, Vote};
 use super::MESSAGE_BYTES_MAX;
 use crate::types::RaftId;
@@ -35,6 +36,8 @@ pub(super) enum Request {
     /// Like `Append`, but sent by a leader that cannot reach a quorum. The receiver's status shows
     /// no leader until a normal `Append` arrives.
     Alone(AppendEntriesRequest<TypeConfig>),
+    /// Asks for the times of the receiver's disk, and tells those that the sender knows.
+    Disks(Vec<(RaftId, DiskTimes)>),
 }
 
 /// A piece of a snapshot's bytes.
@@ -72,6 +75,8 @@ pub(super) enum Reply {
     Have(u64),
     /// The response to the last `Piece` of a snapshot.
     Installed(SnapshotResponse<TypeConfig>),
+    /// The response to `Disks`.
+    Disk(DiskTimes),
 }
 
 /// Encodes a message.

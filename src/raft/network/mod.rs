@@ -23,7 +23,7 @@ use crate::types::RaftId;
 
 pub(super) use address_book::AddressBook;
 pub(super) use client::Connector;
-pub(super) use inbox::Inbox;
+pub(super) use inbox::{Inbox, Newest};
 
 /// Maximum encoded size of a command, in bytes. This is eight times Consul's default limit for a KV
 /// value (512 KiB).

@@ -53,7 +53,7 @@ impl Client {
     /// Asks how many bytes of a transfer the peer has. The request is an empty piece that is not
     /// the first, which changes nothing at the peer.
     async fn probe(&self, transfer: &Transfer) -> Rpc<u64> {
-        let deadline = self.shared.timers.append_deadline();
+        let deadline = self.write_deadline();
         match self.send_piece(transfer, 1, Bytes::new(), deadline).await? {
             Reply::Have(have) => Ok(have),
             _ => Err(unexpected()),

@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use super::super::type_config::{LogId, SnapshotMeta, index_and_term};
 use super::{SnapshotError, io_error, sync_dir};
 use crate::host::Hashed;
+use crate::host::SyncTimes;
 use crate::state::State;
 use crate::state::codec::{DecodeError, Layout, read_value, write_value};
 
@@ -160,14 +161,27 @@ fn with_extension(dir: &Path, wanted: &str) -> Result<Vec<PathBuf>, SnapshotErro
     Ok(paths)
 }
 
+/// The sync of a larger file is not timed, because it takes long on a healthy disk too. This size
+/// takes 0.1 s at 80 MiB/s.
+const TIMED_BYTES_MAX: u64 = 8 << 20;
+
 /// Writes a snapshot file atomically, and returns its length.
-pub(super) fn write(dir: &Path, meta: &SnapshotMeta, state: &State) -> Result<u64, SnapshotError> {
+pub(super) fn write(
+    dir: &Path,
+    meta: &SnapshotMeta,
+    state: &State,
+    times: &SyncTimes,
+) -> Result<u64, SnapshotError> {
     let path = dir.join(name(meta.last_log_id));
     let temporary = path.with_extension(TEMPORARY);
     let file = File::create(&temporary).map_err(io_error("create", &temporary))?;
     let len = encode_to(&file, meta, state)
-        .and_then(|len| file.sync_all().map(|()| len))
+        .and_then(|len| {
+            let _timer = (len <= TIMED_BYTES_MAX).then(|| times.start());
+            file.sync_all().map(|()| len)
+        })
         .map_err(io_error("write", &temporary))?;
     fs::rename(&temporary, &path).map_err(io_error("rename", &temporary))?;
+    let _timer = times.start();
     sync_dir(dir).map(|()| len)
 }

@@ -24,7 +24,7 @@ use tempfile::SpooledTempFile;
 use tokio::sync::Notify;
 
 use super::type_config::{LogId, Snapshot, SnapshotData, SnapshotMeta};
-use crate::host::{Counter, Storage, Store, lock};
+use crate::host::{Counter, Storage, Store, SyncTimes, lock};
 use crate::state::State;
 use crate::state::codec::Layout;
 
@@ -72,6 +72,8 @@ pub(super) struct SnapshotStore {
     lost: Notify,
     /// Held while files are written and removed.
     writing: Mutex<()>,
+    /// How long the syncs of snapshots take.
+    pub(super) sync_times: SyncTimes,
 }
 
 impl SnapshotStore {
@@ -114,6 +116,7 @@ impl SnapshotStore {
             _ => 0,
         };
         Self {
+            sync_times: SyncTimes::default(),
             storage,
             bytes: bytes.into(),
             is_lost: AtomicBool::new(false),
@@ -216,7 +219,7 @@ impl SnapshotStore {
     fn write(&self, meta: &SnapshotMeta, state: &State) -> Result<u64, SnapshotError> {
         match &self.storage {
             Storage::Directory(dir) => {
-                let len = file::write(dir, meta, state)?;
+                let len = file::write(dir, meta, state, &self.sync_times)?;
                 return prune(dir).map(|()| len);
             }
             Storage::Store(store) => {
@@ -247,7 +250,7 @@ pub(super) fn source(snapshot: &Snapshot) -> Result<Box<dyn Source>, SnapshotErr
 /// `Io` or `Encode`; existing snapshots are untouched.
 pub(super) fn replace(dir: &Path, meta: &SnapshotMeta, state: &State) -> Result<(), SnapshotError> {
     file::prepare_dir(dir)?;
-    file::write(dir, meta, state)?;
+    file::write(dir, meta, state, &SyncTimes::default())?;
     prune(dir)
 }
 

@@ -9,6 +9,7 @@ mod offline;
 mod peers;
 mod reading;
 mod shutdown;
+mod slow_disks;
 mod snapshots;
 mod timing;
 
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -23,6 +25,7 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, FutureExt};
 
 use super::{Peer, Raft, RaftConfig, Status, Transport, TransportError, WriteError};
+use crate::host::Storage;
 use crate::state::{Answer, Applied, Command, KvEntry, Query};
 use crate::types::{NodeId, RaftId};
 
@@ -165,6 +168,8 @@ pub(crate) struct Cluster {
     net: Arc<Net>,
     config: RaftConfig,
     dirs: Option<tempfile::TempDir>,
+    /// The milliseconds by which the wall clock is ahead of tokio's clock.
+    wall_ahead: Arc<AtomicU64>,
 }
 
 fn id(number: u8) -> RaftId {
@@ -199,6 +204,7 @@ impl Cluster {
             net: Arc::default(),
             config: RaftConfig::default(),
             dirs: None,
+            wall_ahead: Arc::default(),
         }
     }
 
@@ -216,12 +222,20 @@ impl Cluster {
 
     /// Starts a node on its directory and lets it listen.
     async fn start(&self, id: RaftId) -> Raft {
+        self.start_on(id, self.dir(id).into()).await
+    }
+
+    async fn start_on(&self, id: RaftId, storage: Storage) -> Raft {
         let wire = Wire {
             own: addr(id),
             net: Arc::clone(&self.net),
         };
-        let started =
-            Raft::start(self.config.clone(), id, self.dir(id).into(), Arc::new(wire)).await;
+        let (began, ahead) = (tokio::time::Instant::now(), Arc::clone(&self.wall_ahead));
+        let wall = Box::new(move || {
+            u64::try_from(began.elapsed().as_millis()).unwrap() + ahead.load(Ordering::Relaxed)
+        });
+        let config = self.config.clone();
+        let started = Raft::start_with_clock(config, id, storage, Arc::new(wire), wall).await;
         let raft = started.unwrap();
         self.net
             .nodes

@@ -62,10 +62,35 @@ async fn lease_read_sends_nothing_while_the_lease_runs() {
     let ids = [id(1), id(2), id(3)];
     let nodes = cluster.bootstrap(&ids).await;
     let leading = leader(&nodes).await;
+    // A lease counts only if it began after the node started.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     leading.read_barrier(Freshness::Quorum).await.unwrap();
     // The isolated leader can only answer locally. No time passes, so its lease stays valid.
     cluster.net.isolate(leading.status().id, &ids);
     leading.read_barrier(Freshness::Lease).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn suspend_ends_the_lease_and_a_clock_jump_costs_one_round_trip() {
+    let cluster = Cluster::in_memory();
+    let ids = [id(1), id(2), id(3)];
+    let nodes = cluster.bootstrap(&ids).await;
+    let leading = leader(&nodes).await;
+    let term = leading.status().term;
+    for ahead in [7_200_000, 0] {
+        cluster.wall_ahead.store(ahead, Ordering::Relaxed);
+        leading.read_barrier(Freshness::Lease).await.unwrap();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    assert_eq!(leading.status().term, term);
+    // During a suspend, only the wall clock moves.
+    cluster.net.isolate(leading.status().id, &ids);
+    leading.read_barrier(Freshness::Lease).await.unwrap();
+    cluster.wall_ahead.store(300, Ordering::Relaxed);
+    let reads = [(); 2].map(|()| leading.read_barrier(Freshness::Lease));
+    for read in futures_util::future::join_all(reads).await {
+        assert_eq!(read, Err(ReadError::NoQuorum));
+    }
 }
 
 #[tokio::test(start_paused = true)]

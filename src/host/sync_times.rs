@@ -1,4 +1,4 @@
-//! Measures how long the log's syncs take, on tokio's clock. Unfinished syncs count too, because a
+//! Measures how long a disk's syncs take, on tokio's clock. Unfinished syncs count too, because a
 //! disk that hangs never reports a duration.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// short enough that a disk that has recovered soon counts as fast again.
 const WINDOW: Duration = Duration::from_secs(5);
 
-/// The durations of a log's recent syncs. Clones share them, and do not keep the log open.
+/// The durations of recent syncs. Clones share them, and keep no file open.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SyncTimes(Arc<Mutex<Times>>);
 
@@ -26,15 +26,18 @@ struct Times {
 
 /// A sync in progress. Dropping it ends the measurement.
 #[derive(Debug)]
-pub(super) struct Timer {
+pub(crate) struct Timer {
     times: SyncTimes,
     number: u64,
 }
 
 impl SyncTimes {
+    /// A disk hangs if it finishes no sync for this long. A disk with an fsync of 2 s stays below
+    /// this even when it needs two in a row.
+    pub(crate) const HUNG: Duration = Duration::from_secs(5);
+
     /// The age of the oldest unfinished sync, or the duration of the longest sync that ended in the
     /// last five seconds, whichever is longer. Zero for an idle or in-memory log.
-    #[cfg_attr(not(test), expect(dead_code, reason = "the timers will use it"))]
     pub(crate) fn slowest(&self) -> Duration {
         let times = self.lock();
         let oldest = times.unfinished.values().next().map(Instant::elapsed);
@@ -44,8 +47,24 @@ impl SyncTimes {
             .unwrap_or_default()
     }
 
+    /// For how long syncs have been waiting without any of them finishing; `None` if none waits.
+    pub(crate) fn stalled(&self) -> Option<Duration> {
+        let times = self.lock();
+        let oldest = *times.unfinished.values().next()?;
+        let since = times
+            .longest
+            .back()
+            .map_or(oldest, |(end, _)| oldest.max(*end));
+        Some(since.elapsed())
+    }
+
+    /// The end and the duration of the last finished sync.
+    pub(crate) fn last(&self) -> Option<(Instant, Duration)> {
+        self.lock().longest.back().copied()
+    }
+
     /// Starts to measure a sync.
-    pub(super) fn start(&self) -> Timer {
+    pub(crate) fn start(&self) -> Timer {
         let mut times = self.lock();
         times.started += 1;
         let number = times.started;
@@ -92,7 +111,9 @@ mod tests {
         assert_eq!(times.slowest(), 2 * second);
         drop(slow);
         advance(second).await;
+        assert_eq!(times.stalled(), Some(second));
         drop(fast);
+        assert_eq!(times.stalled(), None);
         assert_eq!(times.slowest(), 2 * second);
         advance(4 * second).await;
         assert_eq!(times.slowest(), second);
