@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use super::disk::failed;
 use super::{DataDirError, disk};
-use crate::host::{Store, lock};
+use crate::host::{Store, SyncTimes, lock};
 
 /// The storage backend of a data directory.
 pub(super) enum Backend {
@@ -21,6 +21,7 @@ pub(super) enum Backend {
         /// Allows only one write at a time, because two writes of the same file would share a
         /// temporary file.
         writing: Mutex<()>,
+        sync_times: SyncTimes,
     },
     /// A store, such as a simulated disk.
     Store(Arc<dyn Store>),
@@ -46,8 +47,14 @@ impl Backend {
 
     pub(super) fn write(&self, file: &str, bytes: &[u8]) -> Result<(), DataDirError> {
         match self {
-            Self::Disk { dir, writing, .. } => {
+            Self::Disk {
+                dir,
+                writing,
+                sync_times,
+                ..
+            } => {
                 let _one_at_a_time = lock(writing);
+                let _timer = sync_times.start();
                 disk::write(dir, file, bytes)
             }
             Self::Store(store) => store.write(file, bytes).map_err(failed("write", file)),
@@ -60,8 +67,14 @@ impl Backend {
 
     pub(super) fn remove(&self, file: &str) -> Result<(), DataDirError> {
         match self {
-            Self::Disk { dir, writing, .. } => {
+            Self::Disk {
+                dir,
+                writing,
+                sync_times,
+                ..
+            } => {
                 let _one_at_a_time = lock(writing);
+                let _timer = sync_times.start();
                 disk::remove(dir, file)
             }
             Self::Store(store) => store.remove(file).map_err(failed("remove", file)),

@@ -81,6 +81,7 @@ impl DataDir {
         }
         disk::create(&path)?;
         if is_synced {
+            let _timer = self.sync_times.start();
             disk::write(&path, name, bytes)
         } else {
             disk::write_unsynced(&path, name, bytes)

@@ -35,7 +35,7 @@ use std::sync::{Arc, Mutex};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::host::{Storage, Store};
+use crate::host::{Storage, Store, SyncTimes};
 use crate::types::{NodeId, RaftId};
 use backend::Backend;
 
@@ -59,6 +59,7 @@ pub type Home = (NodeId, SocketAddr);
 #[derive(Debug, Clone)]
 pub struct DataDir {
     backend: Arc<Backend>,
+    sync_times: SyncTimes,
 }
 
 impl DataDir {
@@ -105,13 +106,16 @@ impl DataDir {
     }
 
     fn on_disk(dir: &Path, lock: Option<File>) -> Self {
+        let sync_times = SyncTimes::default();
         let backend = Backend::Disk {
             dir: dir.to_owned(),
             _lock: lock,
             writing: Mutex::default(),
+            sync_times: sync_times.clone(),
         };
         Self {
             backend: Arc::new(backend),
+            sync_times,
         }
     }
 
@@ -119,6 +123,7 @@ impl DataDir {
     pub fn memory() -> Self {
         Self {
             backend: Arc::new(Backend::Memory(Mutex::default())),
+            sync_times: SyncTimes::default(),
         }
     }
 
@@ -126,6 +131,7 @@ impl DataDir {
     pub fn on(store: Arc<dyn Store>) -> Self {
         Self {
             backend: Arc::new(Backend::Store(store)),
+            sync_times: SyncTimes::default(),
         }
     }
 
@@ -146,6 +152,11 @@ impl DataDir {
         }
     }
 
+    /// How long the writes of records take.
+    pub(crate) const fn sync_times(&self) -> &SyncTimes {
+        &self.sync_times
+    }
+
     /// Runs the closure `work`, which may do blocking I/O on this directory, without stalling the
     /// async runtime.
     ///
@@ -156,6 +167,8 @@ impl DataDir {
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> T {
         let dir = self.clone();
+        // A simulated disk is slow before the work. A real one is timed in each write.
+        let _timer = matches!(*self.backend, Backend::Store(_)).then(|| self.sync_times.start());
         self.storage().work(move || work(&dir)).await
     }
 

@@ -1,5 +1,7 @@
 //! Decides which cluster's raft messages this server accepts.
 
+use std::sync::Arc;
+
 use super::BootstrapDriver;
 use crate::agent::common::chain;
 use crate::agent::membership::conflicts;
@@ -14,20 +16,23 @@ impl BootstrapDriver {
     /// If this server has no cluster yet, it accepts the message only if it knows a member of the
     /// sender's cluster. A legitimate leader passes this check. The leader found this server
     /// through gossip, so gossip has also told this server about the leader's cluster.
-    pub(crate) async fn admit(&self, speech: Speech, message: &[u8]) -> Result<(), String> {
-        if *self.speech.borrow()
-            == Some(Speech {
-                has_committed: true,
-                ..speech
-            })
-        {
+    pub(crate) async fn admit(
+        self: &Arc<Self>,
+        speech: Speech,
+        message: &[u8],
+    ) -> Result<(), String> {
+        // A message that tells nothing new must not wait for a write of the ledger.
+        let is_known = |own: Speech| {
+            own.cluster == speech.cluster && (own.has_committed || !speech.has_committed)
+        };
+        if self.speech.borrow().is_some_and(is_known) {
             return Ok(());
         }
         self.deps
             .raft
             .inspect(message)
             .map_err(|error| error.to_string())?;
-        let mut ledger_store = self.ledger_store.lock().await;
+        let ledger_store = Arc::clone(&self.ledger_store).lock_owned().await;
         let has_no_cluster = *ledger_store.ledger().seat() == Seat::Blank;
         if has_no_cluster && let Some(why) = self.obstacle() {
             return Err(why);
@@ -47,7 +52,7 @@ impl BootstrapDriver {
         match bootstrap::admit(ledger_store.ledger(), own, self.raft_state(), speech) {
             Admission::Open => Ok(()),
             Admission::Adopt(next) => self
-                .write(&mut ledger_store, next)
+                .write_for_peer(ledger_store, next)
                 .await
                 .map_err(|error| chain(&error)),
             Admission::Shut(why) => Err(why.to_string()),

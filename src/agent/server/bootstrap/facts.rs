@@ -7,14 +7,16 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{BootstrapDriver, LedgerStore};
-use crate::bootstrap::{Answer, Expectation, Fate, Own, Peer, Raft, Says, Server, Standing, View};
-use crate::host::lock;
+use crate::bootstrap::{
+    Answer, Expectation, Fate, Ledger, Own, Peer, Raft, Says, Server, Standing, View,
+};
+use crate::host::{SyncTimes, lock};
 use crate::peers::FRESH;
 use crate::types::{ClusterId, Member, RaftId, ServerRole};
 
 /// How long a server waits for the outcome of a bootstrap attempt before it asks the other
-/// participants. The attempt's own timeout is much shorter, so asking cannot disturb an attempt
-/// that is merely slow.
+/// participants. The proposal has reached all of them long before, so asking cannot disturb an
+/// attempt that is merely slow.
 const OVERDUE: Duration = Duration::from_secs(4);
 
 /// Each server's latest answer to the question of how a bootstrap attempt ended, with the time at
@@ -31,8 +33,15 @@ impl BootstrapDriver {
         view.clusters().into_keys().collect()
     }
 
-    /// The error of a recent write of the bootstrap record, unless a later one succeeded.
+    /// The error of a recent write of the bootstrap record, unless a later one succeeded. A write
+    /// that hangs counts too.
     pub(crate) fn disk_error(&self) -> Option<String> {
+        if self.sync_times.stalled() >= Some(SyncTimes::HUNG) {
+            return Some(format!(
+                "a write has not finished within {:?}",
+                SyncTimes::HUNG
+            ));
+        }
         let (error, at) = self.write_failure.borrow().clone()?;
         (at.elapsed() < WRITE_FAILURE_TTL).then_some(error)
     }
@@ -56,6 +65,11 @@ impl BootstrapDriver {
 
     /// Collects the inputs of a bootstrap decision.
     pub(super) fn view(&self, ledger_store: &LedgerStore) -> View {
+        self.view_of(ledger_store.ledger().clone(), ledger_store.bound_for())
+    }
+
+    /// Like [`Self::view`]. `bound_for` is the age of the bootstrap attempt in `ledger`.
+    pub(super) fn view_of(&self, ledger: Ledger, bound_for: Duration) -> View {
         let fates = lock(&self.fates);
         // The order of these two reads matters. `heard_of()` includes clusters whose agents are not
         // in `members()` yet. Gossip may move a cluster from `heard_of()` to `members()` at any
@@ -64,7 +78,7 @@ impl BootstrapDriver {
         let members = self.deps.gossip.members();
         let others = members.iter().filter_map(|member| self.peer(member));
         let evidence = self.deps.evidence.borrow();
-        let bound = ledger_store.ledger().bound();
+        let bound = ledger.bound();
         let is_fresh = |raft_id: &RaftId, at: &Instant| {
             bound.is_some_and(|bound| bound.has(*raft_id)) && at.elapsed() < FRESH
         };
@@ -78,7 +92,6 @@ impl BootstrapDriver {
                 safety: self.settings.safety,
                 raft: self.raft_state(),
             },
-            ledger: ledger_store.ledger().clone(),
             peers: others.map(|peer| (peer.server.node_id, peer)).collect(),
             unreached: evidence.unreached(&members),
             open_sources: evidence.open_sources.clone(),
@@ -86,7 +99,8 @@ impl BootstrapDriver {
             fates: fates
                 .map(|(raft_id, (fate, _))| (*raft_id, *fate))
                 .collect(),
-            is_overdue: bound.is_some() && ledger_store.bound_for() >= OVERDUE,
+            is_overdue: bound.is_some() && bound_for >= OVERDUE,
+            ledger,
         }
     }
 

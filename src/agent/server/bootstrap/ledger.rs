@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use crate::agent::common::chain;
 use crate::bootstrap::{Ledger, Seat, Speech};
 use crate::datadir::{DataDir, DataDirError};
+use crate::host::SyncTimes;
 
 /// Name under which this server's bootstrap state is stored in the data directory.
 pub(crate) const RECORD: &str = "founding";
@@ -26,6 +27,8 @@ pub(crate) struct LedgerStore {
     /// restart, this is the start time of the process.
     bound_since: Instant,
     speech: watch::Sender<Option<Speech>>,
+    /// A copy of `ledger` that can be read during a write.
+    written: watch::Sender<Ledger>,
     failure: watch::Sender<WriteFailure>,
 }
 
@@ -43,6 +46,7 @@ impl LedgerStore {
         let speech = watch::Sender::new(speech(&ledger));
         let mut ledger_store = Self {
             dir,
+            written: watch::Sender::new(ledger.clone()),
             ledger,
             bound_since: Instant::now(),
             speech,
@@ -56,6 +60,16 @@ impl LedgerStore {
 
     pub(crate) const fn ledger(&self) -> &Ledger {
         &self.ledger
+    }
+
+    /// Subscribes to the ledger, as of the last completed write.
+    pub(super) fn written(&self) -> watch::Receiver<Ledger> {
+        self.written.subscribe()
+    }
+
+    /// How long the writes to the data directory take.
+    pub(super) fn sync_times(&self) -> SyncTimes {
+        self.dir.sync_times().clone()
     }
 
     /// Subscribes to the id of the cluster with which this server exchanges raft messages. The
@@ -133,6 +147,7 @@ impl LedgerStore {
         if next.bound() != self.ledger.bound() {
             self.bound_since = Instant::now();
         }
+        self.written.send_replace(next.clone());
         self.ledger = next;
         self.speech.send_replace(speech(&self.ledger));
         Ok(())

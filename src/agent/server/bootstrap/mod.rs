@@ -19,7 +19,7 @@ mod round;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Mutex, Notify, watch};
+use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
 use tracing::{debug, info, warn};
 
 use crate::agent::common::{End, chain, publish};
@@ -27,6 +27,7 @@ use crate::agent::membership::conflicts;
 use crate::bootstrap::{
     self, Answer, Change, Decision, Ledger, Message, Proposal, Question, Seat, Speech,
 };
+use crate::host::{SyncTimes, propagate_panic};
 use crate::peers::{self, Probe};
 use crate::types::{ClusterId, NodeId, Reason};
 use crate::why::{self, Said};
@@ -54,7 +55,9 @@ const ERROR_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct BootstrapDriver {
     settings: BootstrapSettings,
     deps: Dependencies,
-    ledger_store: Mutex<LedgerStore>,
+    ledger_store: Arc<Mutex<LedgerStore>>,
+    written: watch::Receiver<Ledger>,
+    sync_times: SyncTimes,
     speech: watch::Receiver<Option<Speech>>,
     write_failure: watch::Receiver<ledger::WriteFailure>,
     fates: std::sync::Mutex<Fates>,
@@ -78,7 +81,9 @@ impl BootstrapDriver {
             deps,
             speech: ledger_store.speech(),
             write_failure: ledger_store.failure(),
-            ledger_store: Mutex::new(ledger_store),
+            written: ledger_store.written(),
+            sync_times: ledger_store.sync_times(),
+            ledger_store: Arc::new(Mutex::new(ledger_store)),
             fates: std::sync::Mutex::default(),
             sources_tried: watch::Sender::new(false),
             said: watch::Sender::new(Said::plain(Reason::Starting)),
@@ -106,15 +111,24 @@ impl BootstrapDriver {
     /// Handles a bootstrap message from another server. If this server accepts a proposed cluster,
     /// it records that on disk before responding.
     pub(crate) async fn answer(
-        &self,
+        self: &Arc<Self>,
         from: NodeId,
         message: &Message,
     ) -> Result<Answer, BootstrapError> {
-        let mut ledger_store = self.ledger_store.lock().await;
+        if matches!(message, Message::Ask | Message::AskAbout(_)) {
+            // Do not wait for a write in progress, or a slow disk would look like a lost server.
+            // Nobody has been told of that write yet, so this is like a response that was delayed.
+            let ledger = self.written.borrow().clone();
+            let step = bootstrap::answer(&self.view_of(ledger, Duration::ZERO), message);
+            if step.write.is_none() {
+                return Ok(step.answer);
+            }
+        }
+        let ledger_store = Arc::clone(&self.ledger_store).lock_owned().await;
         let step = bootstrap::answer(&self.view(&ledger_store), message);
         if let Some(next) = step.write {
             self.log_acceptance(from, &next);
-            let written = self.write(&mut ledger_store, next).await;
+            let written = self.write_for_peer(ledger_store, next).await;
             written.inspect_err(|error| {
                 warn!(target: "agent.server", error = %chain(error),
                     "cannot record the answer to a bootstrap proposal; not answering");
@@ -158,7 +172,7 @@ impl BootstrapDriver {
     }
 
     async fn run_protocol(self: Arc<Self>) {
-        let mut failures = 0_u32;
+        let mut failures = round::Failures::default();
         let mut events = Events::new(&self.deps);
         loop {
             events.mark();
@@ -204,7 +218,7 @@ impl BootstrapDriver {
     async fn perform(
         &self,
         decision: Decision,
-        failures: &mut u32,
+        failures: &mut round::Failures,
         events: &mut Events,
     ) -> Result<(), BootstrapError> {
         match decision {
@@ -285,6 +299,22 @@ impl BootstrapDriver {
         }
         self.changed.notify_one();
         Ok(())
+    }
+
+    /// Like [`Self::write`], but goes on if the peer's request is cancelled. On a slow disk, every
+    /// request may time out before the write ends.
+    async fn write_for_peer(
+        self: &Arc<Self>,
+        mut ledger_store: OwnedMutexGuard<LedgerStore>,
+        next: Ledger,
+    ) -> Result<(), BootstrapError> {
+        let driver = Arc::clone(self);
+        let writing = tokio::spawn(async move { driver.write(&mut ledger_store, next).await });
+        match propagate_panic(writing.await) {
+            Some(written) => written,
+            // The runtime is shutting down.
+            None => std::future::pending().await,
+        }
     }
 
     /// Queries the servers concurrently, and records each response or failure to respond.

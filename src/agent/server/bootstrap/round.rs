@@ -16,14 +16,23 @@ use crate::raft::Peer;
 use crate::rpc::Pool;
 use crate::types::{ClusterId, RaftId};
 
-/// Timeout for one attempt to bootstrap a cluster. It allows for a hundred round trips and an fsync
-/// on a slow disk.
+/// Timeout for one attempt to bootstrap a cluster on fast disks. It allows for a hundred round trips.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
+/// How often the timeout is doubled after attempts that timed out, to allow for the disks of the
+/// other servers. The longest timeout is 32 s.
+const DOUBLINGS_MAX: u32 = 4;
 /// Base delay for retrying a failed bootstrap attempt. The actual delay is random, and its upper
 /// limit doubles with each consecutive failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Maximum backoff after a failed bootstrap attempt.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
+
+/// Counts the consecutive failures of this server's proposals.
+#[derive(Debug, Default)]
+pub(super) struct Failures {
+    all: u32,
+    timeouts: u32,
+}
 
 impl BootstrapDriver {
     /// Proposes a cluster, counts the responses, and creates the cluster or aborts. Each state
@@ -31,7 +40,7 @@ impl BootstrapDriver {
     pub(super) async fn propose(
         &self,
         draft: Draft,
-        failures: &mut u32,
+        failures: &mut Failures,
     ) -> Result<(), BootstrapError> {
         let cluster = ClusterId::random(rand::random());
         let mut tally = {
@@ -46,13 +55,19 @@ impl BootstrapDriver {
         let nodes = listed(tally.proposal());
         info!(target: "agent.server", cluster_id = %cluster,
             "Attempting bootstrap with nodes: {nodes}");
-        if self.count(&mut tally).await? {
-            *failures = 0;
+        // The others have to write a record too, probably to the same kind of disk.
+        let limit = ROUND_LIMIT * 2_u32.pow(failures.timeouts) + self.sync_times.slowest() * 2;
+        let until = Instant::now() + limit;
+        if self.count(&mut tally, until).await? {
+            *failures = Failures::default();
             return Ok(());
         }
-        *failures = failures.saturating_add(1);
+        failures.all = failures.all.saturating_add(1);
+        if Instant::now() >= until {
+            failures.timeouts = (failures.timeouts + 1).min(DOUBLINGS_MAX);
+        }
         let most = BACKOFF_MIN
-            .saturating_mul(2_u32.saturating_pow(*failures))
+            .saturating_mul(2_u32.saturating_pow(failures.all))
             .min(BACKOFF_MAX);
         let pause = rand::rng().random_range(Duration::ZERO..=most);
         sleep(pause).await;
@@ -61,13 +76,13 @@ impl BootstrapDriver {
 
     /// Collects responses until the bootstrap attempt succeeds or fails. Returns true if the
     /// cluster was created.
-    async fn count(&self, tally: &mut Tally) -> Result<bool, BootstrapError> {
-        let until = Instant::now() + ROUND_LIMIT;
+    async fn count(&self, tally: &mut Tally, until: Instant) -> Result<bool, BootstrapError> {
+        let limit = until.saturating_duration_since(Instant::now());
         let message = Message::Prepare(tally.proposal().clone());
         let asked = tally.asked().to_vec();
         let mut answers: FuturesUnordered<_> = asked
             .iter()
-            .map(|server| send(&self.deps.pool, server, message.clone(), ROUND_LIMIT))
+            .map(|server| send(&self.deps.pool, server, message.clone(), limit))
             .collect();
         loop {
             if let Some(is_created) = self.close(tally, false).await? {
