@@ -31,6 +31,7 @@ series! {
     CATALOG_REGISTER: Timer "catalog.register" "Milliseconds to write catalog entries";
     CLIENT_RPC: Counter "client.rpc" "Requests from this agent to the servers";
     CLIENT_RPC_FAILED: Counter "client.rpc.failed" "Requests to the servers that failed";
+    DISK_SLOWEST_SYNC: Timer "disk.slowestSync" "Milliseconds of the slowest recent fsync, finished or not";
     DNS_DOMAIN_QUERY: Timer "dns.domain_query" "Milliseconds to look up a name in the domain";
     KVS_APPLY: Timer "kvs.apply" "Milliseconds to write a key";
     RAFT_APPLY: Counter "raft.apply" "Log entries that this server wrote as the leader";

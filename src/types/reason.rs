@@ -204,8 +204,8 @@ reasons! {
          --plan`.";
     NoLeader, Serving, "no-leader",
         "in a cluster, but no leader is known",
-        "Wait a few seconds for an election; then check that the servers can reach each other's \
-         port 8300.";
+        "Wait a few seconds for an election; then, unless a slow disk is named, check that the \
+         servers can reach each other's port 8300.";
     NoServers, Serving, "no-servers",
         "this client knows no server that is alive",
         "Start a server. If servers are running, make `retry_join` list them: add their addresses, or tag them and add `tag_key` and `tag_value` to `provider=auto`.";

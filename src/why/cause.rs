@@ -34,6 +34,8 @@ pub(crate) struct Signs {
     pub(crate) disk_error: Option<String>,
     /// Set on a leader whose log entries do not get through.
     pub(crate) stall: Option<Stall>,
+    /// The servers whose fsyncs take more than a second, as far as this server knows.
+    pub(crate) slow_disks: Vec<String>,
     /// Whether writes through this agent have timed out repeatedly.
     pub(crate) writes_keep_failing: bool,
     /// Join addresses that accept connections, but do not speak the gossip protocol.
@@ -48,7 +50,7 @@ pub(crate) struct Signs {
 /// Log entries that have waited for seconds, although heartbeats are answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Stall {
-    /// The servers that do not acknowledge them.
+    /// The servers that do not acknowledge them, and report no slow disk.
     pub(crate) behind: Vec<String>,
     /// Whether no entry is committed any more.
     pub(crate) stops_writes: bool,
@@ -58,14 +60,15 @@ pub(crate) struct Stall {
 type Explained = Option<(Said, WarningCode, String)>;
 
 const STALL_ADVICE: &str = "Large packets may be lost: compare the MTU of the named servers and of \
-    the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link or disk.";
+    the network between them (`ping -M do -s 1472 ADDRESS`). Otherwise look for a slow link, or a slow disk on an older server.";
 
 type Rule = fn(&Said, &Facts, &Signs) -> Explained;
 
 /// Returns the status to report instead of `said`, and its cause if one was observed.
 pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
-    let rules: [Rule; 10] = [
+    let rules: [Rule; 11] = [
         disk,
+        slow_disks,
         stalled,
         lost_writes,
         own_address,
@@ -90,9 +93,18 @@ pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option
     )
 }
 
+impl Signs {
+    /// Describes this leader's stall, unless slow disks explain it.
+    pub(crate) fn stall_warning(&self) -> Option<Warning> {
+        let stall = self.stall.as_ref()?;
+        let is_unexplained = stall.stops_writes && self.slow_disks.is_empty();
+        (!stall.behind.is_empty() || is_unexplained).then(|| stall.warning(&self.name))
+    }
+}
+
 impl Stall {
     /// Describes the stall of the leader `name`.
-    pub(crate) fn warning(&self, name: &str) -> Warning {
+    fn warning(&self, name: &str) -> Warning {
         let line = match self.behind.as_slice() {
             [] => format!("the leader {name} cannot commit its log entries"),
             behind => not_reaching(name, &short_list(behind)),
@@ -164,6 +176,38 @@ fn disk(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
         short_list(&blocked.missing)
     );
     Some((blocked, WarningCode::DiskWriteFailed, advice))
+}
+
+/// Slow disks are the cause if they hold up an election, or keep the leader from committing.
+fn slow_disks(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
+    let slow = &signs.slow_disks;
+    let leader_commits_nothing = || match (&signs.stall, signs.reported.first_key_value()) {
+        (Some(stall), _) => stall.stops_writes && stall.behind.is_empty(),
+        // The leader reports what this rule returns.
+        (None, Some((_, leader))) => {
+            leader.reason == Reason::NoLeader && leader.missing.iter().any(|it| slow.contains(it))
+        }
+        (None, None) => false,
+    };
+    let (what, missing) = match said.reason {
+        _ if slow.is_empty() => return None,
+        Reason::NoLeader => ("no leader has been elected yet", &said.missing),
+        Reason::Ready | Reason::Formed if facts.is_led && leader_commits_nothing() => {
+            ("the leader cannot commit its log entries", slow)
+        }
+        _ => return None,
+    };
+    let names = short_list(slow);
+    let said = Said {
+        reason: Reason::NoLeader,
+        line: format!("{what}; an fsync takes more than 1 s on the disk of {names}"),
+        missing: missing.clone(),
+    };
+    let advice = format!(
+        "Repair or replace the disk of {names}, or take other load off it. The cluster goes on \
+         without a restart."
+    );
+    Some((said, WarningCode::DiskSlow, advice))
 }
 
 fn stalled(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
@@ -341,4 +385,62 @@ fn cluster_gone(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
          restore a backup."
     );
     Some((said, WarningCode::ClusterGone, advice))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What the server s1 reports instead of `reason`, while the disk of s2 is slow.
+    fn explained(reason: Reason, signs: Signs) -> (Said, Option<WarningCode>) {
+        let facts = Facts {
+            is_led: reason == Reason::Ready,
+            ..super::super::tests::server()
+        };
+        let signs = Signs {
+            name: "s1".to_owned(),
+            slow_disks: vec!["s2".to_owned()],
+            ..signs
+        };
+        let (said, cause) = explain(Said::plain(reason), &facts, &signs);
+        let code = cause.map(|cause| cause.code);
+        let is_stall = code == Some(WarningCode::ReplicationStalled);
+        assert_eq!(signs.stall_warning().is_some(), is_stall);
+        (said, code)
+    }
+
+    fn stall(behind: &[&str], stops_writes: bool) -> Signs {
+        let behind = behind.iter().map(|name| (*name).to_owned()).collect();
+        Signs {
+            stall: Some(Stall {
+                behind,
+                stops_writes,
+            }),
+            ..Signs::default()
+        }
+    }
+
+    #[test]
+    fn slow_disk_is_named_instead_of_the_network() {
+        let leader = explained(Reason::Ready, stall(&[], true));
+        let follower = Signs {
+            reported: [("s3".to_owned(), leader.0.clone())].into(),
+            ..Signs::default()
+        };
+        let follower = explained(Reason::Ready, follower);
+        let leaderless = explained(Reason::NoLeader, Signs::default());
+        for (said, code) in [leader, follower, leaderless] {
+            assert_eq!(code, Some(WarningCode::DiskSlow));
+            assert!(said.line.ends_with("the disk of s2"), "{said:?}");
+        }
+    }
+
+    #[test]
+    fn slow_disk_hides_no_other_cause_and_is_none_while_writes_succeed() {
+        let (said, code) = explained(Reason::Ready, stall(&[], false));
+        assert_eq!((said, code), (Said::plain(Reason::Ready), None));
+        let (said, code) = explained(Reason::Ready, stall(&["s3"], true));
+        assert_eq!(code, Some(WarningCode::ReplicationStalled));
+        assert_eq!(said.missing, ["s3"]);
+    }
 }

@@ -36,6 +36,7 @@ codes! {
     NotQuorate, "not-a-quorate-agent";
     ListedClient, "listed-agent-is-client";
     ClusterGone, "cluster-gone";
+    DiskSlow, "disk-slow";
     DiskNearlyFull, "disk-nearly-full";
     Unencrypted, "unencrypted-connections";
     CertificateExpiring, "certificate-expiring";

@@ -44,6 +44,7 @@ mod rounds;
 mod service_manager;
 mod services;
 mod settings;
+mod slow_disks;
 mod snapshots;
 mod sources;
 mod stopping;

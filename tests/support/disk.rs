@@ -1,6 +1,7 @@
 //! Injects disk errors into one agent with a preloaded library that overrides libc functions.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::{World, preload};
 
@@ -54,8 +55,17 @@ impl FaultyDisk {
     /// From now on, calls of a class (`write`, `short`, `sync`, `remove`, `open`) fail on files
     /// whose path contains `part`. Replaces the previous error.
     pub(crate) fn fail(&self, class: &str, errno: Errno, part: &str) {
+        self.set(&format!("{class} {} {part}\n", errno.number()));
+    }
+
+    /// From now on, each fsync of a file whose path contains `part` takes `time` longer. Replaces
+    /// the previous error.
+    pub(crate) fn delay_syncs(&self, time: Duration, part: &str) {
+        self.set(&format!("slow {} {part}\n", time.as_millis()));
+    }
+
+    fn set(&self, line: &str) {
         let beside = self.faults.with_extension("new");
-        let line = format!("{class} {} {part}\n", errno.number());
         std::fs::write(&beside, line).unwrap();
         std::fs::rename(&beside, &self.faults).unwrap();
     }

@@ -4,6 +4,7 @@
  * QUORATE_FAULTS names a file with lines of the form `CALLS ERRNO PART`. Calls of the class CALLS on
  * files whose path contains PART then fail with ERRNO. The classes are `write`, `sync`, `remove` and
  * `open` (to create or write a file); with `short`, a write stores half of its bytes and then fails.
+ * With the class `slow`, a sync waits for ERRNO milliseconds, or until the line is removed.
  * The file is read at every call, so a test can change the faults at any time. Without the file there
  * are no faults.
  */
@@ -18,6 +19,7 @@
 #include <sys/syscall.h>
 #include <sys/types.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <unistd.h>
 
 /* Returns the error for a class of calls on a path, or 0. Uses only direct system calls, because the
@@ -58,9 +60,15 @@ static const char *path_of(int fd, char *room, size_t len) {
         if (code) { errno = code; return -1; } \
     } while (0)
 
+static void delay(const char *path) {
+    const struct timespec step = {0, 50 * 1000 * 1000};
+    for (int waited = 0; waited < fault("slow", path); waited += 50) nanosleep(&step, 0);
+}
+
 int fsync(int fd) {
     char room[4096];
     REAL(fsync);
+    delay(path_of(fd, room, sizeof room));
     FAIL("sync", path_of(fd, room, sizeof room));
     return real(fd);
 }
@@ -68,6 +76,7 @@ int fsync(int fd) {
 int fdatasync(int fd) {
     char room[4096];
     REAL(fdatasync);
+    delay(path_of(fd, room, sizeof room));
     FAIL("sync", path_of(fd, room, sizeof room));
     return real(fd);
 }

@@ -240,7 +240,7 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
         let signs = signs::gather(&inputs);
         let (said, cause) = explain(decide(&facts), &facts, &signs);
         let said = inputs.why.with_auto_queries(said);
-        let stall = signs.stall.map(|stall| stall.warning(&signs.name));
+        let stall = signs.stall_warning();
         inputs
             .why
             .warnings

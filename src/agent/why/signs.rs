@@ -2,12 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use super::Inputs;
 use crate::agent::common::members::{alive, alive_servers, other_servers};
 use crate::raft::Status;
 use crate::types::{ClusterId, Member};
 use crate::why::{Signs, Stall};
+
+/// A disk with faster fsyncs cannot hold up an election or an entry for long enough to be reported.
+const SLOW_DISK: Duration = Duration::from_secs(1);
 
 pub(super) fn gather(inputs: &Inputs) -> Signs {
     let (own, members) = (inputs.gossip.own(), inputs.gossip.members());
@@ -23,13 +27,14 @@ pub(super) fn gather(inputs: &Inputs) -> Signs {
         servers: servers.collect(),
         reported: inputs.why.reported.borrow().clone(),
         disk_error: inputs.bootstrap.as_ref().and_then(|it| it.disk_error()),
-        stall: status.as_ref().and_then(|status| stall(inputs, status)),
         writes_keep_failing: inputs.peers.write_timeouts() > 1,
         foreign: foreign(inputs, &members),
         warnings: inputs.why.warnings.now(),
         ..Signs::default()
     };
-    if let Some(status) = status {
+    if let Some((raft, status)) = inputs.raft.as_ref().zip(status) {
+        signs.slow_disks = raft.slow_disks(&status, SLOW_DISK);
+        signs.stall = stall(inputs, &status, &signs.slow_disks);
         if let Some((_, leader)) = &status.leader {
             // The leader may have changed since the others were asked.
             signs.reported.retain(|name, _| *name == leader.name);
@@ -41,11 +46,12 @@ pub(super) fn gather(inputs: &Inputs) -> Signs {
     signs
 }
 
-fn stall(inputs: &Inputs, status: &Status) -> Option<Stall> {
+fn stall(inputs: &Inputs, status: &Status, slow_disks: &[String]) -> Option<Stall> {
     let stalled = inputs.peers.table(|table, _| table.stalled());
     let others = status.peers.iter().filter(|peer| peer.id != status.id);
     let behind = others.filter(|peer| stalled.contains(&peer.id));
     let mut behind: Vec<String> = behind.map(|peer| peer.peer.name.clone()).collect();
+    behind.retain(|name| !slow_disks.contains(name));
     behind.sort();
     (status.is_leader() && !stalled.is_empty()).then(|| Stall {
         behind,

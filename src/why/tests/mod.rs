@@ -9,7 +9,7 @@ use super::*;
 use crate::types::ClusterId;
 
 /// A server alone, with nothing known.
-fn server() -> Facts {
+pub(super) fn server() -> Facts {
     Facts {
         is_server: true,
         leaving: None,

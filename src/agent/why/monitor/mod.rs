@@ -17,6 +17,7 @@ use crate::datadir::DataDir;
 pub(crate) async fn run(inputs: Inputs, dir: DataDir) {
     tokio::join!(
         disk::run(&dir, &inputs.why.warnings),
+        disk::watch_syncs(&dir, &inputs),
         inbound::run(&inputs.gossip, &inputs.why.warnings),
         members::run(&inputs),
         mistakes::run(&inputs),
