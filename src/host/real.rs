@@ -7,12 +7,17 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
 use super::{Datagrams, Host, Listener, Store, Stream};
 
 /// The listen backlog. Matches tokio's default.
 const BACKLOG: u32 = 1024;
+
+/// The receive buffer to ask for, as memberlist does. Linux's default holds about 90 gossip
+/// datagrams, which a short pause fills. The system may grant less (`net.core.rmem_max`).
+const RECEIVE_BUFFER_BYTES: usize = 2 * 1024 * 1024;
 
 /// The real machine: every call goes to the operating system.
 #[derive(Debug, Clone, Copy, Default)]
@@ -38,7 +43,7 @@ impl Host for Real {
     }
 
     fn datagrams(&self, addr: SocketAddr) -> io::Result<Arc<dyn Datagrams>> {
-        let sending = std::net::UdpSocket::bind(addr)?;
+        let sending = bind_udp(addr)?;
         sending.set_nonblocking(true)?;
         let addr = sending.local_addr()?;
         let receiving = UdpSocket::from_std(sending.try_clone()?)?;
@@ -59,6 +64,12 @@ impl Host for Real {
     fn store(&self) -> Option<Arc<dyn Store>> {
         None
     }
+}
+
+fn bind_udp(addr: SocketAddr) -> io::Result<std::net::UdpSocket> {
+    let socket = std::net::UdpSocket::bind(addr)?;
+    let _default_size_works = setsockopt(&socket, sockopt::RcvBuf, &RECEIVE_BUFFER_BYTES);
+    Ok(socket)
 }
 
 /// Disables Nagle's algorithm. If left on, it would add 40 ms to small request-response exchanges.
@@ -120,4 +131,19 @@ pub(crate) fn host_name() -> Option<String> {
         .to_string_lossy()
         .into_owned();
     Some(name).filter(|name| !name.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use nix::sys::socket::getsockopt;
+
+    use super::*;
+
+    #[test]
+    fn udp_receive_buffer_is_enlarged() {
+        let addr = SocketAddr::from(([127, 0, 0, 1], 0));
+        let [usual, ours] = [std::net::UdpSocket::bind(addr), bind_udp(addr)]
+            .map(|socket| getsockopt(&socket.unwrap(), sockopt::RcvBuf).unwrap());
+        assert!(ours > usual || ours >= RECEIVE_BUFFER_BYTES, "{ours}");
+    }
 }
