@@ -13,7 +13,7 @@ pub(crate) enum Call {
     /// Exchanges member lists with this specific member. Fails if a different agent answers at the
     /// address.
     ExchangeWith(SocketAddr, NodeId),
-    /// Tests whether a suspected member is alive by exchanging member lists with it.
+    /// Tests whether a suspected member is alive, with a ping over TCP.
     CheckSuspect(Identity),
     /// Checks whether a member still answers at its old address. This agent saved that address
     /// before restarting. The check runs when the member shows up at a new address, before the new

@@ -50,6 +50,28 @@ pub(crate) struct Options {
     pub(crate) keyring: Keyring,
     /// The clusters that this agent's cluster replaces.
     pub(crate) predecessors: crate::bootstrap::Predecessors,
+    pub(crate) spread: Spread,
+}
+
+/// How updates are gossiped. The defaults are memberlist's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Spread {
+    /// The interval between gossip rounds, after the first quick ones (`GossipInterval`).
+    pub(crate) interval: Duration,
+    /// Number of members contacted in each round and in each indirect probe (`GossipNodes`).
+    pub(crate) nodes: usize,
+    /// Scales how often each update is sent (`RetransmitMult`).
+    pub(crate) retransmit_mult: u32,
+}
+
+impl Default for Spread {
+    fn default() -> Self {
+        Self {
+            interval: Duration::from_millis(200),
+            nodes: 3,
+            retransmit_mult: 4,
+        }
+    }
 }
 
 /// The intervals and timeouts of the protocol. The defaults are for a local network.
@@ -62,7 +84,7 @@ pub struct Tuning {
     /// Must be shorter than `probe_period`. Default 500 ms (memberlist's `ProbeTimeout`).
     pub probe_timeout: Duration,
     /// How long to wait before a suspected member is declared failed, if its host is unreachable.
-    /// The wait is extended in clusters of 128 or more members, and while this agent is overloaded.
+    /// The wait is extended in clusters of 128 or more members, and while this agent doubts itself.
     ///
     /// The default is 2 s, half of memberlist's timeout. That is enough because the suspect also
     /// gets extra pings and a TCP check.
@@ -70,11 +92,11 @@ pub struct Tuning {
     /// The timeout for checking over TCP whether a member is alive. Default 1 s.
     pub confirmation: Duration,
     /// How long to wait before a member is declared failed, if it accepts connections but does not
-    /// respond. Default 7 s.
+    /// respond. Default 5 s.
     ///
     /// The default is long enough that a member can stall for 5 s without being declared failed. It
-    /// is short enough that a hang is detected within 10 s in total: the time until the member is
-    /// first suspected, plus this wait.
+    /// is short enough that a hang is detected within 10 s in total: 1 to 2 s until the member is
+    /// first suspected, this wait, and 2 s for the leader's own check.
     pub hung: Duration,
     /// How often the whole member list is exchanged with a random member. Above 32 members, the
     /// interval grows with the logarithm of the cluster size. Default 30 s (memberlist's
@@ -93,7 +115,7 @@ impl Default for Tuning {
             probe_timeout: Duration::from_millis(500),
             suspicion: Duration::from_secs(2),
             confirmation: Duration::from_secs(1),
-            hung: Duration::from_secs(7),
+            hung: Duration::from_secs(5),
             push_pull: Duration::from_secs(30),
             failed_kept: Duration::from_hours(72),
             join_deadline: Duration::from_secs(10),

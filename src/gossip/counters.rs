@@ -12,8 +12,9 @@ pub struct Counters {
     pub failed: usize,
     /// Members that left.
     pub left: usize,
-    /// How overloaded this agent is, from 0 (healthy) to 8. The score rises when timers fire late.
-    /// Lifeguard, an extension of the SWIM gossip protocol, calls this "local health".
+    /// How much this agent doubts itself, from 0 (healthy) to 8. The score rises when timers fire
+    /// late, when nobody answers, and when others suspect this agent. Lifeguard, an extension of
+    /// the SWIM gossip protocol, calls this "local health".
     pub health_score: u8,
     /// Whether this agent has found two clusters while it has no cluster id. If so, it joins
     /// neither and sends no datagrams.

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream;
 use rand::rngs::StdRng;
 use tokio::sync::{mpsc, watch};
@@ -17,15 +18,17 @@ use super::call::Partner;
 use super::config::{GossipConfig, Options, Tuning};
 use super::conflict_log::SeenConflict;
 use super::counters::Counters;
+use super::detector::Check;
 use super::driver::keyring::{self, MemberKeys};
 use super::driver::{
-    CALLS_MAX, Driver, Sockets, bind, exchange, join, lineage, run_calls, run_datagrams,
+    CALLS_MAX, Driver, Sockets, bind, exchange, join, lineage, ping, run_calls, run_datagrams,
     run_listener,
 };
 use super::error::GossipError;
 use super::keyring::Keyring;
 use super::keys::{KeyChange, Keys, ShownKeys};
 use super::machine::{LeavePlan, Machine};
+use super::table::Entry;
 use super::wire::{Encryption, Lineage, is_reachable};
 use crate::bootstrap::Predecessors;
 use crate::host::{Host, lock};
@@ -107,6 +110,7 @@ impl Gossip {
             .detector
             .coordinates
             .take_if(|_| options.disable_coordinates);
+        machine.detector.swim.set_spread(options.spread);
         machine.with_table(Instant::now(), |it| {
             it.claims.remember_old_addresses(&config.homes);
             it.list.predecessors = options.predecessors;
@@ -239,6 +243,70 @@ impl Gossip {
         }
         let name = name.to_owned();
         Err(GossipError::UnknownName { name })
+    }
+
+    /// Removes a member that is down from all member lists. It may still rejoin.
+    pub(crate) fn prune(&self, node_id: NodeId) {
+        self.driver.with_table(|table| {
+            if let Some(entry) = table.list.get(node_id).filter(|it| it.is_down()) {
+                table.prune(entry.identity());
+            }
+        });
+    }
+
+    /// Whether the member itself has said that it leaves, as opposed to `force-leave`.
+    pub(crate) fn has_announced_leave(&self, node_id: NodeId) -> bool {
+        self.entry(node_id)
+            .is_some_and(|it| it.has_announced_leave())
+    }
+
+    /// Returns whether the member is unknown, or is listed as down and fails a ping over TCP now.
+    /// A member that answers is alive again in the list.
+    pub(crate) async fn is_unreachable(&self, node_id: NodeId) -> bool {
+        let Some(entry) = self.entry(node_id) else {
+            return true;
+        };
+        let member = entry.identity();
+        entry.is_down() && {
+            let ended = ping(&self.driver, member.addr, node_id).await;
+            !matches!(Check::of(&member, &ended), Check::Answered | Check::Unknown)
+        }
+    }
+
+    /// Whether the member is in the list, even if it is hidden because it was pruned or replaced.
+    pub(crate) fn knows(&self, node_id: NodeId) -> bool {
+        self.entry(node_id).is_some()
+    }
+
+    /// Whether another process with this agent's node id answers at `addr`.
+    pub(crate) async fn is_own_id_used_at(&self, addr: SocketAddr) -> bool {
+        use GossipError::{Early, LeavingThere, Refused};
+        let ended = ping(&self.driver, addr, self.own().node_id).await;
+        matches!(
+            ended,
+            Ok(Partner::Other(_)) | Err(Refused { .. } | Early { .. } | LeavingThere { .. })
+        )
+    }
+
+    /// Exchanges member lists with the other live servers, which may have heard what this agent
+    /// has missed. Takes at most as long as two pings.
+    pub(crate) async fn catch_up(&self) {
+        let servers: Vec<_> = self.driver.with_table(|table| {
+            let servers = table
+                .list
+                .alive_others()
+                .filter(|it| it.says.server().is_some());
+            servers.map(Entry::identity).collect()
+        });
+        let limit = self.driver.tuning.confirmation.saturating_mul(2);
+        let exchanges = servers
+            .iter()
+            .map(|it| exchange(&self.driver, it.addr, Some(it.node_id), limit));
+        join_all(exchanges).await;
+    }
+
+    fn entry(&self, node_id: NodeId) -> Option<Entry> {
+        self.driver.with_table(|it| it.list.get(node_id).cloned())
     }
 
     /// Switches to `keys`, starting with the next message. An agent that was started without a key
@@ -376,6 +444,18 @@ impl Gossip {
             tasks: Arc::new(tasks),
             addr,
         }
+    }
+}
+
+#[cfg(test)]
+impl Gossip {
+    /// Adds a failed member, as a peer's stale list would.
+    pub(crate) fn add_failed(&self, says: Announcement) {
+        let mut record = super::wire::Record::alive(says, 0);
+        record.state = foca::State::Down;
+        self.driver
+            .with_table(|it| it.apply_record(record))
+            .unwrap();
     }
 }
 

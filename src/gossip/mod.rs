@@ -42,8 +42,8 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use config::Options;
 pub use config::{GossipConfig, Tuning};
+pub(crate) use config::{Options, Spread};
 pub use conflict::{Conflict, ConflictKind, Party, RefusedBy};
 pub use conflict_log::SeenConflict;
 pub use counters::Counters;

@@ -125,17 +125,19 @@ impl Admission {
         }
     }
 
-    /// Builds the member list to send to a peer.
+    /// Builds the member list to send to a peer. With `only`, it has no other member than that one.
     ///
     /// If a new agent has found two clusters, it must not join either. Its list then holds just one
     /// member of each cluster, so that both clusters see a foreign member and refuse the agent.
-    pub(crate) fn outgoing(&self, table: &Table) -> Option<MemberList> {
+    pub(crate) fn outgoing(&self, table: &Table, only: Option<NodeId>) -> Option<MemberList> {
         let own = table.list.own().node_id;
-        let mut others: Vec<Record> = table.records().collect();
-        let from = others.swap_remove(others.iter().position(|it| it.says.node_id == own)?);
-        if self.was_ambiguous {
-            others = self.met.members().cloned().collect();
-        }
+        let from = table.record(own)?;
+        let is_other = |record: &Record| record.says.node_id != own;
+        let others = match only {
+            _ if self.was_ambiguous => self.met.members().cloned().collect(),
+            Some(only) => Vec::from_iter(table.record(only).filter(is_other)),
+            None => table.records().filter(is_other).collect(),
+        };
         Some(MemberList { from, others })
     }
 

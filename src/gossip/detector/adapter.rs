@@ -12,7 +12,7 @@ use bytes::{Buf, BufMut};
 use foca::{Config, Header, Message, Notification, PostcardCodec, Timer};
 use rand::rngs::StdRng;
 
-use crate::gossip::config::Tuning;
+use crate::gossip::config::{Spread, Tuning};
 use crate::gossip::identity::Identity;
 use crate::gossip::table::SharedTable;
 use crate::gossip::wire::{Malformed, News, PAYLOAD_BYTES_MAX, parse_news};
@@ -21,14 +21,10 @@ use crate::types::NodeId;
 /// foca with our codec and broadcast handler.
 pub(crate) type Foca = foca::Foca<Identity, Codec, StdRng, NewsHandler>;
 
-/// Number of members contacted in each gossip round and in each indirect probe (memberlist's
-/// `GossipNodes` and `IndirectChecks`).
-const FAN_OUT: NonZeroUsize = NonZeroUsize::new(3).unwrap();
-
 /// Minimum number of times a membership update is gossiped. In a cluster of three, SWIM's formula
 /// alone would give only two transmissions, so one lost datagram could make a member miss the
 /// update.
-const TRANSMISSIONS_MIN: u8 = 10;
+const TRANSMISSIONS_MIN: u32 = 10;
 
 /// Each doubling of the cluster size adds this many transmissions of every membership update. A
 /// value of 2 proved too low: in a cluster of fifty, one agent never heard of a member's failure.
@@ -44,22 +40,22 @@ pub(crate) fn new(identity: Identity, tuning: &Tuning, rng: StdRng, table: &Shar
         table: table.clone(),
         sender: identity,
     };
-    Foca::with_custom_broadcast(identity, config(tuning, 1), rng, codec, NewsHandler)
+    let config = config(tuning, &Spread::default(), 1);
+    Foca::with_custom_broadcast(identity, config, rng, codec, NewsHandler)
 }
 
 /// Builds foca's configuration for a cluster of `members` agents. The suspicion timeout grows
 /// logarithmically with the cluster size, and so does the number of times each update is gossiped.
 /// This follows memberlist (`SuspicionMult`, `RetransmitMult`).
-pub(crate) fn config(tuning: &Tuning, members: usize) -> Config {
-    let digits = doublings(members);
-    let transmissions =
-        u8::try_from(digits.saturating_mul(TRANSMISSIONS_PER_DOUBLING)).unwrap_or(u8::MAX);
+pub(crate) fn config(tuning: &Tuning, spread: &Spread, members: usize) -> Config {
+    let usual = (doublings(members) * TRANSMISSIONS_PER_DOUBLING).max(TRANSMISSIONS_MIN);
+    let scaled = usual.saturating_mul(spread.retransmit_mult) / Spread::default().retransmit_mult;
+    let transmissions = u8::try_from(scaled).unwrap_or(u8::MAX);
     Config {
         probe_period: tuning.probe_period,
         probe_rtt: tuning.probe_timeout,
-        num_indirect_probes: FAN_OUT,
-        max_transmissions: NonZeroU8::new(transmissions.max(TRANSMISSIONS_MIN))
-            .unwrap_or(NonZeroU8::MIN),
+        num_indirect_probes: NonZeroUsize::new(spread.nodes).unwrap_or(NonZeroUsize::MIN),
+        max_transmissions: NonZeroU8::new(transmissions).unwrap_or(NonZeroU8::MIN),
         suspect_to_down_after: suspicion(tuning, members),
         remove_down_after: Some(tuning.failed_kept),
         max_packet_size: NonZeroUsize::new(PAYLOAD_BYTES_MAX).unwrap_or(NonZeroUsize::MIN),
@@ -178,13 +174,13 @@ impl foca::Codec<Identity> for Codec {
     }
 
     /// Decodes a membership update for foca, the SWIM library. foca must not learn of agents that
-    /// are missing from the member table. An update about such an agent is replaced by the harmless
-    /// update "the sender is alive".
+    /// are missing from the member table, and would believe any report that a member is down. Such
+    /// updates are replaced by the harmless update "the sender is alive".
     fn decode_member(&mut self, buf: impl Buf) -> Result<foca::Member<Identity>, CodecError> {
         let member: foca::Member<Identity> = PostcardCodec
             .decode_member(buf)
             .map_err(CodecError::Postcard)?;
-        if self.table.lock().list.contains(member.id()) {
+        if self.table.lock().screen(&member) {
             Ok(member)
         } else {
             Ok(foca::Member::alive(self.sender))
@@ -318,7 +314,7 @@ mod tests {
             (1_024, 3_333, 30),
         ];
         for (members, suspicion_ms, transmissions) in rows {
-            let config = config(&tuning, members);
+            let config = config(&tuning, &Spread::default(), members);
             assert_eq!(
                 config.suspect_to_down_after.as_millis(),
                 suspicion_ms,

@@ -1,5 +1,5 @@
-//! Tracks whether this agent is overloaded, so that it can wait longer before it declares other
-//! members failed. This is the "local health" of Lifeguard, an extension of SWIM.
+//! Tracks whether the fault may lie with this agent, so that it can wait longer before it declares
+//! other members failed. This is the "local health" of Lifeguard, an extension of SWIM.
 
 use std::time::Duration;
 
@@ -10,12 +10,20 @@ pub(super) const LATE: Duration = Duration::from_millis(250);
 /// The worst score (memberlist's `AwarenessMaxMultiplier`).
 const WORST: u8 = 8;
 
-/// An overload score. Each second it rises by one if a timer fired late, and otherwise falls by
-/// one.
+/// The worst score that the network alone can cause. An agent that is cut off cannot be told from
+/// the last survivor, which should report its peers as failed within about ten seconds.
+const WORST_BY_NETWORK: u8 = 3;
+
+/// A score of self-doubt. Each second it rises by one if a timer fired late, if several members
+/// are silent and nobody else was heard, or if this agent had to refute an accusation. Otherwise it
+/// falls by one.
 #[derive(Debug, Default)]
 pub(super) struct Health {
     score: u8,
     was_late: bool,
+    has_heard: bool,
+    /// This agent's renewal and incarnation at the last tick. Each refutation changes them.
+    refutations: (u32, u16),
 }
 
 impl Health {
@@ -27,9 +35,19 @@ impl Health {
         self.was_late |= delay > LATE;
     }
 
-    pub(super) fn tick(&mut self) {
+    /// Records that something has arrived from another machine.
+    pub(super) const fn note_contact(&mut self) {
+        self.has_heard = true;
+    }
+
+    /// `suspects` is the number of members whose answer this agent is missing.
+    pub(super) fn tick(&mut self, suspects: usize, refutations: (u32, u16)) {
+        let is_cut_off = !std::mem::take(&mut self.has_heard) && suspects > 1;
+        let was_accused = std::mem::replace(&mut self.refutations, refutations) != refutations;
         let step = if std::mem::take(&mut self.was_late) {
             1
+        } else if is_cut_off || was_accused {
+            i8::from(self.score < WORST_BY_NETWORK)
         } else {
             -1
         };
@@ -47,9 +65,29 @@ mod tests {
         for (delay, expected) in [(LATE * 2, WORST), (LATE / 2, 0)] {
             for _ in 0..10 {
                 health.note_delay(delay);
-                health.tick();
+                health.tick(0, (0, 0));
             }
             assert_eq!(health.score(), expected);
+        }
+    }
+
+    #[test]
+    fn agent_doubts_itself_when_nobody_answers_or_it_is_accused() {
+        let rows = [
+            (2, false, false, WORST_BY_NETWORK),
+            (0, true, true, WORST_BY_NETWORK),
+            (1, false, false, 0),
+            (20, true, false, 0),
+        ];
+        for row @ (suspects, hears, is_accused, expected) in rows {
+            let mut health = Health::default();
+            for second in 1..10 {
+                if hears {
+                    health.note_contact();
+                }
+                health.tick(suspects, (0, second * u16::from(is_accused)));
+            }
+            assert_eq!(health.score(), expected, "{row:?}");
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Detects failed members, using the `foca` crate's implementation of SWIM.
 //!
 //! Three submodules extend SWIM. `ring` makes each agent also probe its successor in node id order.
-//! `suspicion` checks suspected members over TCP. `health` extends timeouts while this agent is
-//! overloaded.
+//! `suspicion` checks suspected members over TCP. `health` extends timeouts while the fault
+//! may be this agent's own. Another agent's verdict is not simply believed: see `judge`.
 //!
 //! SWIM's datagrams also carry the messages in which members describe themselves or say that they
 //! are leaving.
@@ -28,17 +28,21 @@ use tokio::time::Instant;
 use self::coordinates::Coordinates;
 use self::health::{Health, LATE};
 use self::ring::RingProbe;
-use self::suspicion::{PING_INTERVAL, Suspicion};
+use self::suspicion::{PING_INTERVAL, Suspicion, Timeouts};
 use self::swim::Swim;
 use self::timers::{Due, Timers};
 use super::call::Call;
 use super::config::{TICK, Tuning};
 use super::identity::Identity;
-use super::table::SharedTable;
-use crate::types::NodeId;
+use super::table::{Entry, SharedTable};
+use crate::types::{MemberStatus, NodeId};
 pub(crate) use adapter::{CodecError, read_news};
 pub(crate) use suspicion::Check;
 pub(crate) use swim::Phase;
+
+/// How many failed servers an agent contacts when it rejoins: all voters of a usual cluster, and
+/// some that were replaced.
+const SERVERS_CONTACTED: usize = 8;
 
 /// The failure detector of one agent.
 #[derive(Debug)]
@@ -50,8 +54,12 @@ pub(crate) struct Detector {
     tuning: Tuning,
     timers: Timers,
     ring: RingProbe,
+    ring_started: Instant,
     health: Health,
+    /// The suspects that this agent is checking.
     suspicions: BTreeMap<NodeId, Suspicion>,
+    /// Recent suspicions, raised here or heard of, and since when this agent knows each.
+    suspected: BTreeMap<NodeId, (Member<Identity>, Instant)>,
 }
 
 impl Detector {
@@ -64,8 +72,10 @@ impl Detector {
             tuning,
             timers: Timers::default(),
             ring: RingProbe::default(),
+            ring_started: now,
             health: Health::default(),
             suspicions: BTreeMap::new(),
+            suspected: BTreeMap::new(),
         }
     }
 
@@ -80,6 +90,7 @@ impl Detector {
 
     pub(crate) fn receive(&mut self, now: Instant, payload: &[u8]) -> Result<(), foca::Error> {
         if let Some(header) = adapter::take_header(&mut &*payload) {
+            self.health.note_contact();
             self.ring.received_from(header.src.node_id);
             if let Some(coordinates) = &mut self.coordinates {
                 coordinates.received(now, &header, payload);
@@ -112,12 +123,28 @@ impl Detector {
         has_probed && self.tuning.probe_period == TICK && self.ring.awaited().is_none()
     }
 
-    /// Pings this agent's successor, the next live member in node id order. Called once a second.
+    /// Does the periodic work. Called once a second.
+    pub(crate) fn tick(&mut self, now: Instant, is_probing: bool) {
+        let period = self.tuning.probe_period;
+        if period <= TICK || now >= self.ring_started + period {
+            self.probe_ring(now, is_probing);
+        }
+        let table = self.table.lock();
+        let own = table.list.get(table.list.own().node_id);
+        let refutations = own.map_or((0, 0), |own| (own.renewal, own.incarnation));
+        drop(table);
+        self.health.tick(self.suspicions.len(), refutations);
+        // A suspicion that has outlived every timeout was refuted unheard, and supports no verdict.
+        let kept = self.tuning.hung.saturating_mul(2);
+        self.suspected.retain(|_, (_, since)| now < *since + kept);
+    }
+
+    /// Pings this agent's successor, the next live member in node id order.
     ///
     /// If the member pinged by the previous call has not responded, it becomes a suspect. If
     /// `is_probing` is false, no member is pinged or suspected.
-    pub(crate) fn tick(&mut self, now: Instant, is_probing: bool) {
-        self.health.tick();
+    fn probe_ring(&mut self, now: Instant, is_probing: bool) {
+        self.ring_started = now;
         let silent = std::mem::take(&mut self.ring).awaited();
         if !is_probing {
             return;
@@ -127,7 +154,9 @@ impl Detector {
             self.feed(vec![suspect.clone()]);
             self.raise(now, suspect);
         }
-        self.ring = RingProbe::start(&self.table.lock().list, now + self.tuning.probe_period / 2);
+        let is_suspect = |node_id| self.suspicions.contains_key(&node_id);
+        let retry = now + self.tuning.probe_timeout;
+        self.ring = RingProbe::start(&self.table.lock().list, retry, is_suspect);
         if let Some(member) = self.ring.awaited() {
             self.swim.ping(member, None);
         }
@@ -140,14 +169,70 @@ impl Detector {
         // that case, call `apply` even if `updates` is empty.
         if let Some(own) = self.swim.output.rejoined.take() {
             self.suspicions.clear();
+            self.suspected.clear();
             self.table
                 .lock()
                 .observe_own(own.life.renewal, State::Alive);
+            self.reconnect_servers();
         } else if updates.is_empty() {
             return false;
         }
         self.swim.apply(updates);
         true
+    }
+
+    /// An agent that has to rejoin was probably cut off, and may have declared healthy servers
+    /// failed. It cannot serve without them, so they do not wait for their turn.
+    fn reconnect_servers(&mut self) {
+        let is_lost =
+            |it: &&Entry| it.says.server().is_some() && it.status() == MemberStatus::Failed;
+        let table = self.table.lock();
+        let lost = table.list.iter().filter(is_lost).map(Entry::identity);
+        let lost: Vec<Identity> = lost.take(SERVERS_CONTACTED).collect();
+        drop(table);
+        for server in lost {
+            self.swim.reconnect(server);
+        }
+    }
+
+    /// Handles another agent's report that a live member is suspect or down.
+    ///
+    /// "Down" is believed only if this agent has known the suspicion for long enough to have heard
+    /// a refutation. Otherwise this agent checks the member itself. It does not gossip that
+    /// suspicion, so that a stale list keeps only its receiver busy.
+    pub(crate) fn judge(&mut self, now: Instant, report: &Member<Identity>) {
+        let node_id = report.id().node_id;
+        let age = |it: &Member<Identity>| (it.id().life, it.incarnation());
+        let known = self.swim.member(node_id);
+        let Some(known) = known.filter(|known| age(known) <= age(report)) else {
+            return;
+        };
+        let suspect = Member::new(*report.id(), report.incarnation(), State::Suspect);
+        if report.state() == State::Suspect && known != suspect {
+            return;
+        }
+        let since = self.note_suspect(now, &suspect);
+        if report.state() == State::Suspect {
+            return;
+        }
+        if known == suspect && now >= since + self.timeouts().refutation() {
+            self.feed(vec![report.clone()]);
+            return;
+        }
+        self.swim.apply_locally(suspect.clone());
+        self.raise(now, suspect);
+        if let Some(suspicion) = self.suspicions.get_mut(&node_id) {
+            suspicion.is_seconded = true;
+        }
+    }
+
+    /// Records a suspicion, and returns since when this agent knows it.
+    fn note_suspect(&mut self, now: Instant, suspect: &Member<Identity>) -> Instant {
+        let node_id = suspect.id().node_id;
+        let known = self.suspected.get(&node_id).filter(|(it, _)| it == suspect);
+        let since = known.map_or(now, |(_, since)| *since);
+        self.suspected.insert(node_id, (suspect.clone(), since));
+        since
     }
 
     /// Returns the datagram payloads that are ready to send. Also starts a gossip round if a round
@@ -188,13 +273,17 @@ impl Detector {
     /// Handles the result of a TCP check of a suspect. Returns whether the member was still
     /// suspected.
     pub(crate) fn checked(&mut self, now: Instant, suspect: &Identity, check: Check) -> bool {
+        if matches!(check, Check::Answered | Check::Gone | Check::Silent) {
+            self.health.note_contact();
+        }
+        let timeouts = self.timeouts();
         let open = self.suspicions.get_mut(&suspect.node_id);
         let Some(suspicion) = open.filter(|it| it.member.id() == suspect) else {
             return false;
         };
         if check == Check::Answered {
             self.suspicions.remove(&suspect.node_id);
-        } else if suspicion.check_failed(now, check, &self.tuning) {
+        } else if suspicion.check_failed(now, check, &timeouts) {
             self.declare_failed(suspect.node_id);
         }
         true
@@ -204,7 +293,8 @@ impl Detector {
         let identity = *suspect.id();
         let open = self.suspicions.get(&identity.node_id);
         if self.swim.phase() == Phase::Member && open.is_none_or(|it| it.member != suspect) {
-            let suspicion = Suspicion::new(now, suspect, self.suspicion_timeout());
+            self.note_suspect(now, &suspect);
+            let suspicion = Suspicion::new(now, suspect);
             self.suspicions.insert(identity.node_id, suspicion);
             self.timers.set(now, Due::Suspicion(identity));
             self.swim.pace.start_quick_rounds();
@@ -221,7 +311,7 @@ impl Detector {
         delay: Duration,
         suspect: Identity,
     ) -> Option<Call> {
-        let (current, timeout) = (self.swim.member(suspect.node_id), self.suspicion_timeout());
+        let (current, timeouts) = (self.swim.member(suspect.node_id), self.timeouts());
         let open = self.suspicions.get_mut(&suspect.node_id);
         let suspicion = open.filter(|it| *it.member.id() == suspect)?;
         if current.as_ref() != Some(&suspicion.member) || self.swim.phase() != Phase::Member {
@@ -229,13 +319,13 @@ impl Detector {
             return None;
         }
         if delay > LATE {
-            suspicion.restart(now, timeout);
+            suspicion.restart(now);
         }
-        if suspicion.is_confirmed(now) {
+        if suspicion.is_confirmed(now, &timeouts) {
             self.declare_failed(suspect.node_id);
             return None;
         }
-        let is_due = suspicion.take_check(now, &self.tuning);
+        let is_due = suspicion.take_check(now, &timeouts);
         self.swim.ping(suspect, current.as_ref());
         self.timers
             .set(now + PING_INTERVAL, Due::Suspicion(suspect));
@@ -252,9 +342,9 @@ impl Detector {
         }
     }
 
-    fn suspicion_timeout(&self) -> Duration {
-        let slowness = u32::from(self.health.score()) + 1;
-        adapter::suspicion(&self.tuning, self.swim.size()).saturating_mul(slowness)
+    fn timeouts(&self) -> Timeouts {
+        let unreachable = adapter::suspicion(&self.tuning, self.swim.size());
+        Timeouts::new(&self.tuning, unreachable, self.health.score())
     }
 }
 

@@ -5,13 +5,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::gossip::config::Spread;
+
 /// Minimum interval between gossip rounds, so that updates from many joins are batched into few
 /// datagrams.
 const SHORT: Duration = Duration::from_millis(20);
-
-/// The normal interval between gossip rounds (memberlist's `GossipInterval`). The first
-/// `QUICK_ROUNDS` rounds after a new update use `SHORT` instead.
-const LONG: Duration = Duration::from_millis(200);
 
 /// Number of gossip rounds that use the `SHORT` interval after a new update. Four rounds are enough
 /// to cover a small cluster: each round reaches three members, and those members forward the update
@@ -21,6 +19,8 @@ const QUICK_ROUNDS: u8 = 4;
 /// Decides when the next gossip round is due.
 #[derive(Debug)]
 pub(super) struct Pace {
+    /// The interval after the quick rounds.
+    pub(super) interval: Duration,
     last: Instant,
     quick_left: u8,
     next: Option<Instant>,
@@ -30,6 +30,7 @@ impl Pace {
     /// The first round may start at once.
     pub(super) fn new(now: Instant) -> Self {
         Self {
+            interval: Spread::default().interval,
             last: now.checked_sub(SHORT).unwrap_or(now),
             quick_left: 0,
             next: None,
@@ -63,8 +64,10 @@ impl Pace {
     }
 
     fn due(&self) -> Instant {
-        let pause = if self.quick_left > 0 { SHORT } else { LONG };
-        self.last + pause
+        if self.quick_left > 0 {
+            return self.last + SHORT.min(self.interval);
+        }
+        self.last + self.interval
     }
 }
 

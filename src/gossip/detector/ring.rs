@@ -10,9 +10,8 @@ use crate::gossip::table::List;
 use crate::types::NodeId;
 
 /// Ring probing requires at least this many other live members. In ring probing, each agent pings
-/// the next member in node id order. In a smaller cluster, SWIM's random probes reach each member
-/// often enough.
-const OTHERS_MIN: usize = 3;
+/// the next member in node id order. With one other member, every random probe goes to it.
+const OTHERS_MIN: usize = 2;
 
 /// Tracks an unanswered ping to this agent's successor, the next live member in node id order.
 #[derive(Debug, Default)]
@@ -24,11 +23,16 @@ pub(super) struct RingProbe {
 impl RingProbe {
     /// Starts probing the live member that follows this agent in node id order. `retry` is the time
     /// at which to send a second ping if the member has not responded.
-    pub(super) fn start(list: &List, retry: Instant) -> Self {
+    ///
+    /// Suspects are skipped, so that neighbours that fail together are found one second apart.
+    pub(super) fn start(list: &List, retry: Instant, is_suspect: impl Fn(NodeId) -> bool) -> Self {
         let own = list.own().node_id;
         let after = list.alive_others().filter(|it| it.says.node_id > own);
         let is_large = list.alive_others().nth(OTHERS_MIN - 1).is_some();
-        let next = after.chain(list.alive_others()).next().filter(|_| is_large);
+        let mut ring = after.chain(list.alive_others());
+        let next = ring
+            .find(|it| !is_suspect(it.says.node_id))
+            .filter(|_| is_large);
         next.map_or_else(Self::default, |next| Self {
             awaited: Some(next.identity()),
             retry: Some(retry),

@@ -22,10 +22,35 @@ use crate::gossip::identity::Identity;
 /// unanswered is only 1 in 4,000.
 pub(super) const PING_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long to wait before declaring a suspect failed, once it has refused a TCP connection. The
-/// suspect may be alive with only its TCP port blocked, so the delay leaves time for two more UDP
-/// pings.
-const REFUSED_GRACE: Duration = Duration::from_millis(400);
+/// How long a suspect gets to show that it is alive, by the result of its TCP check.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Timeouts {
+    refused: Duration,
+    unreachable: Duration,
+    hung: Duration,
+    check: Duration,
+}
+
+impl Timeouts {
+    /// `unreachable` is the suspicion timeout for the cluster's size. All timeouts grow with
+    /// `health_score`.
+    pub(super) fn new(tuning: &Tuning, unreachable: Duration, health_score: u8) -> Self {
+        let scaled = |time: Duration| time.saturating_mul(u32::from(health_score) + 1);
+        Self {
+            // The suspect may be alive with only its TCP port blocked. By default this leaves time
+            // for two more UDP pings.
+            refused: scaled(unreachable / 5),
+            unreachable: scaled(unreachable),
+            hung: scaled(tuning.hung.max(unreachable)),
+            check: tuning.confirmation,
+        }
+    }
+
+    /// How long a suspicion must have stood unrefuted before another agent's verdict is believed.
+    pub(super) fn refutation(&self) -> Duration {
+        self.unreachable / 2
+    }
+}
 
 /// The result of checking a suspect over TCP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,11 +64,12 @@ pub(crate) enum Check {
     Silent,
     /// The host could not be reached.
     Unreachable,
+    /// The check says nothing against the suspect: it failed locally, or the suspect is starting.
+    Unknown,
 }
 
 impl Check {
-    /// Decides whether `suspect` is alive. `ended` is the result of trying to exchange member lists
-    /// with the suspect over TCP.
+    /// Decides whether `suspect` is alive. `ended` is the result of a ping over TCP.
     pub(crate) fn of(suspect: &Identity, ended: &Result<Partner, GossipError>) -> Self {
         match ended {
             Ok(Partner::Other(node_id)) if *node_id == suspect.node_id => Self::Answered,
@@ -54,15 +80,17 @@ impl Check {
                 | ErrorKind::NetworkDown
                 | ErrorKind::TimedOut
                 | ErrorKind::ConnectionReset
-                | ErrorKind::ConnectionAborted => Self::Unreachable,
-                // A local error, such as too many open files, says nothing about the suspect. Treat
-                // it as `Silent`, which gives the suspect the most time to respond.
-                _ => Self::Silent,
+                | ErrorKind::ConnectionAborted
+                // Linux reports routes of the types `prohibit` and `blackhole` like this.
+                | ErrorKind::PermissionDenied
+                | ErrorKind::InvalidInput => Self::Unreachable,
+                // For example, too many open files.
+                _ => Self::Unknown,
             },
             Err(error) if error.is_unanswered() => Self::Unreachable,
+            Err(GossipError::Early { .. } | GossipError::Stopped) => Self::Unknown,
             Err(
                 GossipError::LeavingThere { .. }
-                | GossipError::Early { .. }
                 | GossipError::Stream { .. }
                 | GossipError::Timeout { .. },
             ) => Self::Silent,
@@ -71,69 +99,81 @@ impl Check {
     }
 }
 
-/// Tracks a member that missed one of this agent's probes, until the member responds or is declared
-/// failed.
+/// Tracks a member that missed one of this agent's probes, or that another agent has declared
+/// failed, until the member responds or is declared failed here.
 #[derive(Debug)]
 pub(super) struct Suspicion {
     /// The suspected member, with the SWIM incarnation number that it had when it became suspect.
     pub(super) member: foca::Member<Identity>,
+    /// Whether another agent has declared the member failed. Unanswered datagrams then suffice, so
+    /// that the verdicts on hundreds of members do not queue for TCP checks.
+    pub(super) is_seconded: bool,
     raised: Instant,
-    /// If the suspected member fails a TCP check at or after this time, it is declared down.
-    deadline: Instant,
-    is_refused: bool,
-    last_check: Instant,
-    /// `None` while a check is running.
-    next_check: Option<Instant>,
+    /// When the member's TCP port was first found closed.
+    refused: Option<Instant>,
+    is_hung: bool,
+    last_check: Option<Instant>,
+    is_checking: bool,
 }
 
 impl Suspicion {
-    pub(super) fn new(now: Instant, member: foca::Member<Identity>, timeout: Duration) -> Self {
+    pub(super) const fn new(now: Instant, member: foca::Member<Identity>) -> Self {
         Self {
             member,
+            is_seconded: false,
             raised: now,
-            deadline: now + timeout,
-            is_refused: false,
-            last_check: now,
-            next_check: Some(now),
+            refused: None,
+            is_hung: false,
+            last_check: None,
+            is_checking: false,
         }
     }
 
     /// Restarts the suspicion timeout. Called when this agent itself has stalled, because the
     /// suspected member may have sent a response that is still unread in the socket.
-    pub(super) fn restart(&mut self, now: Instant, timeout: Duration) {
-        (self.deadline, self.is_refused, self.next_check) = (now + timeout, false, Some(now));
+    pub(super) fn restart(&mut self, now: Instant) {
+        *self = Self::new(now, self.member.clone());
     }
 
-    /// Returns whether the suspected member can be declared failed without another check. That is
-    /// the case if the member's TCP port is closed and the deadline for a UDP response has passed.
-    pub(super) fn is_confirmed(&self, now: Instant) -> bool {
-        self.is_refused && now >= self.deadline
+    fn deadline(&self, timeouts: &Timeouts) -> Instant {
+        match self.refused {
+            Some(at) => at + timeouts.refused,
+            None if self.is_hung => self.raised + timeouts.hung,
+            None => self.raised + timeouts.unreachable,
+        }
     }
 
-    /// Returns whether it is time to check the suspected member over TCP. If so, the caller must
-    /// start the check. If a check never reports a result, another check eventually becomes due.
-    pub(super) fn take_check(&mut self, now: Instant, tuning: &Tuning) -> bool {
-        let is_lost = now > self.last_check + tuning.confirmation.saturating_mul(3);
-        let is_due = self.next_check.map_or(is_lost, |at| now >= at);
+    /// Returns whether the suspected member can be declared failed without another check.
+    pub(super) fn is_confirmed(&self, now: Instant, timeouts: &Timeouts) -> bool {
+        (self.refused.is_some() || self.is_seconded) && now >= self.deadline(timeouts)
+    }
+
+    /// Returns whether it is time to check the suspected member over TCP: at first, and so that a
+    /// check ends at the deadline. If so, the caller must start the check. If a check never reports
+    /// a result, another check eventually becomes due.
+    pub(super) fn take_check(&mut self, now: Instant, timeouts: &Timeouts) -> bool {
+        let is_due = self.last_check.is_none_or(|last| {
+            if self.is_checking {
+                return now > last + timeouts.check.saturating_mul(3);
+            }
+            self.refused.is_none() && now + timeouts.check >= self.deadline(timeouts)
+        });
         if is_due {
-            (self.last_check, self.next_check) = (now, None);
+            (self.last_check, self.is_checking) = (Some(now), true);
         }
         is_due
     }
 
     /// Records a failed TCP check. Returns whether the suspect should now be declared down.
-    pub(super) fn check_failed(&mut self, now: Instant, check: Check, tuning: &Tuning) -> bool {
-        if check == Check::Gone {
-            (self.is_refused, self.deadline, self.last_check) = (true, now + REFUSED_GRACE, now);
-            return false;
+    pub(super) fn check_failed(&mut self, now: Instant, check: Check, timeouts: &Timeouts) -> bool {
+        self.is_checking = false;
+        match check {
+            Check::Gone => self.refused = self.refused.or(Some(now)),
+            Check::Silent | Check::Unknown => self.is_hung = true,
+            Check::Answered | Check::Unreachable => {}
         }
-        if check == Check::Silent {
-            (self.is_refused, self.deadline) = (false, self.raised + tuning.hung);
-        }
-        let last_chance = self.deadline.checked_sub(tuning.confirmation);
-        self.next_check = last_chance.max(Some(now));
-        let was_paused = now > self.last_check + tuning.confirmation.saturating_add(LATE);
-        now >= self.deadline && !was_paused
+        let in_time = |began: Instant| now <= began + timeouts.check.saturating_add(LATE);
+        now >= self.deadline(timeouts) && self.last_check.is_some_and(in_time)
     }
 }
 
@@ -168,9 +208,9 @@ mod tests {
             (late(Step::Connect), Check::Unreachable),
             (late(Step::Read), Check::Silent),
             (Err(GossipError::LeavingThere { addr }), Check::Silent),
-            (Err(GossipError::Early { addr }), Check::Silent),
+            (Err(GossipError::Early { addr }), Check::Unknown),
             // Too many open files here.
-            (Err(connect(ErrorKind::Other)), Check::Silent),
+            (Err(connect(ErrorKind::Other)), Check::Unknown),
         ];
         for (ended, expected) in rows {
             assert_eq!(Check::of(&suspect, &ended), expected, "{ended:?}");

@@ -8,7 +8,7 @@ use tracing::debug;
 
 use super::adapter::{self, Foca, Output};
 use super::pace::Pace;
-use crate::gossip::config::Tuning;
+use crate::gossip::config::{Spread, Tuning};
 use crate::gossip::identity::Identity;
 use crate::gossip::table::SharedTable;
 use crate::gossip::wire::{Intent, IntentKind, News, encode_news};
@@ -31,6 +31,7 @@ pub(crate) struct Swim {
     pub(super) pace: Pace,
     table: SharedTable,
     tuning: Tuning,
+    spread: Spread,
     phase: Phase,
     /// The cluster size that foca is configured for.
     configured_for: usize,
@@ -45,9 +46,21 @@ impl Swim {
             pace: Pace::new(now),
             table,
             tuning,
+            spread: Spread::default(),
             phase: Phase::Member,
             configured_for: 1,
         }
+    }
+
+    pub(crate) fn set_spread(&mut self, spread: Spread) {
+        (self.spread, self.pace.interval) = (spread, spread.interval);
+        self.configure();
+    }
+
+    fn configure(&mut self) {
+        self.configured_for = self.size();
+        let config = adapter::config(&self.tuning, &self.spread, self.configured_for);
+        log(self.foca.set_config(config));
     }
 
     pub(super) fn receive(&mut self, payload: &[u8]) -> Result<(), foca::Error> {
@@ -63,6 +76,12 @@ impl Swim {
     pub(super) fn apply(&mut self, updates: Vec<Member<Identity>>) {
         let updates = updates.into_iter();
         log(self.foca.apply_many(updates, true, &mut self.output));
+    }
+
+    /// Applies an update without gossiping it.
+    pub(super) fn apply_locally(&mut self, update: Member<Identity>) {
+        let update = std::iter::once(update);
+        log(self.foca.apply_many(update, false, &mut self.output));
     }
 
     pub(super) fn gossip_if_due(&mut self, now: Instant) {
@@ -109,8 +128,7 @@ impl Swim {
         }
         let size = self.size();
         if size.abs_diff(self.configured_for).saturating_mul(5) >= self.configured_for {
-            self.configured_for = size;
-            log(self.foca.set_config(adapter::config(&self.tuning, size)));
+            self.configure();
         }
         self.copy_states();
     }

@@ -45,6 +45,19 @@ pub(crate) async fn exchange(
     })
 }
 
+/// Checks over TCP whether the member `node_id` answers at `addr`.
+pub(crate) async fn ping(
+    driver: &Driver,
+    addr: SocketAddr,
+    node_id: NodeId,
+) -> Result<Partner, GossipError> {
+    let limit = driver.tuning.confirmation;
+    let answer = request(driver, addr, limit, |it| it.ping(node_id)).await;
+    finish(driver, addr, |machine, now| {
+        machine.push_pull(now, |it| it.handle_or_defer(addr, answer?))
+    })
+}
+
 /// Asks the agent at `addr` which clusters its own replaces.
 pub(crate) async fn lineage(driver: &Driver, addr: SocketAddr) -> Option<Lineage> {
     let limit = driver.tuning.confirmation;

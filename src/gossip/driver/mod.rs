@@ -28,7 +28,7 @@ use crate::host::{Datagrams, Host, lock};
 use crate::types::Member;
 pub(crate) use bind::{Sockets, bind};
 pub(crate) use datagrams::run_datagrams;
-pub(crate) use exchange::{exchange, join, lineage};
+pub(crate) use exchange::{exchange, join, lineage, ping};
 pub(crate) use streams::{run_calls, run_listener};
 
 /// Maximum number of outgoing member list exchanges that can be queued. If the queue is full, a
@@ -43,7 +43,7 @@ pub(crate) struct Driver {
     /// The gossip encryption keys. The mutex is held while the keys are changed and saved. Code
     /// that also locks `machine` must lock `keyring` first.
     keyring: Mutex<Keyring>,
-    tuning: Tuning,
+    pub(super) tuning: Tuning,
     host: Arc<dyn Host>,
     socket: Arc<dyn Datagrams>,
     members: watch::Sender<Arc<[Member]>>,

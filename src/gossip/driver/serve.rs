@@ -84,9 +84,13 @@ async fn answer(
         (Message::List(list), Some(_)) if !has_our_key(driver, &list.from.says).await => {
             return Err(StreamError::Unreadable(Mismatch::WrongKey));
         }
-        (Message::List(list) | Message::ListFor(_, list), _) => {
+        (Message::List(list), _) => {
             check_claim(driver, &list.from.says).await;
             driver.step(|machine, now| machine.answer(now, *list))
+        }
+        (Message::ListFor(_, list), _) => {
+            check_claim(driver, &list.from.says).await;
+            driver.step(|machine, now| machine.answer_addressed(now, *list))
         }
         _ => return Err(malformed("request")),
     };

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::Driver;
-use super::exchange::exchange;
+use super::exchange::{exchange, ping};
 use super::serve::serve;
 use super::slots::{STREAMS_MAX, Slots};
 use crate::gossip::call::Call;
@@ -86,7 +86,7 @@ async fn run(driver: &Driver, call: Call) {
             driver.with_table(|table| table.forget_old_address(node_id));
         }
         Call::CheckSuspect(suspect) => {
-            let ended = exchange(driver, suspect.addr, Some(suspect.node_id), short).await;
+            let ended = ping(driver, suspect.addr, suspect.node_id).await;
             driver.step(|machine, now| machine.checked(now, &suspect, Check::of(&suspect, &ended)));
         }
     }

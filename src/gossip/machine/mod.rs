@@ -40,7 +40,7 @@ use super::table::{SharedTable, Table};
 use super::wire::{
     Dropped, Encryption, MemberList, Message, Mismatch, check_size, has_cluster_tag,
 };
-use crate::types::{Announcement, ClusterId, Member};
+use crate::types::{Announcement, ClusterId, Member, NodeId};
 
 /// How long an agent waits between announcing that it will leave and declaring itself down. This
 /// allows four gossip rounds of 20 ms. The agent waits longer if the cluster has more than two
@@ -149,7 +149,11 @@ impl Machine {
         if pending.refute {
             self.detector.swim.rejoin();
         }
-        self.detector.feed(pending.feed)
+        let has_fed = self.detector.feed(pending.feed);
+        for accusation in &pending.accusations {
+            self.detector.judge(now, accusation);
+        }
+        has_fed
     }
 
     /// Reads or modifies the member table in one atomic step.
@@ -239,16 +243,39 @@ impl Machine {
     /// Builds the message that sends this agent's member list to a peer. Returns `None` once this
     /// agent has left the cluster.
     pub(crate) fn list(&self) -> Option<Message> {
+        self.list_of(None)
+    }
+
+    /// Builds a ping for TCP: a list that is addressed to `member` and holds only this agent and
+    /// that member. If the member is listed as suspect or down, its response refutes that.
+    pub(crate) fn ping(&self, member: NodeId) -> Option<Message> {
+        Some(self.list_of(Some(member))?.to(Some(member)))
+    }
+
+    fn list_of(&self, only: Option<NodeId>) -> Option<Message> {
         self.detector.swim.copy_states();
-        let list = self.admission.outgoing(&self.table.lock())?;
+        let list = self.admission.outgoing(&self.table.lock(), only)?;
         (self.detector.swim.phase() != Phase::Left).then(|| Message::List(Box::new(list)))
     }
 
     /// Handles a member list that a peer has sent. Returns the response: this agent's own list, or
     /// the reason for declining the exchange.
     pub(crate) fn answer(&mut self, now: Instant, theirs: MemberList) -> Message {
+        self.answer_with(now, theirs, None)
+    }
+
+    /// Like [`Self::answer`], for a list that was addressed to this agent. A [`Self::ping`] gets an
+    /// equally short response. Versions up to 0.3 respond with their whole list, which serves too.
+    pub(crate) fn answer_addressed(&mut self, now: Instant, theirs: MemberList) -> Message {
+        let is_ping = matches!(&*theirs.others, [it] if it.says.node_id == self.own().node_id);
+        let only = is_ping.then_some(theirs.from.says.node_id);
+        self.answer_with(now, theirs, only)
+    }
+
+    fn answer_with(&mut self, now: Instant, theirs: MemberList, only: Option<NodeId>) -> Message {
         let declined = self.push_pull(now, |it| it.accept(theirs)).err();
-        declined.or_else(|| self.list()).unwrap_or(Message::Leaving)
+        let answer = declined.or_else(|| self.list_of(only));
+        answer.unwrap_or(Message::Leaving)
     }
 
     /// Runs `work` as one atomic step of the state machine. `work` handles a request or response in

@@ -100,6 +100,11 @@ impl Entry {
         self.is_down() && self.current_intent() == Some(IntentKind::Prune)
     }
 
+    /// Whether the member itself has said that it leaves.
+    pub(crate) fn has_announced_leave(&self) -> bool {
+        self.current_intent() == Some(IntentKind::Leave)
+    }
+
     /// Returns the member status that is shown to users. As in Consul, a live member stays `Alive`
     /// even if an operator runs `force-leave` on it.
     pub(crate) fn status(&self) -> MemberStatus {

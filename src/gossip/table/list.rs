@@ -111,7 +111,7 @@ impl List {
     ///
     /// A client without a persistent disk gets a new node id at each start, but to users it is
     /// still the same node. A server never counts as replaced, because raft may still list it as a
-    /// voter.
+    /// voter; the leader prunes it once raft does not.
     fn is_replaced(&self, entry: &Entry) -> bool {
         let started = |entry: &Entry| (entry.says.generation, entry.says.node_id);
         let is_later = |other: &Entry| {

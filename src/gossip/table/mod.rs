@@ -46,6 +46,9 @@ pub(crate) enum Update {
 pub(crate) struct Pending {
     /// Updates for the failure detector.
     pub(crate) feed: Vec<foca::Member<Identity>>,
+    /// Other agents' reports that a live member is suspect or down, for the failure detector to
+    /// judge.
+    pub(crate) accusations: Vec<foca::Member<Identity>>,
     /// Refusals to report.
     pub(crate) conflicts: Vec<Conflict>,
     /// Members whose entries have changed and should be broadcast.
@@ -114,6 +117,11 @@ impl Table {
         self.list.iter().map(|entry| entry.record(self.now))
     }
 
+    /// One entry, as a push/pull sends it.
+    pub(crate) fn record(&self, node_id: NodeId) -> Option<Record> {
+        self.list.get(node_id).map(|entry| entry.record(self.now))
+    }
+
     /// Replaces this agent's own announcement.
     ///
     /// While this agent had no cluster id, it may have admitted members of any cluster. If `says`
@@ -157,13 +165,30 @@ impl Table {
             self.list
                 .update(identity.node_id, |entry| entry.backdate(down_for_s));
         }
-        if self.list.contains(&identity) && self.is_news_to_detector(&member) {
+        let intent = intent.map(|intent| self.apply_intent(intent));
+        if self.is_news_to_detector(&member) && self.screen(&member) {
             self.pending.feed.push(member);
         }
-        match intent.map(|intent| self.apply_intent(intent)) {
-            Some(Update::New) => Ok(Update::New),
-            Some(Update::Old) | None => Ok(update),
+        Ok(intent.filter(|it| *it == Update::New).unwrap_or(update))
+    }
+
+    /// Returns whether another agent's report about `member` may be applied as it is, and queues it
+    /// if it is an accusation.
+    ///
+    /// A report that a live member is down is held back, because its sender may be the one that
+    /// was cut off. The exception is a member that has announced its leave.
+    pub(crate) fn screen(&mut self, member: &foca::Member<Identity>) -> bool {
+        let node_id = member.id().node_id;
+        if !self.list.contains(member.id()) {
+            return false;
         }
+        let is_accusation = member.state() != State::Alive
+            && node_id != self.list.own().node_id
+            && self.list.get(node_id).map(Entry::status) == Some(MemberStatus::Alive);
+        if is_accusation {
+            self.pending.accusations.push(member.clone());
+        }
+        !is_accusation || member.state() == State::Suspect
     }
 
     /// Records that a member is leaving deliberately. Does nothing if the member is unknown or
@@ -297,8 +322,10 @@ impl Table {
     /// Declares a member down, unless another process has since taken over its node id.
     pub(crate) fn mark_down(&mut self, member: &Identity) {
         if self.list.contains(member) {
-            self.pending.feed.push(foca::Member::down(*member));
-            self.observe(member, 0, State::Down);
+            let incarnation = self.list.get(member.node_id).map_or(0, |it| it.incarnation);
+            let down = foca::Member::new(*member, incarnation, State::Down);
+            self.pending.feed.push(down);
+            self.observe(member, incarnation, State::Down);
         }
     }
 

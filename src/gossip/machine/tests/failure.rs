@@ -23,6 +23,78 @@ fn failure_is_found_within_five_seconds_in_a_small_cluster() {
 }
 
 #[test]
+fn longer_probe_interval_delays_detection() {
+    let tuning = Tuning {
+        probe_period: Duration::from_secs(5),
+        probe_timeout: Duration::from_secs(3),
+        ..Tuning::default()
+    };
+    let mut world = World::new();
+    for number in 1..=5 {
+        world.start_with(says(&format!("s{number}"), number), tuning);
+        world.exchange(addr(number), addr(1)).unwrap();
+    }
+    world.pass(Duration::from_secs(20));
+    world.kill(5);
+    let is_found = |world: &World| world.status(1, "s5") == Some(MemberStatus::Failed);
+    let found = world.until(Duration::from_secs(12), is_found).unwrap();
+    assert!(found >= tuning.probe_period, "{found:?}");
+}
+
+#[test]
+fn spread_sets_the_rounds_of_gossip() {
+    let mut world = World::of(8);
+    world.pass(Duration::from_secs(10));
+    let spread = crate::gossip::Spread {
+        interval: Duration::from_millis(5),
+        nodes: 6,
+        retransmit_mult: 8,
+    };
+    let (now, machine) = (world.now, world.machines.get_mut(&addr(1)).unwrap());
+    machine.detector.swim.set_spread(spread);
+    machine.announce(now, |it| it.build.push('1')).unwrap();
+    assert_eq!(machine.take_effects().datagrams.len(), 6);
+    for round in 1..=3 {
+        machine.wake(now + spread.interval * round);
+    }
+    // Twenty transmissions need four rounds.
+    assert_eq!(machine.take_effects().datagrams.len(), 18);
+    assert_eq!(machine.detector.swim.backlog(), 0);
+}
+
+#[test]
+fn ping_over_tcp_and_its_response_hold_two_members() {
+    let mut world = World::of(6);
+    world.pass(Duration::from_secs(5));
+    let Some(Message::ListFor(_, ping)) = world.step(1, |it, _| it.ping(NodeId::new(2))) else {
+        panic!("no ping");
+    };
+    assert_eq!(ping.others.len(), 1);
+    let response = world.step(2, |it, now| it.answer_addressed(now, *ping));
+    assert_eq!(response.list().unwrap().others.len(), 1);
+}
+
+#[test]
+fn verdict_about_an_older_incarnation_is_ignored() {
+    let mut world = World::of(4);
+    world.pass(Duration::from_secs(5));
+    let accused = Identity::of(&world.machines[&addr(3)].own(), 0);
+    world.step(1, |it, now| {
+        it.with_table(now, |table| table.suspect(&accused));
+    });
+    world.pass(Duration::from_secs(2));
+    let now = world.now;
+    let machine = world.machines.get_mut(&addr(2)).unwrap();
+    let mut stale = crate::gossip::wire::Record::alive(says("s3", 3), 0);
+    stale.state = foca::State::Down;
+    machine
+        .with_table(now, |it| it.apply_record(stale))
+        .unwrap();
+    assert!(!machine.detector.has_suspicions());
+    assert!(world.all_see_all());
+}
+
+#[test]
 fn failed_member_is_removed_after_retention() {
     let kept = Duration::from_secs(30);
     let mut world = World::new();

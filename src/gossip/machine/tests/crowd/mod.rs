@@ -1,6 +1,7 @@
 //! Many state machines in virtual time, on a network with latency, loss, partitions, dead hosts and
 //! paused processes. Loss affects datagrams and TCP packets alike; TCP retransmits.
 
+mod accusations;
 mod coordinates;
 mod quality;
 mod stream;
@@ -15,6 +16,7 @@ use super::*;
 use crate::gossip::testing::says;
 use crate::gossip::wire::Message;
 use crate::types::NodeId;
+use accusations::Leak;
 use stream::StreamId;
 
 /// The maximum latency of a packet; generous for a local network.
@@ -58,6 +60,7 @@ enum Event {
 /// The status of a member has changed in one agent's list.
 #[derive(Debug, Clone, Copy)]
 struct Change {
+    by: u16,
     about: u16,
     status: Option<MemberStatus>,
 }
@@ -72,6 +75,7 @@ struct Crowd {
     loss_percent: u32,
     /// Agents up to this number are cut off from the others.
     cut_after: Option<u16>,
+    leak: Leak,
     /// The delay of datagrams between two agents, on top of the random latency.
     distance: fn(u16, u16) -> Duration,
     changes: Vec<Change>,
@@ -93,6 +97,7 @@ impl Crowd {
             rng: StdRng::seed_from_u64(seed),
             loss_percent: 0,
             cut_after: None,
+            leak: Leak::Nothing,
             distance: |_, _| Duration::ZERO,
             changes: Vec::new(),
         };
@@ -163,7 +168,7 @@ impl Crowd {
             let status = sees.get(&id).copied();
             if before.get(&id).copied() != status {
                 let about = number(id);
-                self.changes.push(Change { about, status });
+                self.changes.push(Change { by, about, status });
             }
         }
     }
@@ -188,7 +193,13 @@ impl Crowd {
     }
 
     fn send(&mut self, from: u16, to: u16, bytes: Vec<u8>) {
-        if self.is_lost() || self.is_cut(from, to) {
+        let leaks = self.leak
+            == if from < to {
+                Leak::DatagramsOut
+            } else {
+                Leak::DatagramsIn
+            };
+        if self.is_lost() || (self.is_cut(from, to) && !leaks) {
             return;
         }
         let after = self.latency() + (self.distance)(from, to);

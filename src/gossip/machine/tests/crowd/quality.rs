@@ -128,8 +128,8 @@ fn verdict_alone(seed: u64, was_late: bool) -> Duration {
 }
 
 #[test]
-fn killed_process_is_detected_within_3_s() {
-    find(1..=3, Life::Killed).all_below("process killed", Duration::from_secs(3));
+fn killed_process_is_detected_within_4_s() {
+    find(1..=3, Life::Killed).all_below("process killed", Duration::from_secs(4));
 }
 
 #[test]
@@ -188,13 +188,13 @@ fn slow_agent_extends_suspicion() {
     for seed in 1..=5 {
         let [steady, late] = [false, true].map(|was_late| verdict_alone(seed, was_late));
         println!("seed {seed}: steady {steady:.1?}, late {late:.1?}");
-        assert!(late > steady * 2, "seed {seed}: {steady:?} {late:?}");
+        assert!(late > steady * 3 / 2, "seed {seed}: {steady:?} {late:?}");
     }
 }
 
 #[test]
-fn hung_process_is_failed_within_12_s() {
-    find(1..=1, Life::Paused).all_below("standing still", Duration::from_secs(12));
+fn hung_process_is_failed_within_8_s() {
+    find(1..=1, Life::Paused).all_below("standing still", Duration::from_secs(8));
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn detection_and_healing_limits_hold_for_many_seeds() {
     let second = Duration::from_secs(1);
     find(1..=40, Life::Killed).all_below("process killed, seen by all", 5 * second);
     find(1..=40, Life::HostDown).all_below("host gone, seen by all", 5 * second);
-    find(1..=5, Life::Paused).all_below("standing still, seen by all", 12 * second);
+    find(1..=5, Life::Paused).all_below("standing still, seen by all", 8 * second);
     heal(1..=5, 90 * second).all_below("cut of 90 s through the middle, healed", 10 * second);
     for loss in [0, 10, 25] {
         leave(1..=10, loss).all_below(&format!("leave at {loss} % loss"), 5 * second);

@@ -72,7 +72,8 @@ impl Crowd {
         };
         let handshake = self.delay(FIRST_AGAIN, 2);
         let life = self.agents[&to].life;
-        let is_reachable = life != Life::HostDown && !self.is_cut(from, to) && handshake < patience;
+        let is_cut = self.is_cut(from, to) && self.leak != Leak::Streams;
+        let is_reachable = life != Life::HostDown && !is_cut && handshake < patience;
         if !is_reachable {
             return self.schedule(patience, step(Doing::End(Check::Unreachable)));
         }
@@ -113,16 +114,20 @@ impl Crowd {
         };
         match doing {
             Doing::Ask => {
-                let asked = self.step(from, |machine, _| machine.list());
+                let asked = self.step(from, |machine, _| match call {
+                    Call::CheckSuspect(suspect) => machine.ping(suspect.node_id),
+                    _ => machine.list(),
+                });
                 let Some(question) = asked else { return };
                 let after = self.delay(DATA_AGAIN, 1);
                 self.schedule(after, next(Doing::Question(question.encode())));
             }
             Doing::Question(bytes) => {
-                let Message::List(list) = Message::parse(&bytes).unwrap() else {
-                    panic!("a question that is no list");
-                };
-                let answer = self.step(to, |machine, now| machine.answer(now, *list));
+                let answer = self.step(to, |machine, now| match Message::parse(&bytes).unwrap() {
+                    Message::List(list) => machine.answer(now, *list),
+                    Message::ListFor(_, list) => machine.answer_addressed(now, *list),
+                    other => panic!("a question that is no list: {other:?}"),
+                });
                 let after = self.delay(DATA_AGAIN, 1);
                 self.schedule(after, next(Doing::Answer(answer.encode())));
             }
