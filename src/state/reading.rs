@@ -26,6 +26,11 @@ impl State {
         self.nodes.get(name).is_some()
     }
 
+    /// The id of the node with this name.
+    pub(crate) fn node_id(&self, name: &str) -> Option<NodeId> {
+        self.nodes.get(name).map(|entry| entry.record.id)
+    }
+
     /// Returns the health status of `check` on `node`, if that check exists.
     pub(crate) fn health(&self, node: &str, check: &str) -> Option<Health> {
         self.tables.catalog.health(&lower(node), check)

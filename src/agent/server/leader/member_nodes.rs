@@ -11,7 +11,7 @@ use tracing::{info, warn};
 
 use crate::raft::Raft;
 use crate::state::{Command, NodeInfo, Registration, SERF_HEALTH, State};
-use crate::types::{Check, Health, Member, MemberStatus, ServerRole, Service};
+use crate::types::{Check, Health, Member, MemberStatus, NodeId, ServerRole, Service};
 
 /// Name and id of the service that every server has.
 const CONSUL: &str = "consul";
@@ -27,12 +27,17 @@ pub(crate) struct MemberNodes {
 
 impl MemberNodes {
     /// Updates the catalog for each gossip member whose record is missing or outdated. All
-    /// updates go into a single raft write.
-    pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
+    /// updates go into a single raft write. A failed member becomes critical only if `is_gone`.
+    pub(crate) async fn sweep(
+        &mut self,
+        raft: &Raft,
+        members: &[Member],
+        is_gone: impl FnMut(NodeId) -> bool,
+    ) {
         if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
             return;
         }
-        let missing = missing(members, &raft.state());
+        let missing = missing(members, &raft.state(), is_gone);
         if missing.is_empty() {
             return;
         }
@@ -61,14 +66,25 @@ fn log_registration(registration: &Registration) {
 
 /// The registrations needed to bring the catalog up to date. A failed member that is not in the
 /// catalog is not added; members that left are removed elsewhere.
-fn missing(members: &[Member], state: &State) -> Vec<Registration> {
+fn missing(
+    members: &[Member],
+    state: &State,
+    mut is_gone: impl FnMut(NodeId) -> bool,
+) -> Vec<Registration> {
     members
         .iter()
         .filter_map(|member| {
             let name = member.says.name.as_str();
+            let id = member.says.node_id;
+            // The name may have passed to another node, whose sessions must not end.
+            let has_entry = || {
+                state
+                    .node_id(name)
+                    .is_some_and(|it| it == id || it == NodeId::default())
+            };
             let health = match member.status {
                 MemberStatus::Alive | MemberStatus::Leaving => Health::Passing,
-                MemberStatus::Failed if state.has_node(name) => Health::Critical,
+                MemberStatus::Failed if has_entry() => Health::Critical,
                 MemberStatus::Failed | MemberStatus::Left => return None,
             };
             let checks = if state.health(name, SERF_HEALTH) == Some(health) {
@@ -82,7 +98,7 @@ fn missing(members: &[Member], state: &State) -> Vec<Registration> {
                 health == Health::Passing && known.as_deref() != Some(service)
             });
             let is_news = service.is_some() || !checks.is_empty();
-            is_news.then(|| Registration {
+            (is_news && (health == Health::Passing || is_gone(id))).then(|| Registration {
                 node: node(member),
                 skip_node_update: true,
                 service,
@@ -153,6 +169,7 @@ mod tests {
             ]
         };
         let mut state = State::default();
+        let missing = |members: &[Member], state: &State| missing(members, state, |_| true);
         assert!(
             missing(&at(MemberStatus::Failed), &state).is_empty(),
             "never seen"
@@ -167,5 +184,17 @@ mod tests {
         state.apply(3, &Command::Register(failed));
         assert_eq!(state.health("WEB", SERF_HEALTH), Some(Health::Critical));
         assert!(missing(&at(MemberStatus::Left), &state).is_empty());
+    }
+
+    #[test]
+    fn failed_member_is_critical_only_if_it_is_gone_and_owns_its_name() {
+        let web = |n, status| [member(n, "web", status, Role::Client)];
+        let mut state = State::default();
+        let first = missing(&web(5, MemberStatus::Alive), &state, |_| false);
+        state.apply(2, &Command::Register(first));
+        for (n, is_gone, expected) in [(5, true, 1), (5, false, 0), (6, true, 0)] {
+            let found = missing(&web(n, MemberStatus::Failed), &state, |_| is_gone);
+            assert_eq!(found.len(), expected, "{n} {is_gone}");
+        }
     }
 }

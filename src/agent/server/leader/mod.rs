@@ -4,6 +4,7 @@
 //! [`autopilot`](crate::autopilot) makes the decisions, and this module executes them. The task
 //! runs on every server, and sleeps while another server leads.
 
+mod checks;
 pub(crate) mod health;
 pub(crate) mod member_nodes;
 pub(crate) mod stale_nodes;
@@ -15,6 +16,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use crate::agent::common::members::{alive, has_raft_id};
 use crate::agent::peers::Peers;
 use crate::agent::route::acl::AclAdmin;
 use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View};
@@ -24,9 +26,10 @@ use crate::raft::view::{RaftView, until};
 use crate::raft::{MembershipError, Peer, Raft, Status};
 use crate::state::Command;
 use crate::tls::Tls;
-use crate::types::{AutopilotConfig, ClusterId, Member, MemberStatus, RaftId};
+use crate::types::{AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId};
 
 use crate::agent::protocol::upgrade;
+use checks::Checks;
 use health::Health;
 use member_nodes::MemberNodes;
 use stale_nodes::StaleNodes;
@@ -72,11 +75,13 @@ impl Reconciler {
         let mut stability = Stability::default();
         let mut stale_nodes = StaleNodes::default();
         let mut member_nodes = MemberNodes::default();
+        let mut checks = Checks::new(self.raft.clone(), self.gossip.clone());
         let mut members = self.gossip.watch();
         let mut view = self.raft_view.clone();
         let mut is_start = true;
         loop {
             members.borrow_and_update();
+            checks.collect();
             let cluster = cluster().filter(|_| self.raft.status().is_leader());
             if cluster.is_some() && self.acls.maintain(is_start).await {
                 is_start = false;
@@ -84,12 +89,9 @@ impl Reconciler {
             // A new cluster records its ACL policy before autopilot's settings: see `Guard`.
             let may_go_on = !is_start || self.raft.state().autopilot().entry().is_some();
             if let Some(cluster) = cluster.filter(|_| may_go_on) {
-                self.reconcile(cluster, &mut stability).await;
-                let members = self.gossip.members();
-                stale_nodes.sweep(&self.raft, &members).await;
-                if upgrade::all_run(upgrade::V0_2, &members, &self.raft.status().peers) {
-                    member_nodes.sweep(&self.raft, &members).await;
-                }
+                self.reconcile(cluster, &mut stability, &mut checks).await;
+                self.sweep(&mut stale_nodes, &mut member_nodes, &mut checks)
+                    .await;
             }
             let has_learners = self.raft.status().learners().next().is_some();
             let pause = if has_learners {
@@ -99,6 +101,7 @@ impl Reconciler {
             };
             tokio::select! {
                 () = sleep(pause) => {}
+                () = checks.next() => {}
                 changed = members.changed() => if changed.is_err() { return },
                 _ = until(&mut view, |view| !view.is_leader) => return,
             }
@@ -124,7 +127,7 @@ impl Reconciler {
     }
 
     /// Applies every raft configuration change that autopilot currently calls for.
-    async fn reconcile(&self, cluster: ClusterId, stability: &mut Stability) {
+    async fn reconcile(&self, cluster: ClusterId, stability: &mut Stability, checks: &mut Checks) {
         let config = self.config().await;
         // Each iteration changes one peer. Two iterations per member (add, then promote) cover all
         // pending changes.
@@ -133,6 +136,9 @@ impl Reconciler {
                 return;
             };
             let Some(duty) = view.duty() else { break };
+            if self.absent(&duty).is_some_and(|node| !checks.is_gone(node)) {
+                break;
+            }
             if let Err(error) = self.perform(&duty).await {
                 let id = match &duty {
                     Duty::Add(server) | Duty::Update(server) => server.raft_id,
@@ -141,6 +147,51 @@ impl Reconciler {
                 warn!(target: "agent.server.autopilot", %id, name = self.name_of(id), error = %error,
                     "cannot change the raft configuration, will retry");
                 return;
+            }
+        }
+    }
+
+    /// Brings the catalog in line with the member list.
+    async fn sweep(&self, stale: &mut StaleNodes, nodes: &mut MemberNodes, checks: &mut Checks) {
+        let members = self.gossip.members();
+        self.prune_replaced_servers(&members);
+        let is_known = |node| self.gossip.knows(node);
+        let mut is_gone = |node| checks.is_gone(node);
+        stale
+            .sweep(&self.raft, &members, is_known, &mut is_gone)
+            .await;
+        if upgrade::all_run(upgrade::V0_2, &members, &self.raft.status().peers) {
+            nodes.sweep(&self.raft, &members, is_gone).await;
+        }
+    }
+
+    /// The node whose absence from gossip is the reason for `duty`, if any.
+    fn absent(&self, duty: &Duty) -> Option<NodeId> {
+        let Duty::Remove { raft_id, cause } = duty else {
+            return None;
+        };
+        let members = self.gossip.members();
+        let listed = members.iter().find(|it| has_raft_id(it, *raft_id));
+        let node = match listed {
+            Some(member) => member.says.node_id,
+            None => self.raft.status().peer(*raft_id)?.peer.node_id,
+        };
+        // A node that is back with another raft id would pass the check for its lost disk.
+        let is_back = alive(&members).any(|it| it.says.node_id == node);
+        (*cause != Cause::Removed && !is_back).then_some(node)
+    }
+
+    /// Removes a server from the member lists once a live member has its name, and raft no longer
+    /// needs its entry.
+    fn prune_replaced_servers(&self, members: &[Member]) {
+        let status = self.raft.status();
+        for old in servers(members) {
+            let is_successor = |it: &Member| it.says.name.is_same(&old.name);
+            if matches!(old.status, MemberStatus::Failed | MemberStatus::Left)
+                && status.peer(old.raft_id).is_none()
+                && alive(members).any(is_successor)
+            {
+                self.gossip.prune(old.node_id);
             }
         }
     }

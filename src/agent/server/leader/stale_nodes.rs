@@ -1,11 +1,12 @@
 //! Removes nodes from the catalog once they are no longer members of the cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use crate::agent::common::members::alive;
 use crate::raft::Raft;
 use crate::state::{Answer, Command, NodeRecord, Query, SERF_HEALTH, SessionsOf, State};
 use crate::types::{Member, MemberStatus, NodeId};
@@ -27,10 +28,18 @@ pub(crate) struct StaleNodes {
 }
 
 impl StaleNodes {
-    /// Removes a node from the catalog if it left the cluster, or has been missing from the
-    /// member list for a while. A node goes missing when gossip forgets a failed member or an
-    /// operator removes that member.
-    pub(crate) async fn sweep(&mut self, raft: &Raft, members: &[Member]) {
+    /// Removes a node from the catalog if it left the cluster, has lost its name to a live member,
+    /// or has been missing from the member list for a while. A node goes missing when gossip
+    /// forgets a failed member or an operator removes that member.
+    ///
+    /// `is_known` tells hidden members from unknown nodes. No node is removed unless `is_gone`.
+    pub(crate) async fn sweep(
+        &mut self,
+        raft: &Raft,
+        members: &[Member],
+        is_known: impl Fn(NodeId) -> bool,
+        mut is_gone: impl FnMut(NodeId) -> bool,
+    ) {
         if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
             return;
         }
@@ -39,22 +48,34 @@ impl StaleNodes {
             return;
         };
         nodes.retain(|node| has_agent(&state, &node.record));
-        let status = |id: NodeId| {
-            let is_it = |member: &&Member| member.says.node_id == id;
-            members.iter().find(is_it).map(|member| member.status)
-        };
+        let statuses: BTreeMap<_, _> = members
+            .iter()
+            .map(|it| (it.says.node_id, it.status))
+            .collect();
+        let status = |id: NodeId| statuses.get(&id).copied();
+        // The ids under which the catalog has the names of live members.
+        let named: BTreeSet<_> = alive(members)
+            .filter_map(|it| state.node_id(it.says.name.as_str()))
+            .collect();
         self.observe(nodes.iter().map(|node| node.record.id), |id| {
             status(id).is_none()
         });
         for node in nodes {
-            let reason = match status(node.record.id) {
+            let id = node.record.id;
+            let reason = match status(id) {
                 Some(MemberStatus::Left) => "left",
+                Some(MemberStatus::Failed) | None if named.contains(&id) && is_known(id) => {
+                    "replaced"
+                }
                 None if self.is_stale(&state, &node.record) => "reaped",
                 _ => continue,
             };
+            if !is_gone(id) {
+                continue;
+            }
             info!(target: "agent.server", member = %node.record.name, reason,
                 "deregistering member");
-            let command = Command::DeregisterNode { id: node.record.id };
+            let command = Command::DeregisterNode { id };
             if let Err(error) = raft.write(command).await {
                 warn!(target: "agent.server", member = %node.record.name, error = %error,
                     "cannot deregister member, will retry");
@@ -115,6 +136,13 @@ mod tests {
     /// A node that is in the catalog, and in no member list.
     const STALE_NODE: u8 = 7;
 
+    impl StaleNodes {
+        /// Sweeps with no hidden members, and with checks that all fail.
+        async fn sweep_gone(&mut self, raft: &Raft, members: &[Member]) {
+            self.sweep(raft, members, |_| false, |_| true).await;
+        }
+    }
+
     fn register(n: u8) -> Command {
         Command::RegisterNode(NodeRecord {
             id: NodeId::new(n.into()),
@@ -158,21 +186,45 @@ mod tests {
             known[0].clone(),
             server(STALE_NODE, "s7", MemberStatus::Alive),
         ];
-        stale_nodes.sweep(&raft, &known).await;
+        stale_nodes.sweep_gone(&raft, &known).await;
         tokio::time::sleep(STALE_AFTER.mul_f64(0.9)).await;
         // The node briefly appears in the member list, which resets its timer.
-        stale_nodes.sweep(&raft, &both).await;
-        stale_nodes.sweep(&raft, &known).await;
+        stale_nodes.sweep_gone(&raft, &both).await;
+        stale_nodes.sweep_gone(&raft, &known).await;
         tokio::time::sleep(STALE_AFTER.mul_f64(0.9)).await;
-        stale_nodes.sweep(&raft, &known).await;
+        stale_nodes.sweep_gone(&raft, &known).await;
         assert_eq!(catalog(&raft), ["s1", "s7"]);
         tokio::time::sleep(STALE_AFTER.mul_f64(0.2)).await;
-        stale_nodes.sweep(&raft, &known).await;
+        stale_nodes.sweep_gone(&raft, &known).await;
         assert_eq!(catalog(&raft), ["s1"]);
         stale_nodes
-            .sweep(&raft, &[server(1, "s1", MemberStatus::Left)])
+            .sweep_gone(&raft, &[server(1, "s1", MemberStatus::Left)])
             .await;
         assert_eq!(catalog(&raft), [""; 0], "who left goes at once");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn node_that_is_not_found_gone_stays() {
+        let (raft, _follower) = two().await;
+        let (mut stale, left) = (StaleNodes::default(), [server(1, "s1", MemberStatus::Left)]);
+        for _ in 0..2 {
+            stale.sweep(&raft, &left, |_| true, |_| false).await;
+            tokio::time::sleep(STALE_AFTER).await;
+        }
+        assert_eq!(catalog(&raft), ["s1", "s7"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn former_member_gives_its_name_up_at_once() {
+        let (raft, _follower) = two().await;
+        let (mut stale, new) = (
+            StaleNodes::default(),
+            [server(8, "S7", MemberStatus::Alive)],
+        );
+        for (is_known, expected) in [(false, &["s1", "s7"][..]), (true, &["s1"])] {
+            stale.sweep(&raft, &new, |_| is_known, |_| true).await;
+            assert_eq!(catalog(&raft), expected);
+        }
     }
 
     #[tokio::test(start_paused = true)]
@@ -180,14 +232,14 @@ mod tests {
         let (leading, follower) = two().await;
         let known = [server(1, "s1", MemberStatus::Alive)];
         let mut stale_nodes = StaleNodes::default();
-        stale_nodes.sweep(&follower, &known).await;
+        stale_nodes.sweep_gone(&follower, &known).await;
         tokio::time::sleep(STALE_AFTER).await;
         // The follower cannot write.
-        stale_nodes.sweep(&follower, &known).await;
-        stale_nodes.sweep(&leading, &known).await;
+        stale_nodes.sweep_gone(&follower, &known).await;
+        stale_nodes.sweep_gone(&leading, &known).await;
         assert_eq!(catalog(&leading), ["s1", "s7"], "it rests");
         tokio::time::sleep(RETRY_DELAY).await;
-        stale_nodes.sweep(&leading, &known).await;
+        stale_nodes.sweep_gone(&leading, &known).await;
         assert_eq!(catalog(&leading), ["s1"]);
     }
 
@@ -210,7 +262,7 @@ mod tests {
         let mut stale = StaleNodes::default();
         for (wait, left) in [(0.0, 2), (0.9, 1), (0.2, 0)] {
             tokio::time::sleep(ttl.mul_f64(wait)).await;
-            stale.sweep(&raft, &[]).await;
+            stale.sweep_gone(&raft, &[]).await;
             assert_eq!(catalog(&raft).len(), left);
         }
     }
@@ -224,9 +276,9 @@ mod tests {
         }
         raft.write(external).await.unwrap();
         let mut stale = StaleNodes::default();
-        stale.sweep(&raft, &[]).await;
+        stale.sweep_gone(&raft, &[]).await;
         tokio::time::sleep(STALE_AFTER).await;
-        stale.sweep(&raft, &[]).await;
+        stale.sweep_gone(&raft, &[]).await;
         assert_eq!(catalog(&raft), ["s9"]);
     }
 }
