@@ -12,7 +12,7 @@ use crate::agent::common::tasks::Tasks;
 use crate::agent::join::{self, JoinDriver, SourceStatus, Sources};
 use crate::agent::membership::cluster_id;
 use crate::agent::membership::evidence::Evidence;
-use crate::agent::membership::{adopt, conflicts, duplicate, lost_cluster, member_log};
+use crate::agent::membership::{adopt, conflicts, duplicate, generation, lost_cluster, member_log};
 use crate::agent::peers::Prober;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::route::session_timers;
@@ -48,6 +48,8 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
         "succession",
         succession::run(Arc::clone(parts), evidence.clone()),
     );
+    let outranked = generation::run(gossip.clone(), parts.dir.clone(), parts.end.clone());
+    tasks.spawn("generation", outranked);
     let end = parts.end.clone();
     let is_id_configured = parts.config.node_id.is_some();
     tasks.spawn(

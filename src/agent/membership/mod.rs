@@ -6,6 +6,7 @@ pub(crate) mod cluster_id;
 pub(crate) mod conflicts;
 pub(crate) mod duplicate;
 pub(crate) mod evidence;
+pub(crate) mod generation;
 pub(crate) mod gossip_keys;
 pub(crate) mod lost_cluster;
 pub(crate) mod member_log;

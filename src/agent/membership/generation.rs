@@ -1,0 +1,62 @@
+//! Restarts this agent with a higher generation if an earlier run of it had a fast clock.
+//!
+//! A generation comes from the clock and from the data directory. Without the directory, a new
+//! process may get a lower one than the member list has for its node id, and is refused as
+//! outdated. The restart gives it the rank that it would have had with correct clocks, so the
+//! rules for copies (ADR 11) still protect a process that is alive.
+
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+use tracing::warn;
+
+use crate::agent::common::End;
+use crate::datadir::DataDir;
+use crate::gossip::{Conflict, ConflictKind, Gossip, RefusedBy};
+use crate::types::Announcement;
+
+/// Runs until it asks for the restart, or gossip shuts down.
+pub(crate) async fn run(gossip: Gossip, dir: DataDir, end: mpsc::Sender<End>) {
+    let (mut conflicts, own) = (gossip.conflicts(), gossip.own());
+    loop {
+        let seen = Arc::clone(&conflicts.borrow_and_update());
+        let found = seen
+            .iter()
+            .find_map(|it| Some((higher(&own, &it.conflict)?, it.conflict.theirs.addr)));
+        if let Some((generation, addr)) = found
+            && !was_admitted(&gossip, &own)
+            && !gossip.is_own_id_used_at(addr).await
+        {
+            match dir.work(move |dir| dir.store_generation(generation)).await {
+                Ok(()) => {
+                    warn!(target: "agent", %addr,
+                        "a former process with this node id has a later start time; restarting to replace it");
+                    let _already_ending = end.try_send(End::Restart);
+                    return;
+                }
+                Err(error) => warn!(target: "agent", %error, "cannot store the generation"),
+            }
+        }
+        if conflicts.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// The generation of another process with this node id, if it is higher and that process did not
+/// report the conflict itself.
+fn higher(own: &Announcement, conflict: &Conflict) -> Option<u64> {
+    let is_it = conflict.kind == ConflictKind::NodeId
+        && conflict.refused_by != Some(RefusedBy::Other)
+        && conflict.theirs.node_id == Some(own.node_id);
+    let generation = conflict.theirs.generation;
+    generation.filter(|theirs| is_it && *theirs > own.generation)
+}
+
+/// Whether this process has been a member of a cluster. If so, the other process has replaced it,
+/// and this one's data may be outdated.
+fn was_admitted(gossip: &Gossip, own: &Announcement) -> bool {
+    let members = gossip.members();
+    let mut others = members.iter().filter(|it| it.says.node_id != own.node_id);
+    others.any(|it| it.says.cluster.is_some())
+}
