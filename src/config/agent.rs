@@ -18,6 +18,7 @@ pub(crate) struct AgentConfig {
     /// Whether the operator set `retry_interval`, even if to its default.
     pub(crate) has_retry_interval: bool,
     pub(crate) dns_cache: DnsCache,
+    pub(crate) gossip_lan: GossipLan,
     pub(crate) enrolment: super::EnrolmentConfig,
     pub(crate) acl: AclConfig,
 }
@@ -31,6 +32,30 @@ pub(crate) struct DnsCache {
     pub(crate) max_age: Duration,
 }
 
+/// The block `gossip_lan`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct GossipLan {
+    pub(crate) probe_interval: Duration,
+    pub(crate) probe_timeout: Duration,
+    pub(crate) suspicion_mult: u32,
+    pub(crate) gossip_interval: Duration,
+    pub(crate) gossip_nodes: usize,
+    pub(crate) retransmit_mult: u32,
+}
+
+impl Default for GossipLan {
+    fn default() -> Self {
+        Self {
+            probe_interval: Duration::from_secs(1),
+            probe_timeout: Duration::from_millis(500),
+            suspicion_mult: 4,
+            gossip_interval: Duration::from_millis(200),
+            gossip_nodes: 3,
+            retransmit_mult: 4,
+        }
+    }
+}
+
 /// The newer settings get their defaults.
 impl From<Config> for AgentConfig {
     fn from(base: Config) -> Self {
@@ -38,6 +63,7 @@ impl From<Config> for AgentConfig {
             base,
             has_retry_interval: false,
             dns_cache: DnsCache::default(),
+            gossip_lan: GossipLan::default(),
             enrolment: super::EnrolmentConfig::default(),
             acl: AclConfig::default(),
         }

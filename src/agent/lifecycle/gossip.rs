@@ -6,13 +6,13 @@ use std::sync::Arc;
 use super::start::Base;
 use crate::agent::common::AgentError;
 use crate::agent::membership::gossip_keys;
-use crate::config::Config;
-use crate::gossip::{Gossip, GossipConfig, Options, Tuning};
+use crate::config::AgentConfig;
+use crate::gossip::{Gossip, GossipConfig, Options, Spread, Tuning};
 use crate::types::{Announcement, Role, ServerRole};
 
 /// Starts gossip. `role` is set on servers.
 pub(crate) async fn start(
-    config: &Config,
+    config: &AgentConfig,
     base: &Base,
     role: Option<&ServerRole>,
     joiner: Option<&crate::enrol::Joiner>,
@@ -36,6 +36,7 @@ pub(crate) async fn start(
         disable_coordinates: config.disable_coordinates,
         keyring,
         predecessors: base.membership.predecessors(),
+        spread: spread(config),
     };
     let settings = GossipConfig {
         host: Arc::clone(&base.host),
@@ -52,10 +53,26 @@ pub(crate) async fn start(
 }
 
 /// The intervals and timeouts of gossip.
-fn tuning(config: &Config) -> Tuning {
+fn tuning(config: &AgentConfig) -> Tuning {
+    let (lan, usual) = (&config.gossip_lan, Tuning::default());
+    let suspicion = lan.probe_interval * lan.suspicion_mult / 2;
     Tuning {
+        probe_period: lan.probe_interval,
+        // Consul allows any timeout, but foca needs time for the indirect probes.
+        probe_timeout: lan.probe_timeout.min(lan.probe_interval * 4 / 5),
+        suspicion,
+        confirmation: usual.confirmation.max(lan.probe_timeout * 2),
+        hung: suspicion * 5 / 2,
         failed_kept: config.reconnect_timeout,
-        ..Tuning::default()
+        ..usual
+    }
+}
+
+const fn spread(config: &AgentConfig) -> Spread {
+    Spread {
+        interval: config.gossip_lan.gossip_interval,
+        nodes: config.gossip_lan.gossip_nodes,
+        retransmit_mult: config.gossip_lan.retransmit_mult,
     }
 }
 
@@ -67,6 +84,25 @@ mod tests {
     #[test]
     fn failed_member_is_kept_for_the_reconnect_timeout() {
         let config = dev_config(&["--hcl=reconnect_timeout = \"9h\""]);
-        assert_eq!(tuning(&config).failed_kept.as_secs(), 9 * 3_600);
+        assert_eq!(tuning(&config.into()).failed_kept.as_secs(), 9 * 3_600);
+    }
+
+    #[test]
+    fn gossip_lan_scales_the_default_timing() {
+        let mut config = AgentConfig::from(dev_config(&[]));
+        assert_eq!(tuning(&config), Tuning::default());
+        assert_eq!(spread(&config), Spread::default());
+        config.gossip_lan.probe_interval *= 5;
+        config.gossip_lan.probe_timeout *= 10;
+        config.gossip_lan.suspicion_mult = 8;
+        let it = tuning(&config);
+        let times = [
+            it.probe_period,
+            it.probe_timeout,
+            it.confirmation,
+            it.suspicion,
+            it.hung,
+        ];
+        assert_eq!(times.map(|time| time.as_secs()), [5, 4, 10, 20, 50]);
     }
 }

@@ -209,6 +209,7 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
         base,
         has_retry_interval: before.has_retry_interval,
         dns_cache,
+        gossip_lan: before.gossip_lan,
         acl,
         enrolment: before.enrolment.clone(),
     }

@@ -15,7 +15,6 @@ const OVERRIDDEN: &str = "Consul overrides it too";
 const NO_SENDING: &str =
     "this metrics sink is not supported; metrics are served at /v1/agent/metrics";
 const METRICS_AS_THEY_ARE: &str = "metrics are always at /v1/agent/metrics";
-const OWN_GOSSIP: &str = "the timing of gossip is fixed";
 const NO_CLOUD: &str = "there is no connection to HashiCorp's cloud";
 const OWN_RATES: &str = "requests between agents have fixed limits";
 
@@ -59,7 +58,6 @@ pub(super) const ROWS: &[Setting] = &[
     any("audit.sink", Idle(ENTERPRISE)),
     row("audit.rpc_enabled", Switch, Idle(ENTERPRISE)),
     // Gossip and requests between agents.
-    any("gossip_lan", Missing(OWN_GOSSIP)),
     row("advertise_reconnect_timeout", Duration, Missing("reconnect_timeout applies to all failed members")),
     row("protocol", Integer, Idle("agents negotiate the version")).flag("protocol"),
     row("limits.rpc_handshake_timeout", Duration, Idle(OWN_RATES)),

@@ -56,6 +56,7 @@ mod consul_mesh;
 mod dns;
 mod enrolment;
 mod field;
+mod gossip;
 mod http;
 mod identity;
 mod joining;
@@ -87,6 +88,7 @@ const PARTS: &[Part] = &[
     (identity::ROWS, Group::Identity, None),
     (bootstrap::ROWS, Group::Founding, None),
     (joining::ROWS, Group::Joining, None),
+    (gossip::ROWS, Group::Joining, Some("Timing of gossip")),
     (tls::ROWS, Group::Trust, None),
     (acl::ROWS, Group::Trust, Some("Access control")),
     (enrolment::ROWS, Group::Trust, Some("Secure join")),

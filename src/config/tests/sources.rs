@@ -17,6 +17,10 @@ fn empty_command_line_gives_defaults() {
         "rejoin_after_leave": false, "reconnect_timeout": "72h", "encrypt": null, "encrypt_accept": [],
         "encrypt_verify_incoming": true, "encrypt_verify_outgoing": true,
         "disable_keyring_file": false, "disable_coordinates": false,
+        "gossip_lan": {
+            "probe_interval": "1s", "probe_timeout": "500ms", "suspicion_mult": 4,
+            "gossip_interval": "200ms", "gossip_nodes": 3, "retransmit_mult": 4
+        },
         "secure_join": {
             "enabled": false, "platform": null, "audience": null, "kubernetes_token_file": null,
             "token": null, "token_file": null, "allow_tokens": false, "rules": [], "certificate_ttl": null

@@ -15,6 +15,10 @@ retry_interval          = "1m30s"
 retry_max               = 7
 rejoin_after_leave      = true
 reconnect_timeout       = "9h"
+gossip_lan {
+  probe_interval = "2s" probe_timeout = "700ms" suspicion_mult = 6
+  gossip_interval = "300ms" gossip_nodes = 4 retransmit_mult = 5
+}
 encrypt                 = "MDEyMzQ1Njc4OWFiY2RlZg=="
 encrypt_verify_incoming = false
 encrypt_verify_outgoing = false
