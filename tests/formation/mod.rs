@@ -16,6 +16,7 @@ mod damaged_snapshots;
 mod discover;
 mod dns;
 mod enrol;
+mod failures;
 mod from_consul;
 mod gossip_keys;
 mod growth;

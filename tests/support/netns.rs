@@ -237,6 +237,16 @@ impl Net {
         ]);
     }
 
+    /// Ends the cuts between the n-th host and the others. Among many hosts, it is much faster than
+    /// `heal`.
+    pub(crate) fn reconnect(&self, n: u8) {
+        for other in (1..=self.hosts).filter(|other| *other != n) {
+            for (from, to) in [(n, other), (other, n)] {
+                self.ip_on(from, &format!("neigh del {} dev eth0", Self::addr(to)));
+            }
+        }
+    }
+
     /// Ends all cuts.
     pub(crate) fn heal(&self) {
         for n in 1..=self.hosts {
