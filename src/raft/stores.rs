@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::error::RaftError;
 use super::log::{Closed, LogError, LogStore};
 use super::snapshot::SnapshotStore;
-use crate::host::Storage;
+use crate::host::{Storage, create_private_dir};
 use crate::types::RaftId;
 
 /// Opens the raft log and the snapshot store. They live in `raft/log` and `raft/snapshots`, or only
@@ -35,6 +35,8 @@ pub(super) fn open_stores(
     if !LogStore::is_on_disk(&log)? && SnapshotStore::is_on_disk(&snapshots)? {
         return Err(LogError::Gone { path: log }.into());
     }
+    // The log and the snapshots hold every secret of the cluster.
+    create_private_dir(&dir).map_err(|source| LogError::Open { path: dir, source })?;
     let (log, closed) = LogStore::open(Some(&log), local_id)?;
     let bounds = log.bounds().map_err(|error| RaftError::restore(&error))?;
     let snapshots = SnapshotStore::open(Some(snapshots), bounds.purged)?;

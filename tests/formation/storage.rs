@@ -2,6 +2,7 @@
 //! cannot store, and it continues where it was once the disk works again.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -305,6 +306,25 @@ async fn torn_tail_is_dropped_and_lost_tail_is_rejected() {
     println!("{line}");
     assert!(line.contains("acknowledged is missing"), "{line}");
     assert_eq!(fs::read(&log).unwrap().len(), whole.len() - 200, "touched");
+}
+
+#[tokio::test]
+async fn data_is_private_in_a_directory_that_all_can_read() {
+    let world = World::new();
+    let data = world.path("data-1");
+    // Earlier releases left `raft/` like this.
+    fs::create_dir_all(data.join("raft")).unwrap();
+    for dir in [&data, &data.join("raft")] {
+        fs::set_permissions(dir, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    let mut server = world.agent(1, &ALONE);
+    server.write("secret", "v").await;
+    server.kill().await;
+    let top = fs::read_dir(&data).unwrap().map(|it| it.unwrap().path());
+    for path in top.chain([wal(&data), data.join("raft/snapshots")]) {
+        let mode = fs::metadata(&path).unwrap().permissions().mode();
+        assert_eq!(mode & 0o077, 0, "{path:?}");
+    }
 }
 
 #[tokio::test]

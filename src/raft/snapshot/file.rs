@@ -13,14 +13,13 @@
 //! The same bytes are sent to a peer that needs entries already purged from the log. A file is
 //! written atomically: temporary file, fsync, rename, fsync of the directory.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use super::super::type_config::{LogId, SnapshotMeta, index_and_term};
 use super::{SnapshotError, io_error, sync_dir};
-use crate::host::Hashed;
-use crate::host::SyncTimes;
+use crate::host::{Hashed, SyncTimes, create_private, create_private_dir};
 use crate::state::State;
 use crate::state::codec::{DecodeError, Layout, read_value, write_value};
 
@@ -129,10 +128,7 @@ pub(super) fn name(last: Option<LogId>) -> String {
 
 /// Creates the snapshot directory, and removes any temporary files left by an interrupted write.
 pub(super) fn prepare_dir(dir: &Path) -> Result<(), SnapshotError> {
-    fs::create_dir_all(dir).map_err(io_error("create", dir))?;
-    if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
-        sync_dir(parent)?;
-    }
+    create_private_dir(dir).map_err(io_error("create", dir))?;
     for path in with_extension(dir, TEMPORARY)? {
         fs::remove_file(&path).map_err(io_error("remove", &path))?;
     }
@@ -174,7 +170,7 @@ pub(super) fn write(
 ) -> Result<u64, SnapshotError> {
     let path = dir.join(name(meta.last_log_id));
     let temporary = path.with_extension(TEMPORARY);
-    let file = File::create(&temporary).map_err(io_error("create", &temporary))?;
+    let file = create_private(&temporary).map_err(io_error("create", &temporary))?;
     let len = encode_to(&file, meta, state)
         .and_then(|len| {
             let _timer = (len <= TIMED_BYTES_MAX).then(|| times.start());

@@ -7,6 +7,7 @@ use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
 
 use super::RecoverError;
+use crate::host::create_private_dir;
 
 /// Raft's directory in the data directory.
 const RAFT: &str = "raft";
@@ -116,7 +117,7 @@ fn copy_file(from: &Path, folder: &Path) -> Result<(), RecoverError> {
 }
 
 fn make_dir(dir: &Path) -> Result<(), RecoverError> {
-    fs::create_dir(dir).map_err(RecoverError::file("create", dir))
+    create_private_dir(dir).map_err(RecoverError::file("create", dir))
 }
 
 fn list(dir: &Path) -> Result<Vec<PathBuf>, RecoverError> {

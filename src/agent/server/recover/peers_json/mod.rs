@@ -140,7 +140,7 @@ pub(super) fn file(path: &Path) -> PathBuf {
 
 fn write_info(path: &Path) -> Result<(), RecoverError> {
     let folder = path.parent().unwrap_or(path);
-    std::fs::create_dir_all(folder).map_err(RecoverError::file("create", folder))?;
+    crate::host::create_private_dir(folder).map_err(RecoverError::file("create", folder))?;
     File::create(path)
         .and_then(|mut file| {
             file.write_all(INFO.as_bytes())
