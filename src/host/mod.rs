@@ -16,7 +16,7 @@ mod real;
 mod regular;
 mod store;
 mod stream;
-pub(crate) mod sync_times;
+mod sync_times;
 
 use std::fmt;
 use std::io;

@@ -20,7 +20,7 @@ use super::config::Timers;
 use super::disks::{self, Disks};
 use super::error::{HandleError, RaftError, ReadError, WriteError, root_cause};
 use super::lease::{Suspends, WallClock};
-use super::log::{Closed, Failure};
+use super::log::{Backlog, Closed, Failure};
 use super::machine::{Machine, Published};
 use super::network::{AddressBook, COMMAND_BYTES_MAX, Connector, Inbox, Transport};
 use super::pace::Pace;
@@ -78,6 +78,7 @@ pub(super) struct Inner {
     pub(super) stopping: AtomicBool,
     /// Signals that the log has failed and accepts no more writes.
     pub(super) log_failure: Option<Failure>,
+    backlog: Backlog,
     /// Becomes true once this node has written a vote to disk since it started.
     voted: watch::Receiver<bool>,
     /// Closes when the state machine is dropped.
@@ -126,7 +127,8 @@ impl Raft {
             .work(move || open_stores(&on_worker, local_id))
             .await;
         let (log, closed, snapshots) = opened?;
-        let log_failure = log.failure().map_err(|error| RaftError::restore(&error))?;
+        let log_failure = log.failure();
+        let backlog = log.backlog();
         let voted = log.voted();
         let snapshots = Arc::new(snapshots);
         let (machine, published, machine_ended) = Machine::new(Arc::clone(&snapshots));
@@ -166,6 +168,7 @@ impl Raft {
             revoked: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
             log_failure,
+            backlog,
             voted,
             machine_ended: Mutex::new(machine_ended),
             closed: Mutex::new(closed),
@@ -249,7 +252,10 @@ impl Raft {
             .map_err(|leader| WriteError::NotLeader { leader })?;
         self.await_lease().await;
         let applied = super::measure::write(&command);
-        let writing = Box::pin(self.inner.raft.client_write(Proposal(command)));
+        let writing = Box::pin(async {
+            self.inner.backlog.admit_write().await;
+            self.inner.raft.client_write(Proposal(command)).await
+        });
         match timeout(COMMIT_TIMEOUT, writing).await {
             Ok(written) => Ok(written.inspect(|_| applied())?.data),
             Err(Elapsed { .. }) => Err(WriteError::Uncertain { leader: None }),

@@ -21,7 +21,7 @@ pub(super) fn open_stores(
     let dir = match storage {
         Storage::Directory(dir) => dir.join("raft"),
         Storage::Store(store) => {
-            let (log, closed) = LogStore::open_journal(Arc::clone(store))?;
+            let (log, closed) = LogStore::open_journal(Arc::clone(store), local_id)?;
             let bounds = log.bounds().map_err(|error| RaftError::restore(&error))?;
             let snapshots = SnapshotStore::open_on(Arc::clone(store), bounds.purged)?;
             return Ok((log, closed, snapshots));
@@ -39,6 +39,13 @@ pub(super) fn open_stores(
     create_private_dir(&dir).map_err(|source| LogError::Open { path: dir, source })?;
     let (log, closed) = LogStore::open(Some(&log), local_id)?;
     let bounds = log.bounds().map_err(|error| RaftError::restore(&error))?;
-    let snapshots = SnapshotStore::open(Some(snapshots), bounds.purged)?;
-    Ok((log, closed, snapshots))
+    match SnapshotStore::open(Some(snapshots), bounds.purged) {
+        Ok(snapshots) => Ok((log, closed, snapshots)),
+        Err(error) => {
+            // Unlock the directory, so that the caller can try again.
+            drop(log);
+            closed.join();
+            Err(error.into())
+        }
+    }
 }

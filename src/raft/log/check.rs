@@ -1,207 +1,170 @@
-//! Validates the log files at startup, and ensures that everything in them has reached the disk.
-//!
-//! This covers three cases that the `raft-log` crate does not:
+//! Reads and validates the log files at startup, and ensures that all they hold is on the disk.
 //!
 //! - A log that ends before its recorded sync position (see `mark`) has lost acknowledged data and
 //!   is not opened.
-//! - A torn write at the end is truncated here, so that its byte range can be logged.
+//! - A torn end (see `torn`) is dropped. Only the last file with data can have one, because a file
+//!   is synced before anything is written to the next.
 //! - Data written after the last fsync may exist only in the page cache, and after a failed fsync
 //!   it never reaches the disk. Reading cannot detect that, and openraft treats all it reads as
 //!   durable. So the last file is rewritten, unless the sync mark shows that it was fully synced.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Read as _, Write as _};
 use std::path::Path;
 
+use super::contents::Contents;
 use super::error::LogError;
-use super::files::{self, Contents, LogFile};
+use super::files::{self, LogFile};
 use super::mark::{Mark, Position};
+use super::{next_index, offset};
+use crate::host::create_private;
 use crate::types::RaftId;
 
 /// The name of a temporary copy of the last log file. The copy is renamed over the original, so
 /// that the rewrite is atomic.
 const TEMP_FILE: &str = "tail.tmp";
 
-/// The last log file, with its raw bytes and a summary of its records.
-type Tail = (LogFile, Vec<u8>, Contents);
-
-/// The result of inspecting the log directory.
-struct Examined {
-    /// How much of the log had been synced, according to the `synced` file; `None` if that file is
-    /// missing or invalid.
+/// A valid log.
+#[derive(Debug, Default)]
+pub(super) struct Examined {
+    pub(super) contents: Contents,
+    /// How much of the log had been synced; `None` if the `synced` file is missing or invalid.
     mark: Option<Position>,
     /// The last file that contains a complete record.
-    tail: Option<Tail>,
-    /// Later files that contain no complete record.
+    pub(super) tail: Option<LogFile>,
+    /// The files after `tail`.
     incomplete: Vec<LogFile>,
-    /// The end of the last complete record.
-    end: Position,
 }
 
-/// Validates a log without modifying it. The log must not be open.
-///
-/// # Errors
-/// As [`prepare`], except that a log written by another raft node is not an error.
-pub(super) fn check(dir: &Path) -> Result<(), LogError> {
-    examine(dir, None).map(drop)
-}
-
-/// Prepares the log for opening: validates it, cuts off a partly written last record, and syncs the
-/// rest to disk. Returns the position at which the log ends. The log must not be open.
-///
-/// # Errors
-/// See [`LogError`]. After any error but `Open`, the files are unchanged.
-pub(super) fn prepare(dir: &Path, own: RaftId) -> Result<Position, LogError> {
-    let open = LogError::io(dir);
-    let Examined {
-        mark,
-        tail,
-        incomplete,
-        end,
-    } = examine(dir, Some(own))?;
-    for file in &incomplete {
-        remove_incomplete(dir, file).map_err(open)?;
-    }
-    if let Some((file, bytes, contents)) = &tail
-        && mark.is_none_or(|mark| mark.bytes < file.end())
-    {
-        let intact = bytes.get(..contents.end).unwrap_or(bytes);
-        rewrite(dir, file, intact).map_err(open)?;
-        report_truncation(file, contents);
-    }
-    Ok(end)
-}
-
-fn examine(dir: &Path, own: Option<RaftId>) -> Result<Examined, LogError> {
-    let open = LogError::io(dir);
-    let mark = Mark::read(dir).map_err(open)?;
-    let mut whole = files::list(dir).map_err(open)?;
-    let mut incomplete = Vec::new();
-    let mut tail = None;
-    while let Some(file) = whole.pop() {
-        let bytes = fs::read(&file.path).map_err(open)?;
-        let contents = files::read(&bytes);
-        if contents.end > 0 || contents.damage.as_ref().is_some_and(|bad| !bad.is_torn) {
-            tail = Some((file, bytes, contents));
-            break;
+impl Examined {
+    /// Replays a log without modifying it. If `own` is given, that raft node must have written it.
+    /// The log must not be open.
+    ///
+    /// # Errors
+    /// See [`LogError`].
+    pub(super) fn read(dir: &Path, own: Option<RaftId>) -> Result<Self, LogError> {
+        let fail = LogError::io(dir);
+        let mut found = Self {
+            mark: Mark::read(dir).map_err(fail)?,
+            ..Self::default()
+        };
+        let (mut torn, mut gap) = (None, None);
+        for file in files::list(dir).map_err(fail)? {
+            let bytes = fs::read(&file.path).map_err(LogError::io(&file.path))?;
+            if bytes.iter().all(|byte| *byte == 0) {
+                found.incomplete.push(file);
+                continue;
+            }
+            if let Some(damaged) = torn {
+                return Err(damaged);
+            }
+            let previous = found.tail.as_ref().filter(|it| it.end() != file.begin);
+            gap = previous.map(|it| describe_gap(it, &file)).or(gap);
+            let is_complete = files::begins_with_record(&bytes);
+            if is_complete {
+                found.contents.start_file(file.begin);
+            } else if let (Some(_), Some(hole)) = (previous, gap.clone()) {
+                // No checkpoint makes up for what is missing.
+                return Err(hole_in(dir, hole));
+            }
+            let replayed = files::replay(&mut found.contents, &bytes, &file.path, own)?;
+            torn = replayed.map(|damage| damage.in_file(&file.path));
+            found.contents.evict(u64::MAX);
+            if is_complete {
+                found.incomplete.clear();
+                found.tail = Some(file);
+            } else {
+                found.incomplete.push(file);
+            }
         }
-        // This file has no complete record, so the log ends in an earlier file.
-        incomplete.push(file);
+        found.check_ends(dir, gap)?;
+        Ok(found)
     }
-    if let Some((file, _, contents)) = &tail {
-        check_chain(dir, &whole, file, own)?;
-        if let Some(damage) = contents.damage.as_ref().filter(|damage| !damage.is_torn) {
-            return Err(damage.in_file(&file.path));
+
+    /// Checks that the log reaches its mark, and has every entry that was not purged. A gap among
+    /// purged files is no error, because their removals may reach the disk in any order.
+    fn check_ends(&self, dir: &Path, gap: Option<String>) -> Result<(), LogError> {
+        let end = self.contents.position();
+        let wanted = next_index(self.contents.state.purged);
+        let first = self.contents.first_index();
+        if first > wanted {
+            let hole = gap.unwrap_or_else(|| format!("entry {} is missing", first - 1));
+            return Err(hole_in(dir, hole));
         }
-    }
-    let end = tail
-        .as_ref()
-        .map_or_else(Position::default, |(file, _, contents)| Position {
-            bytes: file.begin.saturating_add(offset(contents.end)),
-            last: contents.last,
-        });
-    if let Some(mark) = mark.filter(|mark| mark.bytes > end.bytes) {
-        return Err(shortened(dir, end, mark));
-    }
-    Ok(Examined {
-        mark,
-        tail,
-        incomplete,
-        end,
-    })
-}
-
-fn offset(len: usize) -> u64 {
-    u64::try_from(len).unwrap_or(u64::MAX)
-}
-
-fn shortened(dir: &Path, end: Position, mark: Position) -> LogError {
-    LogError::Shortened {
-        path: dir.to_owned(),
-        mark: Mark::path(dir),
-        end: end.bytes,
-        last: end.last.map(|last| last.index()),
-        synced: mark.bytes,
-        synced_last: mark.last.map(|last| last.index()),
-    }
-}
-
-/// Checks that each log file ends where the next begins. If `own` is given, also checks that the
-/// files were written by that raft node.
-fn check_chain(
-    dir: &Path,
-    before: &[LogFile],
-    tail: &LogFile,
-    own: Option<RaftId>,
-) -> Result<(), LogError> {
-    let next = before.iter().skip(1).chain([tail]);
-    for (file, next) in before.iter().zip(next) {
-        if file.end() != next.begin {
-            let hole = format!(
-                "{} ends at byte {} of the log and {} begins at byte {}",
-                file.path.display(),
-                file.end(),
-                next.path.display(),
-                next.begin
-            );
-            let path = dir.to_owned();
-            return Err(LogError::Hole { path, hole });
+        match self.mark.filter(|mark| mark.bytes > end.bytes) {
+            None => Ok(()),
+            Some(mark) => Err(LogError::Shortened {
+                path: dir.to_owned(),
+                mark: Mark::path(dir),
+                end: end.bytes,
+                last: end.last.map(|last| last.index()),
+                synced: mark.bytes,
+                synced_last: mark.last.map(|last| last.index()),
+            }),
         }
     }
-    let Some(own) = own else { return Ok(()) };
-    for file in before.iter().chain([tail]) {
-        let path = file.path.clone();
-        match first_owner(&path).map_err(LogError::io(&file.path))? {
-            Some(owner) if owner != own => return Err(LogError::Foreign { path, owner, own }),
-            _ => {}
-        }
+
+    /// Whether any bytes follow the last complete record.
+    pub(super) fn is_torn(&self) -> bool {
+        let end = self.contents.position().bytes;
+        let mut files = self.tail.iter().chain(&self.incomplete);
+        files.any(|file| file.len > 0 && file.end() > end)
     }
-    Ok(())
+
+    /// Cuts off a torn end, and syncs the rest.
+    pub(super) fn repair(&self, dir: &Path) -> io::Result<()> {
+        let end = self.contents.position();
+        for file in &self.incomplete {
+            fs::remove_file(&file.path)?;
+            File::open(dir)?.sync_all()?;
+            report_truncation(file, 0, end);
+        }
+        if let Some(file) = &self.tail
+            && self.mark.is_none_or(|mark| mark.bytes < file.end())
+        {
+            let intact = end.bytes.saturating_sub(file.begin);
+            rewrite(dir, file, intact)?;
+            report_truncation(file, intact, end);
+        }
+        Ok(())
+    }
 }
 
-/// Reads the first record of a log file to get the id of the raft node that wrote the file.
-fn first_owner(path: &Path) -> io::Result<Option<RaftId>> {
-    /// An upper bound for the size of a file's first record, in bytes.
-    const HEAD: u64 = 512;
-    let mut head = Vec::new();
-    File::open(path)?.take(HEAD).read_to_end(&mut head)?;
-    Ok(files::read(&head).owner)
+fn hole_in(dir: &Path, hole: String) -> LogError {
+    let path = dir.to_owned();
+    LogError::Hole { path, hole }
 }
 
-/// Locates the corruption after the `raft-log` crate has refused to open the log.
-pub(super) fn find_damage(dir: &Path) -> Option<LogError> {
-    files::list(dir).ok()?.iter().find_map(|file| {
-        let contents = files::read(&fs::read(&file.path).ok()?);
-        contents.damage.map(|bad| bad.in_file(&file.path))
-    })
+fn describe_gap(file: &LogFile, next: &LogFile) -> String {
+    format!(
+        "{} ends at byte {} of the log and {} begins at byte {}",
+        file.path.display(),
+        file.end(),
+        next.path.display(),
+        next.begin
+    )
 }
 
-fn remove_incomplete(dir: &Path, file: &LogFile) -> io::Result<()> {
-    fs::remove_file(&file.path)?;
-    File::open(dir)?.sync_all()?;
-    log_truncation(&file.path, 0, file.len, None);
-    Ok(())
-}
-
-fn report_truncation(file: &LogFile, contents: &Contents) {
-    let start = offset(contents.end);
+fn report_truncation(file: &LogFile, start: u64, log_end: Position) {
     if start < file.len {
-        let last = contents.last.map(|last| last.index());
-        log_truncation(&file.path, start, file.len, last);
+        let index = log_end.last.map(|last| last.index());
+        tracing::warn!(file = %file.path.display(), start, end = file.len, index,
+            "torn end of the raft log dropped; nothing in it was acknowledged");
     }
 }
 
-fn log_truncation(file: &Path, start: u64, end: u64, index: Option<u64>) {
-    tracing::warn!(file = %file.display(), start, end, index,
-        "torn end of the raft log dropped; nothing in it was acknowledged");
-}
-
-/// Atomically replaces the contents of `file` with `bytes`. Those bytes are the part to keep, from
-/// the start of the file. The result is synced to disk, even if the original file never was.
-fn rewrite(dir: &Path, file: &LogFile, bytes: &[u8]) -> io::Result<()> {
+/// Atomically replaces `file` with its first `len` bytes. The result is synced to disk, even if the
+/// original file never was.
+fn rewrite(dir: &Path, file: &LogFile, len: u64) -> io::Result<()> {
+    // Through memory, because a copy by the kernel could share the blocks that were never written.
+    let mut bytes = Vec::new();
+    File::open(&file.path)?.take(len).read_to_end(&mut bytes)?;
+    if offset(bytes.len()) != len {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
     let temporary = dir.join(TEMP_FILE);
-    let mut new = File::create(&temporary)?;
-    new.write_all(bytes)?;
+    let mut new = create_private(&temporary)?;
+    new.write_all(&bytes)?;
     new.sync_all()?;
     fs::rename(&temporary, &file.path)?;
     File::open(dir)?.sync_all()

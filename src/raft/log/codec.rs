@@ -1,7 +1,7 @@
-//! The on-disk encoding of votes, log ids and entries.
+//! The on-disk encoding of votes, log ids, entries and checkpoints.
 //!
-//! The `raft-log` crate frames and checksums each record. If a record extends past the end of the
-//! file, the crate assumes a torn write and truncates the log. A corrupt length field looks the
+//! The `raft-log` crate frames and checksums each record. A record that extends past the end of the
+//! file counts as a torn write, and is dropped. A corrupt length field looks the
 //! same, and would silently lose entries. This encoding therefore stores each length twice, the
 //! second time inverted. If the copies disagree, opening the log reports corruption.
 
@@ -9,13 +9,82 @@ use std::io::{self, Read, Write};
 
 use openraft::impls::leader_id_std::LeaderId;
 use raft_log::codeq::{Decode, Encode};
+use raft_log::{RaftLogAction, Types, WALRecord, WalTypes};
 
-use super::super::type_config::{LogId, Payload, Vote};
+use super::super::type_config::{Entry, LogId, Payload, Vote};
+use super::next_index;
 use crate::types::RaftId;
 
 /// Maximum payload size, in bytes. It is far above the limit for a command, so a larger length
 /// indicates corruption.
 const PAYLOAD_BYTES_MAX: u32 = 64 * 1024 * 1024;
+
+/// The version of a checkpoint.
+const STATE_VERSION: u8 = 1;
+
+/// The type parameters for the records of the `raft-log` crate.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub(super) struct Format;
+
+/// The crate's own writer is not used, so nothing is ever sent here.
+type Unused = std::sync::mpsc::SyncSender<io::Result<()>>;
+
+impl Types for Format {
+    type LogId = StoredLogId;
+    type LogPayload = StoredPayload;
+    type Vote = StoredVote;
+    type Callback = Unused;
+    type UserData = Owner;
+
+    fn log_index(log_id: &StoredLogId) -> u64 {
+        log_id.0.index()
+    }
+
+    fn payload_size(_payload: &StoredPayload) -> u64 {
+        0
+    }
+}
+
+impl WalTypes for Format {
+    type Action = Action;
+    type Checkpoint = State;
+    type Callback = Unused;
+}
+
+/// A change or a checkpoint, with its type before it and its checksum after it.
+pub(super) type Record = WALRecord<Format>;
+/// A change of the log.
+pub(super) type Action = RaftLogAction<Format>;
+
+pub(super) fn append(entry: Entry) -> Action {
+    Action::Append(StoredLogId(entry.log_id), StoredPayload(entry.payload))
+}
+
+/// All that the log holds besides its entries. A checkpoint stores it.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub(super) struct State {
+    pub(super) vote: Option<Vote>,
+    /// The last entry or, if there is none, the last purged entry.
+    pub(super) last: Option<LogId>,
+    pub(super) committed: Option<LogId>,
+    pub(super) purged: Option<LogId>,
+    /// The raft node that owns the log.
+    pub(super) owner: Option<RaftId>,
+}
+
+impl State {
+    /// Whether raft may make this change. Storing any other would make a bug permanent.
+    pub(super) fn allows(&self, action: &Action) -> bool {
+        match action {
+            Action::SaveVote(StoredVote(vote)) => Some(vote) >= self.vote.as_ref(),
+            Action::Append(StoredLogId(id), _) => self
+                .last
+                .is_none_or(|last| *id > last && id.index() == next_index(self.last)),
+            Action::TruncateAfter(keep) => keep.map(|id| id.0) >= self.committed,
+            Action::Commit(_) | Action::PurgeUpto(_) => true,
+        }
+    }
+}
 
 /// A log id on disk: term and index, eight bytes each, big endian.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +112,31 @@ fn read_array<const N: usize>(mut from: impl Read) -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
     from.read_exact(&mut bytes)?;
     Ok(bytes)
+}
+
+impl Encode for State {
+    fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
+        let mut len = STATE_VERSION.encode(&mut w)? + self.vote.map(StoredVote).encode(&mut w)?;
+        for id in [self.last, self.committed, self.purged] {
+            len += id.map(StoredLogId).encode(&mut w)?;
+        }
+        Ok(len + self.owner.map(Owner).encode(&mut w)?)
+    }
+}
+
+impl Decode for State {
+    fn decode<R: Read>(mut r: R) -> io::Result<Self> {
+        if u8::decode(&mut r)? != STATE_VERSION {
+            return Err(damaged("unknown version of a checkpoint"));
+        }
+        Ok(Self {
+            vote: Option::decode(&mut r)?.map(|StoredVote(vote)| vote),
+            last: Option::decode(&mut r)?.map(|StoredLogId(id)| id),
+            committed: Option::decode(&mut r)?.map(|StoredLogId(id)| id),
+            purged: Option::decode(&mut r)?.map(|StoredLogId(id)| id),
+            owner: Option::decode(&mut r)?.map(|Owner(owner)| owner),
+        })
+    }
 }
 
 impl Encode for StoredLogId {

@@ -1,21 +1,22 @@
 //! Lists and parses the log's files.
 //!
-//! A file is named after its byte offset in the log. Every file except the first starts with a
-//! checkpoint record of the log's state, including the id of the raft node that owns the log.
+//! A file is named after its byte offset in the log. Every file starts with a checkpoint record of
+//! the log's state, including the id of the raft node that owns the log.
 
-use std::fs;
+use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use raft_log::ChunkId;
 use raft_log::chunked_wal::Config;
-use raft_log::codeq::Decode;
-use raft_log::{RaftLogAction, RaftLogRecord, WALRecord};
+use raft_log::codeq::Decode as _;
 
-use super::super::type_config::LogId;
+use super::super::type_config::Entry;
 use super::LogError;
-use super::codec::Owner;
+use super::codec::{Action, Record, StoredLogId, StoredPayload};
+use super::contents::{Contents, Place, Selection};
 use super::torn::has_lost_sector;
-use super::writer::LogTypes;
 use crate::types::RaftId;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,23 +56,9 @@ pub(super) fn list(dir: &Path) -> io::Result<Vec<LogFile>> {
     Ok(files)
 }
 
-/// The file that is being written.
-pub(super) fn newest(dir: &Path) -> io::Result<PathBuf> {
-    let newest = list(dir)?.pop().map(|file| file.path);
-    newest.ok_or_else(|| io::ErrorKind::NotFound.into())
-}
-
-/// A summary of the records in one log file.
-#[derive(Debug, Default)]
-pub(super) struct Contents {
-    /// Byte offset at which the last complete record ends.
-    pub(super) end: usize,
-    /// The log's last entry after replaying the records up to `end`.
-    pub(super) last: Option<LogId>,
-    /// The raft node that owns the log, if the file records it.
-    pub(super) owner: Option<RaftId>,
-    /// Why the record at `end` is unreadable; `None` if the whole file is valid.
-    pub(super) damage: Option<Damage>,
+/// The file that begins at this byte of the log.
+pub(super) fn path(dir: &Path, begin: u64) -> PathBuf {
+    dir.join(Config::chunk_file_name(ChunkId(begin)))
 }
 
 /// Why a record cannot be read.
@@ -80,7 +67,7 @@ pub(super) struct Damage {
     /// Where the record begins, in bytes.
     pub(super) at: usize,
     /// The bytes look like an interrupted write: a partial record, or a lost sector.
-    pub(super) is_torn: bool,
+    is_torn: bool,
     error: io::Error,
 }
 
@@ -107,11 +94,8 @@ fn describe(error: &io::Error) -> &'static str {
     }
 }
 
-/// A record in the format of the `raft-log` crate.
-pub(super) type Record = RaftLogRecord<LogTypes>;
-
-/// Iterates over a file's records. Stops after yielding the first error.
-pub(super) fn records(bytes: &[u8]) -> impl Iterator<Item = Result<Record, Damage>> {
+/// Iterates over a file's records and their lengths. Stops after yielding the first error.
+fn records(bytes: &[u8]) -> impl Iterator<Item = Result<(Record, usize), Damage>> {
     let mut rest = bytes;
     std::iter::from_fn(move || {
         if rest.is_empty() {
@@ -125,38 +109,77 @@ pub(super) fn records(bytes: &[u8]) -> impl Iterator<Item = Result<Record, Damag
                 || has_lost_sector(bytes, at..bytes.len().saturating_sub(next.len())),
             error,
         });
+        let len = rest.len().saturating_sub(next.len());
         rest = if read.is_ok() { next } else { &[] };
-        Some(read)
+        Some(read.map(|record| (record, len)))
     })
 }
 
-/// Summarizes a file's records, stopping at the first unreadable record.
-pub(super) fn read(bytes: &[u8]) -> Contents {
-    let mut contents = Contents {
-        end: bytes.len(),
-        ..Contents::default()
-    };
-    for read in records(bytes) {
-        match read {
-            Ok(record) => apply(&mut contents, record),
-            Err(damage) => {
-                contents.end = damage.at;
-                contents.damage = Some(damage);
-            }
-        }
-    }
-    contents
+pub(super) fn begins_with_record(bytes: &[u8]) -> bool {
+    matches!(records(bytes).next(), Some(Ok(_)))
 }
 
-fn apply(found: &mut Contents, record: Record) {
-    match record {
-        WALRecord::Action(RaftLogAction::Append(id, _)) => found.last = Some(id.0),
-        WALRecord::Action(RaftLogAction::PurgeUpto(id)) => found.last = found.last.max(Some(id.0)),
-        WALRecord::Action(RaftLogAction::TruncateAfter(id)) => found.last = id.map(|id| id.0),
-        WALRecord::Action(RaftLogAction::SaveVote(_) | RaftLogAction::Commit(_)) => {}
-        WALRecord::Checkpoint(state) => {
-            found.last = state.last().map(|id| id.0);
-            found.owner = state.user_data.map(|Owner(owner)| owner).or(found.owner);
+/// Applies the records of the file at `path`, and returns its torn end, if it has one.
+///
+/// # Errors
+/// `Damaged`, or `Foreign` if `own` is given and another raft node wrote the file.
+pub(super) fn replay(
+    contents: &mut Contents,
+    bytes: &[u8],
+    path: &Path,
+    own: Option<RaftId>,
+) -> Result<Option<Damage>, LogError> {
+    for read in records(bytes) {
+        match read {
+            Ok((record, len)) => contents.apply(record, len),
+            Err(damage) if damage.is_torn => return Ok(Some(damage)),
+            Err(damage) => return Err(damage.in_file(path)),
         }
+        if let (Some(owner), Some(own)) = (contents.state.owner, own)
+            && owner != own
+        {
+            let path = path.to_owned();
+            return Err(LogError::Foreign { path, owner, own });
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the selected entries. Blocks, unless all are cached.
+pub(super) fn read_entries(dir: &Path, selection: Selection) -> io::Result<Vec<Entry>> {
+    let mut entries = Vec::new();
+    for places in selection.on_disk.chunk_by(|a, b| a.0 == b.0) {
+        let (Some((begin, first)), Some((_, last))) = (places.first(), places.last()) else {
+            continue;
+        };
+        let path = path(dir, *begin);
+        let named = |error: io::Error| {
+            let text = format!("read the raft log file {}: {error}", path.display());
+            io::Error::new(error.kind(), text)
+        };
+        let mut bytes = vec![0; len(&(first.start..last.end))];
+        let file = File::open(&path).map_err(named)?;
+        file.read_exact_at(&mut bytes, first.start - begin)
+            .map_err(named)?;
+        for (_, place) in places {
+            let record = bytes.get(len(&(first.start..place.start))..);
+            entries.push(decode_entry(record.unwrap_or_default()).map_err(named)?);
+        }
+    }
+    entries.extend(selection.cached);
+    Ok(entries)
+}
+
+fn len(place: &Place) -> usize {
+    usize::try_from(place.end - place.start).unwrap_or_default()
+}
+
+fn decode_entry(bytes: &[u8]) -> io::Result<Entry> {
+    match Action::decode(bytes) {
+        Ok(Action::Append(StoredLogId(log_id), StoredPayload(payload))) => {
+            Ok(Entry { log_id, payload })
+        }
+        Ok(_) => Err(io::Error::other("the record is not an entry")),
+        Err(error) => Err(io::Error::other(describe(&error))),
     }
 }

@@ -1,20 +1,21 @@
 //! Implements openraft's log storage. Votes and entries are stored on disk, or in memory for
 //! `-dev`.
 //!
-//! One mutex guards the log, and is never held across an await. A dedicated thread performs the
-//! disk writes, and batches them into one fsync. Nothing is acknowledged before that fsync. Saving
-//! a vote waits for the fsync. An append returns early, and a callback tells openraft when the
-//! entries are durable. The commit index is not synced, because it is stored only to speed up a
-//! restart.
+//! One mutex guards the log's contents. It is never held across an await or a disk operation. A
+//! dedicated thread performs the disk writes, and batches them into one fsync. Nothing is
+//! acknowledged before that fsync. Saving a vote waits for the fsync. An append returns early, and
+//! a callback tells openraft when the entries are durable. The commit index is not synced, because
+//! it is stored only to speed up a restart.
 
+mod backlog;
 mod check;
 mod codec;
+mod contents;
 mod disk;
 mod error;
 mod files;
 mod journal;
 mod mark;
-mod memory;
 mod scan;
 mod torn;
 mod writer;
@@ -25,24 +26,27 @@ mod damage_tests;
 mod power_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod writer_tests;
 
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, Range, RangeBounds};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread::JoinHandle;
 
-use futures_util::FutureExt as _;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::{LogState, OptionalSend};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::type_config::{Entry, LogId, TypeConfig, Vote};
-use crate::host::{Store, SyncTimes, sync_times};
+use crate::host::{Store, SyncTimes, propagate_panic};
 use crate::types::RaftId;
-use disk::DiskLog;
-use journal::JournalLog;
-use memory::MemoryLog;
+pub(super) use backlog::Backlog;
+use codec::{Action, Record, StoredLogId, StoredVote};
+use contents::Contents;
+use disk::{Disk, writer_exited};
 pub(super) use scan::Scan;
 
 pub use error::LogError;
@@ -55,6 +59,12 @@ pub(super) const READ_BYTES_MAX: usize = 1024 * 1024;
 /// Receives the log's first failure.
 pub(super) type Failure = watch::Receiver<Option<String>>;
 
+/// Receives the result of a sync.
+type Waiter = Box<dyn FnOnce(io::Result<()>) + Send>;
+
+/// Never used for sending. Dropping every clone tells [`Closed`] that the log is no longer in use.
+type Open = mpsc::Sender<()>;
+
 /// The log. Clones share it.
 #[derive(Debug, Clone)]
 pub(super) struct LogStore {
@@ -63,20 +73,22 @@ pub(super) struct LogStore {
 
 #[derive(Debug)]
 struct Shared {
-    log: Mutex<Kind>,
+    contents: Mutex<Contents>,
+    medium: Medium,
     /// Whether a vote has been persisted since the log was opened.
     voted: watch::Sender<bool>,
     sync_times: SyncTimes,
     vote_times: SyncTimes,
-    /// Never used for sending. Dropping it tells [`Closed`] that the log is no longer in use.
-    _open: mpsc::Sender<()>,
+    backlog: Backlog,
+    _open: Open,
 }
 
+/// Where the records go.
 #[derive(Debug)]
-enum Kind {
-    Disk(Box<DiskLog>),
-    Journal(JournalLog),
-    Memory(MemoryLog),
+enum Medium {
+    Disk(Disk),
+    Journal(Arc<dyn Store>),
+    Nowhere,
 }
 
 /// Where a log begins and ends.
@@ -90,13 +102,23 @@ pub(super) struct LogBounds {
 
 /// Signals that every handle to the log has been dropped and its directory is unlocked.
 #[derive(Debug)]
-pub(super) struct Closed(mpsc::Receiver<()>);
+pub(super) struct Closed {
+    open: mpsc::Receiver<()>,
+    writer: Option<JoinHandle<()>>,
+}
 
 impl Closed {
     /// Waits until the log is closed.
     pub(super) async fn wait(&mut self) {
         // Nothing is ever sent; this returns when the channel closes.
-        let _end: Option<()> = self.0.recv().await;
+        let _end: Option<()> = self.open.recv().await;
+    }
+
+    /// Like [`Self::wait`], but blocks. Every handle to the log must have been dropped.
+    pub(super) fn join(self) {
+        if let Some(Err(panic)) = self.writer.map(JoinHandle::join) {
+            std::panic::resume_unwind(panic);
+        }
     }
 }
 
@@ -107,45 +129,56 @@ impl LogStore {
     /// # Errors
     /// See [`LogError`].
     pub(super) fn open(dir: Option<&Path>, own: RaftId) -> Result<(Self, Closed), LogError> {
-        let kind = match dir {
-            Some(dir) => Kind::Disk(Box::new(DiskLog::open(dir, own)?)),
-            None => Kind::Memory(MemoryLog::default()),
+        let channel = mpsc::channel(1);
+        let Some(dir) = dir else {
+            return Ok(Self::new(Contents::default(), Medium::Nowhere, channel));
         };
-        Ok(Self::new(kind))
+        let (disk, contents, writer) = Disk::open(dir, own, channel.0.clone())?;
+        let (log, mut closed) = Self::new(contents, Medium::Disk(disk), channel);
+        closed.writer = Some(writer);
+        Ok((log, closed))
     }
 
     /// Opens a log that is kept in `store`, such as a simulated disk, instead of in a directory.
     ///
     /// # Errors
-    /// `Open`, `Damaged`.
-    pub(super) fn open_journal(store: Arc<dyn Store>) -> Result<(Self, Closed), LogError> {
-        Ok(Self::new(Kind::Journal(JournalLog::open(store)?)))
+    /// `Open`, `Damaged`, `Foreign`.
+    pub(super) fn open_journal(
+        store: Arc<dyn Store>,
+        own: RaftId,
+    ) -> Result<(Self, Closed), LogError> {
+        let contents = journal::open(&*store, own)?;
+        Ok(Self::new(
+            contents,
+            Medium::Journal(store),
+            mpsc::channel(1),
+        ))
     }
 
-    fn new(kind: Kind) -> (Self, Closed) {
-        let (open, closed) = mpsc::channel(1);
-        let sync_times = match &kind {
-            Kind::Disk(log) => log.sync_times.clone(),
-            Kind::Journal(log) => log.sync_times.clone(),
-            Kind::Memory(_) => SyncTimes::default(),
+    fn new(
+        contents: Contents,
+        medium: Medium,
+        (sender, open): (Open, mpsc::Receiver<()>),
+    ) -> (Self, Closed) {
+        let sync_times = match &medium {
+            Medium::Disk(disk) => disk.sync_times.clone(),
+            Medium::Journal(_) | Medium::Nowhere => SyncTimes::default(),
         };
         let shared = Arc::new(Shared {
-            sync_times,
+            contents: Mutex::new(contents),
+            medium,
             vote_times: SyncTimes::default(),
-            log: Mutex::new(kind),
             voted: watch::Sender::new(false),
-            _open: open,
+            sync_times,
+            backlog: Backlog::default(),
+            _open: sender,
         });
-        (Self { shared }, Closed(closed))
+        (Self { shared }, Closed { open, writer: None })
     }
 
     /// Where the log begins and ends.
     pub(super) fn bounds(&self) -> io::Result<LogBounds> {
-        Ok(match &*self.lock()? {
-            Kind::Disk(log) => log.bounds(),
-            Kind::Journal(log) => log.memory().bounds(),
-            Kind::Memory(log) => log.bounds(),
-        })
+        Ok(self.lock()?.bounds())
     }
 
     /// Whether there is a log in a directory.
@@ -169,11 +202,13 @@ impl LogStore {
 
     /// Returns a channel receiver that reports the log's first write error. Pass the receiver to
     /// [`Self::failed`]. Holding it does not keep the log open.
-    pub(super) fn failure(&self) -> io::Result<Option<Failure>> {
-        Ok(match &*self.lock()? {
-            Kind::Disk(log) => Some(log.failure()),
-            Kind::Journal(_) | Kind::Memory(_) => None,
-        })
+    pub(super) fn failure(&self) -> Option<Failure> {
+        self.disk().map(|disk| disk.failure.clone())
+    }
+
+    /// Returns a handle to the size of the unsynced entries. It does not keep the log open.
+    pub(super) fn backlog(&self) -> Backlog {
+        self.shared.backlog.clone()
     }
 
     /// Watches whether the log has persisted a vote since it was opened. The returned receiver does
@@ -192,17 +227,76 @@ impl LogStore {
         self.shared.vote_times.clone()
     }
 
-    fn lock(&self) -> io::Result<MutexGuard<'_, Kind>> {
-        self.shared.log.lock().map_err(|_poisoned| {
+    fn disk(&self) -> Option<&Disk> {
+        match &self.shared.medium {
+            Medium::Disk(disk) => Some(disk),
+            Medium::Journal(_) | Medium::Nowhere => None,
+        }
+    }
+
+    fn lock(&self) -> io::Result<MutexGuard<'_, Contents>> {
+        self.shared.contents.lock().map_err(|_poisoned| {
             io::Error::other("the raft log is unusable after an earlier panic")
         })
     }
 
-    fn read(&self, range: (u64, u64), bytes_max: usize) -> io::Result<Vec<Entry>> {
-        match &*self.lock()? {
-            Kind::Disk(log) => log.read(range, bytes_max),
-            Kind::Journal(log) => Ok(log.memory().read(range, bytes_max)),
-            Kind::Memory(log) => Ok(log.read(range, bytes_max)),
+    /// Hands the pending records to the medium, and has them synced if someone waits.
+    fn submit(&self, contents: &mut Contents, waiter: Option<Waiter>) -> io::Result<()> {
+        match &self.shared.medium {
+            Medium::Disk(disk) => disk.submit(contents, waiter),
+            Medium::Journal(store) => {
+                journal::submit(&**store, contents, waiter, &self.shared.sync_times)
+            }
+            Medium::Nowhere => {
+                drop(contents.take_pending());
+                if let Some(waiter) = waiter {
+                    waiter(Ok(()));
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Makes a change, and waits until it is durable.
+    async fn write_synced(&self, action: Action) -> io::Result<()> {
+        let (sender, synced) = oneshot::channel();
+        {
+            let mut contents = self.lock()?;
+            contents.write(Record::Action(action))?;
+            // The receiver may already have been dropped during shutdown.
+            self.submit(
+                &mut contents,
+                Some(Box::new(|result| drop(sender.send(result)))),
+            )?;
+        }
+        synced.await.map_err(|_dropped| writer_exited())?
+    }
+
+    /// Purges the entries up to `upto`, without waiting for the disk.
+    fn start_purge(&self, upto: LogId) -> io::Result<()> {
+        let mut contents = self.lock()?;
+        if upto.index() < next_index(contents.state.purged) {
+            return Ok(());
+        }
+        contents.write(Record::Action(Action::PurgeUpto(StoredLogId(upto))))?;
+        self.submit(&mut contents, None)?;
+        self.disk()
+            .map_or(Ok(()), |disk| disk.remove_purged(&mut contents))
+    }
+
+    async fn read(&self, indexes: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
+        loop {
+            let selection = self.lock()?.select(indexes.clone(), bytes_max);
+            let (Some(disk), Some(first)) = (self.disk(), selection.on_disk.first()) else {
+                return Ok(selection.cached);
+            };
+            let (dir, first) = (disk.dir.clone(), first.clone());
+            let reading = tokio::task::spawn_blocking(move || files::read_entries(&dir, selection));
+            let read = propagate_panic(reading.await).ok_or(io::ErrorKind::Interrupted)?;
+            // A purge may have removed the file meanwhile.
+            if read.is_ok() || self.lock()?.select(indexes.clone(), 0).on_disk == [first] {
+                return read;
+            }
         }
     }
 }
@@ -212,19 +306,15 @@ impl RaftLogReader<TypeConfig> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        self.read(half_open(&range), usize::MAX)
+        self.read(half_open(&range), usize::MAX).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read((start, end), READ_BYTES_MAX)
+        self.read(start..end, READ_BYTES_MAX).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(match &*self.lock()? {
-            Kind::Disk(log) => log.vote(),
-            Kind::Journal(log) => log.memory().vote(),
-            Kind::Memory(log) => log.vote(),
-        })
+        Ok(self.lock()?.state.vote)
     }
 }
 
@@ -252,36 +342,25 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Ok(());
         }
         let _timer = self.shared.vote_times.start();
-        let synced = match &mut *self.lock()? {
-            Kind::Disk(log) => wait_synced(log.save_vote(vote)?).boxed(),
-            Kind::Journal(log) => log.save_vote(vote)?,
-            Kind::Memory(log) => {
-                log.save_vote(vote);
-                std::future::ready(Ok(())).boxed()
-            }
-        };
-        synced.await?;
+        self.write_synced(Action::SaveVote(StoredVote(*vote)))
+            .await?;
         self.shared.voted.send_replace(true);
         Ok(())
     }
 
+    /// An index past the last entry is skipped, because a restart could not replay up to it.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        match &mut *self.lock()? {
-            Kind::Disk(log) => log.save_committed(committed),
-            Kind::Journal(log) => log.save_committed(committed),
-            Kind::Memory(log) => {
-                log.save_committed(committed);
-                Ok(())
-            }
-        }
+        let mut contents = self.lock()?;
+        let is_news = committed > contents.state.committed && committed <= contents.state.last;
+        let Some(committed) = committed.filter(|_| is_news) else {
+            return Ok(());
+        };
+        contents.write(Record::Action(Action::Commit(StoredLogId(committed))))?;
+        self.submit(&mut contents, None)
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(match &*self.lock()? {
-            Kind::Disk(log) => log.committed(),
-            Kind::Journal(log) => log.memory().committed(),
-            Kind::Memory(log) => log.committed(),
-        })
+        Ok(self.lock()?.state.committed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
@@ -289,18 +368,26 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        match &mut *self.lock()? {
-            Kind::Disk(log) => log.append(entries, callback)?,
-            Kind::Journal(log) => return log.append(entries, callback),
-            Kind::Memory(log) => {
-                log.append(entries);
-                callback.io_completed(Ok(()));
-                return Ok(());
+        {
+            let (mut contents, mut count) = (self.lock()?, 0);
+            for entry in entries {
+                contents.write(Record::Action(codec::append(entry)))?;
+                count += 1;
             }
+            let share = self.shared.backlog.add(count, contents.pending_len());
+            let waiter = Box::new(move |result| {
+                drop(share);
+                callback.io_completed(result);
+            });
+            self.submit(&mut contents, Some(waiter))?;
         }
-        // Yield, so that other tasks can queue more writes and the next append is a batch.
-        // Otherwise openraft would wake for the first write and append only that entry.
-        tokio::task::yield_now().await;
+        // Only now, because openraft may already send readers to these entries.
+        self.shared.backlog.admit_append().await;
+        if self.disk().is_some() {
+            // Yield, so that other tasks can queue more writes and the next append is a batch.
+            // Otherwise openraft would wake for the first write and append only that entry.
+            tokio::task::yield_now().await;
+        }
         Ok(())
     }
 
@@ -310,26 +397,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// of the log past the truncated entries. If a crash then undid the truncation, the log would
     /// start after its own end, and could not be opened.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
-        let synced = match &mut *self.lock()? {
-            Kind::Disk(log) => wait_synced(log.truncate_after(last_log_id)?).boxed(),
-            Kind::Journal(log) => log.truncate_after(last_log_id)?,
-            Kind::Memory(log) => {
-                log.truncate_after(last_log_id);
-                std::future::ready(Ok(())).boxed()
-            }
-        };
-        synced.await
+        let keep = last_log_id.max(self.bounds()?.purged);
+        self.write_synced(Action::TruncateAfter(keep.map(StoredLogId)))
+            .await
     }
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
-        match &mut *self.lock()? {
-            Kind::Disk(log) => log.purge(log_id),
-            Kind::Journal(log) => log.purge(log_id),
-            Kind::Memory(log) => {
-                log.purge(log_id);
-                Ok(())
-            }
-        }
+        self.start_purge(log_id)
     }
 }
 
@@ -339,14 +413,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 /// # Errors
 /// See [`LogError`].
 pub(super) fn drop_entries(dir: &Path, own: RaftId, upto: LogId) -> Result<(), LogError> {
-    let mut log = DiskLog::open(dir, own)?;
-    log.purge_synced(upto).map_err(LogError::io(dir))
+    let (log, closed) = LogStore::open(Some(dir), own)?;
+    let (purged, failure) = (log.start_purge(upto), log.failure());
+    drop(log);
+    closed.join();
+    let failure = failure.and_then(|failure| failure.borrow().clone());
+    let result = failure.map_or(purged, |text| Err(io::Error::other(text)));
+    result.map_err(LogError::io(dir))
 }
 
-async fn wait_synced(synced: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
-    synced
-        .await
-        .map_err(|_dropped| io::Error::other("the raft log's writer thread exited"))?
+fn offset(len: usize) -> u64 {
+    u64::try_from(len).unwrap_or(u64::MAX)
 }
 
 /// The index after an entry; 0 for `None`.
@@ -354,7 +431,7 @@ fn next_index(log_id: Option<LogId>) -> u64 {
     log_id.map_or(0, |log_id| log_id.index().saturating_add(1))
 }
 
-fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
+fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
     let start = match range.start_bound() {
         Bound::Included(start) => *start,
         Bound::Excluded(before) => before.saturating_add(1),
@@ -365,5 +442,5 @@ fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
         Bound::Excluded(end) => *end,
         Bound::Unbounded => u64::MAX,
     };
-    (start, end)
+    start..end
 }

@@ -5,10 +5,9 @@ use std::fs;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::super::type_config::Payload;
 use super::damage_tests::{close, files_in, put_down, wals, with_mark};
 use super::mark::{Mark, Position};
-use super::tests::{Journal, LOCAL, append, entry};
+use super::tests::{Journal, LOCAL, append, blanks, entry};
 use super::*;
 
 /// The vote and the last entry.
@@ -66,11 +65,7 @@ async fn files_open_after_any_power_loss() {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
     // Nearly fill the first file, so that the changes cross into the second.
-    let blank = |index| Entry {
-        log_id: LogId::new_term_index(1, index),
-        payload: Payload::Blank,
-    };
-    append(&mut log, (0..4075).map(blank).collect()).await;
+    append(&mut log, blanks(1, 0..4075)).await;
     let (mut rng, mut points) = (StdRng::seed_from_u64(0), Vec::new());
     for term in 2..26 {
         change(&mut log, term, &mut rng).await;

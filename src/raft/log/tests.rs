@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use openraft::StorageError;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
@@ -77,6 +78,15 @@ pub(super) fn entry(term: u64, index: u64, value: usize) -> Entry {
         log_id: LogId::new_term_index(term, index),
         payload: Payload::Normal(Proposal(command.into())),
     }
+}
+
+/// Entries without a command.
+pub(super) fn blanks(term: u64, indexes: Range<u64>) -> Vec<Entry> {
+    let blank = |index| Entry {
+        log_id: LogId::new_term_index(term, index),
+        payload: Payload::Blank,
+    };
+    indexes.map(blank).collect()
 }
 
 pub(super) async fn append(log: &mut LogStore, entries: Vec<Entry>) {
@@ -265,14 +275,14 @@ pub(super) struct Journal {
 
 impl Journal {
     pub(super) fn open(self: &Arc<Self>) -> (LogStore, Closed) {
-        LogStore::open_journal(Arc::<Self>::clone(self)).unwrap()
+        LogStore::open_journal(Arc::<Self>::clone(self), LOCAL).unwrap()
     }
 
     pub(super) fn bytes(&self) -> Vec<u8> {
         self.pieces.lock().unwrap().concat()
     }
 
-    fn hanging() -> Arc<Self> {
+    pub(super) fn hanging() -> Arc<Self> {
         Arc::new(Self {
             hangs: true,
             ..Self::default()

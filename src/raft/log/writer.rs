@@ -1,154 +1,158 @@
-//! Defines the types that the `raft-log` crate is generic over, including the callback that reports
-//! the result of a write.
+//! The thread that writes the log's files. It syncs all writes that are waiting with one fsync.
 //!
-//! `raft-log` writes on its own thread. That thread exits at the first failed write or fsync.
-//! Nothing more is written, because data lost in a failed fsync cannot be recovered by a later
-//! fsync. All pending and future writes fail with that first error, and its message names the
-//! affected file. The process must then exit.
+//! Nothing is written after the first failed write or fsync, because data lost in a failed fsync
+//! cannot be recovered by a later one. All pending and future writes fail with that first error,
+//! and its message names the affected file. The process must then exit.
 
-use std::io;
-use std::path::PathBuf;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::Receiver;
 
-use openraft::storage::IOFlushed;
-use raft_log::{Callback, Types};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
-use super::super::type_config::{TypeConfig, encoded_len};
-use super::codec::{Owner, StoredLogId, StoredPayload, StoredVote};
-use super::files;
 use super::mark::{Mark, Position};
-use super::sync_times::Timer;
+use super::{SyncTimes, Waiter, files};
+use crate::host::create_private;
 use crate::types::remedy;
 
-/// The type parameters for the `raft-log` crate.
-#[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(super) struct LogTypes;
-
-impl Types for LogTypes {
-    type LogId = StoredLogId;
-    type LogPayload = StoredPayload;
-    type Vote = StoredVote;
-    type Callback = WriteCallback;
-    type UserData = Owner;
-
-    fn log_index(log_id: &StoredLogId) -> u64 {
-        log_id.0.index()
-    }
-
-    fn payload_size(payload: &StoredPayload) -> u64 {
-        u64::try_from(encoded_len(&payload.0)).unwrap_or(u64::MAX)
-    }
+/// A task for the writer.
+pub(super) enum Job {
+    /// Appends records, after which the log ends at the position.
+    Write(Vec<u8>, Position),
+    /// Syncs all earlier records.
+    Sync(Waiter),
+    /// Continues in a new file.
+    StartFile,
+    /// Removes the file that begins at this byte.
+    Remove(u64),
 }
 
-/// State shared by the write callbacks of one log.
-#[derive(Debug)]
-pub(super) struct Writes {
+pub(super) struct Writer {
     dir: PathBuf,
+    path: PathBuf,
+    file: File,
     mark: Mark,
-    /// The first failure.
-    failure: watch::Sender<Option<String>>,
+    /// The records for the next write.
+    buffer: Vec<u8>,
+    /// Where the log ends after them.
+    end: Position,
+    /// Who waits for the next sync.
+    waiters: Vec<Waiter>,
+    /// Where the synced part of the log ends.
+    pub(super) synced: Arc<AtomicU64>,
+    pub(super) sync_times: SyncTimes,
 }
 
-impl Writes {
-    pub(super) fn new(dir: PathBuf, mark: Mark) -> Self {
-        Self {
-            dir,
-            mark,
-            failure: watch::Sender::new(None),
-        }
+impl Writer {
+    /// Continues the log at `end`, up to which it must be synced. `path` is its last file, if any.
+    pub(super) fn open(dir: &Path, path: Option<PathBuf>, end: Position) -> io::Result<Self> {
+        let (file, path) = if let Some(path) = path {
+            (OpenOptions::new().append(true).open(&path)?, path)
+        } else {
+            let path = files::path(dir, end.bytes);
+            (create_private(&path)?, path)
+        };
+        Ok(Self {
+            dir: dir.to_owned(),
+            path,
+            file,
+            // This also syncs the directory.
+            mark: Mark::open(dir, end)?,
+            buffer: Vec::new(),
+            end,
+            waiters: Vec::new(),
+            synced: Arc::new(end.bytes.into()),
+            sync_times: SyncTimes::default(),
+        })
     }
 
-    /// Watches for the first failure.
-    pub(super) fn failure(&self) -> watch::Receiver<Option<String>> {
-        self.failure.subscribe()
-    }
-
-    /// Records `error` unless a failure is already recorded. Always returns the first failure,
-    /// because it is the cause of any later errors.
-    pub(super) fn failed(&self, error: &io::Error) -> io::Error {
-        self.failure.send_if_modified(|first| {
-            let is_first = first.is_none();
-            first.get_or_insert_with(|| {
-                // Name the newest log file in the error message. If the directory cannot be listed,
-                // name the directory instead.
-                let file = files::newest(&self.dir).unwrap_or_else(|_| self.dir.clone());
-                let hint = remedy(error);
-                format!(
-                    "write the raft log file {}: {error}; {hint}",
-                    file.display()
-                )
-            });
-            is_first
+    /// Does the jobs until their sender is dropped, and then syncs the log.
+    pub(super) fn run(mut self, jobs: &Receiver<Job>, failure: &watch::Sender<Option<String>>) {
+        let written = jobs.iter().try_for_each(|first| {
+            let batch: Vec<Job> = [first].into_iter().chain(jobs.try_iter()).collect();
+            let mut batch = batch.into_iter();
+            let done = self.run_batch(&mut batch);
+            self.waiters.extend(batch.filter_map(Job::into_waiter));
+            done
         });
-        let text = self.failure.borrow().clone().unwrap_or_default();
-        io::Error::new(error.kind(), text)
-    }
-}
-
-/// Reports that a write is durable. If the writer thread exits, this callback is dropped without
-/// being called. Dropping it fails the waiter, so that openraft does not wait forever. It records
-/// no failure, because only the log can ask the writer thread for the cause.
-pub(super) struct WriteCallback {
-    waiter: Waiter,
-    /// The position that is durable after this write; `None` if no sync was requested.
-    position: Option<Position>,
-    timer: Option<Timer>,
-    writes: Arc<Writes>,
-}
-
-/// The receiver of a write's result.
-pub(super) enum Waiter {
-    Change(oneshot::Sender<io::Result<()>>),
-    Entries(IOFlushed<TypeConfig>),
-    Nobody,
-}
-
-impl WriteCallback {
-    pub(super) const fn new(
-        waiter: Waiter,
-        position: Option<Position>,
-        timer: Option<Timer>,
-        writes: Arc<Writes>,
-    ) -> Self {
-        Self {
-            waiter,
-            position,
-            timer,
-            writes,
+        let Err(error) = written.and_then(|()| self.sync()) else {
+            return;
+        };
+        let (file, hint) = (self.path.display(), remedy(&error));
+        let text = format!("write the raft log file {file}: {error}; {hint}");
+        failure.send_replace(Some(text.clone()));
+        let later = jobs.iter().filter_map(Job::into_waiter);
+        for waiter in self.waiters.into_iter().chain(later) {
+            waiter(Err(io::Error::new(error.kind(), text.clone())));
         }
     }
 
-    fn complete(&mut self, result: io::Result<()>) {
-        let marked = result.and_then(|()| match self.position {
-            Some(position) => self.writes.mark.set(position),
-            None => Ok(()),
-        });
-        drop(self.timer.take());
-        let outcome = marked.map_err(|error| self.writes.failed(&error));
-        self.notify(outcome);
-    }
-
-    fn notify(&mut self, outcome: io::Result<()>) {
-        match std::mem::replace(&mut self.waiter, Waiter::Nobody) {
-            // The receiver may already have been dropped during shutdown.
-            Waiter::Change(waiter) => drop(waiter.send(outcome)),
-            Waiter::Entries(callback) => callback.io_completed(outcome),
-            Waiter::Nobody => {}
+    pub(super) fn run_batch(&mut self, jobs: impl Iterator<Item = Job>) -> io::Result<()> {
+        for job in jobs {
+            match job {
+                Job::Write(bytes, end) => {
+                    if self.buffer.is_empty() {
+                        self.buffer = bytes;
+                    } else {
+                        self.buffer.extend(bytes);
+                    }
+                    self.end = end;
+                }
+                Job::Sync(waiter) => self.waiters.push(waiter),
+                Job::StartFile => self.start_file()?,
+                Job::Remove(begin) => self.remove(begin)?,
+            }
         }
+        if self.waiters.is_empty() {
+            return self.write();
+        }
+        self.sync()
+    }
+
+    fn write(&mut self) -> io::Result<()> {
+        // A disk that hangs can block a write as well as a sync.
+        let _timer = self.sync_times.start();
+        self.file.write_all(&std::mem::take(&mut self.buffer))
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        if self.synced.load(Ordering::Acquire) < self.end.bytes {
+            self.write()?;
+            let _timer = self.sync_times.start();
+            self.file.sync_data()?;
+            self.mark.set(self.end)?;
+            self.synced.store(self.end.bytes, Ordering::Release);
+        }
+        self.waiters.drain(..).for_each(|waiter| waiter(Ok(())));
+        Ok(())
+    }
+
+    fn start_file(&mut self) -> io::Result<()> {
+        // Opening the log relies on this order: only the last file can be torn.
+        self.sync()?;
+        let _timer = self.sync_times.start();
+        self.path = files::path(&self.dir, self.end.bytes);
+        self.file = create_private(&self.path)?;
+        File::open(&self.dir)?.sync_all()
+    }
+
+    /// The removal needs no sync: a file that comes back is removed again by the next purge.
+    fn remove(&mut self, begin: u64) -> io::Result<()> {
+        // The purge must be durable first.
+        self.sync()?;
+        let (_timer, path) = (self.sync_times.start(), files::path(&self.dir, begin));
+        fs::remove_file(&path).inspect_err(|_| self.path.clone_from(&path))
     }
 }
 
-impl Callback for WriteCallback {
-    fn send(mut self, res: io::Result<()>) {
-        self.complete(res);
-    }
-}
-
-impl Drop for WriteCallback {
-    fn drop(&mut self) {
-        if !matches!(self.waiter, Waiter::Nobody) {
-            self.notify(Err(io::Error::other("the raft log's writer thread exited")));
+impl Job {
+    fn into_waiter(self) -> Option<Waiter> {
+        match self {
+            Self::Sync(waiter) => Some(waiter),
+            Self::Write(..) | Self::StartFile | Self::Remove(_) => None,
         }
     }
 }

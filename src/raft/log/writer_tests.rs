@@ -1,0 +1,130 @@
+//! The writer and the cache: a disk that hangs, entries that were evicted, and files that the
+//! `raft-log` crate wrote for earlier releases.
+
+use futures_util::FutureExt as _;
+use raft_log::RaftLog;
+use raft_log::api::raft_log_writer::RaftLogWriter as _;
+
+use super::codec::{Format, Owner, StoredPayload};
+use super::damage_tests::{close, files_in, put_down, wals};
+use super::tests::{Journal, LOCAL, append, blanks, entry};
+use super::*;
+
+#[tokio::test]
+async fn nothing_blocks_while_the_disk_hangs() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut log, mut closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
+    let (resume, resumed) = std::sync::mpsc::channel::<()>();
+    let (hangs, is_hanging) = oneshot::channel();
+    let hang = Box::new(move |_synced| {
+        hangs.send(()).unwrap();
+        resumed.recv().unwrap();
+    });
+    log.submit(&mut log.lock().unwrap(), Some(hang)).unwrap();
+    is_hanging.await.unwrap();
+    // These fill two files and the cache.
+    let entries = blanks(1, 0..5000);
+    for entry in &entries {
+        log.append([entry.clone()], IOFlushed::noop())
+            .await
+            .unwrap();
+        log.save_committed(Some(entry.log_id)).await.unwrap();
+    }
+    log.purge(entries[2999].log_id).await.unwrap();
+    assert_eq!(log.try_get_log_entries(..).await.unwrap(), entries[3000..]);
+    drop(log);
+    assert!(closed.wait().now_or_never().is_none());
+    resume.send(()).unwrap();
+    closed.wait().await;
+    assert_eq!(wals(&files_in(dir.path())).len(), 2);
+    let (mut log, _closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
+    assert_eq!(log.try_get_log_entries(..).await.unwrap(), entries[3000..]);
+}
+
+#[tokio::test]
+async fn backlog_holds_writes_before_it_holds_raft() {
+    let (mut log, _closed) = Journal::hanging().open();
+    let backlog = log.backlog();
+    let mut admitted = Vec::new();
+    for start in [0, 45_000, 90_000] {
+        let appending = log.append(blanks(1, start..start + 45_000), IOFlushed::noop());
+        let appended = appending.now_or_never().is_some();
+        admitted.push((backlog.admit_write().now_or_never().is_some(), appended));
+    }
+    assert_eq!(admitted, [(true, true), (false, true), (false, false)]);
+    assert_eq!(log.try_get_log_entries(134_999..).await.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn entries_of_a_lower_term_stay_readable_after_a_truncation() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
+    let mut entries = blanks(1, 0..10);
+    append(&mut log, [entries.clone(), blanks(5, 10..4200)].concat()).await;
+    log.truncate_after(Some(entries[9].log_id)).await.unwrap();
+    for start in [10, 1010, 2010] {
+        append(&mut log, blanks(3, start..start + 1000)).await;
+    }
+    entries.extend(blanks(3, 10..3010));
+    assert_eq!(log.try_get_log_entries(..).await.unwrap(), entries);
+    close(log, closed).await;
+    let (mut log, _closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
+    assert_eq!(log.try_get_log_entries(..).await.unwrap(), entries);
+}
+
+#[tokio::test]
+async fn purged_file_that_a_power_loss_brings_back_is_removed_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
+    for start in [0, 4100] {
+        append(&mut log, blanks(1, start..start + 4100)).await;
+    }
+    append(&mut log, blanks(1, 8200..8202)).await;
+    let (name, bytes) = files_in(dir.path()).pop_first().unwrap();
+    log.purge(LogId::new_term_index(1, 8199)).await.unwrap();
+    close(log, closed).await;
+    let mut files = files_in(dir.path());
+    assert_eq!(files.insert(name, bytes), None);
+    let dir = put_down(&files);
+    drop_entries(dir.path(), LOCAL, LogId::new_term_index(1, 8200)).unwrap();
+    assert_eq!(wals(&files_in(dir.path())).len(), 1);
+    assert_eq!(
+        Scan::read(dir.path()).unwrap().last().unwrap().index(),
+        8201
+    );
+}
+
+#[tokio::test]
+async fn format_is_that_of_the_raft_log_crate() {
+    let dir = tempfile::tempdir().unwrap();
+    let open_theirs = || {
+        let mut config = raft_log::Config::default();
+        config.wal.dir = dir.path().to_str().unwrap().to_owned();
+        config.wal.read_buffer_size = Some(4096);
+        config.wal.chunk_max_records = Some(8);
+        RaftLog::<Format>::open(Arc::new(config)).unwrap()
+    };
+    let entries: Vec<Entry> = (0..20).map(|index| entry(2, index, 10)).collect();
+    let vote = Vote::new_committed(2, LOCAL);
+    let mut theirs = open_theirs();
+    theirs.save_user_data(Some(Owner(LOCAL))).unwrap();
+    theirs.save_vote(StoredVote(vote)).unwrap();
+    let stored = |it: &Entry| (StoredLogId(it.log_id), StoredPayload(it.payload.clone()));
+    theirs.append(entries.iter().map(stored)).unwrap();
+    theirs.commit(StoredLogId(entries[15].log_id)).unwrap();
+    theirs.purge(StoredLogId(entries[9].log_id)).unwrap();
+    theirs.flush(true, None).unwrap();
+    let mut state = theirs.log_state().clone();
+    drop(theirs);
+
+    let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
+    assert_eq!(log.read_vote().await.unwrap(), Some(vote));
+    assert_eq!(log.try_get_log_entries(..).await.unwrap(), entries[10..]);
+    append(&mut log, blanks(2, 20..4200)).await;
+    close(log, closed).await;
+
+    let theirs = open_theirs();
+    state.set_last(Some(StoredLogId(LogId::new_term_index(2, 4199))));
+    assert_eq!(theirs.log_state(), &state);
+    assert_eq!(theirs.read(0, u64::MAX).map(Result::unwrap).count(), 4190);
+}
