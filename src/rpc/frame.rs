@@ -38,6 +38,9 @@ pub(super) enum Kind {
     /// The agent that accepted the connection is shutting down. It still answers requests whose id
     /// is below this frame's id, but will not run any others.
     Closing,
+    /// Nobody awaits the response to the request with this id any more. Sent only to a listener
+    /// whose hello allows it, because earlier releases close the connection.
+    Cancel,
 }
 
 impl Kind {
@@ -49,6 +52,7 @@ impl Kind {
             Self::Conflict => 4,
             Self::Busy => 5,
             Self::Closing => 6,
+            Self::Cancel => 7,
         }
     }
 
@@ -60,6 +64,7 @@ impl Kind {
             4 => Some(Self::Conflict),
             5 => Some(Self::Busy),
             6 => Some(Self::Closing),
+            7 => Some(Self::Cancel),
             _ => None,
         }
     }
@@ -197,6 +202,18 @@ mod tests {
         expected.extend([0; 15]);
         expected.extend([9, b'h', b'i']);
         assert_eq!(written(&frame(b"hi")), expected);
+    }
+
+    #[test]
+    fn kinds_of_frames_are_pinned() {
+        let line = |code| {
+            Some(format!(
+                "{:?} {code:02x}\n",
+                Kind::from_code(code).filter(|kind| kind.code() == code)?
+            ))
+        };
+        let lines: String = (0..=u8::MAX).filter_map(line).collect();
+        crate::formats::pin_lines("rpc-frame-kind", &lines);
     }
 
     #[test]

@@ -23,6 +23,17 @@ const VERSION: u16 = 1;
 /// Maximum size of a handshake message's body. This is enough for two names of 128 bytes and two
 /// ids of up to 19 bytes, with room for future fields.
 const BODY_BYTES_MAX: u16 = 1_024;
+/// A bit of the byte that may follow the listener's identity: it takes `Cancel` frames. Every
+/// release ignores the bytes after those that it knows.
+const TAKES_CANCEL: u8 = 1;
+
+/// A received hello.
+#[derive(Debug)]
+pub(super) struct Hello {
+    pub(super) party: Party,
+    /// Whether the sender is a listener that takes `Cancel` frames.
+    pub(super) takes_cancel: bool,
+}
 
 /// Why the handshake failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -63,9 +74,30 @@ pub(super) async fn send(
     to: &mut (impl AsyncWrite + Unpin),
     own: &Identity,
 ) -> Result<(), HelloError> {
+    send_with(to, own, &[]).await
+}
+
+/// Like [`send`], for the listener, which also says what it supports.
+///
+/// # Errors
+///
+/// `Ended` if the connection breaks.
+pub(super) async fn answer(
+    to: &mut (impl AsyncWrite + Unpin),
+    own: &Identity,
+) -> Result<(), HelloError> {
+    send_with(to, own, &[TAKES_CANCEL]).await
+}
+
+async fn send_with(
+    to: &mut (impl AsyncWrite + Unpin),
+    own: &Identity,
+    features: &[u8],
+) -> Result<(), HelloError> {
     let malformed = |why| HelloError::Malformed { why };
-    let body = postcard::to_stdvec(&own.party())
+    let mut body = postcard::to_stdvec(&own.party())
         .map_err(|_unwritable| malformed("this agent's identity cannot be encoded"))?;
+    body.extend(features);
     let length = u16::try_from(body.len())
         .ok()
         .filter(|length| *length <= BODY_BYTES_MAX)
@@ -120,7 +152,7 @@ pub(super) async fn first(from: &mut (impl AsyncRead + Unpin)) -> Result<u8, Hel
 pub(super) async fn receive(
     first: u8,
     from: &mut (impl AsyncRead + Unpin),
-) -> Result<Party, HelloError> {
+) -> Result<Hello, HelloError> {
     if tls::is_alert(first) {
         return Err(HelloError::Tls(Fault::WantsTls));
     }
@@ -151,8 +183,16 @@ pub(super) async fn receive(
     if theirs != VERSION {
         return Err(HelloError::Version { theirs });
     }
-    postcard::from_bytes(&body).map_err(|_unreadable| HelloError::Malformed {
-        why: "its fields cannot be decoded",
+    let (party, features) =
+        postcard::take_from_bytes(&body).map_err(|_unreadable| HelloError::Malformed {
+            why: "its fields cannot be decoded",
+        })?;
+    let takes_cancel = features
+        .first()
+        .is_some_and(|bits| bits & TAKES_CANCEL != 0);
+    Ok(Hello {
+        party,
+        takes_cancel,
     })
 }
 
@@ -166,18 +206,31 @@ fn ended(error: io::Error) -> HelloError {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+
     use super::*;
+
+    fn identity(party: Party) -> Identity {
+        let cluster = tokio::sync::watch::channel(party.cluster).1;
+        Identity::new(party.node_id, party.name, party.datacenter, cluster)
+            .in_life(party.generation)
+    }
 
     #[test]
     fn bytes_of_the_hello_are_pinned() {
         crate::formats::pin_as("rpc-hello", |party: Party| {
-            let cluster = tokio::sync::watch::channel(party.cluster).1;
-            let own = Identity::new(party.node_id, party.name, party.datacenter, cluster)
-                .in_life(party.generation);
             let mut bytes = Vec::new();
-            futures_util::FutureExt::now_or_never(send(&mut bytes, &own))
+            send(&mut bytes, &identity(party))
+                .now_or_never()
                 .unwrap()
                 .unwrap();
+            bytes
+        });
+        crate::formats::pin_as("rpc-listener-hello", |party: Party| {
+            let (mut bytes, own) = (Vec::new(), identity(party.clone()));
+            answer(&mut bytes, &own).now_or_never().unwrap().unwrap();
+            // This is how earlier releases read it.
+            assert_eq!(postcard::from_bytes(&bytes[8..]), Ok(party));
             bytes
         });
     }

@@ -1,11 +1,13 @@
 //! Serves one inbound connection. Requests run concurrently, and responses are sent in order of
 //! completion.
 
+use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use futures_util::{FutureExt as _, StreamExt};
+use futures_util::future::{AbortHandle, abortable};
+use futures_util::{FutureExt as _, StreamExt, TryFutureExt as _};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
 use tokio_util::codec::FramedRead;
@@ -13,7 +15,7 @@ use tokio_util::codec::FramedRead;
 use super::frame::{Frame, FrameDecoder, Kind, READ_BYTES};
 use super::listener::Shared;
 use super::outbox::{Outbox, let_others_queue};
-use super::{Caller, Dispatch, Refusal, Remote};
+use super::{Caller, Dispatch, Refusal, Remote, Work};
 use crate::host::{Stream, propagate_panic};
 use crate::tls::{Fault, NodePeer};
 
@@ -37,6 +39,8 @@ pub(super) struct Inbound<S> {
     /// Set if the peer has shown a node certificate.
     node: Option<NodePeer>,
     running: JoinSet<Done>,
+    /// The running requests that are dropped if their caller goes, by id.
+    cancellable: HashMap<u64, AbortHandle>,
     /// Payload bytes of the requests in `running`.
     running_bytes: usize,
     /// One more than the id of the last request read. At shutdown, the peer is told that requests
@@ -58,6 +62,7 @@ impl<S: Dispatch> Inbound<S> {
             may_be_server,
             node,
             running: JoinSet::new(),
+            cancellable: HashMap::new(),
             running_bytes: 0,
             next_id: 0,
             outbox: Outbox::default(),
@@ -65,12 +70,14 @@ impl<S: Dispatch> Inbound<S> {
     }
 
     /// Serves requests until the peer disconnects or the connection has been idle for twice
-    /// `Limits::idle`. Then waits for any running requests to finish, and discards their responses.
+    /// `Limits::idle`. Then cancels the running requests that allow it, waits for the others, and
+    /// discards their responses.
     ///
     /// When this agent shuts down, it sends a `Closing` frame and waits for the peer to disconnect.
     /// Closing the socket from this side could lose the last response.
     pub(super) async fn run(mut self, stream: Stream, is_plain: bool) -> io::Result<()> {
         let ended = self.serve(stream, is_plain).await;
+        self.cancellable.values().for_each(AbortHandle::abort);
         while let Some(done) = self.running.join_next().await {
             propagate_panic(done);
         }
@@ -97,11 +104,7 @@ impl<S: Dispatch> Inbound<S> {
                     let Some(frame) = frame else { return Ok(()) };
                     self.check_tls(is_plain)?;
                     last_frame = Instant::now();
-                    // Ignore new requests during shutdown. We have already queued a `Closing`
-                    // frame, which tells the peer that these requests will not run.
-                    if !stopping {
-                        self.handle_request(frame?)?;
-                    }
+                    self.handle_frame(frame?, stopping)?;
                 }
                 Some(done) = self.running.join_next() => {
                     let_others_queue(self.running.len()).await;
@@ -142,30 +145,42 @@ impl<S: Dispatch> Inbound<S> {
             && self.outbox.remaining() < self.shared.limits.unsent_bytes
     }
 
+    fn handle_frame(&mut self, frame: Frame, is_stopping: bool) -> io::Result<()> {
+        match frame.kind {
+            // The `Closing` frame is queued already, and tells the peer that this will not run.
+            Kind::Request if is_stopping => {}
+            Kind::Request => self.handle_request(frame),
+            Kind::Cancel => {
+                if let Some(request) = self.cancellable.remove(&frame.id) {
+                    request.abort();
+                }
+            }
+            _ => {
+                let text = "expected a request frame";
+                return Err(io::Error::new(io::ErrorKind::InvalidData, text));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks a request's cluster id and passes the request to the service.
-    fn handle_request(&mut self, frame: Frame) -> io::Result<()> {
+    fn handle_request(&mut self, frame: Frame) {
         let Frame {
-            kind,
             id,
             cluster,
             payload,
+            ..
         } = frame;
-        if kind != Kind::Request {
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                "expected a request frame",
-            ));
-        }
         self.next_id = id.wrapping_add(1);
         if self.shared.identity.admit(&self.remote, cluster).is_err() {
             self.send(Kind::Conflict, id, Bytes::new());
-            return Ok(());
+            return;
         }
         // For each request, so that a revocation counts at once.
         let name = self.remote.party.name.as_str();
         if self.node.as_ref().is_some_and(|node| !node.is(name)) {
             self.send(Kind::Refusal, id, Fault::not_enrolled().into());
-            return Ok(());
+            return;
         }
         let permit = Arc::clone(&self.shared.running_total).try_acquire_owned();
         let Some(permit) = permit
@@ -173,7 +188,7 @@ impl<S: Dispatch> Inbound<S> {
             .filter(|_permit| self.running.len() < self.shared.limits.running)
         else {
             self.send(Kind::Busy, id, Bytes::new());
-            return Ok(());
+            return;
         };
         let bytes = payload.len();
         self.running_bytes = self.running_bytes.saturating_add(bytes);
@@ -182,7 +197,16 @@ impl<S: Dispatch> Inbound<S> {
             cluster,
             may_be_server: self.may_be_server,
         };
-        let (reply, runtime) = Arc::clone(&self.shared.service).dispatch(caller, payload);
+        let Work {
+            mut reply,
+            runtime,
+            is_cancellable,
+        } = Arc::clone(&self.shared.service).dispatch(caller, payload);
+        if is_cancellable {
+            let (work, handle) = abortable(reply);
+            self.cancellable.insert(id, handle);
+            reply = Box::pin(work.unwrap_or_else(|_aborted| Err(Refusal::new("cancelled"))));
+        }
         let task = reply.map(move |answer| {
             drop(permit);
             Done { id, bytes, answer }
@@ -191,7 +215,6 @@ impl<S: Dispatch> Inbound<S> {
             Some(runtime) => self.running.spawn_on(task, &runtime),
             None => self.running.spawn(task),
         };
-        Ok(())
     }
 
     /// Queues the response to a finished request, and any other responses that are ready.
@@ -207,6 +230,7 @@ impl<S: Dispatch> Inbound<S> {
         let Some(Done { id, bytes, answer }) = propagate_panic(done) else {
             return;
         };
+        self.cancellable.remove(&id);
         self.running_bytes = self.running_bytes.saturating_sub(bytes);
         match answer {
             Ok(payload) if payload.len() > self.shared.limits.payload_bytes => {

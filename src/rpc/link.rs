@@ -22,10 +22,6 @@ use crate::host::Stream;
 use crate::tls::Fault;
 use crate::types::ClusterId;
 
-/// Cancelled requests are swept from the map of pending requests only if the map has at least this
-/// many entries. The map must also have doubled in size since the last sweep.
-const SWEEP_MIN: usize = 64;
-
 /// A request that has left the queue and awaits its response.
 struct Waiter {
     /// The cluster id that we sent with the request.
@@ -38,8 +34,9 @@ pub(super) struct Link<'a> {
     dialler: &'a Dialler,
     remote: Remote,
     waiting: HashMap<u64, Waiter>,
-    sweep_at: usize,
     next_id: u64,
+    /// Whether the peer takes `Cancel` frames.
+    takes_cancel: bool,
     /// Whether the connection is draining: it sends no new requests and waits for pending
     /// responses.
     is_closing: bool,
@@ -49,13 +46,13 @@ pub(super) struct Link<'a> {
 }
 
 impl<'a> Link<'a> {
-    pub(super) fn new(dialler: &'a Dialler, remote: Remote) -> Self {
+    pub(super) fn new(dialler: &'a Dialler, remote: Remote, takes_cancel: bool) -> Self {
         Self {
             dialler,
             remote,
             waiting: HashMap::new(),
-            sweep_at: SWEEP_MIN,
             next_id: 0,
+            takes_cancel,
             is_closing: false,
             has_succeeded: false,
             outbox: Outbox::default(),
@@ -98,7 +95,8 @@ impl<'a> Link<'a> {
         let mut last_request = Instant::now();
         let idle_timer = tokio::time::sleep(limits.idle);
         tokio::pin!(idle_timer);
-        loop {
+        let dialler = self.dialler;
+        while !(self.is_closing && self.waiting.is_empty()) {
             tokio::select! {
                 request = requests.recv(), if !self.is_closing && self.outbox.remaining() < limits.unsent_bytes => {
                     let Some(request) = request else { return Ok(()) };
@@ -112,17 +110,14 @@ impl<'a> Link<'a> {
                         self.handle_frame(frame?)?;
                         if self.is_closing {
                             self.refuse_queued(requests);
-                            if self.waiting.is_empty() {
-                                return Ok(());
-                            }
                         }
                     }
                     None => return Err(io::ErrorKind::UnexpectedEof.into()),
                 },
+                ids = dialler.abandoned.take() => self.cancel(ids),
                 written = self.outbox.write_some(&mut to, limits.stall),
                     if self.outbox.has_work() => written?,
                 () = &mut idle_timer => {
-                    self.sweep();
                     if self.waiting.is_empty() && last_request.elapsed() >= limits.idle {
                         return Ok(());
                     }
@@ -130,6 +125,7 @@ impl<'a> Link<'a> {
                 }
             }
         }
+        Ok(())
     }
 
     /// Moves further queued requests to the write buffer, so that they go out in the same write.
@@ -144,13 +140,10 @@ impl<'a> Link<'a> {
 
     /// Queues a request for writing, unless it has been cancelled.
     fn enqueue(&mut self, request: Outgoing) {
-        if request.claimed.swap(true, Ordering::AcqRel) {
+        let id = self.next_id;
+        if !request.ticket.claim(id) {
             return;
         }
-        if self.waiting.len() >= self.sweep_at {
-            self.sweep();
-        }
-        let id = self.next_id;
         self.next_id = id.wrapping_add(1);
         let cluster = self.dialler.identity.cluster();
         self.outbox.push(Frame {
@@ -168,16 +161,24 @@ impl<'a> Link<'a> {
         );
     }
 
-    /// Removes cancelled requests from the table of pending requests.
-    fn sweep(&mut self) {
-        self.waiting.retain(|_id, waiter| !waiter.reply.is_closed());
-        self.sweep_at = SWEEP_MIN.max(self.waiting.len().saturating_mul(2));
+    /// Forgets requests whose callers have gone, and tells the peer.
+    fn cancel(&mut self, ids: Vec<u64>) {
+        for id in ids {
+            if self.waiting.remove(&id).is_some() && self.takes_cancel {
+                self.outbox.push(Frame {
+                    kind: Kind::Cancel,
+                    id,
+                    cluster: None,
+                    payload: Bytes::new(),
+                });
+            }
+        }
     }
 
     /// Delivers a response to its waiter.
     fn handle_frame(&mut self, frame: Frame) -> io::Result<()> {
         self.dialler.frames_received.fetch_add(1, Ordering::Relaxed);
-        if frame.kind == Kind::Request {
+        if matches!(frame.kind, Kind::Request | Kind::Cancel) {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 "expected a response frame, but received a request",
@@ -224,7 +225,6 @@ impl<'a> Link<'a> {
         for (_id, waiter) in self.waiting.extract_if(|id, _waiter| *id >= from) {
             drop(waiter.reply.send(Err(not_sent.clone())));
         }
-        self.sweep();
     }
 
     /// Fails all queued requests with `NotSent`.
@@ -254,7 +254,7 @@ impl<'a> Link<'a> {
                 outcome: Outcome::NotSent,
             }),
             Kind::Busy => Err(RpcError::Busy { addr }),
-            Kind::Answer | Kind::Refusal | Kind::Request | Kind::Closing => {
+            Kind::Answer | Kind::Refusal | Kind::Request | Kind::Closing | Kind::Cancel => {
                 identity.admit(&self.remote, cluster).map_err(|conflict| {
                     RpcError::ClusterConflict {
                         conflict,
@@ -268,53 +268,5 @@ impl<'a> Link<'a> {
                 Err(RpcError::Refused { addr, source })
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::net::SocketAddr;
-
-    use tokio::sync::watch;
-
-    use super::super::{Identity, Limits};
-    use super::*;
-    use crate::host::Real;
-    use crate::types::NodeId;
-
-    #[test]
-    fn abandoned_calls_are_swept() {
-        let (_sender, cluster) = watch::channel(None);
-        let (name, datacenter) = ("s1".parse().unwrap(), "dc1".parse().unwrap());
-        let identity = Identity::new(NodeId::new(1), name, datacenter, cluster);
-        let addr = SocketAddr::from(([127, 0, 0, 1], 1));
-        let party = identity.party();
-        let dialler = Dialler {
-            addr,
-            host: Arc::new(Real),
-            identity,
-            limits: Limits::default(),
-            frames_received: Arc::default(),
-        };
-        let mut link = Link::new(&dialler, Remote { party, addr });
-        let mut kept = Vec::new();
-        for number in 0..10_000 {
-            let (reply, answer) = oneshot::channel();
-            link.enqueue(Outgoing {
-                payload: Bytes::new(),
-                claimed: Arc::default(),
-                reply,
-            });
-            if number % 100 == 0 {
-                kept.push(answer);
-            }
-        }
-        assert!(
-            link.waiting.len() <= 4 * SWEEP_MIN,
-            "{}",
-            link.waiting.len()
-        );
-        link.sweep();
-        assert_eq!(link.waiting.len(), kept.len());
     }
 }

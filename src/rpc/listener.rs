@@ -240,17 +240,17 @@ impl<S: Dispatch> Shared<S> {
             first => first,
         };
         let party = match hello::receive(first, stream).await {
-            Ok(party) => party,
+            Ok(hello) => hello.party,
             Err(error) => {
                 if matches!(error, HelloError::Version { .. }) {
-                    hello::send(stream, &self.identity).await?;
+                    hello::answer(stream, &self.identity).await?;
                 }
                 return Err(error);
             }
         };
         let remote = Remote { party, addr };
         let admitted = self.identity.admit(&remote, remote.party.cluster);
-        hello::send(stream, &self.identity).await?;
+        hello::answer(stream, &self.identity).await?;
         Ok(admitted.map_or(Opened::Foreign, |()| {
             Opened::Agent(accepted, node, Arc::new(remote), is_plain)
         }))

@@ -13,12 +13,12 @@
 //!      ^              | waiting: id -> caller                              | connection)
 //!      +--------------+                                                    +--> Service::call
 //!
-//!  hello   "qrte" | version u16 | length u16 | the sender's `Party`, in postcard
+//!  hello   "qrte" | version u16 | length u16 | the sender's `Party`, in postcard | features u8
 //!  frame   length u32 | kind u8 | request id u64 | cluster id u128, 0 if none yet | payload
 //! ```
 //!
 //! Numbers are big-endian; `length` counts what follows it. Both sides send a hello, the caller
-//! first. See [`Limits`] for the limits.
+//! first. Only the listener's hello has features, and earlier releases send none. See [`Limits`] for the limits.
 
 mod error;
 mod frame;
@@ -84,16 +84,36 @@ pub trait Service: Send + Sync + 'static {
 /// The encoded response to a request.
 pub(crate) type Reply = BoxFuture<'static, Result<Bytes, Refusal>>;
 
-/// Like [`Service`], but chooses where each request runs.
+/// The work for a request.
+pub(crate) struct Work {
+    pub(crate) reply: Reply,
+    /// Where it runs, unless on the listener's runtime.
+    pub(crate) runtime: Option<Handle>,
+    /// Whether it is dropped when its caller gives up or disconnects. It must then change nothing.
+    pub(crate) is_cancellable: bool,
+}
+
+impl From<Reply> for Work {
+    /// Work that runs to completion on the listener's runtime.
+    fn from(reply: Reply) -> Self {
+        Self {
+            reply,
+            runtime: None,
+            is_cancellable: false,
+        }
+    }
+}
+
+/// Like [`Service`], but chooses how each request runs.
 pub(crate) trait Dispatch: Send + Sync + 'static {
-    /// Returns the work for a request, and its runtime unless that is the listener's. The
-    /// connection waits meanwhile, so this should do little more than decode the request.
-    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> (Reply, Option<Handle>);
+    /// Returns the work for a request. The connection waits meanwhile, so this should do little
+    /// more than decode the request.
+    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work;
 }
 
 impl<S: Service> Dispatch for S {
-    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> (Reply, Option<Handle>) {
-        let reply = async move { self.call(caller, payload).await };
-        (Box::pin(reply), None)
+    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work {
+        let reply: Reply = Box::pin(async move { self.call(caller, payload).await });
+        reply.into()
     }
 }

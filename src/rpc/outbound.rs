@@ -6,27 +6,75 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::timeout;
 
+use super::hello::Hello;
 use super::link::Link;
-use super::{HelloError, Identity, Limits, Outcome, Party, Remote, RpcError, hello};
-use crate::host::{Host, Stream};
+use super::{HelloError, Identity, Limits, Outcome, Remote, RpcError, hello};
+use crate::host::{Host, Stream, lock};
 
 /// A request queued for a connection.
 #[derive(Debug)]
 pub(super) struct Outgoing {
     pub(super) payload: Bytes,
-    /// Decides whether the request is sent or cancelled. The connection task sets this flag before
-    /// sending, and the caller sets it to cancel. Whoever sets it first wins.
-    pub(super) claimed: Arc<AtomicBool>,
+    pub(super) ticket: Ticket,
     /// Delivers the response to the caller.
     pub(super) reply: oneshot::Sender<Result<Bytes, RpcError>>,
+}
+
+/// Decides whether a request is sent or withdrawn: whichever comes first. Holds the id of a request
+/// that was sent.
+#[derive(Debug, Clone)]
+pub(super) struct Ticket(Arc<AtomicU64>);
+
+impl Ticket {
+    /// No connection sends enough requests to reach these ids.
+    const QUEUED: u64 = u64::MAX;
+    const WITHDRAWN: u64 = u64::MAX - 1;
+
+    pub(super) fn new() -> Self {
+        Self(Arc::new(Self::QUEUED.into()))
+    }
+
+    /// Gives the request its id. False if it was withdrawn.
+    pub(super) fn claim(&self, id: u64) -> bool {
+        let claimed =
+            self.0
+                .compare_exchange(Self::QUEUED, id, Ordering::AcqRel, Ordering::Acquire);
+        claimed.is_ok()
+    }
+
+    /// Withdraws the request, or returns its id if it was sent.
+    pub(super) fn withdraw(&self) -> Option<u64> {
+        let id = self.0.swap(Self::WITHDRAWN, Ordering::AcqRel);
+        (id < Self::WITHDRAWN).then_some(id)
+    }
+}
+
+/// The ids of sent requests whose callers have gone, until the connection's task takes them.
+#[derive(Debug, Default)]
+pub(super) struct Abandoned {
+    ids: Mutex<Vec<u64>>,
+    added: Notify,
+}
+
+impl Abandoned {
+    pub(super) fn add(&self, id: u64) {
+        lock(&self.ids).push(id);
+        self.added.notify_one();
+    }
+
+    /// Waits for ids. Cancel-safe.
+    pub(super) async fn take(&self) -> Vec<u64> {
+        self.added.notified().await;
+        std::mem::take(&mut lock(&self.ids))
+    }
 }
 
 /// A handle to the task that runs one connection. The task ends once all clones of this handle are
@@ -35,6 +83,7 @@ pub(super) struct Outgoing {
 pub(super) struct Connection {
     requests: mpsc::Sender<Outgoing>,
     frames_received: Arc<AtomicU64>,
+    pub(super) abandoned: Arc<Abandoned>,
     /// Whether outgoing TLS was off when the connection was opened.
     pub(super) is_plain: bool,
 }
@@ -44,12 +93,14 @@ impl Connection {
     pub(super) fn open(dialler: Dialler) -> Self {
         let (sender, requests) = mpsc::channel(dialler.limits.queued);
         let frames_received = Arc::clone(&dialler.frames_received);
+        let abandoned = Arc::clone(&dialler.abandoned);
         let is_plain = !dialler.identity.tls().dials_tls();
         tokio::spawn(dialler.run(requests));
         Self {
             is_plain,
             requests: sender,
             frames_received,
+            abandoned,
         }
     }
 
@@ -86,13 +137,14 @@ pub(super) struct Dialler {
     pub(super) identity: Identity,
     pub(super) limits: Limits,
     pub(super) frames_received: Arc<AtomicU64>,
+    pub(super) abandoned: Arc<Abandoned>,
 }
 
 impl Dialler {
     async fn run(self, mut requests: mpsc::Receiver<Outgoing>) {
         let error = match self.dial().await {
-            Ok((stream, remote)) => {
-                let error = Link::new(&self, remote).run(stream, &mut requests).await;
+            Ok((stream, link)) => {
+                let error = link.run(stream, &mut requests).await;
                 RpcError::Broken {
                     addr: self.addr,
                     outcome: Outcome::NotSent,
@@ -109,7 +161,7 @@ impl Dialler {
     }
 
     /// Connects and performs the handshake.
-    async fn dial(&self) -> Result<(Stream, Remote), RpcError> {
+    async fn dial(&self) -> Result<(Stream, Link<'_>), RpcError> {
         let addr = self.addr;
         let unreachable = |error| RpcError::Unreachable {
             addr,
@@ -125,23 +177,26 @@ impl Dialler {
         if let Err(HelloError::Tls(fault)) = &handshake {
             self.identity.tls().note(addr, false, fault);
         }
-        let (stream, party) = handshake.map_err(|source| RpcError::Hello { addr, source })?;
-        let remote = Remote { party, addr };
+        let (stream, hello) = handshake.map_err(|source| RpcError::Hello { addr, source })?;
+        let remote = Remote {
+            party: hello.party,
+            addr,
+        };
         let admitted = self.identity.admit(&remote, remote.party.cluster);
         admitted.map_err(|conflict| RpcError::ClusterConflict {
             conflict,
             outcome: Outcome::NotSent,
         })?;
-        Ok((stream, remote))
+        Ok((stream, Link::new(self, remote, hello.takes_cancel)))
     }
 
     /// Starts TLS, if configured, and exchanges hellos.
-    async fn handshake(&self, stream: Stream) -> Result<(Stream, Party), HelloError> {
+    async fn handshake(&self, stream: Stream) -> Result<(Stream, Hello), HelloError> {
         let encrypted = self.identity.tls().dial(stream).await;
         let mut stream = encrypted.map_err(HelloError::Tls)?;
         hello::send(&mut stream, &self.identity).await?;
         let first = hello::first(&mut stream).await?;
-        let party = hello::receive(first, &mut stream).await?;
-        Ok((stream, party))
+        let hello = hello::receive(first, &mut stream).await?;
+        Ok((stream, hello))
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::outbound::{Connection, Dialler, Outgoing};
+use super::outbound::{Connection, Dialler, Outgoing, Ticket};
 use super::{Identity, Limits, Outcome, RpcError};
 use crate::host::{Host, Real, lock};
 
@@ -85,7 +84,8 @@ impl Pool {
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the request may still run on the other agent.
+    /// If the future is dropped, the request may still run on the other agent. That agent is told,
+    /// as it is after the deadline, and stops a read.
     pub async fn call(
         &self,
         addr: SocketAddr,
@@ -124,12 +124,16 @@ impl Pool {
     ) -> Result<Bytes, RpcError> {
         let connection = self.connection(*addr);
         let frames_received = connection.frames_received();
-        let claimed = Arc::new(AtomicBool::new(false));
+        let ticket = Ticket::new();
         let (reply, answer) = oneshot::channel();
         let request = Outgoing {
             payload: payload.clone(),
-            claimed: Arc::clone(&claimed),
+            ticket: ticket.clone(),
             reply,
+        };
+        let mut pending = Pending {
+            connection: &connection,
+            ticket: Some(ticket),
         };
         let exchange = async {
             if connection.send(request).await {
@@ -140,10 +144,11 @@ impl Pool {
         };
         let answered = timeout_at(until.at, exchange).await;
         if let Ok(Some(answer)) = answered {
+            pending.ticket = None;
             return answer;
         }
         let addr = *addr;
-        let outcome = if claimed.swap(true, Ordering::AcqRel) {
+        let outcome = if pending.abandon() {
             Outcome::Unknown
         } else {
             Outcome::NotSent
@@ -182,6 +187,7 @@ impl Pool {
             identity: self.shared.identity.clone(),
             limits: self.shared.limits,
             frames_received: Arc::default(),
+            abandoned: Arc::default(),
         });
         connections.insert(addr, connection.clone());
         connection
@@ -207,6 +213,28 @@ impl Shared {
     /// Locks the connection table. Hold the guard only for a lookup, never across an await.
     fn connections(&self) -> std::sync::MutexGuard<'_, HashMap<SocketAddr, Connection>> {
         lock(&self.connections)
+    }
+}
+
+/// A request whose caller is waiting. Dropping it abandons the request.
+struct Pending<'a> {
+    connection: &'a Connection,
+    /// `None` once the request is answered or abandoned.
+    ticket: Option<Ticket>,
+}
+
+impl Pending<'_> {
+    /// Returns whether the request had been sent.
+    fn abandon(&mut self) -> bool {
+        let sent = self.ticket.take().and_then(|ticket| ticket.withdraw());
+        sent.inspect(|id| self.connection.abandoned.add(*id))
+            .is_some()
+    }
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        self.abandon();
     }
 }
 

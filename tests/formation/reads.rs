@@ -118,3 +118,38 @@ async fn dns_cache_ends_at_its_max_age() {
     server.kill().await;
     eventually("the entry is too old", || answers(ResponseCode::ServFail)).await;
 }
+
+#[tokio::test]
+async fn abandoned_blocking_queries_leave_the_servers() {
+    const QUERIES: usize = 200;
+    let world = World::new();
+    let mut servers = world.servers(2, &[]);
+    servers[0].write("k", "v").await;
+    let leader = servers[0].led().await;
+    servers.sort_by_key(|server| leader != format!("{}:8300", server.addr()));
+    let client = world.agent(3, &[&format!("-retry-join={}", world.addr(1))]);
+    client.write("k", "v").await;
+    let tasks = async || -> usize {
+        let count = servers[0].stat("runtime", "goroutines").await;
+        count.parse().unwrap()
+    };
+    let idle = tasks().await;
+    // The client may ask the follower, which asks the leader.
+    for agent in [&client, &servers[1]] {
+        let queries = (0..QUERIES).map(|n| async move {
+            let path = format!("/v1/kv/job/{n}?index=999999&wait=10m");
+            agent.try_get(&path).await
+        });
+        let held = eventually("the leader holds the queries", || async {
+            (tasks().await > idle + QUERIES * 3 / 4).then_some(())
+        });
+        tokio::select! {
+            answers = join_all(queries) => panic!("{answers:?}"),
+            () = held => {}
+        }
+        eventually("the leader has dropped the queries", || async {
+            (tasks().await < idle + QUERIES / 4).then_some(())
+        })
+        .await;
+    }
+}

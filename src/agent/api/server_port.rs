@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::ready;
-use tokio::runtime::Handle;
 
 use crate::agent::common::{chain, runtime};
 use crate::agent::membership::cluster_id::Membership;
@@ -21,7 +20,7 @@ use crate::gossip::Gossip;
 use crate::http::{Consistency, NodeError};
 use crate::peers::Table;
 use crate::raft::Raft;
-use crate::rpc::{Caller, Dispatch, Refusal, Reply};
+use crate::rpc::{Caller, Dispatch, Refusal, Reply, Work};
 use crate::state::Command;
 use crate::tls::{Fault, Tls};
 use crate::types::Member;
@@ -153,13 +152,18 @@ impl ServerPort {
 }
 
 impl Dispatch for ServerPort {
-    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> (Reply, Option<Handle>) {
+    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work {
         let decoded = protocol::decode_request(&payload).map_err(malformed);
         let started = decoded.and_then(|(user, envelope)| {
             let runtime = is_heavy(&envelope.request).then(runtime::for_users);
-            Ok((self.start(&caller, user, envelope)?, runtime))
+            let is_cancellable = matches!(envelope.request, Request::Select(_) | Request::Read(_));
+            Ok(Work {
+                reply: self.start(&caller, user, envelope)?,
+                runtime,
+                is_cancellable,
+            })
         });
-        started.unwrap_or_else(|refusal| (ready(Err(refusal)).boxed(), None))
+        started.unwrap_or_else(|refusal| ready(Err(refusal)).boxed().into())
     }
 }
 

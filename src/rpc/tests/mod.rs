@@ -34,6 +34,7 @@ fn agent(number: u8, cluster: Option<u128>) -> (Identity, watch::Sender<Option<C
 }
 
 mod bounds;
+mod cancel;
 mod encrypted;
 mod exchange;
 mod faults;
