@@ -1,10 +1,19 @@
 //! The program `quorate`.
 
+use std::io;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use quorate::cli::{World, run};
 
-#[tokio::main]
-async fn main() -> ExitCode {
-    run(std::env::args_os().collect(), World::of_process()).await
+/// How long the exit waits for file operations that nobody awaits any more. Dropping the runtime
+/// would wait for ever on a disk that hangs.
+const EXIT_DEADLINE: Duration = Duration::from_secs(5);
+
+fn main() -> io::Result<ExitCode> {
+    let runtime = tokio::runtime::Runtime::new()?;
+    let args = std::env::args_os().collect();
+    let code = runtime.block_on(async { run(args, World::of_process()).await });
+    runtime.shutdown_timeout(EXIT_DEADLINE);
+    Ok(code)
 }
