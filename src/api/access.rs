@@ -24,7 +24,8 @@ pub(crate) enum Resolution {
     Cached,
     /// Like `Cached`, but hardly waits for a server, because diagnosis must work without one.
     Quick,
-    /// From the leader if there is one, even if this agent has ACLs switched off.
+    /// From the leader, or else another server, even if this agent has ACLs switched off. A client
+    /// that reaches none fails.
     Confirmed,
 }
 

@@ -1,7 +1,7 @@
 //! Finds the rights of a token for the endpoints that no server sees, such as `/v1/agent/self`.
 //!
 //! A server looks at its own state. A client asks a server, and caches the result. If no server
-//! answers, `acl.down_policy` decides.
+//! answers, `acl.down_policy` decides, except about what a server must confirm.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -114,17 +114,23 @@ impl Resolver {
         if (own.is_ok() && how != Resolution::Confirmed) || !local.guard().follows() {
             return own;
         }
-        self.fetch(caller, patience(how, true)).await.unwrap_or(own)
+        match self.fetch(caller, patience(how, true)).await {
+            Err(error) if !error.is_refusal() => own,
+            resolved => resolved,
+        }
     }
 
     async fn at_client(self: &Arc<Self>, caller: Caller, how: Resolution) -> Resolved {
+        if how == Resolution::Confirmed {
+            return self.fetch(&caller, patience(how, false)).await;
+        }
         let cached = lock(&self.cache).get(&caller.token).cloned();
         let down_policy = self.config.down_policy;
         let is_extended = matches!(
             down_policy,
             DownPolicy::ExtendCache | DownPolicy::AsyncCache
         );
-        if let Some(cached) = cached.as_ref().filter(|_| how != Resolution::Confirmed) {
+        if let Some(cached) = &cached {
             if Instant::now() < cached.fresh_until {
                 return Ok(Arc::clone(&cached.authorizer));
             } else if down_policy == DownPolicy::AsyncCache {
@@ -135,9 +141,9 @@ impl Resolver {
             }
         }
         let fallback = cached.filter(|_| is_extended).map(|it| it.authorizer);
-        let has_fallback = fallback.is_some() || !self.config.enabled;
-        if let Some(resolved) = self.fetch(&caller, patience(how, has_fallback)).await {
-            return resolved;
+        match self.fetch(&caller, patience(how, fallback.is_some())).await {
+            Err(error) if !error.is_refusal() => {}
+            resolved => return resolved,
         }
         if let Some(authorizer) = fallback {
             self.extend(&caller);
@@ -163,20 +169,21 @@ impl Resolver {
         }
     }
 
-    /// Asks a server, and updates the cache. Returns `None` if no server answers in time.
-    async fn fetch(&self, caller: &Caller, patience: Duration) -> Option<Resolved> {
+    /// Asks a server, and updates the cache. An error that is no refusal means that none has decided.
+    async fn fetch(&self, caller: &Caller, patience: Duration) -> Resolved {
         let asking = self.router.ask_for(caller.clone(), call::resolve(None));
-        let mut grant = match timeout(patience, Box::pin(asking)).await.ok()? {
+        let answer = timeout(patience, Box::pin(asking)).await;
+        let mut grant = match answer.unwrap_or(Err(NodeError::NoLeader)) {
             Ok(grant) => grant,
             Err(error) if error.is_refusal() => {
                 lock(&self.cache).remove(&caller.token);
-                return Some(Err(error));
+                return Err(error);
             }
             // An agent that denies by default gets a refusal instead.
             Err(error) if error.to_string().starts_with(upgrade::TOO_OLD) => {
                 Grant::new(Holder::Unresolved, None)
             }
-            Err(_no_server) => return None,
+            Err(no_server) => return Err(no_server),
         };
         if self.config.default_policy() == Some(DefaultPolicy::Deny) {
             grant.default = Some(DefaultPolicy::Deny);
@@ -193,7 +200,7 @@ impl Resolver {
             };
             remember(&mut lock(&self.cache), caller, cached);
         }
-        Some(Ok(authorizer))
+        Ok(authorizer)
     }
 }
 

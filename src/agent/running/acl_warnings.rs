@@ -71,7 +71,8 @@ async fn dns(parts: &Parts) -> Option<Warning> {
     }
     let caller = parts.access.identify(&Caller::of(TokenSetting::Dns));
     let why = match parts.access.authorizer(caller, Resolution::Confirmed).await {
-        Err(error) => format!("acl.tokens.dns is refused: {error}"),
+        Err(error) if error.is_refusal() => format!("acl.tokens.dns is refused: {error}"),
+        Err(_no_server) => return None,
         Ok(it) => {
             // With access to the service, what is missing is access to its nodes.
             let nodes = || {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::acl::Resource;
+use crate::acl::{Level, Resource};
 use crate::api::filter::fields::fields;
 use crate::api::filter::matching::{number, text, text_map};
 use crate::api::node::{NodeError, OWN_ADDRESS};
@@ -128,6 +128,7 @@ pub(in crate::http) async fn leave(context: Context, request: ApiRequest) -> Han
 /// Marks a failed member as left, or forgets the member if `?prune` is set. The URL path names the
 /// member.
 pub(in crate::http) async fn force_leave(context: Context, request: ApiRequest) -> HandlerResult {
+    context.confirm(Resource::Operator, Level::Write).await?;
     let prune = request.params.has("prune");
     context.node.force_leave(&request.rest, prune).await?;
     Ok(Reply::empty())

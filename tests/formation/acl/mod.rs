@@ -2,6 +2,7 @@
 
 mod agents;
 mod commands;
+mod gaps;
 mod objects;
 mod queries;
 mod reads;

@@ -1,0 +1,44 @@
+//! Outages, odd input and borrowed names give a caller no more rights than its token has.
+
+use serde_json::{Value, json};
+
+use super::{ROOT, Token, acl, client, get, put, send, server};
+use crate::support::World;
+
+#[tokio::test]
+async fn what_reaches_beyond_a_client_is_refused_unless_a_server_allows_it() {
+    let world = World::new();
+    let mut server = server(&world, "deny").await;
+    let token = Token::create(&server, "keyring write; operator write; acl write").await;
+    let brief = "-hcl=performance { rpc_hold_timeout = \"1s\" }";
+    let clients = [
+        client(&world, 2, &[brief]).await,
+        client(&world, 3, &[brief, "-hcl=acl { enabled = true }"]).await,
+        client(&world, 4, &[brief, &acl("deny", "")]).await,
+    ];
+    let requests = [
+        ("GET", "operator/keyring"),
+        ("POST", "operator/keyring"),
+        ("GET", "operator/why"),
+        ("PUT", "agent/force-leave/n1?prune"),
+        ("PUT", "snapshot"),
+    ];
+    for client in &clients {
+        get(client, &token.secret, "operator/why").await.json();
+        for (method, path) in requests {
+            let reply = send(client, "", method, path, &Value::Null).await;
+            assert_eq!(reply.status, 403, "{path}: {reply:?}");
+        }
+    }
+    server.kill().await;
+    let secret = &token.secret;
+    let tries = clients.iter().flat_map(|client| {
+        requests.map(async move |(method, path)| {
+            let reply = send(client, secret, method, path, &Value::Null).await;
+            let causes = ["No cluster leader", "No known Consul servers", "rpc error"];
+            let has_cause = causes.iter().any(|it| reply.text.contains(it));
+            assert!(reply.status == 500 && has_cause, "{path}: {reply:?}");
+        })
+    });
+    futures_util::future::join_all(tries).await;
+}
