@@ -110,10 +110,15 @@ fn with_token(mut content: Value, caller: &Caller) -> Value {
 pub(super) fn caller_of(content: &Value, setting: TokenSetting) -> Caller {
     let fields = content.as_object().into_iter().flatten();
     let mut tokens = fields.filter(|(name, _)| name.eq_ignore_ascii_case("token"));
-    let token = tokens.find_map(|(_, token)| token.as_str());
+    // A token of another type must not count as absent, which would select the agent's token.
+    let token = tokens.find_map(|(_, token)| match token {
+        Value::Null => None,
+        Value::String(text) => Some(text.clone()),
+        other => Some(other.to_string()),
+    });
     Caller {
         setting,
-        ..Caller::with_token(token.unwrap_or_default())
+        ..Caller::with_token(&token.unwrap_or_default())
     }
 }
 

@@ -236,15 +236,21 @@ fn serve(
         .boxed()
 }
 
-/// Finds the request's token where Consul looks for it.
+/// Finds the request's token where Consul looks for it. A malformed token stays a token, because a
+/// caller without one gets the agent's default token.
 fn caller_of(params: &Params, headers: &HeaderMap) -> Caller {
-    let header = |name| headers.get(name)?.to_str().ok().filter(|it| !it.is_empty());
-    let bearer = || {
-        let (scheme, token) = header(AUTHORIZATION)?.split_once(' ')?;
-        scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+    let header = |name| {
+        let value = headers.get(name).filter(|it| !it.is_empty())?;
+        Some(String::from_utf8_lossy(value.as_bytes()))
     };
-    let token = params.non_empty("token");
-    let token = token.or_else(|| header(HeaderName::from_static("x-consul-token")));
+    let own = header(HeaderName::from_static("x-consul-token"));
+    let authorization = header(AUTHORIZATION);
+    let bearer = || {
+        let (scheme, token) = authorization.as_deref()?.split_once([' ', '\t'])?;
+        let is_bearer = scheme.eq_ignore_ascii_case("bearer");
+        is_bearer.then(|| token.trim_ascii())
+    };
+    let token = params.non_empty("token").or(own.as_deref());
     Caller::with_token(token.or_else(bearer).unwrap_or_default())
 }
 

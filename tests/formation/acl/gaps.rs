@@ -42,3 +42,28 @@ async fn what_reaches_beyond_a_client_is_refused_unless_a_server_allows_it() {
     });
     futures_util::future::join_all(tries).await;
 }
+
+#[tokio::test]
+async fn malformed_token_does_not_fall_back_to_the_default_token() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    put(&server, "agent/token/default", json!({"Token": ROOT})).await;
+    let headers: [(_, &[u8]); 5] = [
+        ("x-consul-token", b"\xef\xbb\xbfsecret"),
+        ("x-consul-token", b"\xff"),
+        ("authorization", b"Bearer s\xe9cret"),
+        ("authorization", b"Bearer \xc2\xa0"),
+        ("authorization", b"Bearer\tsecret"),
+    ];
+    for (name, value) in headers {
+        let request = server.http().get(server.url("/v1/kv/k"));
+        let response = request.header(name, value).send().await.unwrap();
+        assert_eq!(response.text().await.unwrap(), "ACL not found", "{value:?}");
+    }
+    assert_eq!(get(&server, "", "kv/k?token=%ff").await.status, 403);
+
+    let file = "-hcl=services { name = \"web\" token = 1234 }";
+    let settings = format!("-hcl=acl {{ tokens {{ default = {ROOT:?} }} }}");
+    let client = client(&world, 2, &[&acl("deny", ""), &settings, file]).await;
+    client.logged("service web: ACL not found").await;
+}
