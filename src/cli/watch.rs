@@ -105,9 +105,11 @@ impl Watch {
         let client = self.agent.client(&world.env)?;
         let mut seen = Seen::default();
         loop {
-            match self.fetch(&client, &question, seen.index()).await {
+            let (asked, began) = (seen.index(), tokio::time::Instant::now());
+            match self.fetch(&client, &question, asked).await {
                 Ok((index, answer)) => {
                     let Some(news) = seen.news(&watched, index, answer) else {
+                        tokio::time::sleep(seen.pause(asked, began.elapsed())).await;
                         continue;
                     };
                     if self.program.is_empty() {

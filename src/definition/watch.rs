@@ -13,6 +13,9 @@ use crate::types::Loose;
 /// The default timeout of an HTTP handler.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The shortest interval between queries that bring no news. Chosen: no load, and little delay.
+const IDLE_QUERY_MIN: Duration = Duration::from_secs(1);
+
 /// The data that a watch monitors, as the user specified it. `kind` determines which of the other
 /// fields apply.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -144,6 +147,15 @@ impl Seen {
     /// The index to pass to the next blocking query; 0 for the first query.
     pub const fn index(&self) -> u64 {
         self.index
+    }
+
+    /// How long to pause after a query that brought no news. `asked` is the index that it sent. A
+    /// query that does not block would otherwise be repeated in a busy loop.
+    pub(crate) const fn pause(&self, asked: u64, took: Duration) -> Duration {
+        if self.index > asked {
+            return Duration::ZERO;
+        }
+        IDLE_QUERY_MIN.saturating_sub(took)
     }
 
     /// Compares an API response with the previous response, and remembers the new response for the
@@ -396,6 +408,21 @@ mod tests {
         assert_eq!(seen.news(&nodes, 7, json!([2])), Some(json!([2])));
         assert_eq!(seen.news(&nodes, 3, json!([3])), Some(json!([3])));
         assert_eq!(seen.index(), 0);
+    }
+
+    #[test]
+    fn query_that_returns_early_without_progress_is_followed_by_a_pause() {
+        let (mut seen, took) = (Seen::default(), Duration::from_millis(100));
+        let mut pause_after = |index, took| {
+            let asked = seen.index();
+            seen.news(&Watched::default(), index, json!([]));
+            seen.pause(asked, took).as_millis()
+        };
+        assert_eq!(
+            [5, 5, 6, 3, 0].map(|it| pause_after(it, took)),
+            [0, 900, 0, 900, 900]
+        );
+        assert_eq!(pause_after(0, Duration::from_mins(5)), 0);
     }
 
     #[test]

@@ -309,3 +309,21 @@ async fn server_whose_leave_would_break_the_quorum_refuses_unless_forced() {
     assert_eq!(leaving.ended().await, Some(0));
     assert_eq!(servers[0].members(3).await, ["n2"]);
 }
+
+#[tokio::test]
+async fn watches_of_a_misspelt_state_warn_and_block() {
+    let world = World::new();
+    let watch = r#"{ type = "checks", state = "critcal", args = ["/bin/true"] }"#;
+    let watches = format!("-hcl=watches = [{}]", [watch; 8].join(", "));
+    let mut agent = world.agent(1, &["-server", "-bootstrap", &watches]);
+    agent.logged("no check has the state").await;
+    agent.led().await;
+    let began = std::time::Instant::now();
+    let reply = agent
+        .get("/v1/health/state/critcal?index=1&wait=200ms")
+        .await;
+    assert_eq!((reply.0, reply.1.trim()), (200, "[]"));
+    assert!(began.elapsed().as_millis() >= 200);
+    agent.signal("TERM").await;
+    agent.ended().await;
+}

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
 use crate::config::AgentConfig;
@@ -55,7 +55,8 @@ async fn follow(api: Api, watch: WatchDefinition, token: String) {
     let kind = &watch.watched.kind;
     let (mut seen, mut failures) = (Seen::default(), 0);
     loop {
-        let (index, answer) = match api.ask_for(&token, &question, seen.index()).await {
+        let (asked, began) = (seen.index(), Instant::now());
+        let (index, answer) = match api.ask_for(&token, &question, asked).await {
             Ok(answered) => answered,
             Err(why) => {
                 failures += 1;
@@ -67,6 +68,7 @@ async fn follow(api: Api, watch: WatchDefinition, token: String) {
         };
         failures = 0;
         let Some(news) = seen.news(&watch.watched, index, answer) else {
+            sleep(seen.pause(asked, began.elapsed())).await;
             continue;
         };
         match hand_over(&watch.handler, index, &news).await {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::reader::{COUNT_MAX, Reader};
 use crate::config::ScriptChecks;
 use crate::definition::{CheckDefinition, DefinitionError, ServiceDefinition, WatchDefinition};
-use crate::types::Loose;
+use crate::types::{Health, Loose};
 
 /// The error message for a script check that is configured while script checks are disabled.
 const NO_SCRIPTS: &str = "runs a program, and scripts are disabled on this agent; to enable, configure \
@@ -90,6 +90,15 @@ fn blocks(it: &mut Reader<'_>, parse: fn(Loose) -> Parsed) -> Option<Vec<Value>>
                 "watches: the type {kind} never fires: there is no service mesh"
             ));
             continue;
+        }
+        if let Some(state) = json.get("state").and_then(Value::as_str)
+            && key == "watches"
+            && !matches!(state, "" | "any")
+            && Health::stored_for(state).is_err()
+        {
+            it.report.warn(format!(
+                "watches: no check has the state {state:?}; use passing, warning, critical or any"
+            ));
         }
         let subject = format!("{key}: `{}`", name.unwrap_or_default());
         let fields = Loose::new(json.clone()).map_err(DefinitionError::from);

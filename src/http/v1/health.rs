@@ -5,7 +5,7 @@ use crate::api::{Criteria, query};
 use crate::http::json::catalog::{CheckJson, InstanceJson};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
-use crate::http::server::reply::{HandlerResult, Refusal, Reply};
+use crate::http::server::reply::{HandlerResult, Refusal};
 use crate::http::server::request::ApiRequest;
 use crate::state::ChecksOf;
 use crate::types::Health;
@@ -31,8 +31,7 @@ pub(in crate::http) async fn state(context: Context, request: ApiRequest) -> Han
         "any" | "" => None,
         text => match Health::stored_for(text) {
             Ok(state) => Some(state),
-            // Return an empty list for an unknown health state.
-            Err(_no_state) => return Ok(Reply::json::<[u8]>(&request.params, &[])?.with_index(1)),
+            Err(_no_state) => return Box::pin(super::mesh::nothing(context, request)).await,
         },
     };
     checks(context, request, ChecksOf::State(state), "check state").await
