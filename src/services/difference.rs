@@ -13,7 +13,7 @@ use crate::acl::{Caller, Level, Resource, Rule, TokenSetting};
 use crate::state::{Command, Deregistration, NodeItems, Registration, SERF_HEALTH};
 
 /// Id of the service that the leader registers for each server.
-const SERVER_SERVICE: &str = "consul";
+pub(super) const SERVER_SERVICE: &str = "consul";
 
 /// Maximum number of services in one command, so that log entries stay small.
 const SERVICES_MAX: usize = 64;

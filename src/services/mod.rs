@@ -15,6 +15,7 @@ mod counting;
 mod deadlines;
 mod difference;
 mod files;
+mod permission;
 mod registering;
 mod restore;
 mod run;

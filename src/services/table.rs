@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::counting::Counter;
 use crate::acl::{AgentTokens, Caller};
 use crate::definition::{CheckDefinition, Probe};
-use crate::state::{CheckEntry, NodeInfo};
+use crate::state::{CheckEntry, NodeInfo, SERF_HEALTH};
 use crate::types::{Check, Health, Service};
 
 /// Settings for all checks of an agent.
@@ -227,7 +227,7 @@ impl Table {
     /// doesn't exist.
     pub(super) fn remove_service(&mut self, id: &str, at: Moment) -> Option<Vec<String>> {
         self.services.remove(id)?;
-        self.gone_services.insert(id.to_owned());
+        self.queue_service_removal(id);
         let checks = self.checks_of(id);
         for check in &checks {
             self.drop_check(check);
@@ -248,9 +248,28 @@ impl Table {
             return false;
         };
         self.checks_version = self.next();
-        let service = row.check.service_id.clone();
-        self.gone_checks.insert(id.to_owned(), service);
+        self.queue_check_removal(id, &row.check.service_id);
         true
+    }
+
+    /// Has a service removed from the catalog. The catalog ignores case, so if the id is also that
+    /// of a remaining service, that one is written instead.
+    pub(super) fn queue_service_removal(&mut self, id: &str) {
+        let (version, mut rows) = (self.next(), self.services.iter_mut());
+        match rows.find(|(own, _)| own.eq_ignore_ascii_case(id)) {
+            Some((_, row)) => row.sync.changed = version,
+            None => self.gone_services.extend([id.to_owned()]),
+        }
+    }
+
+    /// The same for a check. Gossip's check is never removed, because that ends the node's sessions.
+    pub(super) fn queue_check_removal(&mut self, id: &str, service: &str) {
+        let (version, mut rows) = (self.next(), self.checks.iter_mut());
+        match rows.find(|(own, _)| own.eq_ignore_ascii_case(id)) {
+            Some((_, row)) => row.sync.changed = version,
+            None if id.eq_ignore_ascii_case(SERF_HEALTH) => {}
+            None => drop(self.gone_checks.insert(id.to_owned(), service.to_owned())),
+        }
     }
 
     /// Ids of the checks of a service.

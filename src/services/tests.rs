@@ -219,6 +219,21 @@ async fn sync_removes_foreign_entries_except_leader_managed() {
     assert!(world.health(SERF_HEALTH).is_some() && world.health("stray").is_none());
 }
 
+/// Earlier versions stored such registrations, and a file can add the second spelling of an id.
+#[tokio::test(start_paused = true)]
+async fn removal_spares_what_shares_its_id_in_the_catalog() {
+    let world = World::new().await;
+    let serf = json!({"Name": "web", "Check": {"CheckID": SERF_HEALTH, "TTL": "1h"}});
+    for body in [with_ttl("db"), with_ttl("DB"), serf] {
+        world.register(body).await;
+    }
+    world.services.deregister("DB").await.unwrap();
+    world.services.deregister_check(SERF_HEALTH).await.unwrap();
+    world.services.synced().await.unwrap();
+    assert_eq!(world.service_ids(), ["db", "web"]);
+    assert!(world.health("service:db").is_some() && world.health(SERF_HEALTH).is_some());
+}
+
 fn check(id: &str, service: &str) -> Check {
     Check {
         id: id.to_owned(),

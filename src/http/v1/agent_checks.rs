@@ -45,7 +45,8 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
             .enforce(|it| it.require_check(node, service.as_deref()))
             .await?;
     }
-    require_write(&context, &check.id).await?;
+    let permit = |it: &Authorizer| services.permit_check_id(&check.id, &check.service_id, it);
+    context.enforce(permit).await?;
     services.register_check(check).await?;
     Ok(reply_after_sync(&services).await)
 }

@@ -102,20 +102,11 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
         return Err(Refusal::bad(text));
     }
     let services = context.services()?;
-    let node = context.own.name.as_str();
-    let stored = services.service(&definition.service.id);
-    let checks = definition.checks.iter();
-    let checks: Vec<_> = checks
-        .filter_map(|check| services.check(&check.id))
-        .collect();
     let permit = |it: &Authorizer| {
+        let (id, mut checks) = (&definition.service.id, definition.checks.iter());
         it.require_service(&definition.service)?;
-        if let Some(old) = &stored {
-            it.require(Resource::Service, Level::Write, &old.name)?;
-        }
-        checks
-            .iter()
-            .try_for_each(|old| it.require_check(node, old.service.as_deref()))
+        services.permit_service_id(id, it)?;
+        checks.try_for_each(|check| services.permit_check_id(&check.id, id, it))
     };
     context.enforce(permit).await?;
     services.register(definition, replaces).await?;

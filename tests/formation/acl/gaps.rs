@@ -67,3 +67,33 @@ async fn malformed_token_does_not_fall_back_to_the_default_token() {
     let client = client(&world, 2, &[&acl("deny", ""), &settings, file]).await;
     client.logged("service web: ACL not found").await;
 }
+
+#[tokio::test]
+async fn token_of_a_service_cannot_take_the_ids_of_others() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let web = Token::create(&server, "service web write").await.secret;
+    let db = json!({"Name": "db", "Check": {"CheckID": "db-up", "TTL": "1h"}});
+    put(&server, "agent/service/register", db).await;
+    let register = async |kind: &str, body: Value| {
+        let path = format!("agent/{kind}/register");
+        send(&server, &web, "PUT", &path, &body).await.status
+    };
+    for (id, status) in [("DB", 403), ("Consul", 403), ("web", 200)] {
+        let service = json!({"Name": "web", "ID": id});
+        assert_eq!(register("service", service).await, status, "{id}");
+    }
+    for (id, status) in [
+        ("serfHealth", 403),
+        ("SERFHEALTH", 403),
+        ("_node_maintenance", 403),
+        ("_service_maintenance:db", 403),
+        ("DB-up", 403),
+        ("_service_maintenance:web", 200),
+    ] {
+        let service = json!({"Name": "web", "Check": {"CheckID": id, "TTL": "1h"}});
+        assert_eq!(register("service", service).await, status, "{id}");
+        let check = json!({"Name": id, "ServiceID": "web", "TTL": "1h"});
+        assert_eq!(register("check", check).await, status, "{id}");
+    }
+}

@@ -1,0 +1,51 @@
+//! The access that a registration needs to the ids that it takes.
+//!
+//! The servers check a registration too, but the agent keeps one that they refuse, and later removes
+//! its ids with the agent's own token. So an id must be the caller's to take before it is stored.
+
+use super::difference::SERVER_SERVICE;
+use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE, Services};
+use crate::acl::Level::Write;
+use crate::acl::{Authorizer, Denial, Resource};
+use crate::state::SERF_HEALTH;
+
+impl Services {
+    /// Requires write access to the services that have this id. The catalog ignores case.
+    pub(crate) fn permit_service_id(&self, id: &str, it: &Authorizer) -> Result<(), Denial> {
+        if id.eq_ignore_ascii_case(SERVER_SERVICE) {
+            it.require(Resource::Service, Write, SERVER_SERVICE)?;
+        }
+        self.read(|table| {
+            let rows = table.services.iter();
+            let mut same = rows.filter(|(own, _)| own.eq_ignore_ascii_case(id));
+            same.try_for_each(|(_, row)| it.require(Resource::Service, Write, &row.service.name))
+        })
+    }
+
+    /// Requires write access to the checks that have this id, for a check of `service_id`. The ids
+    /// of gossip's check and of maintenance belong to the node, except for the service's own.
+    pub(crate) fn permit_check_id(
+        &self,
+        id: &str,
+        service_id: &str,
+        it: &Authorizer,
+    ) -> Result<(), Denial> {
+        let lower = id.to_ascii_lowercase();
+        let maintained = lower.strip_prefix(SERVICE_MAINTENANCE);
+        let is_reserved = id.eq_ignore_ascii_case(SERF_HEALTH)
+            || lower == NODE_MAINTENANCE
+            || maintained.is_some_and(|it| !it.eq_ignore_ascii_case(service_id));
+        self.read(|table| {
+            let node = table.node.name.as_str();
+            if is_reserved {
+                it.require_check(node, None)?;
+            }
+            let rows = table.checks.iter();
+            let mut same = rows.filter(|(own, _)| own.eq_ignore_ascii_case(id));
+            same.try_for_each(|(_, row)| {
+                let service = table.services.get(&row.check.service_id);
+                it.require_check(node, service.map(|row| &*row.service))
+            })
+        })
+    }
+}
