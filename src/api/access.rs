@@ -63,6 +63,9 @@ pub(crate) trait AccessControl: Send + Sync {
     /// `None` if ACLs are switched off at this agent.
     fn default_policy(&self) -> Option<DefaultPolicy>;
 
+    /// Whether another server enforces ACLs, if this agent knows that.
+    fn is_enforced_at(&self, server: crate::types::NodeId) -> Option<bool>;
+
     /// Gives a caller without a token the agent's token for it.
     fn identify(&self, caller: &Caller) -> Caller;
 

@@ -6,9 +6,12 @@ use crate::acl::{AgentTokens, DefaultPolicy, Secret};
 
 /// The block `acl`.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct AclConfig {
     pub(crate) enabled: bool,
     pub(crate) default: DefaultPolicy,
+    /// Whether the operator chose the policy, by naming one or by switching ACLs off.
+    pub(crate) is_stated: bool,
     pub(crate) down_policy: DownPolicy,
     pub(crate) token_ttl: Duration,
     pub(crate) policy_ttl: Duration,
@@ -26,6 +29,7 @@ impl Default for AclConfig {
         Self {
             enabled: false,
             default: DefaultPolicy::Allow,
+            is_stated: false,
             down_policy: DownPolicy::ExtendCache,
             token_ttl: Duration::from_secs(30),
             policy_ttl: Duration::from_secs(30),

@@ -116,7 +116,9 @@ fn advice(path: &Path) -> &'static str {
         Some("peers.record") => {
             "remove it, and the agent finds the servers through its join addresses"
         }
-        Some("last-seen.record") => "remove it, and the agent recreates it; nothing else is lost",
+        Some("last-seen.record" | "default-deny.record") => {
+            "remove it, and the agent recreates it; nothing else is lost"
+        }
         Some("keyring.record" | "local.keyring") => {
             "set `encrypt` to the cluster's current key, and move the file aside"
         }

@@ -43,6 +43,7 @@ codes! {
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";
     AclNotEnforced, "acl-not-enforced";
+    AclPoliciesDiffer, "acl-policies-differ";
 }
 
 /// What was observed, and what to do about it.

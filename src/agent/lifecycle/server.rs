@@ -7,10 +7,11 @@ use std::sync::Arc;
 use super::start::Base;
 use crate::agent::common::AgentError;
 use crate::agent::protocol::transport::RpcTransport;
+use crate::agent::route::acl::agreement;
 use crate::agent::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
 use crate::agent::server::{recover, rejoin_age, removed};
 use crate::bootstrap::Safety;
-use crate::config::{BootstrapSafety, Config};
+use crate::config::{AgentConfig, BootstrapSafety, Config};
 use crate::host::Storage;
 use crate::raft::{Raft, RaftConfig};
 use crate::rpc::{Limits, Listener};
@@ -32,7 +33,7 @@ pub(crate) struct Server {
 ///
 /// # Errors
 /// If one of them cannot be opened, or the raft log is gone.
-pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentError> {
+pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, AgentError> {
     let bind = SocketAddr::new(config.bind_addr, config.ports.server);
     let limits = Limits {
         drain: config.leave_drain_time,
@@ -41,7 +42,9 @@ pub(crate) async fn open(config: &Config, base: &Base) -> Result<Server, AgentEr
     let identity = base.identity.clone();
     let listener = Listener::with_limits(&*base.host, bind, identity, limits)?;
     let rpc_addr = SocketAddr::new(config.advertise_addr, listener.addr().port());
-    let prepared = base.dir.work(|dir| {
+    let acl = config.acl.clone();
+    let prepared = base.dir.work(move |dir| {
+        agreement::check_at_start(dir, &acl)?;
         // Store the raft id before writing any raft file. Raft files without an id would appear to
         // belong to another server.
         recover::before_ids(dir)?;

@@ -228,6 +228,10 @@ impl AccessControl for Access {
         self.resolver.config.default_policy()
     }
 
+    fn is_enforced_at(&self, server: crate::types::NodeId) -> Option<bool> {
+        self.resolver.router.local()?.guard().is_enforced_at(server)
+    }
+
     fn identify(&self, caller: &Caller) -> Caller {
         self.tokens.now().identify(caller)
     }

@@ -1,4 +1,5 @@
-//! Warns when ACLs keep the agent's own work from succeeding, or are not enforced yet.
+//! Warns when ACLs keep the agent's own work from succeeding, are not enforced yet, or differ
+//! between servers.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -6,7 +7,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::Parts;
-use crate::acl::{Caller, Level, Resource, Rule, TokenSetting};
+use crate::acl::{Caller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
+use crate::agent::common::{AgentError, End};
+use crate::agent::route::acl::agreement;
 use crate::api::{AccessControl as _, Outcome, Resolution, Selection};
 use crate::host::lock;
 use crate::why::{Warning, WarningCode};
@@ -61,7 +64,43 @@ pub(crate) async fn run(parts: Arc<Parts>) {
             )
         });
         warnings.set(WarningCode::AclNotEnforced, waiting);
+        compare_policies(&parts).await;
     }
+}
+
+/// Warns about servers with another default policy, and stops a server that would open its cluster.
+async fn compare_policies(parts: &Parts) -> Option<()> {
+    let guard = parts.router.local()?.guard();
+    let found = guard.compare(&parts.gossip, parts.router.pool()).await?;
+    if found.must_stop {
+        // If the record cannot be written, the next start ends here too.
+        drop(parts.dir.work(agreement::remember_deny).await);
+        let end = End::Failed(AgentError::AclPolicyMissing.to_string());
+        let _already_ending = parts.end.try_send(end);
+    }
+    let words = |policy| match policy {
+        None => "enforces no ACLs",
+        Some(DefaultPolicy::Allow) => "allows by default",
+        Some(DefaultPolicy::Deny) => "denies by default",
+    };
+    let others = found.different.iter();
+    let others: Vec<_> = others
+        .map(|(name, it)| format!("{name} {}", words(*it)))
+        .collect();
+    let warning = (!others.is_empty()).then(|| {
+        Warning::new(
+            format!(
+                "this server {}, but {}",
+                words(found.own),
+                others.join(", ")
+            ),
+            "Give all servers the same `acl.enabled` and `acl.default_policy`. Until then, the \
+             most permissive one serves its copy of the data.",
+        )
+    });
+    let warnings = &parts.why.warnings;
+    warnings.set(WarningCode::AclPoliciesDiffer, warning);
+    Some(())
 }
 
 async fn dns(parts: &Parts) -> Option<Warning> {

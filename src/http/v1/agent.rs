@@ -30,10 +30,13 @@ pub(in crate::http) async fn own(context: Context, request: ApiRequest) -> Handl
     Reply::json(&request.params, &shown)
 }
 
-/// Sets the tag `acls` of a server. Gossip does not carry it, so this agent's setting stands in.
+/// Sets the tag `acls` of a server. Gossip does not carry it. Servers ask each other, and on a
+/// client its own setting stands in.
 fn set_acl_tag(context: &Context, member: &mut MemberJson) {
+    let id = member.tags.get("id").and_then(|id| id.parse().ok());
     if let Some(tag) = member.tags.get_mut("acls") {
-        *tag = u8::from(context.acls().is_ok()).to_string();
+        let known = id.and_then(|id| context.reader.access()?.is_enforced_at(id));
+        *tag = u8::from(known.unwrap_or_else(|| context.acls().is_ok())).to_string();
     }
 }
 

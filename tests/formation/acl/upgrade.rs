@@ -63,3 +63,50 @@ async fn deny_is_enforced_at_once() {
         403
     );
 }
+
+#[tokio::test]
+async fn server_drops_default_deny_only_when_told_to() {
+    let world = World::new();
+    let start = |more: &[&str]| world.agent(1, &[&["-server", "-bootstrap"], more].concat());
+    let mut server = super::server(&world, "deny").await;
+    super::put(&server, "kv/k", json!(1)).await;
+    server.kill().await;
+    for silent in [&[][..], &["-hcl=acl { enabled = true }"]] {
+        let mut server = start(silent);
+        assert_eq!(server.ended().await, Some(1));
+        server.logged("does not set acl.default_policy").await;
+    }
+    // Once ACLs were switched off on purpose, the setting may go.
+    for open in [&["-hcl=acl { enabled = false }"][..], &[]] {
+        let mut server = start(open);
+        server.holds("k").await;
+        server.kill().await;
+    }
+}
+
+#[tokio::test]
+async fn new_server_without_acls_serves_nothing_and_an_open_one_is_named() {
+    let world = World::new();
+    let server = super::server(&world, "deny").await;
+    super::put(&server, "kv/secret", json!(1)).await;
+    let join = &world.list([1])[0];
+    let mut silent = world.agent(2, &["-server", join]);
+    eventually("the server without ACLs stops", || async {
+        let reply = silent.try_get("/v1/kv/secret?stale").await;
+        assert!(reply.is_none_or(|(status, _)| status != 200));
+        let log = silent.log_text();
+        log.contains("does not set acl.default_policy")
+            .then_some(())
+    })
+    .await;
+    assert_eq!(silent.ended().await, Some(1));
+
+    let open = world.agent(2, &["-server", join, "-hcl=acl { enabled = false }"]);
+    open.logged("this server enforces no ACLs, but n1 denies by default")
+        .await;
+    server
+        .logged("this server denies by default, but n2 enforces no ACLs")
+        .await;
+    let members = get(&server, ROOT, "agent/members?filter=Name==n2").await;
+    assert_eq!(members.json()[0]["Tags"]["acls"], "0");
+}

@@ -79,6 +79,13 @@ pub enum AgentError {
         /// The data directory.
         dir: PathBuf,
     },
+    /// This server's cluster denies by default, and its configuration does not say what it should do.
+    #[error(
+        "this server's cluster denies by default, but its configuration does not set \
+         acl.default_policy, so it would serve all data and secrets to anyone; restore the `acl` \
+         block, or to open the cluster, set acl.default_policy = \"allow\" or acl.enabled = false"
+    )]
+    AclPolicyMissing,
     /// The gossip key is invalid.
     #[error("encrypt")]
     Key(#[from] KeyError),

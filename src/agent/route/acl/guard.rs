@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
+use super::agreement::{Agreement, Comparison, Own};
 use crate::acl::Level::{Read, Write};
 use crate::acl::Resource::{Acl, Agent, Operator};
 use crate::acl::{
@@ -17,9 +18,12 @@ use crate::agent::route::reads::{Rejection, barrier, failed};
 use crate::api::enrolment::Operation;
 use crate::api::{Consistency, Edit, NodeError, Selection, enforce, rehearse};
 use crate::config::{AclConfig, AgentConfig};
+use crate::gossip::Gossip;
 use crate::host::{Host, lock};
 use crate::raft::{Freshness, Raft, ServerState};
+use crate::rpc::Pool;
 use crate::state::{Command, State};
+use crate::types::NodeId;
 
 /// How many rules the cached authorizers may hold together, at 24 bytes each, plus long names.
 /// A token counts as ten rules more.
@@ -60,6 +64,7 @@ pub(crate) struct Guard {
     raft: Raft,
     host: Arc<dyn Host>,
     cache: Mutex<Cache>,
+    agreement: Agreement,
 }
 
 impl Guard {
@@ -75,6 +80,7 @@ impl Guard {
             raft,
             host,
             cache: Mutex::default(),
+            agreement: Agreement::new(&config.acl),
         }
     }
 
@@ -97,6 +103,29 @@ impl Guard {
     /// Whether ACLs are switched on, but wait for their bootstrap.
     pub(crate) fn awaits_bootstrap(&self) -> bool {
         self.config.enabled && self.enforced(&self.raft.shared_state()).is_none()
+    }
+
+    /// Compares the default policy with those of the other servers; `None` without a leader.
+    pub(crate) async fn compare(&self, gossip: &Gossip, pool: &Pool) -> Option<Comparison> {
+        let (leader, state) = (self.raft.contact().leader?, self.raft.shared_state());
+        let own = Own {
+            enforced: self.enforced(&state),
+            recorded: state.acls().default_policy(),
+        };
+        drop(state);
+        Some(self.agreement.compare(own, leader, (gossip, pool)).await)
+    }
+
+    /// Whether another server enforces ACLs, if it has said so.
+    pub(crate) fn is_enforced_at(&self, server: NodeId) -> Option<bool> {
+        self.agreement.enforces(server)
+    }
+
+    /// Whether the cluster may have stricter rules than this server, which states none.
+    fn is_in_doubt(&self) -> bool {
+        let recorded = || self.raft.shared_state().acls().default_policy();
+        !self.agreement.is_settled()
+            && recorded().is_some_and(|it| it == DefaultPolicy::Deny || !self.config.enabled)
     }
 
     pub(in crate::agent::route) fn is_initial_management(&self, caller: &Caller) -> bool {
@@ -150,6 +179,9 @@ impl Guard {
 
     /// The caller's rights according to this server's state, however old that is.
     pub(crate) fn authorizer(&self, caller: &Caller) -> Result<Arc<Authorizer>, NodeError> {
+        if self.is_in_doubt() {
+            return Err(NodeError::NoLeader);
+        }
         if !self.config.enabled && !caller.needs_acls {
             return Ok(Authorizer::unrestricted());
         }
@@ -347,7 +379,7 @@ const fn is_open(caller: &Caller, request: &Request) -> bool {
         // Only the caller that was admitted knows the random id.
         | Request::Chunk { .. }
         | Request::SnapshotChunk(_) => true,
-        Request::RaftConfiguration { .. } => caller.is_server,
+        Request::RaftConfiguration { .. } | Request::Resolve(None) => caller.is_server,
         _ => false,
     }
 }

@@ -1,6 +1,7 @@
 //! ACLs at a server: the guard that checks each request, and the leader's changes of ACL objects.
 
 mod admin;
+pub(crate) mod agreement;
 mod guard;
 mod logins;
 #[cfg(test)]
