@@ -23,6 +23,10 @@ const CHECKS_MAX: usize = 256;
 /// quarter of what a log entry may hold.
 const BYTES_MAX: usize = 1 << 20;
 
+/// How many rejected removals are tried again. Chosen: more than a node has entries, and a bound on
+/// the requests of an agent whose token never gets the right.
+const REFUSED_REMOVALS_MAX: usize = 256;
+
 /// Identifies an item in the local [`Table`]: the node, a service or a check. The item is marked as
 /// synced once its change has been written to the catalog.
 ///
@@ -217,9 +221,28 @@ impl Table {
         }
     }
 
+    /// Sets aside what the catalog has rejected until the next comparison, so that it does not block
+    /// later batches.
+    pub(super) fn postpone(&mut self, marks: &[Mark]) {
+        self.confirm(marks);
+        let is_removal = |mark: &&Mark| matches!(mark, Mark::GoneService(_) | Mark::GoneCheck(_));
+        let room = REFUSED_REMOVALS_MAX.saturating_sub(self.refused_removals.len());
+        let removals = marks.iter().filter(is_removal).take(room);
+        self.refused_removals.extend(removals.cloned());
+    }
+
     /// Marks the local data as unsynced wherever it differs from the catalog. `found` is what the
     /// catalog holds for this node, or `None` if the node is not registered.
+    ///
+    /// Pending removals stay, because ACLs may have hidden their entries from `found`.
     pub(super) fn compare(&mut self, found: Option<&NodeItems>) {
+        for mark in std::mem::take(&mut self.refused_removals) {
+            match mark {
+                Mark::GoneService(id) => self.queue_service_removal(&id),
+                Mark::GoneCheck(id) => self.queue_check_removal(&id, ""),
+                Mark::Node(_) | Mark::Service(..) | Mark::Check(..) => {}
+            }
+        }
         let Some(found) = found else {
             self.mark_all_unsynced();
             return;
@@ -240,8 +263,6 @@ impl Table {
         for row in self.checks.values_mut() {
             row.sync.synced = 0;
         }
-        self.gone_services.clear();
-        self.gone_checks.clear();
     }
 
     fn compare_services(&mut self, found: &NodeItems) {
@@ -265,8 +286,6 @@ impl Table {
                 row.sync.synced = 0;
             }
         }
-        self.gone_services
-            .retain(|id| remote_ids.contains(id.as_str()));
     }
 
     fn compare_checks(&mut self, found: &NodeItems) {
@@ -302,8 +321,6 @@ impl Table {
                 row.sync.synced = 0;
             }
         }
-        self.gone_checks
-            .retain(|id, _| remote_ids.contains(id.as_str()));
     }
 }
 

@@ -288,12 +288,9 @@ impl Services {
             };
             if one_at_a_time {
                 refused.push(format!("{}: {why}", named(&batch)));
-                // The catalog rejected this batch. Mark it as written anyway, so that it does
-                // not block later batches. It is retried after the next periodic comparison of
-                // local state with the catalog.
                 self.change(|table, _| {
                     table.refused = Some(summary(&refused));
-                    table.confirm(&batch.marks);
+                    table.postpone(&batch.marks);
                 });
             }
             one_at_a_time = !one_at_a_time;

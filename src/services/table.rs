@@ -105,6 +105,8 @@ pub(super) struct Table {
     /// The checks that still have to be removed from the catalog. Maps each check id to its
     /// service id.
     pub(super) gone_checks: BTreeMap<String, String>,
+    /// The removals that the catalog has rejected since the last comparison.
+    pub(super) refused_removals: Vec<super::difference::Mark>,
     /// The time at which to wake up for the next timed action, such as a TTL expiry. This time may
     /// be earlier than needed.
     pub(super) next_deadline: Option<Instant>,
@@ -132,6 +134,7 @@ impl Table {
             checks: BTreeMap::new(),
             gone_services: BTreeSet::new(),
             gone_checks: BTreeMap::new(),
+            refused_removals: Vec::new(),
             next_deadline: None,
             checks_version: 0,
             refused: None,

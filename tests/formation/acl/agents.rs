@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{ROOT, Token, acl, client, get, put, register, send, server};
 use crate::support::{Agent, World, eventually};
 
-async fn catalog_has(server: &Agent, path: &str, text: &str, is_wanted: bool) {
+pub(super) async fn catalog_has(server: &Agent, path: &str, text: &str, is_wanted: bool) {
     eventually(&format!("{path} has {text}: {is_wanted}"), || async {
         (get(server, ROOT, path).await.text.contains(text) == is_wanted).then_some(())
     })

@@ -97,3 +97,27 @@ async fn token_of_a_service_cannot_take_the_ids_of_others() {
         assert_eq!(register("check", check).await, status, "{id}");
     }
 }
+
+#[tokio::test]
+async fn agent_removes_services_that_its_token_cannot_read() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let agent = Token::create(&server, "node n2 write").await.secret;
+    let service = |name| format!("services {{ name = {name:?} token = {ROOT:?} }}\n");
+    let file = world.write("services.hcl", &(service("web") + &service("db")));
+    let file = format!("-config-file={}", file.display());
+    let client = client(&world, 2, &[&acl("deny", ""), &file]).await;
+    let lists = async |name: &str, is_wanted| {
+        super::agents::catalog_has(&server, "catalog/services", name, is_wanted).await;
+    };
+    lists("web", true).await;
+    // Without a token, the removal is refused at first.
+    put(&client, "agent/service/deregister/web", Value::Null).await;
+    put(&client, "agent/token/agent", json!({"Token": agent})).await;
+    lists("web", false).await;
+    lists("db", true).await;
+    let token = format!("acl {{ tokens {{ agent = {agent:?} }} }}");
+    world.write("services.hcl", &token);
+    put(&client, "agent/reload", Value::Null).await;
+    lists("db", false).await;
+}
