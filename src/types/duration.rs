@@ -25,6 +25,12 @@ pub(crate) fn from_json(value: &serde_json::Value) -> Option<Duration> {
     value.as_u64().or_else(truncated).map(Duration::from_nanos)
 }
 
+/// Whether a value that [`from_json`] reads as zero is in fact negative.
+pub(crate) fn is_negative(value: &serde_json::Value) -> bool {
+    let magnitude = value.as_str().and_then(|text| text.strip_prefix('-'));
+    magnitude.is_some_and(|text| parse(text).is_some_and(|it| !it.is_zero()))
+}
+
 /// Formats a duration as Go does, such as `1h1m1s`. A duration under a second looks like `15.25ms`.
 pub(crate) fn format(time: Duration) -> String {
     let fraction = |whole: u128, digits: usize, unit: &str| {

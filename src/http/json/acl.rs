@@ -169,13 +169,13 @@ pub(in crate::http) fn decode(
             links: links(&mut from)?,
         }),
         Kind::Token => {
-            ttl = from.duration("ExpirationTTL")?.filter(|ttl| !ttl.is_zero());
+            ttl = lifetime(&mut from, "ExpirationTTL")?;
             Body::Token(token(&mut from, ttl.is_some())?)
         }
         Kind::AuthMethod => Body::AuthMethod(AuthMethod {
             kind: from.text("Type")?,
             display_name: from.text("DisplayName")?,
-            max_ttl: from.duration("MaxTokenTTL")?.unwrap_or_default(),
+            max_ttl: lifetime(&mut from, "MaxTokenTTL")?.unwrap_or_default(),
             locality: from.text("TokenLocality")?,
             config: from
                 .take("Config")
@@ -194,6 +194,14 @@ pub(in crate::http) fn decode(
     };
     refuse_unknown(&from)?;
     Ok((Object::new(&id, &description, body), ttl))
+}
+
+/// Reads a lifetime; `None` if it is unlimited, which a negative one must not be taken for.
+fn lifetime(from: &mut Loose, field: &str) -> Result<Option<Duration>, Refusal> {
+    if let Some(value) = from.clone().take(field).filter(duration::is_negative) {
+        return Err(Refusal::failed(format!("{field} {value} should be > 0")));
+    }
+    Ok(from.duration(field)?.filter(|ttl| !ttl.is_zero()))
 }
 
 fn refuse_unknown(from: &Loose) -> Result<(), Refusal> {

@@ -268,8 +268,9 @@ fn ttl(text: &str) -> Result<Option<Duration>, Refusal> {
     if text.is_empty() {
         return Ok(None);
     }
-    let ttl = duration::parse(text).ok_or_else(|| {
-        let why = "use a number with a unit, such as 15s";
+    let ttl = duration::parse(text).filter(|_| !duration::is_negative(&text.into()));
+    let ttl = ttl.ok_or_else(|| {
+        let why = "use a positive number with a unit, such as 15s";
         Refusal::failed(format!("Session TTL '{text}' invalid: {why}"))
     })?;
     Ok(Some(ttl).filter(|ttl| !ttl.is_zero()))

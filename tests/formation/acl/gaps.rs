@@ -121,3 +121,22 @@ async fn agent_removes_services_that_its_token_cannot_read() {
     put(&client, "agent/reload", Value::Null).await;
     lists("db", false).await;
 }
+
+#[tokio::test]
+async fn negative_lifetime_is_an_error() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    for (path, field) in [
+        ("acl/token", "ExpirationTTL"),
+        ("acl/auth-method", "MaxTokenTTL"),
+        ("session/create", "TTL"),
+    ] {
+        for ttl in [json!("-5m"), json!("-1ns"), json!(-300)] {
+            let reply = send(&server, ROOT, "PUT", path, &json!({field: ttl})).await;
+            assert!(
+                reply.status >= 400 && reply.text.contains(field),
+                "{reply:?}"
+            );
+        }
+    }
+}
