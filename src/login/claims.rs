@@ -1,8 +1,8 @@
 //! The verified facts about an identity, and the selectors and templates that refer to them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::api::filter::matching::{Compiled, Condition, text, texts};
+use crate::api::filter::matching::{Compiled, Condition, text, text_map, texts};
 use crate::api::filter::{self, FilterError};
 
 /// The fields of each method. A name that ends in a dot stands for all names below it.
@@ -32,9 +32,21 @@ pub(crate) struct Claims {
     /// By full name, such as `value.team`.
     values: BTreeMap<String, String>,
     lists: BTreeMap<String, Vec<String>>,
+    /// The full names of the fields that the proof has. The others are empty.
+    present: BTreeSet<String>,
 }
 
 impl Claims {
+    /// The fields of a type of auth method, all empty.
+    pub(crate) fn of_method(kind: &str) -> Option<Self> {
+        match kind {
+            "jwt" => Some(Self::jwt()),
+            "kubernetes" => Some(Self::kubernetes()),
+            "aws-iam" => Some(Self::aws()),
+            _ => None,
+        }
+    }
+
     pub(super) fn jwt() -> Self {
         Self::blank(JWT, |condition| field(condition, JWT))
     }
@@ -54,14 +66,22 @@ impl Claims {
             fields,
             values: values.collect(),
             lists: BTreeMap::new(),
+            present: BTreeSet::new(),
         }
     }
 
+    /// Makes a field known to templates, although the proof may lack it.
+    pub(super) fn declare(&mut self, name: &str) {
+        self.values.insert(name.to_owned(), String::new());
+    }
+
     pub(crate) fn set(&mut self, name: &str, value: &str) {
+        self.present.insert(name.to_owned());
         self.values.insert(name.to_owned(), value.to_owned());
     }
 
     pub(super) fn set_list(&mut self, name: &str, values: Vec<String>) {
+        self.present.insert(name.to_owned());
         self.lists.insert(name.to_owned(), values);
     }
 
@@ -108,6 +128,18 @@ fn field(mut condition: Condition, known: &[&str]) -> Compiled<Claims> {
         condition = condition.step();
     }
     let name = path.join(".");
+    let prefix = format!("{name}.");
+    if known.contains(&prefix.as_str()) {
+        // A test of the map's keys, as in `"team" in value`.
+        let matches = text_map(condition)?;
+        return Ok(Box::new(move |claims| {
+            let keys = claims
+                .present
+                .iter()
+                .filter_map(|it| it.strip_prefix(&prefix));
+            matches(&keys.map(|key| (key.to_owned(), String::new())).collect())
+        }));
+    }
     let covers = |known: &&str| name == *known || known.ends_with('.') && name.starts_with(known);
     if !known.iter().any(covers) {
         return Err(FilterError::Selector(name));

@@ -7,10 +7,13 @@ use rmpv::Value;
 
 use super::consul::{Outcome, Reader, loose, text};
 use super::records::{bytes, field};
+use super::report::Report;
 use crate::acl::{Body, Kind, Links, Object};
 use crate::config::AclRules;
 use crate::http::json::acl::{decode, id_field};
 use crate::http::server::reply::Refusal;
+use crate::login::Claims;
+use crate::state::State;
 
 /// The seconds from the year 1, where Go's time begins, to 1970.
 const SECONDS_TO_1970: i128 = 62_135_596_800;
@@ -30,6 +33,21 @@ impl Reader {
             Kind::BindingRule => "ACL binding rules",
         });
         Ok(())
+    }
+}
+
+/// Names the binding rules that no login can match here.
+pub(super) fn report_selectors(state: &State, report: &mut Report) {
+    for object in state.acls().all(Kind::BindingRule) {
+        if let Body::BindingRule(rule) = &object.body
+            && let Some(method) = state.acls().get(Kind::AuthMethod, &rule.auth_method)
+            && let Body::AuthMethod(method) = &method.body
+            && let Some(claims) = Claims::of_method(&method.kind)
+            && let Err(why) = claims.matches(&rule.selector)
+        {
+            let line = format!("{} never matches: {why}", object.id);
+            report.different("ACL binding rules", &line);
+        }
     }
 }
 

@@ -42,7 +42,9 @@ pub(super) fn read(from: &mut impl BufRead) -> io::Result<(State, Report)> {
         added.map_err(|error| invalid(format!("record of type {kind}: {error}")))?;
     }
     let state = reader.import.finish(reader.last_index);
-    Ok((state.map_err(invalid)?, reader.report))
+    let state = state.map_err(invalid)?;
+    super::acl::report_selectors(&state, &mut reader.report);
+    Ok((state, reader.report))
 }
 
 pub(super) struct Reader {

@@ -56,6 +56,25 @@ fn truncated_snapshot_is_rejected_but_is_valid_prefix() {
 }
 
 #[test]
+fn import_names_a_binding_rule_that_cannot_be_evaluated() {
+    let rule = |id, selector| {
+        (
+            25,
+            json!({"ID": id, "AuthMethod": "m", "Selector": selector}),
+        )
+    };
+    let (_, report) = import(&[
+        rule("nomad", "\"nomad_service\" not in value"),
+        rule("odd", "other.name == a"),
+        (27, json!({"Name": "m", "Type": "jwt"})),
+    ]);
+    assert!(
+        report.contains("odd never matches") && !report.contains("nomad"),
+        "{report}"
+    );
+}
+
+#[test]
 fn import_keeps_token_expiry_and_acl_bootstrap_index() {
     let (state, _) = Archive::load(SAVED).unwrap().state;
     let token = state

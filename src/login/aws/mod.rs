@@ -71,7 +71,7 @@ impl Aws {
     pub(super) fn blank_claims(&self) -> Claims {
         let mut claims = Claims::aws();
         for tag in &self.tags {
-            claims.set(&format!("entity_tags.{tag}"), "");
+            claims.declare(&format!("entity_tags.{tag}"));
         }
         claims
     }

@@ -61,7 +61,7 @@ impl Jwt {
     pub(super) fn blank_claims(&self) -> Claims {
         let mut claims = Claims::jwt();
         for name in self.values.values() {
-            claims.set(name, "");
+            claims.declare(name);
         }
         claims
     }
@@ -153,7 +153,7 @@ impl Jwt {
             let items = match find(source) {
                 Some(Value::Array(items)) => items.as_slice(),
                 Some(one) => std::slice::from_ref(one),
-                None => &[],
+                None => continue,
             };
             let items = items.iter().filter(|item| *item != "");
             let items = items.map(|item| scalar(source, item));

@@ -82,6 +82,23 @@ async fn valid_token_gives_the_mapped_claims() {
 }
 
 #[tokio::test]
+async fn selector_tests_whether_the_token_has_a_claim() {
+    let issuer = Issuer::new();
+    let token = issuer.token("any", &json!({"sub": ""}));
+    let claims = issuer.verifier().verify(&token, None).await.unwrap();
+    for (selector, is_match) in [
+        (r#""name" in value"#, true),
+        (r#""name" not in value"#, false),
+        (r#""absent" in value"#, false),
+        (r#""absent" not in value"#, true),
+        ("value is not empty", true),
+        (r#""groups" in list"#, false),
+    ] {
+        assert_eq!(claims.matches(selector), Ok(is_match), "{selector}");
+    }
+}
+
+#[tokio::test]
 async fn token_with_a_wrong_claim_is_refused() {
     let issuer = Issuer::new();
     let verifier = issuer.verifier();

@@ -139,7 +139,6 @@ fn bind_all(acls: &Acls, method: &str, claims: &Claims, datacenter: &str) -> Lin
     for object in acls.all(Kind::BindingRule) {
         if let Body::BindingRule(rule) = &object.body
             && rule.auth_method.eq_ignore_ascii_case(method)
-            && claims.matches(&rule.selector) == Ok(true)
             && let Err(error) = bind(acls, rule, (claims, datacenter), &mut links)
         {
             warn!(target: "agent.acl", rule = object.id, error, "skipping binding rule");
@@ -154,6 +153,9 @@ fn bind(
     (claims, datacenter): (&Claims, &str),
     links: &mut Links,
 ) -> Result<(), String> {
+    if !claims.matches(&rule.selector)? {
+        return Ok(());
+    }
     let name = claims.interpolate(&rule.bind_name)?.to_lowercase();
     let mut identity = Identity {
         name,
