@@ -72,6 +72,12 @@ impl Caller {
         self.token.is_none()
     }
 
+    /// Whether the caller may learn that a result hides something. The anonymous token's secret is
+    /// public, so with it anyone could spell out hidden names.
+    pub(crate) fn learns_of_hiding(&self) -> bool {
+        !matches!(self.secret(), "" | super::object::ANONYMOUS_SECRET)
+    }
+
     /// Whether a server must be told more than that the caller is anonymous.
     pub(crate) const fn is_sent(&self) -> bool {
         self.token.is_some() || self.needs_acls || self.is_server

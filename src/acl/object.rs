@@ -11,6 +11,8 @@ use super::{Level, Resource, Rule, Secret, template};
 pub(crate) const MANAGEMENT_ID: &str = "00000000-0000-0000-0000-000000000001";
 /// The accessor of the token for requests without one.
 pub(crate) const ANONYMOUS_ID: &str = "00000000-0000-0000-0000-000000000002";
+/// Its secret, which is the same in every cluster.
+pub(super) const ANONYMOUS_SECRET: &str = "anonymous";
 
 pub(super) fn builtin_id(number: u8) -> String {
     format!("00000000-0000-0000-0000-{number:012}")
@@ -197,7 +199,7 @@ impl Object {
             Self::new(&builtin_id(number), description, body)
         };
         let anonymous = Token {
-            secret: "anonymous".into(),
+            secret: ANONYMOUS_SECRET.into(),
             ..Token::default()
         };
         let all = [

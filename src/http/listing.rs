@@ -123,7 +123,7 @@ pub(super) async fn hide<T>(
     rehearse(&authorizer, |it| {
         items.iter().try_for_each(|item| check(it, item))
     });
-    Ok(items.len() < len && !context.reader.caller().is_anonymous())
+    Ok(items.len() < len && context.reader.caller().learns_of_hiding())
 }
 
 /// Applies `?filter` to a list that this agent keeps itself.

@@ -140,3 +140,16 @@ async fn negative_lifetime_is_an_error() {
         }
     }
 }
+
+#[tokio::test]
+async fn anonymous_secret_is_not_told_that_something_is_hidden() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let token = Token::create(&server, "").await.secret;
+    put(&server, "kv/secret", json!(1)).await;
+    put(&server, "agent/service/register", json!({"Name": "web"})).await;
+    for path in ["kv/s?keys", "health/service/web", "agent/services"] {
+        assert!(get(&server, &token, path).await.is_filtered, "{path}");
+        assert!(!get(&server, "anonymous", path).await.is_filtered, "{path}");
+    }
+}
