@@ -120,14 +120,26 @@ async fn read_either<T: 'static>(
         };
         listing::read_with(context, query(key.to_owned()), options)
     };
+    // Rules name the cleaned key, so the caller may well lack access to the other.
+    let first = context.reader.read(
+        query(exact.to_owned()),
+        Options {
+            min_index: None,
+            ..options
+        },
+    );
+    let mut found = match first.await {
+        Err(error) if error.is_refusal() => return read(cleaned, options.min_index).await,
+        found => found?,
+    };
     if options.min_index.is_some() {
-        let is_missing = read(exact, None).await?.value()?.is_empty();
+        let is_missing = found.value()?.is_empty();
         tokio::select! {
             woken = read(exact, options.min_index) => drop(woken?),
             woken = read(cleaned, options.min_index), if is_missing => drop(woken?),
         }
+        found = read(exact, None).await?;
     }
-    let found = read(exact, None).await?;
     if !found.value()?.is_empty() {
         return Ok(found);
     }

@@ -153,3 +153,22 @@ async fn anonymous_secret_is_not_told_that_something_is_hidden() {
         assert!(!get(&server, "anonymous", path).await.is_filtered, "{path}");
     }
 }
+
+#[tokio::test]
+async fn doubled_slash_needs_only_access_to_the_cleaned_key() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let token = Token::create(&server, "key_prefix app/ read").await.secret;
+    for key in ["app/x", "/app/hidden"] {
+        put(&server, &format!("kv/{key}"), json!(1)).await;
+    }
+    for (path, status) in [
+        ("kv//app/x", 200),
+        ("kv//app/x?index=1", 200),
+        ("kv//app/?keys", 200),
+        ("kv//app/hidden", 404),
+        ("kv//other", 403),
+    ] {
+        assert_eq!(get(&server, &token, path).await.status, status, "{path}");
+    }
+}
