@@ -155,9 +155,12 @@ impl State {
         };
     }
 
-    /// Returns the result that `command` would have now, and discards its writes.
-    pub(crate) fn dry_run(&self, command: &Command) -> Applied {
-        self.clone().apply(self.last_index() + 1, command)
+    /// Returns the result that `command` would have now and whether it would change anything, and
+    /// discards its writes.
+    pub(crate) fn dry_run(&self, command: &Command) -> (Applied, bool) {
+        let (index, mut changes) = (self.last_index() + 1, Changes::default());
+        let applied = self.clone().apply_noting(index, command, &mut changes);
+        (applied, changes != Changes::default())
     }
 
     fn apply_to_catalog(

@@ -55,6 +55,8 @@ impl Writes {
 
     /// Rejects a command that some server is too old for, whose results are too large, or that would
     /// take a lock during its lock delay. The returned guards must be held until it is applied.
+    /// A command that needs no write access and changes nothing is answered here, so that not just
+    /// anyone can fill the log.
     ///
     /// A lock delay starts when the end of the holder's session is applied, and that entry may be in
     /// the log already. So an attempt enters the log only if it would succeed in the applied state,
@@ -66,7 +68,8 @@ impl Writes {
         }
         upgrade::check(command, &self.gossip.members(), &status.peers).map_err(failed)?;
         let (mut turns, locks) = (Vec::new(), command.locks());
-        if locks.is_empty() && !returns_values(command) {
+        let is_free = self.raft.shared_state().needs_no_write_access(command);
+        if locks.is_empty() && !is_free && !returns_values(command) {
             return Ok(turns);
         }
         barrier(&self.raft, Freshness::Lease).await?;
@@ -91,9 +94,10 @@ impl Writes {
         let bytes = ROW_BYTES * state.rows_written(command, Workers::ROWS_MAX);
         let failure = self.workers.run(bytes, move || {
             Ok(match state.dry_run(&copy) {
-                Applied::Done => None,
-                Applied::Txn(done) if done.errors.is_empty() => None,
-                failure => Some(failure),
+                (applied, false) if is_free => Some(applied),
+                (Applied::Done, _) => None,
+                (Applied::Txn(done), _) if done.errors.is_empty() => None,
+                (failure, _) => Some(failure),
             })
         });
         match failure.await.map_err(failed)? {

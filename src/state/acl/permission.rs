@@ -3,8 +3,10 @@
 //! The catalog ignores case, and a write can replace an entry of another name. So a write needs
 //! access both to the names in the request and to the stored names of whatever it replaces.
 
+use std::sync::LazyLock;
+
 use crate::acl::Level::{Read, Write};
-use crate::acl::{Authorizer, Denial, Resource};
+use crate::acl::{Authorizer, DefaultPolicy, Denial, Grant, Holder, Resource, Rule, Source};
 use crate::state::catalog::lower;
 use crate::state::{
     Command, Deregistration, KvVerb, NodeEntry, Registration, State, TxnOp, TxnVerb,
@@ -53,6 +55,18 @@ impl State {
                 it.require(Resource::Acl, Write, "")
             }
         }
+    }
+
+    /// Whether a caller without any write access may send this command. Most such commands change
+    /// nothing.
+    pub(crate) fn needs_no_write_access(&self, command: &Command) -> bool {
+        static READER: LazyLock<Authorizer> = LazyLock::new(|| {
+            let mut grant = Grant::new(Holder::Unresolved, Some(DefaultPolicy::Deny));
+            let (origin, rules) = (String::new(), [Rule::new(Resource::Key, "", Read)].into());
+            grant.sources.push(Source { origin, rules });
+            Authorizer::new(&grant)
+        });
+        self.permit(command, &READER).is_ok()
     }
 
     /// Checks that `it` may renew or destroy a session. An absent one needs no permission.

@@ -172,3 +172,42 @@ async fn doubled_slash_needs_only_access_to_the_cleaned_key() {
         assert_eq!(get(&server, &token, path).await.status, status, "{path}");
     }
 }
+
+#[tokio::test]
+async fn caller_without_write_access_adds_no_log_entry() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    super::register(&server, "ext", "web", "web").await;
+    let unknown = "11111111-2222-4333-8444-555555555555";
+    let destroy = format!("session/destroy/{unknown}");
+    let txn = json!([{"Session": {"Verb": "delete", "Session": {"ID": unknown}}},
+        {"KV": {"Verb": "get-or-empty", "Key": "k", "Value": "eA=="}}]);
+    let query = json!({"Session": unknown, "Service": {"Service": "web"}});
+    let node = json!({"Node": "ext", "Address": "192.0.2.1"});
+    let requests = [
+        ("PUT", destroy.as_str(), Value::Null, 200),
+        ("PUT", "txn", txn, 200),
+        (
+            "PUT",
+            "catalog/register",
+            json!({"Node": "ext", "SkipNodeUpdate": true}),
+            200,
+        ),
+        ("PUT", "catalog/register", node, 200),
+        ("POST", "query", query, 500),
+    ];
+    let last = async || {
+        let own = get(&server, ROOT, "agent/self").await.json();
+        let index = own["Stats"]["raft"]["last_log_index"].as_str();
+        index.unwrap().parse::<u64>().unwrap()
+    };
+    for (method, path, body, status) in requests {
+        let before = last().await;
+        for _ in 0..20 {
+            let reply = send(&server, "", method, path, &body).await;
+            assert_eq!(reply.status, status, "{path}: {reply:?}");
+        }
+        // The server's own work may add a few entries.
+        assert!(last().await < before + 10, "{path} {body}");
+    }
+}
