@@ -1,33 +1,98 @@
 //! Alias checks, which mirror the health of another service or of a node.
 
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use super::table::{Moment, Table};
+use super::Services;
+use super::table::{CheckRow, Moment, Table};
+use crate::acl::{Authorizer, Caller, Level, Resource, Secret};
 use crate::definition::Probe;
 use crate::types::{Check, Health};
 
+/// How often the tokens of local alias checks are resolved again. The agent caches them anyway.
+const RESOLVE_EVERY: Duration = Duration::from_secs(5);
+
+/// The rights of the tokens of local alias checks, as far as they are known.
+pub(super) type AliasRights = HashMap<Option<Secret>, Arc<Authorizer>>;
+
+impl Services {
+    /// From now on, a local alias check sees only what its token may read. `resolve` returns `None`
+    /// while no server can tell, and the check then keeps its last rights. Never returns.
+    #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
+    pub(crate) async fn guard_aliases<F>(&self, resolve: impl Fn(Caller) -> F)
+    where
+        F: Future<Output = Option<Arc<Authorizer>>>,
+    {
+        let mut redefined = self.0.checks_changed.subscribe();
+        self.change(|table, _| table.alias_rights = Some(AliasRights::new()));
+        loop {
+            let tokens: HashSet<_> = self.read(|table| {
+                let rows = table.checks.values().filter(|row| row.aliased().is_some());
+                rows.map(|row| table.tokens.token_of(&row.caller).cloned())
+                    .collect()
+            });
+            let mut rights = self
+                .read(|table| table.alias_rights.clone())
+                .unwrap_or_default();
+            let is_idle = rights.is_empty() && tokens.is_empty();
+            rights.retain(|token, _| tokens.contains(token));
+            for token in tokens {
+                let caller = Caller::with_token(token.as_ref().map_or("", Secret::expose));
+                rights.extend(resolve(caller).await.map(|it| (token, it)));
+            }
+            if !is_idle {
+                self.change(|table, at| {
+                    table.alias_rights = Some(rights);
+                    table.refresh_aliases(at);
+                });
+            }
+            drop(tokio::time::timeout(RESOLVE_EVERY, redefined.changed()).await);
+        }
+    }
+}
+
+impl CheckRow {
+    /// The id of the local service that this check mirrors.
+    fn aliased(&self) -> Option<&String> {
+        match &self.definition.as_ref()?.probe {
+            Probe::Alias { node, service } if node.is_empty() => Some(service),
+            _ => None,
+        }
+    }
+}
+
 impl Table {
+    /// The rights of an alias check; `None` until its token is resolved.
+    fn rights_of(&self, row: &CheckRow) -> Option<Arc<Authorizer>> {
+        let Some(known) = &self.alias_rights else {
+            return Some(Authorizer::unrestricted());
+        };
+        known
+            .get(&self.tokens.token_of(&row.caller).cloned())
+            .cloned()
+    }
+
     /// Updates the alias checks that mirror the health of a local service. One alias can depend on
     /// another, so this repeats until no state changes. The number of rounds is limited in case
     /// aliases form a cycle.
     pub(super) fn refresh_aliases(&mut self, at: Moment) {
-        let aliases: Vec<(String, String)> = self
-            .checks
-            .iter()
-            .filter_map(|(id, row)| match &row.definition.as_ref()?.probe {
-                Probe::Alias { node, service } if node.is_empty() => {
-                    Some((id.clone(), service.clone()))
-                }
-                _ => None,
-            })
-            .collect();
+        let alias = |(id, row): (&String, &CheckRow)| {
+            Some((id.clone(), row.aliased()?.clone(), self.rights_of(row)?))
+        };
+        let aliases: Vec<_> = self.checks.iter().filter_map(alias).collect();
         for _round in 0..aliases.len() {
             let mut is_settled = true;
-            for (id, service) in &aliases {
-                let others = self.checks.iter().filter(|(other, _)| *other != id);
+            for (id, service, rights) in &aliases {
+                let sees = |resource, name: &str| rights.allows(resource, Level::Read, name);
+                let sees_node = sees(Resource::Node, self.node.name.as_str());
+                let others = self.checks.iter().filter(|(other, row)| {
+                    *other != id && (sees_node || !row.check.service_id.is_empty())
+                });
                 let checks = others.map(|(_, row)| Arc::clone(&row.check));
                 let checks: Vec<Arc<Check>> = checks.collect();
-                let exists = self.services.contains_key(service);
+                let found = self.services.get(service);
+                let exists = found.is_some_and(|row| sees(Resource::Service, &row.service.name));
                 let (health, output) = state_of(service, exists, "", &checks);
                 is_settled &= !self.set_state(id, health, &output, at);
             }

@@ -118,6 +118,8 @@ pub(super) struct Table {
     /// Like `refused`, for writes that ACLs denied. It stays while they are tried again.
     pub(super) denied: Option<String>,
     pub(super) tokens: AgentTokens,
+    /// `None` if ACLs are switched off.
+    pub(super) alias_rights: Option<super::alias::AliasRights>,
     last: u64,
 }
 
@@ -140,6 +142,7 @@ impl Table {
             refused: None,
             denied: None,
             tokens: AgentTokens::default(),
+            alias_rights: None,
             last: 1,
         }
     }

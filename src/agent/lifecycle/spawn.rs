@@ -17,7 +17,7 @@ use crate::agent::peers::Prober;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::route::session_timers;
 use crate::agent::running::register::AgentCatalog;
-use crate::agent::running::{Parts, acl_warnings, register, removal, succession};
+use crate::agent::running::{Parts, access, acl_warnings, register, removal, succession};
 use crate::agent::server::leader::Reconciler;
 use crate::agent::server::leader::health::Health;
 use crate::agent::server::{addresses, rejoin_age};
@@ -68,6 +68,9 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
 fn services(parts: &Arc<Parts>, tasks: &Tasks) {
     let sync = register::sync_on_changes(Arc::clone(parts), parts.settings.watch());
     tasks.spawn("services-sync", sync);
+    if parts.config.acl.enabled {
+        tasks.spawn("alias-rights", access::guard_aliases(Arc::clone(parts)));
+    }
     let catalog = AgentCatalog::new(parts);
     let services = parts.services.clone();
     tasks.spawn("services", async move {

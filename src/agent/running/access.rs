@@ -105,6 +105,22 @@ impl Access {
     }
 }
 
+/// Gives local alias checks the rights of their tokens, until the agent stops.
+pub(crate) async fn guard_aliases(parts: Arc<super::Parts>) {
+    let access = &parts.access;
+    let resolve = |caller| async move {
+        match access.authorizer(caller, Resolution::Cached).await {
+            // `acl.down_policy` must not make a check fail.
+            Ok(it) => (it.accessor().is_some() || !it.is_enforced()).then_some(it),
+            Err(error) => error.is_refusal().then(|| {
+                let nothing = Grant::new(Holder::Unresolved, Some(DefaultPolicy::Deny));
+                Arc::new(Authorizer::new(&nothing))
+            }),
+        }
+    };
+    parts.services.guard_aliases(resolve).await;
+}
+
 type Resolved = Result<Arc<Authorizer>, NodeError>;
 
 impl Resolver {

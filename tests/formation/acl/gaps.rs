@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{ROOT, Token, acl, client, get, put, send, server};
-use crate::support::World;
+use crate::support::{World, eventually};
 
 #[tokio::test]
 async fn what_reaches_beyond_a_client_is_refused_unless_a_server_allows_it() {
@@ -209,5 +209,34 @@ async fn caller_without_write_access_adds_no_log_entry() {
         }
         // The server's own work may add a few entries.
         assert!(last().await < before + 10, "{path} {body}");
+    }
+}
+
+#[tokio::test]
+async fn local_alias_check_sees_only_what_its_token_may_read() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let db = json!({"Name": "db", "Check": {"Name": "private", "TTL": "1h"}});
+    put(&server, "agent/service/register", db).await;
+    for (name, more, output) in [
+        ("web", "", "Service db could not be found"),
+        (
+            "api",
+            "service db read",
+            "Aliased check \"private\" failing",
+        ),
+    ] {
+        let token = Token::create(&server, &format!("service {name} write; {more}")).await;
+        let service = json!({"Name": name, "Check": {"CheckID": name, "AliasService": "db"}});
+        let path = "agent/service/register";
+        send(&server, &token.secret, "PUT", path, &service)
+            .await
+            .json();
+        let shown = eventually("the alias has a result", || async {
+            let checks = get(&server, &token.secret, "agent/checks").await.json();
+            Some(checks[name]["Output"].as_str()?.to_owned()).filter(|it| !it.is_empty())
+        })
+        .await;
+        assert!(shown.starts_with(output), "{shown}");
     }
 }
