@@ -15,12 +15,14 @@ use tokio::time::timeout;
 use tracing::info;
 
 use super::catalog::write;
-use crate::acl::{Level, Resource};
+use crate::acl::{Kind, Level, Object, Resource};
+use crate::api::{Options, Resolution, query};
 use crate::host::{Counter, chunked};
 use crate::http::archive::Archive;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
+use crate::state::acl::{ListFilter, Lookup};
 use crate::state::{Command, RestoreStep};
 
 /// A restore writes the snapshot to the raft log in chunks of this many bytes. A chunk is small
@@ -70,8 +72,9 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
     // disconnect could leave a partial upload on the servers.
     let restoring = tokio::spawn(async move {
         let _guard = guard;
+        let current = current_acls(&context).await?;
         // Decode the whole archive first, so that a corrupt snapshot never reaches the raft log.
-        let verified = blocking(move || verify(file)).await;
+        let verified = blocking(move || verify(file, current)).await;
         let verified = verified.map_err(|error| unreadable(&error))?;
         replicate(&context, verified.export, verified.len).await?;
         info!(target: "agent", index = verified.index, "restored snapshot");
@@ -79,6 +82,29 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
     });
     let ended = restoring.await;
     ended.map_err(|error| Refusal::failed(format!("the restore was interrupted: {error}")))?
+}
+
+/// The cluster's ACL objects with their secrets; none if it enforces no ACLs.
+async fn current_acls(context: &Context) -> Result<Vec<Object>, Refusal> {
+    let (reader, mut all) = (&context.reader, Vec::new());
+    if reader
+        .authorizer(Resolution::Confirmed)
+        .await?
+        .is_enforced()
+    {
+        for kind in [
+            Kind::Policy,
+            Kind::Role,
+            Kind::Token,
+            Kind::AuthMethod,
+            Kind::BindingRule,
+        ] {
+            let list = query::acl(Lookup::List(kind, ListFilter::default()));
+            let found = reader.read(list, Options::default()).await?;
+            all.extend(found.value()?.iter().cloned());
+        }
+    }
+    Ok(all)
 }
 
 /// Writes a state in Quorate's format.
@@ -90,15 +116,21 @@ struct Verified {
     export: Export,
     /// The number of bytes that `export` writes.
     len: usize,
-    /// For a snapshot of Consul, what is imported and what is not.
+    /// What is restored otherwise than it was saved.
     report: Option<String>,
 }
 
-/// Decodes an upload. Consul's state is converted here, so that the log has only one format.
-fn verify(mut file: File) -> io::Result<Verified> {
+/// Decodes an upload. Consul's state is converted here, so that the log has only one format. For the
+/// same reason the `current` ACL objects are added here: servers of all versions apply the result alike.
+fn verify(mut file: File, current: Vec<Object>) -> io::Result<Verified> {
     file.rewind()?;
     let archive = Archive::load(&file)?;
-    let (state, report) = archive.state;
+    let (mut state, report) = archive.state;
+    let mut report = report.map(|report| report.text());
+    if state.keep_acls(current) {
+        let note = "The snapshot has no ACL tokens, so the current ACL objects were kept.\n";
+        report.get_or_insert_default().push_str(note);
+    }
     let (export, len): (Export, _) = if report.is_some() {
         let mut len = Counter::default();
         state.export(&mut len)?;
@@ -112,7 +144,7 @@ fn verify(mut file: File) -> io::Result<Verified> {
         index: archive.meta.index,
         export,
         len,
-        report: report.map(|report| report.text()),
+        report,
     })
 }
 

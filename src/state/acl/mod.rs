@@ -431,6 +431,23 @@ impl Acls {
     }
 }
 
+impl super::State {
+    /// Adds a cluster's ACL objects to a backup from before ACLs, whose restore would otherwise let
+    /// anyone bootstrap them again. Returns whether it was such a backup.
+    pub(crate) fn keep_acls(&mut self, current: Vec<Object>) -> bool {
+        let acls = &mut self.acls;
+        let is_blank = acls.all(Kind::Token).all(|it| it.id == ANONYMOUS_ID);
+        if current.is_empty() || !is_blank {
+            return false;
+        }
+        for object in current.into_iter().filter(|it| it.modify_index > 0) {
+            acls.insert(object);
+        }
+        acls.close_bootstrap(acls.index);
+        true
+    }
+}
+
 fn link_to(object: &Object) -> Link {
     Link {
         id: object.id.clone(),

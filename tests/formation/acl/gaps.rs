@@ -240,3 +240,24 @@ async fn local_alias_check_sees_only_what_its_token_may_read() {
         assert!(shown.starts_with(output), "{shown}");
     }
 }
+
+#[tokio::test]
+async fn restore_of_a_snapshot_without_acls_keeps_the_current_ones() {
+    let world = World::new();
+    let open = world.agent(2, &["-server", "-bootstrap"]);
+    open.write("old", "1").await;
+    let snapshot = open.http().get(open.url("/v1/snapshot")).send().await;
+    let snapshot = snapshot.unwrap().bytes().await.unwrap();
+    let deny = "-hcl=acl { enabled = true default_policy = \"deny\" }";
+    let server = world.agent(1, &["-server", "-bootstrap", deny]);
+    server.led().await;
+    let bootstrap = async || send(&server, "", "PUT", "acl/bootstrap", &json!({})).await;
+    let root = bootstrap().await.json();
+    let root = root["SecretID"].as_str().unwrap();
+    let restore = server.http().put(server.url("/v1/snapshot"));
+    let restored = restore.bearer_auth(root).body(snapshot).send().await;
+    let note = restored.unwrap().text().await.unwrap();
+    assert!(note.contains("current ACL objects were kept"), "{note}");
+    get(&server, root, "kv/old").await.json();
+    assert_eq!(bootstrap().await.status, 403);
+}
