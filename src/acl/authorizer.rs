@@ -295,7 +295,7 @@ impl Authorizer {
         Err(self.denial(Rule::new(resource, name, wanted)))
     }
 
-    fn denial(&self, missing: Rule) -> Denial {
+    pub(crate) fn denial(&self, missing: Rule) -> Denial {
         let holder = self.holder.clone();
         Denial { holder, missing }
     }

@@ -9,8 +9,10 @@ use tokio::sync::OnceCell;
 
 use super::selection::Data;
 use super::{INLINE_BYTES_MAX, NodeError, Workers};
+use crate::acl::Rule;
 use crate::host::lock;
-use crate::state::Answer;
+use crate::state::acl::View;
+use crate::state::{Answer, Applied, PreparedAnswer};
 use crate::types::encoded_len;
 
 /// How long a large encoding is kept for further callers. The watchers of one change arrive within
@@ -28,6 +30,8 @@ type Cell = Arc<OnceCell<Bytes>>;
 pub(crate) struct Selected {
     pub(super) data: Data,
     is_filtered: bool,
+    /// A rule that would have shown more. It is not sent to other agents.
+    pub(crate) missing: Option<Rule>,
     /// The size of `data` on the wire.
     size: usize,
     encodings: Mutex<Vec<(Encoding, Cell)>>,
@@ -35,10 +39,20 @@ pub(crate) struct Selected {
 
 impl Selected {
     pub(super) fn new(data: Data, is_filtered: bool) -> Arc<Self> {
+        Self::with(data, is_filtered, None)
+    }
+
+    /// A result that was computed through `view`.
+    pub(super) fn seen(data: Data, view: &View<'_>) -> Arc<Self> {
+        Self::with(data, view.is_filtered(), view.missing())
+    }
+
+    fn with(data: Data, is_filtered: bool, missing: Option<Rule>) -> Arc<Self> {
         Arc::new(Self {
             size: encoded_len(&data),
             data,
             is_filtered,
+            missing,
             encodings: Mutex::default(),
         })
     }
@@ -64,6 +78,19 @@ impl Selected {
     /// Whether the result is an empty list, or nothing. That takes two tags and a zero.
     pub(crate) const fn is_empty(&self) -> bool {
         self.size <= 3
+    }
+
+    /// Whether `stricter`, the same read with fewer rights, is emptied, or lacks a result of a
+    /// transaction. A list that only gets shorter does not count.
+    pub(crate) fn is_lost_in(&self, stricter: &Self) -> bool {
+        let count = |it: &Self| match &it.data {
+            Data::Answer(Answer::Txn(Applied::Txn(done))) => done.results.len(),
+            Data::Answer(Answer::Prepared(PreparedAnswer(Ok(found)))) => {
+                usize::from(!found.queries.is_empty()) + usize::from(!found.instances.is_empty())
+            }
+            _ => usize::from(!it.is_empty()),
+        };
+        count(stricter) < count(self)
     }
 
     /// Whether both results show the same.

@@ -293,7 +293,7 @@ impl Selection {
         it: Option<&Authorizer>,
     ) -> Result<Arc<Selected>, NodeError> {
         let view = View::new(it);
-        let done = |data| Ok(Selected::new(data, view.is_filtered()));
+        let done = |data| Ok(Selected::seen(data, &view));
         let sees_nodes = view.shows_all(Resource::Node);
         let instances = |name: Option<&str>| {
             let mut instances = state.instances_without_checks(name);
@@ -398,7 +398,7 @@ impl Selection {
             }
             (_, answer) => Data::Answer(answer),
         };
-        Ok(Selected::new(data, view.is_filtered()))
+        Ok(Selected::seen(data, view))
     }
 
     fn retain(&self, answer: &mut Answer, nodes: &[CatalogNode]) -> Result<(), NodeError> {

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::acl::Guard;
-use crate::acl::{Authorizer, Caller};
+use crate::acl::{Authorizer, Caller, Level, Resource, Rule};
 use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Response};
 use crate::api::{
@@ -127,6 +127,9 @@ impl Reads {
 
     async fn find(&self, admitted: Admitted<'_>, select: &Select) -> Result<Update, Rejection> {
         self.admit(select.consistency).await?;
+        if admitted.1.under_deny().is_some() {
+            Box::pin(self.rehearse(admitted.0, &select.selection)).await;
+        }
         if let Some(min) = select.min_index {
             return Box::pin(self.block(admitted, select, min)).await;
         }
@@ -143,6 +146,26 @@ impl Reads {
             index,
             Some(data).filter(|_| select.known_index != Some(index)),
         ))
+    }
+
+    /// Under the default policy `allow`, counts a read whose result `deny` would take away.
+    async fn rehearse(&self, caller: &Caller, selection: &Selection) -> Option<()> {
+        let authorizer = self.readmit(caller, selection).ok()?;
+        let strict = authorizer.under_deny()?;
+        selection.filtering(&strict)?;
+        // The guard has counted what the rules alone show to be empty.
+        selection.check_visible(&strict).ok()?;
+        let (_, then) = self.current(selection, &strict).await.ok()?;
+        if !then.is_filtered() && !selection.is_txn() {
+            return None;
+        }
+        let (_, now) = self.current(selection, &authorizer).await.ok()?;
+        now.is_lost_in(&then).then(|| {
+            // Without a hidden result, the transaction has failed to get a part of a node.
+            let nodes = || Rule::new(Resource::Node, "", Level::Read);
+            let missing = then.missing.clone().unwrap_or_else(nodes);
+            crate::api::rehearse(&authorizer, |it| Err(it.denial(missing.clone())));
+        })
     }
 
     /// Checks a caller again after a wait. Returns its rights, or those of the prepared query that it

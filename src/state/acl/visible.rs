@@ -3,12 +3,12 @@
 //! A read of one thing needs a permission. A list needs none: hidden entries are dropped, before
 //! anything is grouped, counted or filtered by an expression.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 
 use super::{AclObjects, Lookup};
 use crate::acl::Level::{List, Read, Write};
 use crate::acl::Resource::{Acl, Event, Key, Node, Operator, Service, Session};
-use crate::acl::{Authorizer, Body, Denial, HIDDEN, Resource};
+use crate::acl::{Authorizer, Body, Denial, HIDDEN, Resource, Rule};
 use crate::state::kv::{Row, folder};
 use crate::state::txn::absence;
 use crate::state::{
@@ -89,6 +89,8 @@ pub(crate) struct View<'a> {
     /// `None` hides nothing.
     authorizer: Option<&'a Authorizer>,
     is_filtered: Cell<bool>,
+    /// The rule that would have shown the first hidden entry.
+    missing: OnceCell<Rule>,
 }
 
 impl<'a> View<'a> {
@@ -96,11 +98,16 @@ impl<'a> View<'a> {
         Self {
             authorizer,
             is_filtered: Cell::new(false),
+            missing: OnceCell::new(),
         }
     }
 
     pub(crate) const fn is_filtered(&self) -> bool {
         self.is_filtered.get()
+    }
+
+    pub(crate) fn missing(&self) -> Option<Rule> {
+        self.missing.get().cloned()
     }
 
     pub(crate) fn shows_all(&self, resource: Resource) -> bool {
@@ -111,7 +118,10 @@ impl<'a> View<'a> {
         let shows = self
             .authorizer
             .is_none_or(|it| it.allows(resource, Read, name));
-        self.is_filtered.set(self.is_filtered() || !shows);
+        if !shows {
+            self.is_filtered.set(true);
+            self.missing.get_or_init(|| Rule::new(resource, name, Read));
+        }
         shows
     }
 
