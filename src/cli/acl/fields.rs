@@ -230,12 +230,69 @@ pub(in crate::cli) struct TokenFields {
     /// Like -node-identity, but keeps the stored ones
     #[arg(long, value_name = "NAME:DATACENTER")]
     append_node_identity: Vec<String>,
+
+    #[command(flatten)]
+    merges: Merges,
+}
+
+/// Consul's former way to keep stored links.
+#[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "one for each flag")]
+struct Merges {
+    /// Keep the stored policies
+    #[arg(long = "merge-policies")]
+    policies: bool,
+
+    /// Keep the stored roles
+    #[arg(long = "merge-roles")]
+    roles: bool,
+
+    /// Keep the stored service identities
+    #[arg(long = "merge-service-identities")]
+    services: bool,
+
+    /// Keep the stored node identities
+    #[arg(long = "merge-node-identities")]
+    nodes: bool,
 }
 
 impl Fields for TokenFields {
     const KIND: Kind = Kind::Token;
 
-    fn apply(self, object: &mut Object, _: Mode, _: &mut World) -> Result<(), Failure> {
+    fn apply(mut self, object: &mut Object, _: Mode, _: &mut World) -> Result<(), Failure> {
+        let (merges, links) = (&self.merges, &mut self.links);
+        for (is_merged, given, added) in [
+            (
+                merges.policies,
+                &mut links.policy_id,
+                &mut self.append_policy_id,
+            ),
+            (
+                merges.policies,
+                &mut links.policy_name,
+                &mut self.append_policy_name,
+            ),
+            (merges.roles, &mut self.role_id, &mut self.append_role_id),
+            (
+                merges.roles,
+                &mut self.role_name,
+                &mut self.append_role_name,
+            ),
+            (
+                merges.services,
+                &mut links.service_identity,
+                &mut self.append_service_identity,
+            ),
+            (
+                merges.nodes,
+                &mut links.node_identity,
+                &mut self.append_node_identity,
+            ),
+        ] {
+            if is_merged {
+                added.append(given);
+            }
+        }
         set(object, "SecretID", self.secret.as_ref().map(Secret::expose));
         set(object, "Local", self.local.then_some(true));
         set(object, "ExpirationTTL", self.expires_ttl);

@@ -47,7 +47,10 @@ impl Acls {
         }
         match (&mut object.body, old.map(|old| &old.body)) {
             (Body::Token(token), Some(Body::Token(old))) => keep_immutable(token, old, &id)?,
-            (Body::Token(token), _) => check_new_token(token, &id, now)?,
+            (Body::Token(token), _) => {
+                check_new_token(token, &id, now)?;
+                self.check_secrecy(token, &id)?;
+            }
             (Body::Policy(policy), Some(Body::Policy(old))) if id.starts_with(RESERVED) => {
                 let is_same = policy.text == old.text && policy.datacenters.is_empty();
                 let name = &old.name;
@@ -79,6 +82,23 @@ impl Acls {
             }),
             None => Change::Create(object),
         })
+    }
+
+    /// Accessors are public, so none may be the secret of another token.
+    fn check_secrecy(&self, token: &Token, accessor: &str) -> Result<(), String> {
+        ensure(
+            self.get(Kind::Token, token.secret.expose()).is_none(),
+            || "Invalid Token: SecretID is already in use".to_owned(),
+        )?;
+        let spellings = [
+            accessor.into(),
+            accessor.to_lowercase(),
+            accessor.to_uppercase(),
+        ];
+        ensure(
+            spellings.iter().all(|it| self.by_secret(it).is_none()),
+            || "Invalid Token: AccessorID is already in use".to_owned(),
+        )
     }
 
     /// Checks the deletion of an object that exists.

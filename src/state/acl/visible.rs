@@ -12,8 +12,8 @@ use crate::acl::{Authorizer, Body, Denial, HIDDEN, Resource, Rule};
 use crate::state::kv::{Row, folder};
 use crate::state::txn::absence;
 use crate::state::{
-    Answer, Applied, CheckEntry, ChecksOf, Instance, KvVerb, NodeItems, Query, SessionsOf, State,
-    TxnDone, TxnOp, TxnResult,
+    Answer, Applied, Changes, CheckEntry, ChecksOf, Instance, KvVerb, NodeItems, Query, SessionsOf,
+    State, TxnDone, TxnOp, TxnResult,
 };
 
 /// A resource, with the name that a query asks for.
@@ -237,8 +237,8 @@ impl State {
     pub(crate) fn refuse_txn(&self, ops: &[TxnOp], it: &Authorizer) -> Option<Applied> {
         let denials = self.denials(ops, it).into_iter();
         let mut errors: Vec<_> = denials.map(|(at, why)| (at, why.to_string())).collect();
-        let view = View::new(Some(it));
-        for (at, op) in (0..).zip(ops) {
+        let (view, is_permitted) = (View::new(Some(it)), errors.is_empty());
+        for (at, op) in (0..).zip(ops).filter(|_| is_permitted) {
             if let Some(text) = absence(op)
                 && let Answer::Txn(Applied::Txn(done)) = self.answer(&Query::Txn(vec![op.clone()]))
                 && !done.results.iter().all(|result| view.shows_result(result))
@@ -246,7 +246,15 @@ impl State {
                 errors.push((at, text));
             }
         }
+        if is_permitted && !errors.is_empty() {
+            // If the entry were absent, the other operations would report their errors too.
+            let (index, changes) = (self.last_index() + 1, &mut Changes::default());
+            if let Applied::Txn(done) = self.clone().transact(index, ops, false, changes) {
+                errors.extend(done.errors);
+            }
+        }
         errors.sort();
+        errors.dedup_by_key(|(at, _)| *at);
         let results = Vec::new();
         (!errors.is_empty()).then_some(Applied::Txn(TxnDone { results, errors }))
     }

@@ -305,3 +305,78 @@ async fn every_read_that_deny_would_empty_is_counted() {
         assert_eq!(counted().await >= before + 10, is_lost, "{path} {body}");
     }
 }
+
+#[tokio::test]
+async fn public_id_is_no_secret_and_no_rule_is_dropped_silently() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let other = put(&server, "acl/token", json!({})).await;
+    let rules = "# rules\rkey \"a\" { policy = \"deny\" }\r";
+    for (path, body, words) in [
+        (
+            "acl/token",
+            json!({"SecretID": other["AccessorID"]}),
+            "SecretID is already",
+        ),
+        (
+            "acl/token",
+            json!({"AccessorID": other["SecretID"]}),
+            "AccessorID is already",
+        ),
+        (
+            "acl/policy",
+            json!({"Name": "p", "Rules": rules}),
+            "carriage return",
+        ),
+    ] {
+        let reply = send(&server, ROOT, "PUT", path, &body).await;
+        assert!(
+            reply.status >= 400 && reply.text.contains(words),
+            "{reply:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn token_update_merges_policies_on_request() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let token = Token::create(&server, "key a read").await;
+    let id = token.path.replace("acl/token/", "-accessor-id=");
+    let (root, policy) = (format!("-token={ROOT}"), "-policy-name=global-management");
+    let words = [
+        "acl",
+        "token",
+        "update",
+        &root,
+        &id,
+        policy,
+        "-merge-policies",
+    ];
+    let output = crate::support::quorate(&words, Some(server.url(""))).await;
+    let stored = get(&server, ROOT, &token.path).await.json();
+    assert_eq!(
+        stored["Policies"].as_array().unwrap().len(),
+        2,
+        "{output:?}"
+    );
+}
+
+#[tokio::test]
+async fn transaction_fails_alike_for_a_hidden_node_and_an_absent_one() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let token = Token::create(&server, "key k write").await.secret;
+    let errors = async || {
+        let mut all = Vec::new();
+        for (verb, key) in [("check-index", "k"), ("cas", "k"), ("set", "denied")] {
+            let ops = json!([{"Node": {"Verb": "get", "Node": {"Node": "ext"}}},
+                {"KV": {"Verb": verb, "Key": key, "Index": 9}}]);
+            all.push(send(&server, &token, "PUT", "txn", &ops).await.text);
+        }
+        all
+    };
+    let absent = errors().await;
+    super::register(&server, "ext", "web", "web").await;
+    assert_eq!(errors().await, absent);
+}

@@ -264,6 +264,7 @@ fn put(
 ) -> Result<Change, String> {
     match &mut object.body {
         Body::Policy(policy) => {
+            check_line_ends(&policy.text)?;
             let parsed = AclRules::parse(&policy.text)?;
             parsed.repetition.map_or(Ok(()), Err)?;
             if let Some(warning) = parsed.warnings.first() {
@@ -309,6 +310,21 @@ fn put(
         object.id = uuid();
     }
     acls.check_put(object, is_new, now)
+}
+
+/// Refuses rules that a comment would swallow, although an editor shows them on their own lines.
+fn check_line_ends(text: &str) -> Result<(), String> {
+    let comments = text
+        .lines()
+        .flat_map(|it| [it.split_once('#'), it.split_once("//")]);
+    if comments
+        .flatten()
+        .any(|(_, rest)| rest.trim_end().contains('\r'))
+    {
+        let why = "a carriage return does not end a comment; end lines with a line feed";
+        return Err(format!("Failed to parse ACL rules: {why}"));
+    }
+    Ok(())
 }
 
 /// An update may leave an immutable field out, or repeat it.
