@@ -34,7 +34,7 @@ walk RUNS="20":
     tests/walk.sh "${CARGO_TARGET_DIR:-target}/release/quorate" {{RUNS}}
 
 # Upgrade three servers and a client of a release one at a time, while a client writes: just upgrade [c5d092a]
-upgrade COMMIT="286fcc0e":
+upgrade COMMIT="b9d64a6a":
     QUORATE_RELEASED="$(tests/released/build {{COMMIT}})" cargo test {{small}} --test main released::upgrade -- --ignored --nocapture
 
 # Compare the public items of both crates with the lists in tests/released/public-api; `--update` lists the new ones. Needs Python 3.10.
@@ -42,7 +42,7 @@ public-api *ARGS:
     tests/released/public-api/check {{small}} {{ARGS}}
 
 # Check that programs written for a released commit compile with the current providers; needs `cargo install cargo-semver-checks`.
-semver COMMIT="286fcc0e":
+semver COMMIT="b9d64a6a":
     cargo semver-checks --package quorate-providers --baseline-rev {{COMMIT}} --release-type minor --only-explicit-features --features conformance
 
 # Test network cuts, in separate network namespaces, and the owners of files; needs root and `ip`.

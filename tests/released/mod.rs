@@ -3,12 +3,14 @@
 //!
 //! `COMMIT.tar.gz` has the data that the release at that commit stored: the data directories of
 //! three servers and a client that were stopped with TERM, with snapshots and later log entries,
-//! and what the API returned then. That of version 0.2 also has a backup of the same state.
+//! and what the API returned then. Since version 0.2 it also has a backup of the same state. That of
+//! version 0.3 is of a [`secured`] cluster, and has its certificates.
 
 mod acl;
 mod interface;
 mod paths;
 mod programs;
+mod secured;
 mod shapes;
 mod upgrade;
 

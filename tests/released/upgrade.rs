@@ -1,12 +1,14 @@
 //! Upgrades a cluster of the released program one agent at a time, while a client writes.
 //!
-//! `just upgrade` builds the released programs and runs this test with each.
+//! `just upgrade` builds the released programs and runs this test with each. Since version 0.3 the
+//! cluster is [`secured`].
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use super::secured;
 use crate::support::{Agent, OURS, World, eventually};
 
 /// How much longer the longest wait of a writer may be during an upgrade than during plain
@@ -122,6 +124,10 @@ async fn restart_each(
         .await;
         for (agent, holder) in agents.iter().zip(holder.into_iter().cycle()) {
             use_sessions_and_services(agent, holder).await;
+            let policy = agent.header("/v1/status/leader", "x-consul-default-acl-policy");
+            if policy.await == "deny" {
+                secured::use_acls(agent).await;
+            }
         }
     }
 }
@@ -154,13 +160,26 @@ async fn restarted_under_writes(
     written.longest
 }
 
+async fn knows_acls(program: &str) -> bool {
+    let mut asking = tokio::process::Command::new(program);
+    let help = asking.args(["secure-join", "-help"]).output().await;
+    help.unwrap().status.success()
+}
+
 #[tokio::test]
 #[ignore = "takes the released program: just upgrade"]
 async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
     let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
     let world = World::of(&released);
-    let mut agents = world.servers(3, &[]);
-    agents.push(world.agent(4, &[&world.list([1])[0], &world.list([2])[0]]));
+    let is_secured = knows_acls(&released).await;
+    let mut agents;
+    if is_secured {
+        agents = secured::servers(&world, &released).await;
+        agents.push(secured::enrol(&world, 4, &agents[0]).await);
+    } else {
+        agents = world.servers(3, &[]);
+        agents.push(world.agent(4, &[&world.list([1])[0], &world.list([2])[0]]));
+    }
     for agent in &agents {
         agent.write("before", "1").await;
     }
@@ -187,4 +206,8 @@ async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
         (body.matches(&format!(":{own}\"")).count() == 4).then_some(())
     })
     .await;
+    if is_secured {
+        // A scaling group may still start clients from the old image.
+        secured::enrol(&world, 5, &agents[0]).await;
+    }
 }
