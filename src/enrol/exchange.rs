@@ -185,7 +185,10 @@ impl Client {
         let channel = timeout(HANDSHAKE_TIMEOUT, dial)
             .await
             .map_err(|it| broken(&it))?;
-        let mut channel = channel.map_err(|fault| JoinFailure::new(Reason::TlsMismatch, fault))?;
+        let mut channel = channel.map_err(|fault| match fault {
+            crate::tls::Fault::Interrupted => broken(&fault),
+            _ => JoinFailure::new(Reason::TlsMismatch, fault),
+        })?;
         let proof = match token {
             Some(token) => Proof::JoinToken(token.secret),
             None => self

@@ -55,6 +55,10 @@ pub enum Fault {
     /// Any other failure of the handshake.
     #[error("the TLS handshake failed: {0}")]
     Handshake(String),
+    /// The connection ended without a TLS error, as when the other agent stops. That says nothing
+    /// about the settings of either side.
+    #[error("the connection ended during the TLS handshake")]
+    Interrupted,
 }
 
 impl Fault {
@@ -84,12 +88,7 @@ impl Fault {
 
     /// Classifies a handshake error.
     pub(super) fn of_handshake(error: &io::Error) -> Self {
-        Self::of_io(error).unwrap_or_else(|| match error.kind() {
-            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
-                Self::Handshake("it closed the connection during the handshake".to_owned())
-            }
-            kind => Self::Handshake(kind.to_string()),
-        })
+        Self::of_io(error).unwrap_or(Self::Interrupted)
     }
 
     fn of(error: &Error) -> Self {

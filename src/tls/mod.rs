@@ -159,7 +159,9 @@ impl Tls {
     /// logs the failure, subject to a rate limit. `is_caller` is true if the peer opened the
     /// connection.
     pub fn note(&self, addr: SocketAddr, is_caller: bool, fault: &Fault) {
-        self.failures.record(addr, is_caller, fault);
+        if *fault != Fault::Interrupted {
+            self.failures.record(addr, is_caller, fault);
+        }
     }
 
     /// Forgets any TLS failure that was recorded while connecting to `addr`. Call this after a

@@ -223,9 +223,9 @@ async fn send(peers: &Peers, pool: &Pool, probe: Probe) {
         is_tls: matches!(
             error,
             CallError::Rpc(RpcError::Hello {
-                source: HelloError::Tls(_),
+                source: HelloError::Tls(fault),
                 ..
-            })
+            }) if fault != crate::tls::Fault::Interrupted
         ),
     });
     peers.table(|table, now| table.record(probe, result, sent, now));

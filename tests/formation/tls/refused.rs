@@ -122,3 +122,24 @@ async fn no_bootstrap_with_client_certificate() {
         says(server, "ready").await;
     }
 }
+
+#[tokio::test]
+async fn connection_that_closes_during_the_handshake_is_no_mismatch() {
+    let world = World::new();
+    let pki = Pki::new(&world, "pki");
+    let mut servers = three(&world, &pki);
+    says(&servers[0], "ready").await;
+    crate::support::all_vote(&servers.iter().collect::<Vec<_>>()).await;
+    let mut closers = tokio::task::JoinSet::new();
+    for server in &mut servers[1..] {
+        server.kill().await;
+        // A dying process accepts a connection and closes it. This does so every time.
+        let port = tokio::net::TcpListener::bind((server.addr(), 8300))
+            .await
+            .unwrap();
+        closers.spawn(async move { while port.accept().await.is_ok() {} });
+    }
+    says(&servers[0], "quorum-lost").await;
+    let log = servers[0].log_text();
+    assert!(!log.contains("tls-mismatch"), "{log}");
+}
