@@ -70,3 +70,19 @@ async fn metrics_have_consuls_names_with_the_configured_prefix_and_filter() {
     assert!(!text.contains("c_raft_commitTime"), "{text}");
     assert_eq!(agent.get("/debug/pprof/heap").await.0, 404);
 }
+
+#[tokio::test]
+async fn leader_without_a_quorum_does_not_count_as_leader() {
+    let world = World::new();
+    let mut servers = world.servers(2, &[]);
+    crate::support::all_vote(&servers.iter().collect::<Vec<_>>()).await;
+    let leader = servers[0].led().await;
+    servers.sort_by_key(|it| leader != format!("{}:8300", it.addr()));
+    servers[1].kill().await;
+    crate::support::eventually("the survivor knows no leader", || async {
+        servers[0].leader().await.is_empty().then_some(())
+    })
+    .await;
+    let (_, metrics) = servers[0].get("/v1/agent/metrics?format=prometheus").await;
+    assert!(metrics.contains("consul_server_isLeader 0"), "{metrics}");
+}

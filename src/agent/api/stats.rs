@@ -185,7 +185,11 @@ fn server(parts: &Parts, status: &Status) -> Group {
         ("acl", "disabled".to_owned()),
         ("bootstrap", parts.config.bootstrap.to_string()),
         ("known_datacenters", "1".to_owned()),
-        ("leader", status.is_leader().to_string()),
+        // Raft keeps the role without a quorum, but alerts count the servers that really lead.
+        (
+            "leader",
+            (status.is_leader() && leader.is_some()).to_string(),
+        ),
         ("leader_addr", leader.unwrap_or_default()),
         ("server", "true".to_owned()),
     ])
