@@ -13,7 +13,12 @@ use crate::telemetry::{self, Format, Level, Outputs};
 
 /// Loads and checks the configuration, prints the banner, and runs the agent. Nothing is written to
 /// disk until all checks have passed.
-pub(super) async fn run(matches: &ArgMatches, world: &mut World) -> Result<u8, Failure> {
+pub(super) async fn run(
+    matches: &ArgMatches,
+    as_consul: bool,
+    world: &mut World,
+) -> Result<u8, Failure> {
+    telemetry::AS_CONSUL.store(as_consul, std::sync::atomic::Ordering::Relaxed);
     let loaded =
         config::load_agent(matches, check_query).map_err(|errors| config_failure(&errors))?;
     let (config, mut warnings) = (loaded.config, loaded.warnings);

@@ -238,7 +238,7 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
         Err(exit) => return exit.print(world),
     };
     let ended = match (matches.subcommand(), Command::from_arg_matches(&matches)) {
-        (Some((AGENT, matches)), _) => Box::pin(agent::run(matches, world)).await,
+        (Some((AGENT, matches)), _) => Box::pin(agent::run(matches, as_consul, world)).await,
         (Some((CONFIG, matches)), _) => {
             let inner = matches.subcommand().map_or(matches, |(_, inner)| inner);
             explain::run(inner, world).map(|()| DONE)

@@ -356,7 +356,10 @@ fn named(batch: &Batch) -> String {
 fn log(marks: &[Mark]) {
     for mark in marks {
         match mark {
-            Mark::Node(_) => info!(target: "agent", "synced node info"),
+            Mark::Node(_) => {
+                let synced = crate::telemetry::wording("synced node info", "Synced node info");
+                info!(target: "agent", "{synced}");
+            }
             Mark::Service(service, _) => info!(target: "agent", %service, "synced service"),
             Mark::Check(check, _) => debug!(target: "agent", %check, "synced check"),
             Mark::GoneService(service) => {

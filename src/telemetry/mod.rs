@@ -45,6 +45,8 @@ pub use outputs::{LineWriter, LogFileError, Outputs};
 pub use syslog::Facility;
 pub use time::rfc3339;
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use tracing::Subscriber;
 use tracing::subscriber::SetGlobalDefaultError;
 use tracing_subscriber::filter::Targets;
@@ -54,6 +56,19 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Layer, Registry, reload};
 
 use layer::Lines;
+
+/// Whether the program was called as `consul`. Test harnesses for Consul wait for two log lines,
+/// which then have its exact words.
+pub(crate) static AS_CONSUL: AtomicBool = AtomicBool::new(false);
+
+/// Whichever of the two messages suits the name by which the program was called.
+pub(crate) fn wording(own: &'static str, consul: &'static str) -> &'static str {
+    if AS_CONSUL.load(Ordering::Relaxed) {
+        consul
+    } else {
+        own
+    }
+}
 
 /// Logging was already set up, by an earlier call or by the program that embeds the agent.
 #[derive(Debug, thiserror::Error)]

@@ -186,3 +186,15 @@ async fn debug_saves_an_archive_without_secrets_and_overwrites_nothing() {
             .contains("already exists")
     );
 }
+
+#[tokio::test]
+async fn agent_called_as_consul_logs_the_lines_that_harnesses_wait_for() {
+    let world = World::new();
+    let (program, addr) = (world.path("consul"), world.addr(1));
+    std::os::unix::fs::symlink(crate::support::OURS, &program).unwrap();
+    let flags = format!("agent -dev -bind={addr} -client={addr}");
+    let flags = flags.split(' ').map(str::to_owned).collect();
+    let agent = Agent::start_program(program.to_str().unwrap(), addr, flags);
+    agent.logged("Consul agent running!").await;
+    agent.logged("Synced node info").await;
+}

@@ -34,7 +34,8 @@ pub(crate) async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Resu
     let manager = Manager::of_process();
     loop {
         let agent = start::start(Arc::new(Real), Io::real(), config.clone()).await?;
-        info!(target: "agent", "Quorate agent running!");
+        let running = crate::telemetry::wording("Quorate agent running!", "Consul agent running!");
+        info!(target: "agent", "{running}");
         if let Some(code) = supervise(agent, &mut config, &reload, &manager, &mut signals).await {
             info!(target: "agent", code, "exit code");
             return Ok(code);
