@@ -356,6 +356,10 @@ impl Router {
     ) -> Attempt {
         let payload = match self.encode_for(*to, (caller, request), is_last_hop) {
             Ok(payload) => payload,
+            // Raft can name a leader's address before or after gossip does. That is no old version.
+            Err(_) if caller.needs_acls && !self.servers().contains(to) => {
+                return Attempt::Retry(NodeError::NoLeader);
+            }
             Err(text) => return Attempt::Fatal(NodeError::Failed(text)),
         };
         // Wait slightly past the deadline. The remote server also retries until the deadline, and
