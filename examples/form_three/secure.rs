@@ -1,7 +1,7 @@
 //! With `--secure`: a client that holds only a join token joins a cluster with mutual TLS, gossip
 //! encryption and ACLs that deny by default.
 //!
-//! Only the command `quorate agent` has these settings, so the example starts itself as that program.
+//! To show the commands of an operator, the example starts itself as the program `quorate`.
 
 use std::net::Ipv4Addr;
 use std::path::Path;

@@ -3,17 +3,18 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
+use clap::ArgMatches;
 use serde_json::{Map, Value};
 
-use super::{AclConfig, ApiPort, Config, SETTINGS, Setting};
+use super::{AclConfig, ApiPort, Config, ConfigErrors, QueryCheck, SETTINGS, Setting};
 use crate::tls::{Tls, TlsError};
 
-/// The configuration that an agent runs with. It dereferences to its [`Config`].
+/// All settings of an agent, including ACLs and secure join. It dereferences to its [`Config`].
 ///
-/// A new setting is a field here, because a new field of `Config` would break struct literals in
-/// other crates.
+/// A new setting is a private field here, because a new field of `Config` would break struct
+/// literals in other crates.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct AgentConfig {
+pub struct AgentConfig {
     pub(crate) base: Config,
     /// Whether the operator set `retry_interval`, even if to its default.
     pub(crate) has_retry_interval: bool,
@@ -85,6 +86,18 @@ impl DerefMut for AgentConfig {
 }
 
 impl AgentConfig {
+    /// Loads the settings as `quorate agent` does, and returns them with their warnings. `matches`
+    /// is the result of parsing the arguments with [`command()`](super::command()).
+    ///
+    /// # Errors
+    /// Every error in the configuration.
+    pub fn load(
+        matches: &ArgMatches,
+        check_query: QueryCheck,
+    ) -> Result<(Self, Vec<String>), ConfigErrors> {
+        super::load_agent(matches, check_query).map(|loaded| (loaded.config, loaded.warnings))
+    }
+
     /// Whether the HTTPS port is served with a certificate that the cluster issues.
     pub(crate) fn awaits_https_certificate(&self) -> bool {
         self.enrolment.proof_kind().is_some() && self.tls_of_https().cert_file.is_none()
@@ -129,7 +142,7 @@ impl AgentConfig {
         let reduced = Self::from(self.base.clone());
         warnings.extend(self.differences(&reduced).iter().map(|setting| {
             let key = setting.key;
-            format!("{key} has no effect: only the command `quorate agent` supports it")
+            format!("{key} has no effect: only `quorate agent` and `AgentConfig::load` support it")
         }));
         self.base
     }

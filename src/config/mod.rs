@@ -44,7 +44,8 @@ pub use crate::types::duration::parse_unsigned as parse_duration;
 pub use crate::types::parse_switch;
 pub(crate) use acl::{AclConfig, DownPolicy};
 pub(crate) use acl_rules::AclRules;
-pub(crate) use agent::{AgentConfig, DnsCache};
+pub use agent::AgentConfig;
+pub(crate) use agent::DnsCache;
 pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
 pub use command::command;
 pub use dns::{DnsConfig, RecursorStrategy, Soa};
@@ -98,7 +99,7 @@ pub(crate) struct LoadedAgent {
 
 /// Loads the configuration from the agent's flags and from the files named in those flags.
 /// `matches` is the result of parsing the arguments with [`command()`]. A setting for which
-/// [`Config`] has no field causes a warning.
+/// [`Config`] has no field causes a warning; [`AgentConfig::load`] takes all settings.
 ///
 /// # Errors
 /// Every error in the configuration.
@@ -107,14 +108,14 @@ pub fn load(matches: &ArgMatches, check_query: QueryCheck) -> Result<Loaded, Con
     if loaded.config.acl.default_policy() == Some(crate::acl::DefaultPolicy::Deny) {
         return Err(ConfigErrors::one(ConfigError::Conflict {
             text: "acl.default_policy = \"deny\" is not supported here".to_owned(),
-            from: "only the command `quorate agent` enforces ACLs".to_owned(),
+            from: "a program that enforces ACLs uses `AgentConfig::load`".to_owned(),
         }));
     }
     let kind = loaded.config.enrolment.proof_kind();
     if kind.is_some_and(|kind| kind != ProofKind::AclToken) {
         return Err(ConfigErrors::one(ConfigError::Conflict {
             text: "auto_config and secure_join are not supported here".to_owned(),
-            from: "only the command `quorate agent` enrols".to_owned(),
+            from: "a program that enrols uses `AgentConfig::load`".to_owned(),
         }));
     }
     let mut warnings = loaded.warnings;

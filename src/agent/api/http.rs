@@ -145,13 +145,13 @@ fn set_owner_and_mode(path: &Path, owner: &UnixSockets) -> io::Result<()> {
     }
 }
 
-/// Serves the API on every listener. Returns the first TCP address without TLS.
+/// Serves the API on every listener. Returns it, and the first TCP address without TLS.
 pub(crate) fn serve(
     opened: Vec<ApiListener>,
     parts: &Arc<Parts>,
     reader: Reader,
     tasks: &Tasks,
-) -> Option<SocketAddr> {
+) -> (Api, Option<SocketAddr>) {
     let first = opened.iter().find_map(|one| one.plain);
     let node = AgentNode::new(Arc::clone(parts));
     tasks.spawn("statsd", statsd::run(node.clone()));
@@ -171,8 +171,8 @@ pub(crate) fn serve(
             drop(one.socket);
         });
     }
-    tasks.spawn("watches", watches::run(api, parts.settings.watch()));
-    first
+    tasks.spawn("watches", watches::run(api.clone(), parts.settings.watch()));
+    (api, first)
 }
 
 #[cfg(test)]

@@ -20,15 +20,17 @@ use crate::agent::common::tasks::Tasks;
 use crate::agent::common::{AgentError, End};
 use crate::agent::running::{Parts, reload};
 use crate::agent::server::rejoin_age;
-use crate::config::Config;
+use crate::api::Caller;
+use crate::config::{AgentConfig, Config};
 use crate::host::{Host, Real};
-use crate::http::Node;
+use crate::http::{Api, Node};
 
 /// A running agent. If it is dropped without [`Agent::stop`], its tasks end with the runtime.
 #[derive(Debug)]
 pub struct Agent {
     parts: Arc<Parts>,
     tasks: Tasks,
+    api: Api,
     http_addr: Option<SocketAddr>,
     dns_addr: Option<SocketAddr>,
     panics: mpsc::Receiver<String>,
@@ -53,12 +55,47 @@ impl Agent {
     /// # Errors
     /// See [`AgentError`].
     pub async fn start_on(host: Arc<dyn Host>, io: Io, config: Config) -> Result<Self, AgentError> {
-        start::start(host, io, config.into()).await
+        Self::start_with(host, io, config.into()).await
     }
 
-    /// The agent as its API sees it.
+    /// Like [`Agent::start_on`], with all settings, such as ACLs and secure join.
+    ///
+    /// ```no_run
+    /// # use std::sync::Arc;
+    /// # use quorate::{agent::Agent, config::{self, AgentConfig}, host::Real};
+    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// let flags = config::command().try_get_matches_from(["agent", "--config-file=agent.hcl"])?;
+    /// let (config, _warnings) = AgentConfig::load(&flags, |_| Ok(()))?;
+    /// let agent = Agent::start_with(Arc::new(Real), quorate_providers::Io::real(), config).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// See [`AgentError`].
+    pub async fn start_with(
+        host: Arc<dyn Host>,
+        io: Io,
+        config: AgentConfig,
+    ) -> Result<Self, AgentError> {
+        Box::pin(start::start(host, io, config)).await
+    }
+
+    /// The agent as its API sees it, for a caller without a token.
     pub fn node(&self) -> Arc<dyn Node> {
-        Arc::new(AgentNode::new(Arc::clone(&self.parts)))
+        self.node_with_token("")
+    }
+
+    /// Like [`Agent::node`], with an ACL token for the requests to servers. What the agent does by
+    /// itself, such as [`Node::leave`], checks no token; to serve other callers, use [`Agent::api`].
+    pub fn node_with_token(&self, token: &str) -> Arc<dyn Node> {
+        let node = AgentNode::new(Arc::clone(&self.parts));
+        Arc::new(node.for_caller(Caller::with_token(token)))
+    }
+
+    /// The agent's HTTP API, with its access control. It works also if no HTTP port is open.
+    pub fn api(&self) -> Api {
+        self.api.clone()
     }
 
     #[cfg(test)]

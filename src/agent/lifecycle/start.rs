@@ -152,7 +152,7 @@ pub(crate) async fn start(
     });
     spawn::renewal(&parts, &tasks);
     let reader = Reader::new(Arc::new(AgentNode::new(Arc::clone(&parts))));
-    let http_addr = http::serve(api, &parts, reader.clone(), &tasks);
+    let (api, http_addr) = http::serve(api, &parts, reader.clone(), &tasks);
     let dns_addr = dns::serve(dns, &parts, &reader, &tasks);
     if let Some(listener) = listener {
         spawn::server(&parts, &tasks, listener, base.generations);
@@ -165,6 +165,7 @@ pub(crate) async fn start(
     Ok(Agent {
         parts,
         tasks,
+        api,
         http_addr,
         dns_addr,
         panics,

@@ -115,7 +115,9 @@ fn public_load_warns_about_settings_outside_config() {
     assert_eq!(warnings("dns_config.use_cache = false"), [""; 0]);
     assert_eq!(
         warnings("dns_config.use_cache = true"),
-        ["dns_config.use_cache has no effect: only the command `quorate agent` supports it"]
+        [
+            "dns_config.use_cache has no effect: only `quorate agent` and `AgentConfig::load` support it"
+        ]
     );
 }
 

@@ -1,7 +1,9 @@
-//! In-process requests to the HTTP API from other parts of the agent.
+//! In-process requests to the HTTP API from other parts of the agent, or from a program that
+//! embeds it.
 
 use axum::body::{Body, to_bytes};
-use axum::http::{Request, StatusCode};
+use axum::http::{Request, Response, StatusCode};
+use bytes::Bytes;
 use serde_json::Value;
 
 use crate::definition::Question;
@@ -9,6 +11,17 @@ use crate::http::client::encode_path;
 use crate::http::server::Api;
 
 impl Api {
+    /// Answers a request without a connection. The types are those of the crate `http`.
+    ///
+    /// # Errors
+    /// A streamed response, such as a snapshot, broke off.
+    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, String> {
+        let (parts, body) = self.answer(request.map(Body::from)).await.into_parts();
+        let body = to_bytes(body, usize::MAX).await;
+        let body = body.map_err(|error| error.to_string())?;
+        Ok(Response::from_parts(parts, body))
+    }
+
     /// Performs a GET request. If `index` is not 0, this is a blocking query that waits for a newer
     /// result. Returns the new index and the JSON body, which is null if nothing was found.
     ///
@@ -34,11 +47,9 @@ impl Api {
         let uri = format!("{path}{rest}?{}", params.join("&"));
         let request = Request::get(uri)
             .header("x-consul-token", token)
-            .body(Body::empty());
+            .body(Bytes::new());
         let request = request.map_err(|error| error.to_string())?;
-        let (parts, body) = self.answer(request).await.into_parts();
-        let body = to_bytes(body, usize::MAX).await;
-        let body = body.map_err(|error| error.to_string())?;
+        let (parts, body) = self.send(request).await?.into_parts();
         let is_nothing = parts.status == StatusCode::NOT_FOUND && body.is_empty();
         if parts.status != StatusCode::OK && !is_nothing {
             return Err(String::from_utf8_lossy(&body).into_owned());
