@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Peer, Server};
+use super::{Peer, Server, holder};
 use crate::types::{MemberStatus, RaftId};
 
 /// The error for a server whose departure would leave too few live voters for a quorum.
@@ -20,10 +20,7 @@ pub fn breaks_quorum(own: RaftId, peers: &[Peer], servers: &[Server]) -> Option<
     if !voters().any(|peer| peer.raft_id == own) {
         return None;
     }
-    let status = |peer: &Peer| {
-        let mut known = servers.iter().filter(|s| s.raft_id == peer.raft_id);
-        known.next().map(|server| server.status)
-    };
+    let status = |peer: &Peer| holder(servers, peer.raft_id, Some(peer)).map(|it| it.status);
     let is_leaving = |peer: &Peer| {
         peer.raft_id == own
             || matches!(

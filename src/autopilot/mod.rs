@@ -46,6 +46,23 @@ pub struct Server {
     pub status: MemberStatus,
 }
 
+/// Ranks the members that announce one raft id, as they do after a change of the node id or a copy
+/// of the data directory. Only the highest counts: a running one, and among those the one with the
+/// name that is `listed` in the raft configuration.
+pub(crate) fn claim(status: MemberStatus, name: &NodeName, listed: Option<&str>) -> (bool, bool) {
+    (
+        matches!(status, MemberStatus::Alive | MemberStatus::Leaving),
+        listed.is_some_and(|listed| name.as_str().eq_ignore_ascii_case(listed)),
+    )
+}
+
+/// The server that the raft id stands for; see [`claim`].
+fn holder<'a>(servers: &'a [Server], id: RaftId, peer: Option<&Peer>) -> Option<&'a Server> {
+    let listed = peer.map(|peer| peer.name.as_str());
+    let claiming = servers.iter().filter(|server| server.raft_id == id);
+    claiming.max_by_key(|server| claim(server.status, &server.name, listed))
+}
+
 /// A server in the raft configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
@@ -81,7 +98,7 @@ pub struct View {
     /// The leader's own last log index.
     pub last_index: u64,
     /// The intended cluster size. Servers gossip it as their `bootstrap_expect` setting. `None` if
-    /// no server has that setting.
+    /// no live server has that setting.
     pub expected: Option<usize>,
     /// The learners that have been healthy for long enough to be promoted.
     pub stable: Vec<RaftId>,
@@ -100,7 +117,7 @@ pub enum Duty {
     Add(Server),
     /// Make a learner a voter.
     Promote(RaftId),
-    /// Update a peer's address.
+    /// Update a peer's address or name.
     Update(Server),
     /// Remove a peer from the configuration.
     Remove {
@@ -130,9 +147,10 @@ impl View {
     /// The next change to make, if any.
     ///
     /// Removals come before additions. A replaced server thus stops counting towards the quorum
-    /// before its replacement starts to count.
+    /// before its replacement starts to count. Only a voter that leaves is relieved first.
     pub fn duty(&self) -> Option<Duty> {
-        plan::removal(self)
+        plan::relief(self)
+            .or_else(|| plan::removal(self))
             .or_else(|| plan::update(self))
             .or_else(|| plan::addition(self))
             .or_else(|| plan::succession(self))

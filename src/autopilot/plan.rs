@@ -1,11 +1,14 @@
 //! Autopilot's rules for changing the raft configuration, one function each.
 
-use super::{Cause, Duty, Peer, Server, View};
+use super::{Cause, Duty, Peer, Server, View, holder};
 use crate::types::{MemberStatus, RaftId};
+
+/// The fewest voters that survive a failure.
+const TOLERANT: usize = 3;
 
 impl View {
     fn server(&self, raft_id: RaftId) -> Option<&Server> {
-        self.servers.iter().find(|server| server.raft_id == raft_id)
+        holder(&self.servers, raft_id, self.peer(raft_id))
     }
 
     /// Live servers that belong to this cluster or have not joined any cluster yet.
@@ -15,6 +18,7 @@ impl View {
             .iter()
             .filter(|server| server.status == MemberStatus::Alive)
             .filter(is_ours)
+            .filter(|server| self.server(server.raft_id) == Some(server))
     }
 
     /// Whether gossip sees this raft node alive.
@@ -25,6 +29,18 @@ impl View {
     fn peer(&self, raft_id: RaftId) -> Option<&Peer> {
         self.peers.iter().find(|peer| peer.raft_id == raft_id)
     }
+}
+
+/// Promotes a healthy learner at once if a voter is leaving and too few would stay. Otherwise a
+/// rolling restart that is faster than `server_stabilization_time` would use up the voters.
+pub(super) fn relief(view: &View) -> Option<Duty> {
+    let voters = || view.peers.iter().filter(|peer| peer.is_voter);
+    let leaving = voters().filter(|peer| is_leaving_but_responsive(view, peer));
+    let leaving = leaving.count();
+    let mut learners = view.peers.iter().filter(|peer| !peer.is_voter);
+    let learner =
+        learners.find(|peer| view.is_healthy(peer) && !view.removed.contains(&peer.raft_id))?;
+    (leaving > 0 && voters().count() - leaving < TOLERANT).then_some(Duty::Promote(learner.raft_id))
 }
 
 /// Finds a peer to remove because it has left, it has been replaced, or an operator requested its
@@ -95,12 +111,12 @@ fn cause_of_removal(view: &View, peer: &Peer) -> Option<Cause> {
     successor.map(|_alive_with_another_disk| Cause::Replaced)
 }
 
-/// Finds a server whose gossiped address differs from its address in the raft configuration.
+/// Finds a server whose gossiped address or name differs from that in the raft configuration.
 /// Returns the change that corrects the configuration.
 pub(super) fn update(view: &View) -> Option<Duty> {
     let moved = |server: &&Server| {
         view.peer(server.raft_id)
-            .is_some_and(|peer| peer.addr != server.addr)
+            .is_some_and(|peer| peer.addr != server.addr || peer.name != server.name.as_str())
     };
     view.alive()
         .find(moved)

@@ -218,6 +218,21 @@ pub(super) fn remove(dir: &Path, file: &str) -> Result<(), DataDirError> {
     }
 }
 
+/// Durably removes a subdirectory with its content.
+pub(super) fn remove_dir(dir: &Path, name: &str) -> Result<(), DataDirError> {
+    let path = dir.join(name);
+    std::fs::remove_dir_all(&path).map_err(failed("remove", &path))?;
+    sync_dir(dir)
+}
+
+/// Durably moves an entry of `dir` into the directory `to`.
+pub(super) fn move_into(dir: &Path, name: &str, to: &Path) -> Result<(), DataDirError> {
+    let path = dir.join(name);
+    std::fs::rename(&path, to.join(name)).map_err(failed("move aside", &path))?;
+    sync_dir(to)?;
+    sync_dir(dir)
+}
+
 /// Syncs a directory, so that changes to its entries are durable.
 fn sync_dir(dir: &Path) -> Result<(), DataDirError> {
     File::open(dir)

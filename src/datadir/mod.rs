@@ -12,6 +12,7 @@
 //! | `raft-id` | the raft id as text, on servers |
 //! | `<name>.record` | one record, see [`DataDir::load`] |
 //! | `raft/` | the raft log and snapshots |
+//! | `former-<raft id>/` | the raft data from before the node id changed |
 //! | `services/`, `checks/` | what was registered over the API, see [`DataDir::files`] |
 //!
 //! All methods block, except for [`DataDir::work`]. Methods that write also wait for the disk.
@@ -22,6 +23,7 @@ mod disk;
 mod envelope;
 mod error;
 mod folder;
+pub(crate) mod owner;
 #[cfg(test)]
 mod tests;
 
@@ -192,6 +194,7 @@ impl DataDir {
         if let Some(bytes) = self.backend.read(NODE_ID)? {
             return parse_id(&self.backend.path_of(NODE_ID), &bytes);
         }
+        self.disown_raft_id()?;
         self.backend.write(NODE_ID, id.to_string().as_bytes())?;
         Ok(id)
     }
@@ -207,17 +210,8 @@ impl DataDir {
         if let Some(id) = self.known_raft_id()? {
             return Ok(id);
         }
-        if let Some(dir) = self.path()
-            && disk::has_entries(&dir.join(RAFT))?
-        {
-            return Err(DataDirError::OrphanLog {
-                log: dir.join(RAFT),
-                dir: dir.to_owned(),
-            });
-        }
-        let id = RaftId::random(rand::random());
-        self.backend.write(RAFT_ID, id.to_string().as_bytes())?;
-        Ok(id)
+        self.check_no_raft_data()?;
+        self.new_raft_id()
     }
 
     /// The stored raft id, if any. Never generates an id.

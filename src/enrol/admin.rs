@@ -36,7 +36,7 @@ impl Issuer {
             let barrier = self.raft.read_barrier(Freshness::Lease).await;
             barrier.map_err(|_no_leader| NodeError::NoLeader)?;
         }
-        let (state, now_ms) = (self.raft.shared_state(), self.host.now_ms());
+        let (state, now_ms) = (self.raft.shared_state(), self.clock.now_ms());
         let tokens = || state.enrolment().tokens(now_ms);
         let change = match operation {
             Operation::Roots => return self.roots(server).await,

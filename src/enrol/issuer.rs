@@ -17,7 +17,7 @@ use crate::acl::{self, Authorizer, Body, Caller, Kind, Level, Object, Resource};
 use crate::api::NodeError;
 use crate::config::{EnrolmentConfig, Platform};
 use crate::gossip::Gossip;
-use crate::host::{Host, LogLimiter, lock};
+use crate::host::{Clock, LogLimiter, lock};
 use crate::login::Failure;
 use crate::raft::{Freshness, Raft};
 use crate::state::enrolment::{Admission, Basis, Change, Method, NO_RECORD, NodeCa, Record};
@@ -56,7 +56,7 @@ pub(crate) struct Issuer {
     rules: Rules,
     pub(super) raft: Raft,
     pub(super) gossip: Gossip,
-    pub(super) host: Arc<dyn Host>,
+    pub(super) clock: Arc<Clock>,
     pub(super) tls: Tls,
     connections: Semaphore,
     next_turn: Mutex<Instant>,
@@ -96,7 +96,7 @@ impl Issuer {
     pub(crate) fn new(
         (settings, rules): (EnrolmentConfig, Rules),
         (raft, gossip): (Raft, Gossip),
-        host: Arc<dyn Host>,
+        clock: Arc<Clock>,
         tls: Tls,
     ) -> Result<Arc<Self>, tls::TlsError> {
         let issuer = Arc::new(Self {
@@ -104,7 +104,7 @@ impl Issuer {
             rules,
             raft,
             gossip,
-            host,
+            clock,
             tls,
             connections: Semaphore::new(CONNECTIONS_MAX),
             next_turn: Mutex::new(Instant::now()),
@@ -201,7 +201,7 @@ impl Issuer {
         let (admitted, basis) = self.verify(server, request, challenge).await?;
         let has_token = admitted.method != Method::AutoEncrypt
             && server.authorize(&Caller::default())?.is_enforced();
-        let now_ms = self.host.now_ms();
+        let now_ms = self.clock.now_ms();
         let admission = Admission {
             is_name_in_use: self.is_name_in_use(request, &admitted.method, now_ms),
             token: has_token.then(|| node_token(request, own.datacenter.as_str(), now_ms)),
@@ -313,7 +313,7 @@ impl Issuer {
             // Without a record, it may be an external node, which has no agent.
             return record.map_or_else(
                 || state.has_node(request.name.as_str()),
-                |it| now_ms.saturating_sub(it.renewed_ms) < JOINING_MS,
+                |it| now_ms.abs_diff(it.renewed_ms) < JOINING_MS,
             );
         }
         named.any(|it| {
@@ -332,7 +332,7 @@ impl Issuer {
             public_key: &request.public_key,
             dns_names: &request.dns_names,
             addresses: &request.addresses,
-            now_ms: self.host.now_ms(),
+            now_ms: self.clock.now_ms(),
             lifetime,
         };
         let certificate = certificate.sign(&ca.certificate, &ca.key);
@@ -360,13 +360,17 @@ impl Issuer {
     /// The trusted node CAs, the active one first.
     pub(super) fn cas(&self) -> Vec<NodeCa> {
         let state = self.raft.shared_state();
-        state.enrolment().cas(self.host.now_ms()).cloned().collect()
+        state
+            .enrolment()
+            .cas(self.clock.now_ms())
+            .cloned()
+            .collect()
     }
 
     /// Returns the CA that signs. Creates one at the first use, and when half its life is over.
     pub(super) async fn active_ca(&self, server: &impl Server) -> Result<NodeCa, NodeError> {
         let age =
-            |ca: &NodeCa| Duration::from_millis(self.host.now_ms().saturating_sub(ca.created_ms));
+            |ca: &NodeCa| Duration::from_millis(self.clock.now_ms().saturating_sub(ca.created_ms));
         match self.cas().into_iter().next() {
             Some(ca) if age(&ca) < tls::CA_LIFETIME / 2 => return Ok(ca),
             old => self.add_ca(server, old.is_none()).await?,
@@ -379,7 +383,7 @@ impl Issuer {
         server: &impl Server,
         is_first: bool,
     ) -> Result<Applied, NodeError> {
-        let created_ms = self.host.now_ms();
+        let created_ms = self.clock.now_ms();
         let created = tls::create_ca(created_ms);
         let (certificate, key) = created.map_err(|error| NodeError::Failed(error.to_string()))?;
         let ca = NodeCa {
@@ -395,10 +399,21 @@ impl Issuer {
         server: &impl Server,
         change: Change,
     ) -> Result<Applied, NodeError> {
-        let (now_ms, change) = (self.host.now_ms(), Box::new(change));
-        server
-            .commit(Command::Enrolment(EnrolmentCommand { now_ms, change }))
-            .await
+        // Every server deletes what has expired by this time, and uses it for nothing else.
+        let (now_ms, change) = (self.clock.earliest_ms(), Box::new(change));
+        let expired = self.raft.shared_state().expired_enrolment(now_ms);
+        let command = Command::Enrolment(EnrolmentCommand { now_ms, change });
+        let applied = server.commit(command).await?;
+        let state = self.raft.shared_state();
+        let nodes = expired.nodes.iter();
+        for member in nodes.filter(|name| state.enrolment().record(name).is_none()) {
+            info!(target: "agent.server", member, "deleted the enrolment of a node that is gone");
+        }
+        let (tokens, cas) = (expired.tokens.len(), expired.cas);
+        if tokens + cas > 0 {
+            info!(target: "agent.server", tokens, cas, "deleted expired join tokens or node CAs");
+        }
+        Ok(applied)
     }
 }
 

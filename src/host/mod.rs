@@ -7,6 +7,7 @@
 //! since tests can pause them.
 
 mod bind_error;
+mod clock;
 mod closing;
 mod descriptors;
 mod log_limit;
@@ -27,6 +28,7 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use bind_error::why_not_bound;
+pub(crate) use clock::{CLOCK_TOLERANCE_MS, Clock};
 pub(crate) use closing::{WriteTimeout, drain};
 pub use descriptors::{Refused, descriptor_share, raise_descriptor_limit};
 pub(crate) use log_limit::{LogLimiter, Refusal};

@@ -30,6 +30,8 @@ pub(crate) struct Signs {
     pub(crate) servers: BTreeMap<String, (SocketAddr, Option<String>)>,
     /// What other servers have just reported: the leader, or all while there is no cluster.
     pub(crate) reported: BTreeMap<String, Said>,
+    /// Whether this server's raft id belongs to another live server.
+    pub(crate) is_copy: bool,
     /// Why this server could not write its bootstrap record.
     pub(crate) disk_error: Option<String>,
     /// Set on a leader whose log entries do not get through.
@@ -66,8 +68,9 @@ type Rule = fn(&Said, &Facts, &Signs) -> Explained;
 
 /// Returns the status to report instead of `said`, and its cause if one was observed.
 pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
-    let rules: [Rule; 11] = [
+    let rules: [Rule; 12] = [
         disk,
+        copied,
         slow_disks,
         stalled,
         lost_writes,
@@ -208,6 +211,19 @@ fn slow_disks(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
          without a restart."
     );
     Some((said, WarningCode::DiskSlow, advice))
+}
+
+/// The other servers ignore a copy, so it would report them as unreachable.
+fn copied(said: &Said, _: &Facts, signs: &Signs) -> Explained {
+    let code = WarningCode::RaftIdConflict;
+    let warning = signs.warnings.get(&code)?;
+    (signs.is_copy && !matches!(said.reason, Reason::Leaving | Reason::Removed)).then(|| {
+        let said = Said {
+            line: warning.line.clone(),
+            ..Said::plain(Reason::NodeIdConflict)
+        };
+        (said, code, warning.advice.clone())
+    })
 }
 
 fn stalled(said: &Said, facts: &Facts, signs: &Signs) -> Explained {

@@ -30,6 +30,9 @@ codes! {
     UdpBlocked, "udp-blocked";
     OtherCluster, "other-cluster";
     SeveralBootstrap, "several-bootstrap";
+    RaftIdConflict, "raft-id-conflict";
+    DeadVoters, "dead-voters";
+    WrongClock, "wrong-clock";
     DiskWriteFailed, "disk-write-failed";
     ServerPortClosed, "server-port-closed";
     GossipPortClosed, "gossip-port-closed";

@@ -25,6 +25,7 @@ mod half_set;
 mod herd;
 mod hostile;
 mod identity;
+mod images;
 mod kept;
 mod keyring;
 mod long;

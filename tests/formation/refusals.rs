@@ -94,20 +94,6 @@ async fn data_directory_that_another_agent_holds_is_refused() {
 }
 
 #[tokio::test]
-async fn member_without_raft_log_fails_to_start() {
-    let world = World::new();
-    let mut server = world.agent(1, &["-server", "-bootstrap"]);
-    // Wait for readiness: the server becomes leader slightly before its bootstrap record marks the
-    // cluster as formed.
-    server.logged("agent is ready").await;
-    server.kill().await;
-    std::fs::remove_dir_all(world.path("data-1").join("raft")).unwrap();
-    server.restart();
-    assert_eq!(server.ended().await, Some(1));
-    server.logged("raft log is gone").await;
-}
-
-#[tokio::test]
 async fn member_that_stopped_before_raft_wrote_anything_starts_again() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
@@ -115,7 +101,9 @@ async fn member_that_stopped_before_raft_wrote_anything_starts_again() {
     // Simulate a new server that stopped after writing its bootstrap record but before raft's first
     // write.
     let data = world.path("data-2");
-    std::fs::create_dir(&data).unwrap();
+    let mut blank = world.agent(2, &["-server"]);
+    let raft_id = blank.stat("quorate", "raft_id").await;
+    blank.kill().await;
     let ledger = "founding.record";
     std::fs::copy(world.path("data-1").join(ledger), data.join(ledger)).unwrap();
     let mut second = world.agent(2, &["-server", &format!("-retry-join={}", world.addr(1))]);
@@ -127,6 +115,7 @@ async fn member_that_stopped_before_raft_wrote_anything_starts_again() {
     drop(dir);
     second.restart();
     second.led().await;
+    assert_eq!(second.stat("quorate", "raft_id").await, raft_id);
     let note = data.join("raft-unspoken.record");
     eventually("the note is gone", async || (!note.exists()).then_some(())).await;
 }

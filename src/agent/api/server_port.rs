@@ -10,13 +10,14 @@ use crate::agent::common::{chain, runtime};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::peers::Peers;
 use crate::agent::protocol::generations::Generations;
-use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response};
+use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response, Time};
 use crate::agent::route::Router;
 use crate::agent::route::local::Local;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::bootstrap::{Offer, Speech};
 use crate::gossip::Gossip;
+use crate::host::Clock;
 use crate::http::{Consistency, NodeError};
 use crate::peers::Table;
 use crate::raft::Raft;
@@ -34,6 +35,7 @@ pub(crate) struct ServerPort {
     pub(crate) router: Arc<Router>,
     pub(crate) bootstrap: Arc<BootstrapDriver>,
     pub(crate) generations: Generations,
+    pub(crate) clock: Arc<Clock>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) membership: Arc<Membership>,
     pub(crate) why: Why,
@@ -64,8 +66,9 @@ impl ServerPort {
             Request::Raft(message) => {
                 self.admit_server(caller)?;
                 self.peers.table(Table::note_raft_message);
+                let listed = |id| Some(self.raft.status().peer(id)?.peer.name.clone());
                 self.generations
-                    .check_node(party.node_id, party.generation)
+                    .check_node(party.node_id, party.generation, listed)
                     .map_err(|stale| Refusal::new(stale.to_string()))?;
                 reply(async move { self.raft_message(message).await })
             }
@@ -97,6 +100,7 @@ impl ServerPort {
                 has_leader: self.raft.status().leader.is_some(),
                 predecessors: self.membership.predecessors(),
             })))),
+            Request::Time => reply(ready(Ok(self.time()))),
             request => {
                 if envelope.is_last_hop {
                     self.peers.table(|table, _| table.note_request());
@@ -104,6 +108,13 @@ impl ServerPort {
                 let router = Arc::clone(&self.router);
                 reply(serve(router, user, envelope.is_last_hop, request))
             }
+        })
+    }
+
+    fn time(&self) -> Response {
+        Response::Time(Time {
+            wall_ms: self.clock.wall_ms(),
+            agreed_ms: self.clock.now_ms(),
         })
     }
 

@@ -1,5 +1,6 @@
 //! Filters for gossip's member list.
 
+use crate::autopilot::claim;
 use crate::types::{Member, MemberStatus, NodeId, RaftId, ServerRole};
 
 /// The members that are alive.
@@ -22,6 +23,16 @@ pub(crate) fn other_servers(members: &[Member], own: NodeId) -> impl Iterator<It
 /// Whether the member is the server with this raft id.
 pub(crate) fn has_raft_id(member: &Member, id: RaftId) -> bool {
     member.says.server().is_some_and(|role| role.raft_id == id)
+}
+
+/// The member that the raft id stands for, if several announce it; see [`claim`].
+pub(crate) fn holder<'a>(
+    members: &'a [Member],
+    id: RaftId,
+    listed: Option<&str>,
+) -> Option<&'a Member> {
+    let claiming = members.iter().filter(|member| has_raft_id(member, id));
+    claiming.max_by_key(|member| claim(member.status, &member.says.name, listed))
 }
 
 /// Whether no other member is alive.

@@ -178,7 +178,7 @@ impl Agent {
         self.parts.before_stop().await;
         self.tasks.stop().await;
         if let Some(raft) = &self.parts.raft {
-            rejoin_age::note(&self.parts.dir, self.parts.host.now_ms()).await;
+            rejoin_age::note(&self.parts.dir, self.parts.clock.latest_ms()).await;
             raft.shutdown().await;
         }
         self.parts.gossip.stop().await;

@@ -6,16 +6,19 @@ use std::sync::Arc;
 
 use super::start::Base;
 use crate::agent::common::AgentError;
+use crate::agent::membership::cluster_id::Membership;
 use crate::agent::protocol::transport::RpcTransport;
 use crate::agent::route::acl::agreement;
 use crate::agent::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
+use crate::agent::server::identity::Starting;
 use crate::agent::server::{recover, rejoin_age, removed};
 use crate::bootstrap::Safety;
 use crate::config::{AgentConfig, BootstrapSafety, Config};
+use crate::datadir::DataDir;
 use crate::host::Storage;
 use crate::raft::{Raft, RaftConfig};
 use crate::rpc::{Limits, Listener};
-use crate::types::ServerRole;
+use crate::types::{RaftId, ServerRole};
 
 /// Raft's directory in the data directory.
 const RAFT_DIR: &str = "raft";
@@ -42,24 +45,19 @@ pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, Ag
     let identity = base.identity.clone();
     let listener = Listener::with_limits(&*base.host, bind, identity, limits)?;
     let rpc_addr = SocketAddr::new(config.advertise_addr, listener.addr().port());
-    let acl = config.acl.clone();
+    let (acl, starting) = (config.acl.clone(), Starting::new(config, base.node_id));
     let prepared = base.dir.work(move |dir| {
         agreement::check_at_start(dir, &acl)?;
-        // Store the raft id before writing any raft file. Raft files without an id would appear to
-        // belong to another server.
-        recover::before_ids(dir)?;
-        let raft_id = dir.raft_id()?;
-        recover::at_start(dir)?;
-        removed::check(dir, raft_id)?;
-        Ok::<_, AgentError>(raft_id)
+        prepare(dir, starting)
     });
     let raft_id = prepared.await?;
     let ledger_store = open_ledger(base).await?;
     if ledger_store.ledger().raft_cluster().is_some() {
-        let (max, now_ms) = (config.server_rejoin_age_max, base.host.now_ms());
-        let checking = base
-            .dir
-            .work(move |dir| rejoin_age::check(dir, raft_id, max, now_ms));
+        let (max, clock) = (config.server_rejoin_age_max, Arc::clone(&base.clock));
+        let checking = base.dir.work(move |dir| {
+            rejoin_age::check(dir, raft_id, max, clock.wall_ms())?;
+            rejoin_age::recall(dir, &clock)
+        });
         checking.await?;
     }
     let transport = RpcTransport {
@@ -96,7 +94,22 @@ pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, Ag
     })
 }
 
-/// Fails if this server is a cluster member but has lost its raft log.
+/// Makes the data directory ready for raft, and returns the raft id. Does blocking I/O.
+fn prepare(dir: &DataDir, starting: Starting) -> Result<RaftId, AgentError> {
+    recover::before_ids(dir)?;
+    // A recovery comes first, because it keeps the raft id under any node id.
+    if dir.known_raft_id()?.is_some() {
+        recover::at_start(dir)?;
+    }
+    // Store the raft id before writing any raft file. Raft files without an id would appear to
+    // belong to another server.
+    let raft_id = starting.raft_id(dir)?;
+    recover::at_start(dir)?;
+    removed::check(dir, raft_id)?;
+    Ok(raft_id)
+}
+
+/// Fails if this server is a cluster member, but the files of its raft log are empty.
 ///
 /// An empty log does not always mean that data was lost. The server may have joined its cluster and
 /// then stopped before raft wrote anything. A marker on disk identifies that case, and the check
@@ -121,7 +134,9 @@ async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
         let wiped = ledger_store.ledger().wiped();
         ledger_store.write(wiped).await?;
     }
-    match (ledger_store.ledger().cluster(), base.former) {
+    // A server that got a new raft id has dropped the cluster id that it started with.
+    let former = base.dir.work(Membership::remembered).await?;
+    match (ledger_store.ledger().cluster(), former) {
         (Some(cluster), _) => base.membership.enter(cluster).await?,
         (None, Some(former)) => {
             // A client previously used this data directory. Record that the client's cluster

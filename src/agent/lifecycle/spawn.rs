@@ -17,7 +17,7 @@ use crate::agent::peers::Prober;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::route::session_timers;
 use crate::agent::running::register::AgentCatalog;
-use crate::agent::running::{Parts, access, acl_warnings, register, removal, succession};
+use crate::agent::running::{Parts, access, acl_warnings, clocks, register, removal, succession};
 use crate::agent::server::leader::Reconciler;
 use crate::agent::server::leader::health::Health;
 use crate::agent::server::{addresses, rejoin_age};
@@ -37,6 +37,7 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
         );
     }
     tasks.spawn("acl-warnings", acl_warnings::run(Arc::clone(parts)));
+    tasks.spawn("clocks", clocks::run(Arc::clone(parts)));
     tasks.spawn("coordinate", coordinate::publish(Arc::clone(parts)));
     tasks.spawn("member-log", member_log::run(gossip.watch()));
     tasks.spawn(
@@ -121,8 +122,8 @@ pub(super) fn server(
         addresses::run(parts.gossip.watch(), raft.clone(), parts.raft_view.clone()),
     );
     tasks.spawn("removed", removal::run(Arc::clone(parts)));
-    let host = Arc::clone(&parts.host);
-    tasks.spawn("age", rejoin_age::run(parts.dir.clone(), host));
+    let clock = Arc::clone(&parts.clock);
+    tasks.spawn("age", rejoin_age::run(parts.dir.clone(), clock));
     tasks.spawn("bootstrap", Arc::clone(bootstrap).run());
     let port = Arc::new(ServerPort {
         raft: raft.clone(),
@@ -130,6 +131,7 @@ pub(super) fn server(
         router: Arc::clone(&parts.router),
         bootstrap: Arc::clone(bootstrap),
         generations,
+        clock: Arc::clone(&parts.clock),
         membership: Arc::clone(&parts.membership),
         peers: Arc::clone(&parts.peers),
         why: parts.why.clone(),

@@ -35,7 +35,7 @@ use crate::config::{AgentConfig, Config, Mode};
 use crate::datadir::{DataDir, Home};
 use crate::enrol::{Client, Issuer, Joiner, Rules};
 use crate::gossip::Gossip;
-use crate::host::{Host, Storage, is_disk_full, why_not_bound};
+use crate::host::{Clock, Host, Storage, is_disk_full, why_not_bound};
 use crate::rpc::{Identity, Limits, Pool};
 use crate::services::Services;
 use crate::tls::Tls;
@@ -44,6 +44,7 @@ use crate::types::{ClusterId, NodeId};
 /// The components that both servers and clients set up first.
 pub(crate) struct Base {
     pub(crate) host: Arc<dyn Host>,
+    pub(crate) clock: Arc<Clock>,
     pub(crate) dir: DataDir,
     pub(crate) node_id: NodeId,
     pub(crate) generation: u64,
@@ -92,8 +93,8 @@ pub(crate) async fn start(
     let raft = server.as_ref().map(|server| server.raft.clone());
     let raft_view = spawn::raft_view(raft.clone(), end.clone(), &tasks);
     let issuer = raft.clone().map(|raft| {
-        let (rules, host) = ((config.enrolment.clone(), rules), Arc::clone(&base.host));
-        Issuer::new(rules, (raft, gossip.clone()), host, tls.clone())
+        let (rules, clock) = ((config.enrolment.clone(), rules), Arc::clone(&base.clock));
+        Issuer::new(rules, (raft, gossip.clone()), clock, tls.clone())
     });
     let local = raft
         .clone()
@@ -102,7 +103,7 @@ pub(crate) async fn start(
             Local::new(
                 raft_and_issuer,
                 gossip.clone(),
-                Arc::clone(&base.host),
+                Arc::clone(&base.clock),
                 tasks.stopping(),
                 &config,
             )
@@ -147,6 +148,7 @@ pub(crate) async fn start(
         peers,
         raft_view,
         host: base.host,
+        clock: base.clock,
         tls,
         config,
     });
@@ -246,6 +248,7 @@ async fn open_base(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Bas
         .proven_by(tls);
     let pool = Pool::on(Arc::clone(&host), identity.clone(), Limits::default());
     Ok(Base {
+        clock: Arc::new(Clock::new(Arc::clone(&host))),
         host,
         dir,
         node_id,

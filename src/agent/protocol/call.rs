@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{
-    Payload, RaftAnswer, RaftMessage, Request, Response, WireError, decode, encode_request,
+    Payload, RaftAnswer, RaftMessage, Request, Response, Time, WireError, decode, encode_request,
 };
 use crate::acl::{Grant, Object};
 use crate::api::{Caller, Edit, Reading, Select};
@@ -142,6 +142,9 @@ calls! {
     }
     predecessors() -> bootstrap::Offer {
         Request::Predecessors, Response::Predecessors(offer) => offer
+    }
+    time() -> Time {
+        Request::Time, Response::Time(time) => time
     }
     autopilot() -> AutopilotReport {
         Request::Autopilot, Response::Autopilot(report) => report

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use tokio::sync::watch;
 
-use crate::agent::common::members::has_raft_id;
+use crate::agent::common::members::{has_raft_id, holder};
 use crate::gossip::Gossip;
 use crate::types::{Member, MemberStatus, NodeId, RaftId};
 
@@ -36,6 +36,9 @@ pub(crate) enum Stale {
     /// An older process has the same node id as the sender and is still a live member.
     #[error("node-id-conflict: an older process with this node id is still alive")]
     InUse,
+    /// The sender has its own node id, but another server's raft id.
+    #[error("raft-id-conflict: another live server has this raft id")]
+    Copy,
 }
 
 impl Generations {
@@ -60,29 +63,49 @@ impl Generations {
     }
 
     /// Checks that a message comes from the right process. If a data directory was copied, two
-    /// processes can claim `node_id`. The gossip member list determines which process is accepted.
+    /// processes can claim `node_id` or its raft id. The gossip member list determines which process
+    /// is accepted. `listed` looks up the name of a raft id in the raft configuration.
     ///
     /// # Errors
-    /// The sender is not the current process of its node.
-    pub(crate) fn check_node(&self, node_id: NodeId, generation: u64) -> Result<(), Stale> {
-        self.check(|member| member.says.node_id == node_id, generation)
+    /// The sender is not the current process of its node, or of its raft id.
+    pub(crate) fn check_node(
+        &self,
+        node_id: NodeId,
+        generation: u64,
+        listed: impl FnOnce(RaftId) -> Option<String>,
+    ) -> Result<(), Stale> {
+        let members = self.members()?;
+        let sender = members.iter().find(|it| it.says.node_id == node_id);
+        check_generation(sender, generation)?;
+        let Some(id) = sender.and_then(|it| Some(it.says.server()?.raft_id)) else {
+            return Ok(());
+        };
+        let is_rival = |it: &Member| {
+            it.status == MemberStatus::Alive && has_raft_id(it, id) && it.says.node_id != node_id
+        };
+        if members.iter().any(is_rival) && holder(&members, id, listed(id).as_deref()) != sender {
+            return Err(Stale::Copy);
+        }
+        Ok(())
     }
 
     /// Checks that a response comes from the right process. If a data directory was copied, two
-    /// processes can claim `raft_id`. The gossip member list determines which process is accepted.
+    /// processes can claim `raft_id`, whose name in the raft configuration is `listed`.
     ///
     /// # Errors
     /// The sender is not the current process of the node with that raft id.
-    pub(crate) fn check_raft(&self, raft_id: RaftId, generation: u64) -> Result<(), Stale> {
-        self.check(|member| has_raft_id(member, raft_id), generation)
+    pub(crate) fn check_raft(
+        &self,
+        raft_id: RaftId,
+        listed: &str,
+        generation: u64,
+    ) -> Result<(), Stale> {
+        check_generation(holder(&self.members()?, raft_id, Some(listed)), generation)
     }
 
-    fn check(&self, is_it: impl Fn(&Member) -> bool, generation: u64) -> Result<(), Stale> {
+    fn members(&self) -> Result<Arc<[Member]>, Stale> {
         let members = self.members.get().ok_or(Stale::Unknown)?;
-        check_generation(
-            members.borrow().iter().find(|member| is_it(member)),
-            generation,
-        )
+        Ok(Arc::clone(&members.borrow()))
     }
 }
 
@@ -140,10 +163,31 @@ mod tests {
     }
 
     #[test]
+    fn raft_id_counts_for_the_listed_server_while_that_is_alive() {
+        for (status, is_copy_heard) in [(MemberStatus::Alive, false), (MemberStatus::Left, true)] {
+            let (original, mut copy) = (member(10, status), member(20, MemberStatus::Alive));
+            let says = Arc::make_mut(&mut copy.says);
+            (says.node_id, says.name) = (NodeId::new(99), "s9".parse().unwrap());
+            let id = original.says.server().unwrap().raft_id;
+            let node_id = original.says.node_id;
+            let generations = Generations::new(1);
+            let (_sender, members) = watch::channel(Arc::from([original, copy]));
+            generations.members.set(members).unwrap();
+            let asks = |node, generation| {
+                let listed = |_| Some("s1".to_owned());
+                generations.check_node(node, generation, listed).is_ok()
+            };
+            let answers = |generation| generations.check_raft(id, "s1", generation).is_ok();
+            assert_eq!([asks(NodeId::new(99), 20), answers(20)], [is_copy_heard; 2]);
+            assert_eq!([asks(node_id, 10), answers(10)], [!is_copy_heard; 2]);
+        }
+    }
+
+    #[test]
     fn no_generation_is_accepted_before_gossip_starts() {
         let generations = Generations::new(1);
         assert_eq!(
-            generations.check_node(NodeId::new(1), 1),
+            generations.check_node(NodeId::new(1), 1, |_| None),
             Err(Stale::Unknown)
         );
     }

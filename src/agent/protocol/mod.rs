@@ -94,6 +94,17 @@ pub(crate) enum Request {
     Enrolment(crate::api::enrolment::Operation),
     /// Asks which clusters the receiver's cluster replaces.
     Predecessors,
+    /// Asks what time it is. Servers up to version 0.3 refuse it.
+    Time,
+}
+
+/// What time it is at a server, in milliseconds since the Unix epoch.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Time {
+    /// By its own clock.
+    pub(crate) wall_ms: u64,
+    /// By the clocks of most voters, if they agree.
+    pub(crate) agreed_ms: u64,
 }
 
 /// A raft message, and the cluster that it belongs to.
@@ -228,6 +239,8 @@ pub(crate) enum Response {
     Enrolment(crate::acl::Secret),
     /// The response to `Predecessors`.
     Predecessors(bootstrap::Offer),
+    /// The response to `Time`.
+    Time(Time),
 }
 
 /// The result of a `Select`.

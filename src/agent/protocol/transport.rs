@@ -60,7 +60,10 @@ impl Transport for RpcTransport {
             };
             let sent = call::raft(message).send(pool, to.rpc_addr, deadline);
             let answer = sent.await.map_err(translate)?;
-            match self.generations.check_raft(target, answer.generation) {
+            match self
+                .generations
+                .check_raft(target, &to.name, answer.generation)
+            {
                 Ok(()) => Ok(answer.message),
                 Err(stale) => Err(TransportError::Refused {
                     reason: stale.to_string(),

@@ -21,7 +21,7 @@ use crate::api::{Workers, overloaded};
 use crate::config::AgentConfig;
 use crate::enrol::Issuer;
 use crate::gossip::Gossip;
-use crate::host::Host;
+use crate::host::Clock;
 use crate::http::{
     Archive, AutopilotReport, Consistency, NodeError, PeerName, RaftConfiguration, RaftPeer,
     SavedSnapshot,
@@ -36,7 +36,7 @@ use crate::types::{NodeName, RaftId, SessionId};
 pub(crate) struct Local {
     raft: Raft,
     gossip: Gossip,
-    host: Arc<dyn Host>,
+    clock: Arc<Clock>,
     stopping: CancellationToken,
     /// Server health, published by the leader.
     report: Arc<watch::Sender<AutopilotReport>>,
@@ -59,12 +59,12 @@ impl Local {
     pub(crate) fn new(
         (raft, issuer): (Raft, Arc<Issuer>),
         gossip: Gossip,
-        host: Arc<dyn Host>,
+        clock: Arc<Clock>,
         stopping: CancellationToken,
         config: &AgentConfig,
     ) -> Self {
         let workers = Workers::default();
-        let guard = Arc::new(Guard::new(config, raft.clone(), Arc::clone(&host)));
+        let guard = Arc::new(Guard::new(config, raft.clone(), Arc::clone(&clock)));
         let reads = Reads::new(
             raft.clone(),
             workers.clone(),
@@ -88,7 +88,7 @@ impl Local {
             workers,
             raft,
             gossip,
-            host,
+            clock,
             stopping,
             report: Arc::default(),
             timers: Arc::default(),
@@ -210,6 +210,7 @@ impl Local {
             | Request::Founding(_)
             | Request::Why
             | Request::Predecessors
+            | Request::Time
             | Request::From(_) => {
                 Response::Failed(NodeError::Invalid("unexpected request type".to_owned()))
             }
@@ -236,7 +237,7 @@ impl Local {
     }
 
     async fn remove(&self, peer: &PeerName, through: Option<NodeName>) -> Response {
-        let at_ms = self.host.now_ms();
+        let at_ms = self.clock.now_ms();
         let removal = |raft_id| Removal {
             raft_id,
             through,
@@ -300,7 +301,7 @@ impl Local {
             return Response::NotLeader;
         };
         let state = self.raft.state();
-        let (status, now_ms) = (self.raft.status(), self.host.now_ms());
+        let (status, now_ms) = (self.raft.status(), self.clock.now_ms());
         let saved = SavedSnapshot {
             index: state.last_index(),
             known_leader: status.leader.is_some(),

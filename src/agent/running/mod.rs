@@ -3,6 +3,7 @@
 
 pub(crate) mod access;
 pub(crate) mod acl_warnings;
+pub(crate) mod clocks;
 pub(crate) mod leave;
 pub(crate) mod register;
 pub(crate) mod reload;
@@ -29,7 +30,7 @@ use crate::agent::why::Why;
 use crate::config::AgentConfig;
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
-use crate::host::Host;
+use crate::host::{Clock, Host};
 use crate::http::{NodeError, OWN_ADDRESS};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
@@ -70,6 +71,8 @@ pub(crate) struct Parts {
     pub(crate) tls: Tls,
     /// The machine's wall clock, for timestamps that users see.
     pub(crate) host: Arc<dyn Host>,
+    /// The time for decisions that last.
+    pub(crate) clock: Arc<Clock>,
 }
 
 impl Parts {

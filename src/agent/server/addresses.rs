@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::agent::common::members::alive_servers;
+use crate::agent::common::members::{alive_servers, holder};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::types::Member;
@@ -20,8 +20,12 @@ pub(crate) async fn run(
 ) {
     loop {
         let now = Arc::clone(&members.borrow_and_update());
-        for (_, server) in alive_servers(&now) {
-            raft.learn_address(server.raft_id, server.rpc_addr);
+        let status = raft.status();
+        for (member, server) in alive_servers(&now) {
+            let listed = status.peer(server.raft_id).map(|it| it.peer.name.as_str());
+            if holder(&now, server.raft_id, listed) == Some(member) {
+                raft.learn_address(server.raft_id, server.rpc_addr);
+            }
         }
         tokio::select! {
             Ok(()) = members.changed() => {}

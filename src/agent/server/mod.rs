@@ -2,6 +2,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod bootstrap;
+pub(crate) mod identity;
 pub(crate) mod leader;
 pub mod recover;
 pub(crate) mod rejoin_age;

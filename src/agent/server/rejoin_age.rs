@@ -15,13 +15,13 @@ use tracing::warn;
 
 use crate::agent::common::{AgentError, chain};
 use crate::datadir::DataDir;
-use crate::host::Host;
+use crate::host::{CLOCK_TOLERANCE_MS, Clock};
 use crate::raft::offline;
 use crate::types::RaftId;
 
 /// Name of a file in the data directory. The file records when this server was last running, in
 /// milliseconds since the Unix epoch.
-const RECORD: &str = "last-seen";
+pub(super) const RECORD: &str = "last-seen";
 
 /// How often a running server updates its `last-seen` timestamp on disk (as in Consul).
 const NOTE_EVERY: Duration = Duration::from_hours(1);
@@ -32,10 +32,6 @@ const NOTE_EVERY: Duration = Duration::from_hours(1);
 /// With the old timestamp, the next start would conclude that the server had been offline for a
 /// long time.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// The system clock counts as having jumped if it diverges from the monotonic clock by this much.
-/// Normal drift over an hour stays below this value, and smaller jumps do not matter for
-/// `server_rejoin_age_max`.
-const CLOCK_JUMP_MIN: Duration = Duration::from_mins(1);
 
 /// Refuses to start a server that last ran too long ago. The check is skipped if the clock went
 /// back, or if the `last-seen` file is missing, as in data directories of older versions. Does
@@ -58,6 +54,14 @@ pub(crate) fn check(
     })
 }
 
+/// Tells the clock when this server last ran. Does blocking I/O.
+pub(crate) fn recall(dir: &DataDir, clock: &Clock) -> Result<(), AgentError> {
+    if let Some(then_ms) = dir.load(RECORD)? {
+        clock.recall(then_ms);
+    }
+    Ok(())
+}
+
 /// Whether this server is the only voter, so that it cannot have missed anything. Returns false if
 /// the raft data cannot be read.
 fn is_only_voter(dir: &DataDir, own: RaftId) -> bool {
@@ -66,16 +70,17 @@ fn is_only_voter(dir: &DataDir, own: RaftId) -> bool {
 }
 
 /// Keeps the `last-seen` timestamp on disk up to date. Writes it immediately, then every hour and
-/// after each jump of the system clock.
+/// after each jump of the system clock. It is the latest time that it may be, so that a clock that
+/// is behind does not make the next start fail.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
-pub(crate) async fn run(dir: DataDir, host: Arc<dyn Host>) {
+pub(crate) async fn run(dir: DataDir, clock: Arc<Clock>) {
     loop {
-        let (noted, noted_ms) = (Instant::now(), host.now_ms());
+        let (noted, noted_ms) = (Instant::now(), clock.latest_ms());
         note(&dir, noted_ms).await;
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let passed = noted.elapsed();
-            if passed >= NOTE_EVERY || clock_jumped(noted_ms, host.now_ms(), passed) {
+            if passed >= NOTE_EVERY || clock_jumped(noted_ms, clock.latest_ms(), passed) {
                 break;
             }
         }
@@ -96,7 +101,7 @@ fn clock_jumped(then_ms: u64, now_ms: u64, passed: Duration) -> bool {
         Duration::from_millis(then_ms),
         Duration::from_millis(now_ms),
     );
-    now.abs_diff(then.saturating_add(passed)) > CLOCK_JUMP_MIN
+    now.abs_diff(then.saturating_add(passed)) > Duration::from_millis(CLOCK_TOLERANCE_MS)
 }
 
 #[cfg(test)]
@@ -148,7 +153,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn running_server_records_time_hourly() {
         let dir = DataDir::memory();
-        let noting = tokio::spawn(run(dir.clone(), Arc::new(Real)));
+        let noting = tokio::spawn(run(dir.clone(), Arc::new(Clock::new(Arc::new(Real)))));
         let is_noted = || dir.load::<u64>(RECORD).unwrap() > Some(0);
         let noted = async || {
             while !is_noted() {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Inputs;
-use crate::agent::common::members::{alive, alive_servers, other_servers};
+use crate::agent::common::members::{alive, alive_servers, holder, other_servers};
 use crate::raft::Status;
 use crate::types::{ClusterId, Member};
 use crate::why::{Signs, Stall};
@@ -35,6 +35,9 @@ pub(super) fn gather(inputs: &Inputs) -> Signs {
     if let Some((raft, status)) = inputs.raft.as_ref().zip(status) {
         signs.slow_disks = raft.slow_disks(&status, SLOW_DISK);
         signs.stall = stall(inputs, &status, &signs.slow_disks);
+        let listed = status.peer(status.id).map(|it| it.peer.name.as_str());
+        signs.is_copy =
+            holder(&members, status.id, listed).is_some_and(|it| it.says.node_id != own.node_id);
         if let Some((_, leader)) = &status.leader {
             // The leader may have changed since the others were asked.
             signs.reported.retain(|name, _| *name == leader.name);

@@ -102,3 +102,61 @@ fn changed_address_is_updated() {
     view.servers[1].addr = SocketAddr::from(([127, 0, 0, 99], 8300));
     assert_eq!(view.duty(), Some(Duty::Update(view.servers[1].clone())));
 }
+
+/// The third server once more, with another node id, name and address.
+fn double(n: u8) -> Server {
+    let raft_id = RaftId::new(3);
+    Server {
+        raft_id,
+        ..server(n)
+    }
+}
+
+#[test]
+fn server_with_new_node_id_is_not_removed_for_its_former_one() {
+    for place in [0, 3] {
+        let mut view = calm();
+        let status = MemberStatus::Left;
+        view.servers.insert(
+            place,
+            Server {
+                status,
+                ..double(9)
+            },
+        );
+        assert_eq!(view.duty(), None);
+        view.peers[2].is_voter = false;
+        view.stable.push(RaftId::new(3));
+        assert_eq!(view.duty(), Some(Duty::Promote(RaftId::new(3))));
+    }
+}
+
+#[test]
+fn live_copy_does_not_move_its_original() {
+    for place in [0, 3] {
+        let mut view = calm();
+        view.servers.insert(place, double(9));
+        assert_eq!(view.duty(), None);
+    }
+}
+
+#[test]
+fn one_of_two_new_servers_with_one_raft_id_is_added_and_stays() {
+    let mut view = calm();
+    view.servers.push(double(9));
+    let mut added = view.peers.remove(2);
+    let Some(Duty::Add(server)) = view.duty() else {
+        panic!("{:?}", view.duty());
+    };
+    (added.name, added.addr) = (server.name.to_string(), server.addr);
+    view.peers.push(added);
+    view.servers.reverse();
+    assert_eq!(view.duty(), None);
+}
+
+#[test]
+fn changed_name_is_updated() {
+    let mut view = calm();
+    view.servers[1].name = "other".parse().unwrap();
+    assert_eq!(view.duty(), Some(Duty::Update(view.servers[1].clone())));
+}

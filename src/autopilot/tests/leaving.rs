@@ -72,3 +72,25 @@ fn pending_operator_removal_is_carried_out() {
         assert_eq!(view.duty(), None, "{id}: the rest would have no quorum");
     }
 }
+
+#[test]
+fn learner_relieves_a_leaving_voter_at_once_if_few_would_stay() {
+    // The voters, which of them leaves, and the number of voters after each change.
+    let rows = [
+        (1, 0, vec![2]),
+        (2, 1, vec![3, 2]),
+        (3, 2, vec![4, 3]),
+        (5, 4, vec![4]),
+    ];
+    for (voters, leaver, course) in rows {
+        let mut view = mourning(voters, 0, 1);
+        view.stable.clear();
+        assert_eq!(view.duty(), None);
+        view.servers[leaver].status = MemberStatus::Left;
+        assert_eq!(carried_out(view).0, course, "{voters}");
+    }
+    let mut view = mourning(2, 0, 1);
+    view.servers[1].status = MemberStatus::Left;
+    view.peers[2].matched = 0;
+    assert_eq!(carried_out(view).0, [1], "the learner lags");
+}

@@ -1,11 +1,21 @@
 //! Applies changes of enrolment. A node's ACL token is created and deleted together with its record.
 
 use super::{
-    Admission, Basis, CAS_MAX, Change, Decision, Enrolment, EnrolmentCommand, JoinToken,
+    Admission, Basis, CAS_MAX, Change, Decision, Digest, Enrolment, EnrolmentCommand, JoinToken,
     PROOFS_MAX, Record, TOKENS_MAX,
 };
 use crate::acl::Kind;
 use crate::state::{Applied, Changes, State, acl};
+
+/// What the next command deletes.
+#[derive(Debug)]
+pub(crate) struct Expired {
+    /// The names of records.
+    pub(crate) nodes: Vec<String>,
+    pub(crate) tokens: Vec<Digest>,
+    /// How many of the oldest CAs.
+    pub(crate) cas: usize,
+}
 
 impl State {
     pub(crate) const fn enrolment(&self) -> &Enrolment {
@@ -86,24 +96,29 @@ impl State {
         }
     }
 
-    /// Deletes what has expired. Every living node renews, so this runs often enough without a
-    /// timer. A node in the catalog stays, so that a jump of the leader's clock locks nobody out.
-    /// Returns the deleted records.
-    fn prune_enrolment(&mut self, now_ms: u64) -> Vec<Record> {
-        let records = self.enrolment.records.iter();
+    /// What has expired by `now_ms`. The record of a node in the catalog stays.
+    pub(crate) fn expired_enrolment(&self, now_ms: u64) -> Expired {
+        let it = &self.enrolment;
+        let records = it.records.iter();
         let stale = records.filter(|(name, it)| it.is_stale(now_ms) && !self.has_node(name));
-        let stale: Vec<String> = stale.map(|(name, _)| name.clone()).collect();
-        let it = &mut self.enrolment;
-        let expired = it.tokens.iter().filter(|(_, it)| it.expires_ms <= now_ms);
-        for digest in expired.map(|(digest, _)| *digest).collect::<Vec<_>>() {
-            it.tokens.remove(&digest);
+        let tokens = it.tokens.iter().filter(|(_, it)| it.expires_ms <= now_ms);
+        Expired {
+            nodes: stale.map(|(name, _)| name.clone()).collect(),
+            tokens: tokens.map(|(digest, _)| *digest).collect(),
+            cas: it.cas.len() - it.cas(now_ms).count(),
         }
-        let untrusted = it.cas.len() - it.cas(now_ms).count();
-        it.cas.drain(..untrusted);
-        stale
-            .iter()
-            .filter_map(|name| it.records.remove(name))
-            .collect()
+    }
+
+    /// Deletes what has expired. Every living node renews, so this runs often enough without a
+    /// timer. Returns the deleted records.
+    fn prune_enrolment(&mut self, now_ms: u64) -> Vec<Record> {
+        let (expired, it) = (self.expired_enrolment(now_ms), &mut self.enrolment);
+        for digest in &expired.tokens {
+            it.tokens.remove(digest);
+        }
+        it.cas.drain(..expired.cas);
+        let nodes = expired.nodes.iter();
+        nodes.filter_map(|name| it.records.remove(name)).collect()
     }
 
     /// Lets what `current` knows win over a backup: a restore must not undo a revocation, revive a

@@ -136,6 +136,7 @@ pub(crate) enum Change {
 /// A change to the nodes that are enrolled. Only the leader creates one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EnrolmentCommand {
+    /// A time that has certainly passed. Whatever had expired by then is deleted.
     pub(crate) now_ms: u64,
     pub(crate) change: Box<Change>,
 }

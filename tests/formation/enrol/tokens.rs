@@ -3,6 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 
 use super::*;
+use crate::support::Clock;
 
 const TOKENS: &str = "secure_join { allow_tokens = true }";
 
@@ -254,4 +255,39 @@ async fn clients_get_one_record_each_although_the_leader_is_killed() {
     }
     assert_eq!(cluster.records().await.len(), 8);
     assert_eq!(cluster.get("/v1/secure-join/tokens").await, json!([]));
+}
+
+#[tokio::test]
+async fn clock_that_is_ahead_for_a_while_deletes_nothing() {
+    let mut cluster = Secured::start(World::new(), 1, TOKENS).await;
+    let mut client = cluster.client(2, &[&token(&cluster, &[]).await], Env::new());
+    cluster.admits(&client, "n2").await;
+    token(&cluster, &[]).await;
+    let brief = json!({"ExpirationTTL": "1h"});
+    let brief = cluster.put("/v1/acl/token", &brief).await;
+    client.signal("INT").await;
+    client.ended().await;
+    eventually("n2 has left the catalog", || async {
+        let nodes = cluster.get("/v1/catalog/nodes").await;
+        (nodes.as_array()?.len() == 1).then_some(())
+    })
+    .await;
+
+    let (world, is_wrong) = (&cluster.world, cluster.world.path("clock-is-wrong"));
+    let env = Clock::new(world).env_while(31 * 86_400, &is_wrong);
+    let files = ["tls.hcl", "common.hcl"].map(|name| flag(&world.path(name)));
+    cluster.servers[0].kill().await;
+    let flags = ["-server", "-bootstrap-expect=1", &files[0], &files[1]];
+    cluster.servers[0] = world.agent_in(1, &flags, env);
+    says(&cluster.servers[0], "ready", "").await;
+    token(&cluster, &[]).await;
+    std::fs::remove_file(is_wrong).unwrap();
+
+    let secret = brief["SecretID"].as_str().unwrap();
+    let own = format!("/v1/acl/token/self?token={secret}");
+    assert_eq!(cluster.servers[0].get(&own).await.0, 200);
+    let join_tokens = cluster.get("/v1/secure-join/tokens").await;
+    assert_eq!(join_tokens.as_array().unwrap().len(), 2);
+    client.restart();
+    cluster.admits(&client, "n2").await;
 }

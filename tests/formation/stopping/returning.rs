@@ -162,9 +162,16 @@ async fn clock_change_does_not_trigger_rejoin_age() {
     let env = clock.env_while(-14 * 24 * 3_600, &is_wrong);
     let mut server = world.agent_in(2, &flags, env);
     server.write("booted", "1").await;
-    std::fs::remove_file(is_wrong).unwrap();
+    std::fs::remove_file(&is_wrong).unwrap();
     server.signal("TERM").await;
     assert_eq!(server.ended().await, Some(1));
+    server.restart();
+    assert_eq!(server.read("before").await, (200, "1".to_owned()));
+    // Now it stops while the clock is wrong.
+    std::fs::write(&is_wrong, "").unwrap();
+    server.signal("TERM").await;
+    assert_eq!(server.ended().await, Some(1));
+    std::fs::remove_file(is_wrong).unwrap();
     server.restart();
     assert_eq!(server.read("before").await, (200, "1".to_owned()));
 }

@@ -310,4 +310,5 @@ async fn clock_skew_does_not_block_readiness() {
     let since = why(second).await["Since"].as_str().unwrap().to_owned();
     let here = why(first).await["Since"].as_str().unwrap().to_owned();
     assert_ne!(since[..10], here[..10], "the clock is not off");
+    second.logged("days behind that of n2").await;
 }

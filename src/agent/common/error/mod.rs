@@ -68,7 +68,8 @@ pub enum AgentError {
          server_rejoin_age_max ({max_hours}h0m0s): it was last seen {hours} hours ago; raise the \
          setting if the other servers were offline too, because {} may hold the only copy of the \
          data; only if the others are running and healthy, move that directory aside to rejoin \
-         as a new server",
+         as a new server; if it was not offline for that long, correct the clock, or remove \
+         last-seen.record from that directory if the clock was wrong earlier",
         dir.display()
     )]
     TooOld {

@@ -235,10 +235,12 @@ impl AclAdmin {
             self.write(Change::SetDefault(policy)).await?;
         }
         self.create_initial_management(!is_start).await?;
-        let expired = state.acls().expired(self.guard.now_ms());
+        let expired = state.acls().expired(self.guard.clock.earliest_ms());
         let expired: Vec<String> = expired.take(EXPIRED_MAX).collect();
         if !expired.is_empty() {
+            let (count, accessors) = (expired.len(), crate::types::short_list(&expired));
             self.write(Change::Delete(Kind::Token, expired)).await?;
+            info!(target: "agent.acl", count, accessors, "deleted expired tokens");
         }
         Ok(())
     }

@@ -19,7 +19,7 @@ use crate::api::enrolment::Operation;
 use crate::api::{Consistency, Edit, NodeError, Selection, enforce, rehearse};
 use crate::config::{AclConfig, AgentConfig};
 use crate::gossip::Gossip;
-use crate::host::{Host, lock};
+use crate::host::{Clock, lock};
 use crate::raft::{Freshness, Raft, ServerState};
 use crate::rpc::Pool;
 use crate::state::{Command, State};
@@ -62,7 +62,7 @@ pub(crate) struct Guard {
     pub(in crate::agent::route) datacenter: String,
     node: String,
     raft: Raft,
-    host: Arc<dyn Host>,
+    pub(super) clock: Arc<Clock>,
     cache: Mutex<Cache>,
     agreement: Agreement,
 }
@@ -71,21 +71,21 @@ impl Guard {
     pub(in crate::agent::route) fn new(
         config: &AgentConfig,
         raft: Raft,
-        host: Arc<dyn Host>,
+        clock: Arc<Clock>,
     ) -> Self {
         Self {
             config: config.acl.clone(),
             datacenter: config.datacenter.to_string(),
             node: config.node_name.to_string(),
             raft,
-            host,
+            clock,
             cache: Mutex::default(),
             agreement: Agreement::new(&config.acl),
         }
     }
 
     pub(in crate::agent::route) fn now_ms(&self) -> u64 {
-        self.host.now_ms()
+        self.clock.now_ms()
     }
 
     /// The default policy, if ACLs are enforced.
@@ -338,6 +338,7 @@ impl Guard {
             | Request::Raft(_)
             | Request::Founding(_)
             | Request::Predecessors
+            | Request::Time
             | Request::From(_) => it.require(Acl, Write, ""),
         }
     }

@@ -16,7 +16,7 @@ pub(crate) const RECORD: &str = "founding";
 /// Name of the marker file that distinguishes a new, empty raft log from a lost log. The file is
 /// created just before this server joins a cluster, and removed after raft's first write. If a
 /// cluster member starts with an empty log and no marker, its log was lost.
-const EMPTY_LOG_MARKER: &str = "raft-unspoken";
+pub(crate) const EMPTY_LOG_MARKER: &str = "raft-unspoken";
 
 /// The bootstrap record ([`Ledger`]), kept in sync with its file.
 #[derive(Debug)]

@@ -43,7 +43,10 @@ pub(super) fn joining(cluster: ClusterId, members: &[Member]) -> Said {
     let is_only_on_disk = missing.is_empty() && with(MemberStatus::Alive).next().is_none();
     let mut line = format!("cluster {cluster} exists; waiting to be added to it");
     if is_only_on_disk {
-        line.push_str("; none of its servers is known now, only this data directory refers to it");
+        line = format!(
+            "{line}; none of its servers is known now, only this data directory refers to it; if \
+             all have lost their data, run `quorate operator raft replace-cluster {cluster}`"
+        );
     }
     if !missing.is_empty() {
         line.push_str("; unresponsive servers: ");

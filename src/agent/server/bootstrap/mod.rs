@@ -36,7 +36,7 @@ use events::Events;
 use facts::Fates;
 pub(crate) use facts::expectation;
 pub(crate) use inputs::{BootstrapError, BootstrapSettings, Dependencies};
-pub(crate) use ledger::{LedgerStore, RECORD};
+pub(crate) use ledger::{EMPTY_LOG_MARKER, LedgerStore, RECORD};
 
 /// Timeout for a bootstrap request to another server. It allows for a hundred round trips within a
 /// datacenter and a busy disk.

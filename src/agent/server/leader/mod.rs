@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use crate::agent::common::members::{alive, has_raft_id};
+use crate::agent::common::members::{alive, alive_servers, holder};
 use crate::agent::peers::Peers;
 use crate::agent::route::acl::AclAdmin;
 use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View};
@@ -171,7 +171,7 @@ impl Reconciler {
             return None;
         };
         let members = self.gossip.members();
-        let listed = members.iter().find(|it| has_raft_id(it, *raft_id));
+        let listed = holder(&members, *raft_id, self.name_of(*raft_id).as_deref());
         let node = match listed {
             Some(member) => member.says.node_id,
             None => self.raft.status().peer(*raft_id)?.peer.node_id,
@@ -282,7 +282,7 @@ impl Reconciler {
             }
             Duty::Update(server) => {
                 info!(target: "agent.server.autopilot", id = %server.raft_id, address = %server.addr,
-                    name = %server.name, "server has a new address");
+                    name = %server.name, "server has a new address or name");
                 self.raft.update_peer(server.raft_id, as_peer(server)).await
             }
             Duty::Remove { raft_id, cause } => {
@@ -331,11 +331,9 @@ pub(crate) fn servers(members: &[Member]) -> Vec<Server> {
     members.iter().filter_map(as_server).collect()
 }
 
-/// The highest `bootstrap_expect` among the servers.
+/// The highest `bootstrap_expect` among the live servers. That of a dead one would keep it a voter.
 fn expected(members: &[Member]) -> Option<usize> {
-    let expecting = members
-        .iter()
-        .filter_map(|member| member.says.server()?.expect);
+    let expecting = alive_servers(members).filter_map(|(_, role)| role.expect);
     expecting
         .max()
         .and_then(|expect| usize::try_from(expect).ok())
@@ -386,7 +384,7 @@ mod tests {
     use crate::types::Role;
 
     #[test]
-    fn expected_servers_is_maximum_announced() {
+    fn expected_servers_is_maximum_among_the_live() {
         let expecting = |n: u8, expect: Option<u32>| {
             let mut member = server(n, &format!("s{n}"), MemberStatus::Alive);
             if let Role::Server(role) = &mut Arc::make_mut(&mut member.says).role {
@@ -396,12 +394,16 @@ mod tests {
         };
         let client = member(50, "web1", MemberStatus::Alive, Role::Client);
         assert_eq!(expected(&[client.clone(), expecting(1, None)]), None);
-        let all = [
+        let mut all = [
             expecting(1, Some(3)),
             expecting(2, Some(5)),
             expecting(3, None),
             client,
         ];
         assert_eq!(expected(&all), Some(5));
+        for status in [MemberStatus::Failed, MemberStatus::Left] {
+            all[1].status = status;
+            assert_eq!(expected(&all), Some(3));
+        }
     }
 }

@@ -11,6 +11,7 @@ use super::{
 use crate::agent::membership::cluster_id;
 use crate::agent::server::{bootstrap, removed};
 use crate::bootstrap::Predecessors;
+use crate::datadir::owner::Owner;
 use crate::datadir::{DataDir, DataDirError};
 use crate::raft::offline::{self, StoredPeer, Upto};
 use crate::types::{ClusterId, RaftId};
@@ -185,7 +186,10 @@ impl Recovery {
                 // Clear any record of this server's removal: by recovering the server, the operator
                 // has made it a member again.
                 let forgotten = self.dir.remove(removed::RECORD);
-                let closed = forgotten.and_then(|()| self.dir.remove(RECORD));
+                // Nor may a new node id set the recovered data aside.
+                let closed = forgotten
+                    .and_then(|()| self.dir.store_raft_owner(self.raft_id, Owner::Next))
+                    .and_then(|()| self.dir.remove(RECORD));
                 closed.map_err(RecoverError::DataDir)
             }
         }

@@ -5,6 +5,7 @@ mod inbound;
 mod members;
 mod mistakes;
 mod servers;
+mod voters;
 
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ pub(crate) async fn run(inputs: Inputs, dir: DataDir) {
         mistakes::run(&inputs),
         servers::ask_reasons(&inputs),
         servers::send_large(&inputs),
+        voters::run(&inputs),
     );
 }
 

@@ -1,0 +1,121 @@
+//! Gives a starting server its raft id: the stored one, or a new one if its node id has changed or
+//! its log is gone. [`Found`] decides.
+
+use std::collections::BTreeSet;
+
+use tracing::{info, warn};
+
+use super::bootstrap::{EMPTY_LOG_MARKER, RECORD as LEDGER};
+use super::rejoin_age;
+use crate::agent::membership::cluster_id::RECORD as CLUSTER;
+use crate::bootstrap::{Ledger, Seat};
+use crate::config::Config;
+use crate::datadir::owner::{Found, Log, Owner, Progress};
+use crate::datadir::{DataDir, DataDirError};
+use crate::raft::offline;
+use crate::types::{NodeId, RaftId};
+
+/// The server that starts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Starting {
+    node_id: NodeId,
+    is_id_configured: bool,
+    /// The number of servers that it expects, if that is set.
+    expect: Option<u32>,
+}
+
+impl Starting {
+    pub(crate) fn new(config: &Config, node_id: NodeId) -> Self {
+        Self {
+            node_id,
+            is_id_configured: config.node_id.is_some(),
+            expect: config
+                .founds_alone()
+                .then_some(1)
+                .or(config.bootstrap_expect),
+        }
+    }
+
+    /// Returns the raft id to start with. Does blocking I/O.
+    pub(crate) fn raft_id(self, dir: &DataDir) -> Result<RaftId, DataDirError> {
+        let ledger: Ledger = dir.load(LEDGER)?.unwrap_or_default();
+        let id = if let Some(id) = dir.known_raft_id()? {
+            self.keep_or_renew(dir, id, &ledger)?
+        } else {
+            dir.check_no_raft_data()?;
+            renew(dir, &ledger)?
+        };
+        let owner = Owner::Node(self.node_id);
+        if dir.raft_owner(id)? != Some(owner) {
+            dir.store_raft_owner(id, owner)?;
+        }
+        Ok(id)
+    }
+
+    fn keep_or_renew(
+        self,
+        dir: &DataDir,
+        id: RaftId,
+        ledger: &Ledger,
+    ) -> Result<RaftId, DataDirError> {
+        let found = self.survey(dir, id, ledger)?;
+        let Some(detail) = found.renewal(self.node_id) else {
+            return Ok(id);
+        };
+        let kept_in = dir.retire_raft_id(id, found.log, &[LEDGER, CLUSTER])?;
+        if found.progress == Progress::Blank && kept_in.is_none() {
+            info!(target: "agent.server", former = %id, detail, "replacing an unused raft id");
+        } else {
+            warn!(target: "agent.server", former = %id, detail, kept_in,
+                "starting as a new server, with a new raft id and no data");
+        }
+        renew(dir, ledger)
+    }
+
+    fn survey(self, dir: &DataDir, id: RaftId, ledger: &Ledger) -> Result<Found, DataDirError> {
+        let progress = match ledger.seat() {
+            Seat::Blank => Progress::Blank,
+            Seat::Preparing(_) | Seat::Promised { .. } | Seat::Wiping(_) => Progress::Promised,
+            Seat::Member(_) if dir.load::<()>(EMPTY_LOG_MARKER)?.is_none() => Progress::Member,
+            Seat::Founding(_) | Seat::Member(_) => Progress::Started,
+        };
+        let mut found = Found {
+            owner: dir.raft_owner(id)?,
+            log: dir.raft_log()?,
+            progress,
+            is_whole_cluster: self.expect == Some(1),
+        };
+        // Reading the log takes as long as starting raft, so do it only if the owner is in doubt.
+        let in_doubt = found.log == Log::Used && found.owner != Some(Owner::Node(self.node_id));
+        let path = dir.path().filter(|_| in_doubt);
+        if let Some(Ok(stored)) = path.map(|path| offline::look(path, id)) {
+            if stored.last.is_none() && stored.term == 0 {
+                found.log = Log::Empty;
+            }
+            found.is_whole_cluster =
+                self.expect <= Some(1) && stored.voters() == BTreeSet::from([id]);
+            // A configured node id is not on disk, except in the raft configuration.
+            let listed = stored.peer(id).filter(|_| self.is_id_configured);
+            let listed = listed.map(|it| Owner::Node(it.peer.node_id));
+            found.owner = found.owner.or(listed);
+        }
+        Ok(found)
+    }
+}
+
+/// Drops what the former raft id has promised and joined, and creates a new one.
+///
+/// The server remembers that its cluster exists, so it helps to bootstrap no second one. The
+/// exception is a cluster in which it never met another agent: nothing is left of that.
+fn renew(dir: &DataDir, ledger: &Ledger) -> Result<RaftId, DataDirError> {
+    if *ledger.seat() != Seat::Blank {
+        let has_met_others = !dir.peers()?.is_empty();
+        let cluster = ledger.cluster().filter(|_| has_met_others);
+        let heard = cluster.and_then(|cluster| Ledger::default().with_heard(cluster));
+        dir.remove(CLUSTER)?;
+        dir.remove(EMPTY_LOG_MARKER)?;
+        dir.store(LEDGER, &heard.unwrap_or_default())?;
+    }
+    dir.remove(rejoin_age::RECORD)?;
+    dir.new_raft_id()
+}

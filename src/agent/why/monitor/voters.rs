@@ -1,0 +1,75 @@
+//! On a server, warns of trouble in the raft configuration that autopilot may not resolve.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{Inputs, every};
+use crate::agent::common::members::{alive_servers, holder};
+use crate::raft::{PeerStatus, Status};
+use crate::types::{Member, MemberStatus, RaftId, short_list};
+use crate::why::{Warning, WarningCode};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A voter is reported once it has been failed for this long, which is more than a restart takes.
+const DEAD_FOR: Duration = Duration::from_secs(10);
+
+/// Runs until the agent stops. Returns at once on a client.
+pub(super) async fn run(inputs: &Inputs) {
+    let mut tick = every(POLL_INTERVAL);
+    let mut since: BTreeMap<RaftId, Instant> = BTreeMap::new();
+    while let Some(raft) = &inputs.raft {
+        tick.tick().await;
+        let (status, members) = (raft.status(), inputs.gossip.members());
+        // Without a leader, no command can remove a voter.
+        let failed = status.voters().filter(|voter| {
+            let member = holder(&members, voter.id, Some(&voter.peer.name));
+            status.leader.is_some() && member.is_none_or(|it| it.status == MemberStatus::Failed)
+        });
+        let first_seen = |id| since.get(&id).copied().unwrap_or_else(Instant::now);
+        since = failed.map(|it| (it.id, first_seen(it.id))).collect();
+        let is_dead = |id| since.get(&id).is_some_and(|at| at.elapsed() >= DEAD_FOR);
+        let dead: Vec<_> = status.voters().filter(|it| is_dead(it.id)).collect();
+        let warnings = &inputs.why.warnings;
+        warnings.set(WarningCode::DeadVoters, dead_voters(&dead, &status));
+        warnings.set(WarningCode::RaftIdConflict, conflict(&members, &status));
+    }
+}
+
+fn dead_voters(dead: &[&PeerStatus], status: &Status) -> Option<Warning> {
+    let (first, voters) = (dead.first()?, status.voters().count());
+    let (name, id) = (&first.peer.name, first.id);
+    let names = short_list(dead.iter().map(|it| &it.peer.name));
+    let spare = (voters - dead.len()).saturating_sub(voters / 2 + 1);
+    Some(Warning::new(
+        format!(
+            "failed servers still count among the {voters} voters: {names}; {spare} more may fail"
+        ),
+        format!(
+            "Start or replace {names}. If the cluster is meant to be smaller, lower \
+             `bootstrap_expect` on all servers, and remove each failed one now: `quorate \
+             force-leave {name}`, or `quorate operator raft remove-peer -id={id}` if it is no \
+             longer a member."
+        ),
+    ))
+}
+
+/// Describes a live server whose raft id belongs to another live server.
+fn conflict(members: &[Member], status: &Status) -> Option<Warning> {
+    alive_servers(members).find_map(|(member, role)| {
+        let id = role.raft_id;
+        let listed = status.peer(id).map(|it| it.peer.name.as_str());
+        let (copy, original) = (&member.says, &holder(members, id, listed)?.says);
+        (copy.node_id != original.node_id).then(|| {
+            let (copy, original) = (&copy.name, &original.name);
+            Warning::new(
+                format!("{copy} has the raft id {id} of {original}, and is ignored"),
+                format!(
+                    "The data directory of {copy} is a copy. Stop {copy}, move that directory \
+                     aside, and start it again."
+                ),
+            )
+        })
+    })
+}
