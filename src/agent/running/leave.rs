@@ -4,10 +4,12 @@
 //! While the agent is leaving, `/v1/agent/why` shows the progress. Once the agent has left, the
 //! caller of `leave` receives the list of all steps.
 
+use std::collections::BTreeSet;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::{Parts, handed_over};
@@ -17,9 +19,11 @@ use crate::agent::server::leader::{peers, servers};
 use crate::api::Caller;
 use crate::autopilot::{Peer, Server, breaks_quorum};
 use crate::datadir::DataDir;
+use crate::host::lock;
 use crate::http::NodeError;
+use crate::peers::{Probe, Question};
 use crate::raft::{Raft, Status};
-use crate::types::{MemberStatus, RaftId};
+use crate::types::{MemberStatus, RaftId, Reason, short_list};
 
 /// How often a leaving server asks whether it has been removed from raft.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -31,6 +35,13 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// short because retries are cheap, and a stalled voter recovers within seconds or not at all.
 const TRY_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
+/// How long the only voter waits for another server to catch up. Together with `REMOVAL_TIMEOUT`,
+/// it fits into the 15 s that a leave may take after a signal.
+const RELIEF_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long the last voter stays after it has removed the others, so that they learn of that.
+const LAST_VOTER_STAYS: Duration = Duration::from_millis(500);
+
 /// The time and cause of the last failed leadership transfer, if any.
 type NotHandedOver = Option<(Instant, String)>;
 
@@ -39,11 +50,13 @@ impl Parts {
     /// raft. Returns one line describing each step.
     ///
     /// # Errors
-    /// Unless `force` is set, fails if the remaining voters would have no quorum (nothing is
-    /// changed), or if the server has left gossip but is still a voter.
+    /// Unless `force` is set, fails if the remaining voters would have no quorum or no live
+    /// server can take over from the only voter (nothing is changed), or if the server has left gossip but is still a voter.
     pub(crate) async fn leave(&self, force: bool) -> Result<Vec<String>, NodeError> {
-        if !force {
-            self.check_remaining_quorum().await?;
+        let mut silent = BTreeSet::new();
+        if let Some(raft) = self.raft.as_ref().filter(|_| !force) {
+            silent = self.check_remaining_quorum(raft).await?;
+            self.find_relief(raft, &silent).await?;
         }
         info!(target: "agent", is_server = self.raft.is_some(), "starting leave");
         self.why.leave();
@@ -54,7 +67,7 @@ impl Parts {
         self.why.note_step("notifying the other members".to_owned());
         self.gossip.leave().await;
         self.why.note_step("left the gossip pool".to_owned());
-        let is_out = self.wait_until_removed(failed).await;
+        let is_out = self.wait_until_removed(failed, &silent).await;
         if is_out {
             self.remember_leave().await;
         }
@@ -70,19 +83,54 @@ impl Parts {
         )))
     }
 
-    /// Refuses the leave if the remaining servers would have no live majority.
-    async fn check_remaining_quorum(&self) -> Result<(), NodeError> {
-        let Some(raft) = &self.raft else {
-            return Ok(());
-        };
+    /// Refuses the leave if the remaining servers would have no live majority. Returns the servers
+    /// that do not answer.
+    async fn check_remaining_quorum(&self, raft: &Raft) -> Result<BTreeSet<RaftId>, NodeError> {
+        let alive = self.others(raft, &BTreeSet::new());
         let servers = servers(&self.gossip.members());
         let servers = self.answering(servers, raft.status().id).await;
         let status = raft.status();
-        let breaks = breaks_quorum(status.id, &peers(&status), &servers);
-        breaks.map_or(Ok(()), |breaks| {
-            warn!(target: "agent.server", error = %breaks, "leave refused");
-            Err(NodeError::Failed(breaks.to_string()))
-        })
+        if let Some(breaks) = breaks_quorum(status.id, &peers(&status), &servers) {
+            return Err(refused(breaks.to_string()));
+        }
+        let silent = alive.iter().filter(|server| !servers.contains(server));
+        Ok(silent.map(|server| server.raft_id).collect())
+    }
+
+    /// The other servers that are alive in gossip, except those in `without`.
+    fn others(&self, raft: &Raft, without: &BTreeSet<RaftId>) -> Vec<Server> {
+        let (own, mut servers) = (raft.status().id, servers(&self.gossip.members()));
+        servers.retain(|it| {
+            it.status == MemberStatus::Alive && it.raft_id != own && !without.contains(&it.raft_id)
+        });
+        servers
+    }
+
+    /// Promotes another server if this one is the only voter. The others could not elect a leader
+    /// until it returned, so the leave is refused if none catches up.
+    async fn find_relief(&self, raft: &Raft, silent: &BTreeSet<RaftId>) -> Result<(), NodeError> {
+        let began = Instant::now();
+        loop {
+            let (status, others) = (raft.status(), self.others(raft, silent));
+            if others.is_empty() || !status.voters().map(|it| it.id).eq([status.id]) {
+                return Ok(());
+            }
+            if began.elapsed() >= RELIEF_TIMEOUT {
+                return Err(refused(format!(
+                    "this server is the only voter, and no other has caught up: {}; try again \
+                     later, or leave anyway with `quorate leave -force`",
+                    short_list(others.iter().map(|server| &server.name))
+                )));
+            }
+            for server in others {
+                // This fails for a server that is not added yet, or lags.
+                if raft.promote(server.raft_id).await.is_ok() {
+                    info!(target: "agent.server.autopilot", id = %server.raft_id,
+                        name = %server.name, "promoting server");
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Probes the other live servers, and marks those that do not respond as failed. Their gossip
@@ -102,8 +150,12 @@ impl Parts {
 
     /// Transfers leadership if this server is the leader. Does nothing shortly after a failed
     /// attempt. A repeated error is logged only once.
+    ///
+    /// If all other voters are leaving too, this server stays the leader and removes them.
     async fn hand_over(&self, raft: &Raft, failed: &mut NotHandedOver) {
-        if !raft.status().is_leader() || raft.status().voters().count() < 2 {
+        let (status, others) = (raft.status(), self.others(raft, &BTreeSet::new()));
+        let votes = |server: &Server| status.voters().any(|it| it.id == server.raft_id);
+        if !status.is_leader() || !others.iter().any(votes) {
             return;
         }
         match failed {
@@ -156,27 +208,49 @@ impl Parts {
     }
 
     /// Waits briefly for the leader to remove this server from raft, so that this server no longer
-    /// counts towards the quorum. Returns `true` if this server was removed or is the last voter.
+    /// counts towards the quorum. Returns `true` if this server was removed, or no server stays.
     ///
     /// Raft does not notify a removed server, so this function polls the leader.
-    async fn wait_until_removed(&self, mut failed: NotHandedOver) -> bool {
+    async fn wait_until_removed(
+        &self,
+        mut failed: NotHandedOver,
+        silent: &BTreeSet<RaftId>,
+    ) -> bool {
         let Some(raft) = &self.raft else { return true };
         let own = raft.status().id;
-        let is_alone = || raft.status().voters().all(|voter| voter.id == own);
-        if is_alone() || raft.status().peer(own).is_none() {
+        let leaving = Mutex::new(BTreeSet::new());
+        let is_last = || {
+            let stays = |it: &Server| !lock(&leaving).contains(&it.raft_id);
+            raft.status().voters().all(|voter| voter.id == own)
+                && !self.others(raft, silent).iter().any(stays)
+        };
+        if raft.status().peer(own).is_none() {
+            return true;
+        }
+        if is_last() {
+            self.stay_for_removed(own).await;
             return true;
         }
         self.why
             .note_step("waiting to be removed as voter".to_owned());
         let gone = async {
-            while !is_alone() && self.is_in_configuration(own).await {
+            while !is_last() && self.is_in_configuration(own).await {
                 // This server may have become the leader meanwhile, if the previous leader is
                 // leaving too.
                 self.hand_over(raft, &mut failed).await;
-                tokio::time::sleep(POLL_INTERVAL).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
-        let is_out = tokio::time::timeout(REMOVAL_TIMEOUT, gone).await.is_ok();
+        let is_out = tokio::select! {
+            biased;
+            gone = timeout(REMOVAL_TIMEOUT, gone) => gone.is_ok(),
+            () = self.find_leavers(raft, &leaving) => false,
+        };
+        if is_last() || !is_out && self.do_all_leave(raft, &lock(&leaving)) {
+            self.why.note_step("no other server stays".to_owned());
+            self.stay_for_removed(own).await;
+            return true;
+        }
         if is_out {
             self.why.note_step("removed as voter".to_owned());
         } else {
@@ -187,6 +261,48 @@ impl Parts {
             ));
         }
         is_out
+    }
+
+    /// Gives servers that have left time to ask whether they were removed.
+    async fn stay_for_removed(&self, own: RaftId) {
+        let servers = servers(&self.gossip.members());
+        if servers.iter().any(|server| server.raft_id != own) {
+            sleep(LAST_VOTER_STAYS).await;
+        }
+    }
+
+    /// Asks the other servers whether they are leaving too, because gossip tells an agent nothing
+    /// once it has left. Never returns.
+    #[expect(
+        clippy::infinite_loop,
+        reason = "it ends with the wait for the removal"
+    )]
+    async fn find_leavers(&self, raft: &Raft, leaving: &Mutex<BTreeSet<RaftId>>) {
+        loop {
+            let others = self.others(raft, &lock(leaving));
+            let asked = others.iter().map(|server| async move {
+                let (to, addr, question) = (server.raft_id, server.addr, Question::Reason);
+                self.peers.probe(vec![Probe { to, addr, question }]).await;
+                let said = self.peers.table(|table, _| table.reason(to));
+                if said.is_ok_and(|said| said.reason == Reason::Leaving) {
+                    lock(leaving).insert(to);
+                }
+            });
+            join_all(asked).await;
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Whether every other voter and live server is known to leave. No quorum is needed then.
+    fn do_all_leave(&self, raft: &Raft, leaving: &BTreeSet<RaftId>) -> bool {
+        let (status, servers) = (raft.status(), servers(&self.gossip.members()));
+        let leaves = |id: RaftId| {
+            let mut known = servers.iter().filter(|server| server.raft_id == id);
+            let says_so =
+                |it: &Server| matches!(it.status, MemberStatus::Leaving | MemberStatus::Left);
+            id == status.id || leaving.contains(&id) || known.any(says_so)
+        };
+        self.others(raft, leaving).is_empty() && status.voters().all(|voter| leaves(voter.id))
     }
 
     async fn is_in_configuration(&self, own: RaftId) -> bool {
@@ -200,4 +316,9 @@ impl Parts {
             .await;
         now.map_or(true, |now| now.peers.iter().any(|peer| peer.raft_id == own))
     }
+}
+
+fn refused(why: String) -> NodeError {
+    warn!(target: "agent.server", error = %why, "leave refused");
+    NodeError::Failed(why)
 }

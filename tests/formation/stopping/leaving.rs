@@ -112,3 +112,57 @@ async fn leave_does_not_count_hung_voter() {
     );
     leader.write("after", "2").await;
 }
+
+#[tokio::test]
+async fn quick_rolling_restart_with_leave_keeps_a_leader() {
+    let world = World::new();
+    // No server that returns is promoted in the usual way.
+    let never = "-hcl=autopilot { server_stabilization_time = \"1h\" }";
+    let mut servers = world.servers(3, &[never]);
+    vote(&servers.iter().collect::<Vec<_>>()).await;
+    for (at, server) in servers.iter_mut().enumerate() {
+        let (status, said) = server.put("/v1/agent/leave", "").await;
+        assert_eq!(status, 200, "{said}");
+        assert_eq!(server.ended().await, Some(0));
+        if at < 2 {
+            server.restart();
+            server.write("back", "1").await;
+            server.holds("back").await;
+        }
+    }
+    servers[0].write("after", "2").await;
+}
+
+#[tokio::test]
+async fn only_voter_hands_over_to_a_new_server_before_it_leaves() {
+    let world = World::new();
+    let never = "-hcl=autopilot { server_stabilization_time = \"1h\" }";
+    let mut first = world.agent(1, &["-server", "-bootstrap", never]);
+    first.write("before", "1").await;
+    let second = world.agent(2, &["-server", &world.list([1])[0]]);
+    first.sees(2).await;
+    let (status, said) = first.put("/v1/agent/leave", "").await;
+    assert_eq!(status, 200, "{said}");
+    assert_eq!(first.ended().await, Some(0));
+    vote(&[&second]).await;
+    assert_eq!(second.read("before").await, (200, "1".to_owned()));
+}
+
+#[tokio::test]
+async fn all_servers_leave_at_once_and_return_with_their_data() {
+    let world = World::new();
+    let mut servers = world.servers(3, &[SOON]);
+    servers[0].write("before", "1").await;
+    vote(&servers.iter().collect::<Vec<_>>()).await;
+    let asked = servers.iter().map(|it| it.put("/v1/agent/leave", ""));
+    for (status, said) in join_all(asked).await {
+        assert_eq!(status, 200, "{said}");
+    }
+    for server in &mut servers {
+        assert_eq!(server.ended().await, Some(0));
+    }
+    servers.iter_mut().for_each(Agent::restart);
+    vote(&servers.iter().collect::<Vec<_>>()).await;
+    servers[0].write("after", "2").await;
+    assert_eq!(servers[0].read("before").await, (200, "1".to_owned()));
+}
