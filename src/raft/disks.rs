@@ -109,12 +109,14 @@ impl Disks {
         self.votes.stalled().is_some()
     }
 
-    /// Whether this server's disk hangs, holds up an election, or did so until just now. The server
+    /// Whether this server's disk hangs, holds up an election, or did so recently. The server
     /// then neither starts nor supports another election, which would undo the first.
     ///
-    /// After the sync, the candidate needs a round trip to take the next step.
-    pub(super) fn delays_election(&self, timers: Timers) -> bool {
-        let is_recent = |(end, took): (Instant, Duration)| end.elapsed() < took.min(timers.vote());
+    /// After this server's sync, the other voters may need as long for theirs, and may have to finish
+    /// another sync first. Two candidates would otherwise undo each other's elections for ever.
+    pub(super) fn delays_election(&self) -> bool {
+        let is_recent =
+            |(end, took): (Instant, Duration)| end.elapsed() < (took * 2).min(SyncTimes::HUNG);
         self.is_saving_vote() || self.is_hung() || self.votes.last().is_some_and(is_recent)
     }
 

@@ -166,7 +166,7 @@ impl Pace {
         sleep_until(timer.expires_at(self.timers, election_slot.turn)).await;
         if self.inbox.last_contact() == timer.heard {
             timer.voted = Some(Instant::now());
-            if !self.inbox.disks.delays_election(self.timers) {
+            if !self.inbox.disks.delays_election() {
                 self.raft.trigger().elect(true).await.ok()?;
             }
         }

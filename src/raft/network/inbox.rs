@@ -145,7 +145,7 @@ impl Inbox {
                 let answer = self.raft.vote(rpc).await;
                 Reply::Vote(answer.map_err(|error| HandleError::stopped(&error))?)
             }
-            Request::PreVote(_) if self.disks.delays_election(self.timers) => {
+            Request::PreVote(_) if self.disks.delays_election() => {
                 Reply::Vote(VoteResponse::new(Vote::new(0, self.own), None, false))
             }
             Request::PreVote(rpc) => {

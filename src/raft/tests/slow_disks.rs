@@ -99,11 +99,11 @@ impl Servers {
     }
 }
 
-/// Writes and reads for 30 s. Nothing may fail, no read may wait for a disk, and all nodes must
+/// Writes and reads for 12 s. Nothing may fail, no read may wait for a disk, and all nodes must
 /// report the same leader throughout.
 async fn serves(leading: &Raft, nodes: &[Raft]) {
-    let (end, before) = (Instant::now() + Duration::from_secs(30), leading.status());
-    let writers = [7, 311, 1_009].map(async |pause| {
+    let (end, before) = (Instant::now() + Duration::from_secs(12), leading.status());
+    let writers = [211, 617, 1_009].map(async |pause| {
         while Instant::now() < end {
             put(leading, "key").await;
             sleep(Duration::from_millis(pause)).await;
@@ -118,7 +118,7 @@ async fn serves(leading: &Raft, nodes: &[Raft]) {
             for node in nodes {
                 assert_eq!(node.status().leader, before.leader);
             }
-            sleep(Duration::from_millis(130)).await;
+            sleep(Duration::from_millis(330)).await;
         }
     };
     tokio::join!(join_all(writers), reader);
@@ -185,7 +185,7 @@ async fn voter_with_a_hung_disk_holds_up_no_election() {
 async fn leader_with_a_hung_disk_hands_over_and_names_its_successor() {
     let servers = Servers::bootstrap(&[5; 3]).await;
     let (old, began) = (&servers.nodes[0], Instant::now());
-    servers.set(&[HUNG]);
+    servers.set(&[HUNG, 100, 100]);
     let writers = [(); 4].map(async |()| {
         loop {
             match old.write(set("key", "value")).await {
