@@ -339,6 +339,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let saved = self.read_vote().await?;
         if saved.is_some_and(|saved| saved.leader_id == vote.leader_id) {
+            // Readers must still see it. That a later checkpoint stores it does no harm.
+            if vote.committed {
+                self.lock()?.state.vote = Some(*vote);
+            }
             return Ok(());
         }
         let _timer = self.shared.vote_times.start();
