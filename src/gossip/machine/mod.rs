@@ -267,7 +267,9 @@ impl Machine {
     /// Like [`Self::answer`], for a list that was addressed to this agent. A [`Self::ping`] gets an
     /// equally short response. Versions up to 0.3 respond with their whole list, which serves too.
     pub(crate) fn answer_addressed(&mut self, now: Instant, theirs: MemberList) -> Message {
-        let is_ping = matches!(&*theirs.others, [it] if it.says.node_id == self.own().node_id);
+        // The whole list of an agent that knows only this one is as short, but accuses nobody.
+        let is_ping = matches!(&*theirs.others, [it]
+            if it.says.node_id == self.own().node_id && it.state != foca::State::Alive);
         let only = is_ping.then_some(theirs.from.says.node_id);
         self.answer_with(now, theirs, only)
     }

@@ -66,10 +66,11 @@ fn spread_sets_the_rounds_of_gossip() {
 fn ping_over_tcp_and_its_response_hold_two_members() {
     let mut world = World::of(6);
     world.pass(Duration::from_secs(5));
-    let Some(Message::ListFor(_, ping)) = world.step(1, |it, _| it.ping(NodeId::new(2))) else {
+    let Some(Message::ListFor(_, mut ping)) = world.step(1, |it, _| it.ping(NodeId::new(2))) else {
         panic!("no ping");
     };
     assert_eq!(ping.others.len(), 1);
+    ping.others[0].state = foca::State::Suspect;
     let response = world.step(2, |it, now| it.answer_addressed(now, *ping));
     assert_eq!(response.list().unwrap().others.len(), 1);
 }
