@@ -111,6 +111,34 @@ disable_keyring_file = false
 disable_coordinates = false
 
 
+### Timing of gossip
+
+gossip_lan {
+  # How often this agent probes a member. Longer intervals detect failures later. Use the same
+  # gossip_lan settings on all members.
+  probe_interval = "1s"
+
+  # How long to wait for the answer to a probe before asking other members to try; at most 80%
+  # of probe_interval is used. A check over TCP may take twice as long, and at least 1s.
+  probe_timeout = "500ms"
+
+  # Scales the time in which a suspected member can show that it is alive: half a probe_interval
+  # for each unit if its machine does not answer, a fifth of that if its port is closed, and 2.5
+  # times that if its process hangs.
+  suspicion_mult = 4
+
+  # How often pending updates are gossiped, after four quick rounds.
+  gossip_interval = "200ms"
+
+  # How many members get each round of gossip, and are asked to probe a silent member.
+  gossip_nodes = 3
+
+  # Scales how often each update is sent. With 4, it is sent three times per doubling of the
+  # cluster's size, and at least ten times.
+  retransmit_mult = 4
+}
+
+
 ### TLS between agents
 
 tls {
