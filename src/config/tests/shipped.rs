@@ -118,7 +118,9 @@ fn reference_file_is_up_to_date() {
 #[test]
 fn reference_file_equals_defaults() {
     let flag = format!("--config-file={}", path("agent.hcl").display());
-    assert_eq!(config(&[&flag]), config(&[]));
+    let mut reference = config(&[&flag]);
+    assert!(std::mem::take(&mut reference.acl.is_stated));
+    assert_eq!(reference, config(&[]));
 }
 
 #[test]

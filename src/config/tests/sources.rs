@@ -285,6 +285,7 @@ fn described_config_round_trips() {
     assert_eq!(again.serf_lan_addr.take(), Some(config.bind_addr));
     assert_eq!(again.http_addrs.take(), Some(config.api_addrs(false)));
     assert_eq!(again.https_addrs.take(), Some(config.api_addrs(true)));
+    assert!(std::mem::take(&mut again.acl.is_stated));
     assert_eq!(again, config);
 }
 
