@@ -115,7 +115,7 @@ impl BootstrapDriver {
         from: NodeId,
         message: &Message,
     ) -> Result<Answer, BootstrapError> {
-        if matches!(message, Message::Ask | Message::AskAbout(_)) {
+        if !matches!(message, Message::Prepare(_) | Message::Over(_)) {
             // Do not wait for a write in progress, or a slow disk would look like a lost server.
             // Nobody has been told of that write yet, so this is like a response that was delayed.
             let ledger = self.written.borrow().clone();
