@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{Said, Source, Told, Voter};
+use super::{Doing, Said, Source, Told, Voter};
 use crate::types::{ClusterId, Reason, short_list};
 
 /// The elapsed times that can appear in a message about a slow `retry_join` entry, longest first.
@@ -38,16 +38,19 @@ pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
         let busy = source.busy_for?;
         SILENT_STEPS.into_iter().find(|step| busy >= *step)
     };
-    let silent = asked
-        .iter()
-        .filter_map(|source| Some((step_of(source)?, source.name.clone())));
-    let (steps, names): (Vec<Duration>, Vec<String>) = silent.unzip();
-    if let Some(least) = steps.iter().min() {
+    let silent = asked.iter().filter(|source| step_of(source).is_some());
+    let names: Vec<String> = silent.clone().map(|source| source.name.clone()).collect();
+    // A source that is being joined has answered already.
+    let subject = |source: &&Source| match source.doing {
+        Doing::Joining => format!("the addresses of {}", source.name),
+        _ => source.name.clone(),
+    };
+    if let Some(least) = asked.iter().filter_map(|source| step_of(source)).min() {
         said.line = format!(
             "{}; no answer for {} s or more from {}",
             said.line,
             least.as_secs(),
-            short_list(&names)
+            short_list(&silent.map(subject).collect::<Vec<_>>())
         );
     }
     let is_new = |name: &String| !said.missing.contains(name);

@@ -118,6 +118,17 @@ fn hung_source_is_appended_to_other_failure() {
 }
 
 #[test]
+fn source_is_not_blamed_for_silent_addresses() {
+    let mut facts = failed(Reason::WaitingUnknownPeers, &[]);
+    facts.sources = vec![Source {
+        doing: Doing::Joining,
+        ..asked("a", 12)
+    }];
+    let line = decide(&facts).line;
+    assert!(line.ends_with("more from the addresses of a"), "{line}");
+}
+
+#[test]
 fn hung_source_alone_is_named() {
     let with = |seconds| Facts {
         sources: vec![asked("a", seconds)],
