@@ -1,5 +1,5 @@
 //! A simulated cloud API. It imitates Hetzner's server list, one of the simplest, and lists the
-//! servers that are currently visible to the calling computer.
+//! servers that are currently visible to the calling computer. At times it throttles.
 
 use std::fmt::Write as _;
 use std::net::IpAddr;
@@ -36,7 +36,10 @@ impl Http for Cloud {
         Box::pin(async move {
             let thinks = rand::rng().random_range(THINKS_MS);
             sleep(Duration::from_millis(thinks)).await;
-            let (status, body) = if request.url.path() == "/v1/servers" {
+            let (status, body) = if self.net.is_throttled() {
+                let error = r#"{"error":{"code":"rate_limit_exceeded","message":"limit reached"}}"#;
+                (429, error.to_owned())
+            } else if request.url.path() == "/v1/servers" {
                 (200, page(&self.net.view(self.ip)))
             } else {
                 (404, String::new())

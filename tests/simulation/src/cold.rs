@@ -89,6 +89,7 @@ impl Cold {
                 expect: Some(expect),
                 reconnect: Duration::from_hours(72),
                 words: vec![format!("--retry-join={join}")],
+                security: None,
             };
             let ip = world.new_ip();
             world.add(role, ip);
@@ -120,12 +121,13 @@ impl Cold {
                 let failure = "not all joined 30 s after all were there and shown";
                 self.world.explain(FAMILY, failure);
             }
-            if !story::failures().is_empty() {
+            if story::has_failed() {
                 return None;
             }
         }
         let joined_ms = self.world.now.saturating_sub(all_ms);
         self.world.settle();
+        self.world.ask_all();
         Some(Figures {
             led_ms: self.led_ms?,
             joined_ms,

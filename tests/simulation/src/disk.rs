@@ -1,8 +1,9 @@
-//! A simulated disk. A power cut keeps all synced writes. Half the time it loses all unsynced
-//! writes; otherwise it keeps a random prefix of them.
+//! A simulated disk. A power cut keeps all synced writes. Of the unsynced ones it keeps nothing, a
+//! prefix, or any of their sectors, with zeros in between.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -12,6 +13,15 @@ use quorate::host::Store;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::story;
+
+/// The bytes that reach the disk together.
+const SECTOR_BYTES: usize = 512;
+/// The time that a write takes on a healthy disk, in milliseconds.
+pub const HEALTHY_MS: RangeInclusive<u64> = 0..=4;
+/// A disk whose writes may take longer than this counts as faulty, in milliseconds.
+const SLOW_MS: u64 = 100;
 
 /// A simulated disk. Clones share state.
 #[derive(Debug, Clone)]
@@ -28,7 +38,9 @@ struct Inner {
     /// When the latest sync of the current process completes.
     busy_until: Option<Instant>,
     life: u64,
-    slowest_ms: u64,
+    write_ms: RangeInclusive<u64>,
+    /// No write completes before this time.
+    hangs_until: u64,
     is_full: bool,
     rng: StdRng,
 }
@@ -43,7 +55,8 @@ impl Disk {
             synced: 0,
             busy_until: None,
             life: 0,
-            slowest_ms: 4,
+            write_ms: HEALTHY_MS,
+            hangs_until: 0,
             is_full: false,
             rng,
         })))
@@ -73,18 +86,34 @@ impl Disk {
         inner.synced = inner.journal.len();
     }
 
-    /// Simulates a power cut, which keeps a random prefix of the unsynced writes.
+    /// Simulates a power cut.
     pub fn cut_power(&self) {
         let mut inner = self.inner();
-        let (synced, all) = (inner.synced, inner.journal.len());
-        let kept = if inner.rng.random_bool(0.5) {
-            synced
-        } else {
-            inner.rng.random_range(synced..=all)
-        };
-        inner.journal.truncate(kept);
+        let synced = inner.synced;
+        let mut tail = inner.journal.split_off(synced).concat();
+        match inner.rng.random_range(0..4) {
+            0 => tail.clear(),
+            1 => tail.truncate(inner.rng.random_range(0..=tail.len())),
+            _ => {
+                // The first sector may also hold synced bytes, which stay.
+                let offset = inner.journal.iter().map(Vec::len).sum::<usize>();
+                let first = tail.len().min(SECTOR_BYTES - offset % SECTOR_BYTES);
+                let (first, rest) = tail.split_at_mut(first);
+                for sector in [first].into_iter().chain(rest.chunks_mut(SECTOR_BYTES)) {
+                    if inner.rng.random_bool(0.4) {
+                        sector.fill(0);
+                    }
+                }
+            }
+        }
+        inner.journal.extend((!tail.is_empty()).then_some(tail));
         drop(inner);
         self.end_life();
+    }
+
+    /// Removes one file, as a script would.
+    pub fn delete(&self, file: &str) {
+        self.inner().files.remove(file);
     }
 
     /// How many entries of the journal a power cut may lose.
@@ -107,9 +136,26 @@ impl Disk {
         self.inner().is_full = is_full;
     }
 
-    /// The longest time that a write may take, in milliseconds.
-    pub fn set_slowest(&self, ms: u64) {
-        self.inner().slowest_ms = ms;
+    /// Sets the time that a write takes, in milliseconds.
+    pub fn set_write_ms(&self, ms: RangeInclusive<u64>) {
+        self.inner().write_ms = ms;
+    }
+
+    /// Holds all further writes until a time.
+    pub fn hang(&self, until: u64) {
+        let mut inner = self.inner();
+        inner.hangs_until = inner.hangs_until.max(until);
+    }
+
+    /// Whether the disk is full.
+    pub fn is_full(&self) -> bool {
+        self.inner().is_full
+    }
+
+    /// Whether the disk is neither full, slow nor hung.
+    pub fn is_healthy(&self) -> bool {
+        let inner = self.inner();
+        !inner.is_full && *inner.write_ms.end() <= SLOW_MS && inner.hangs_until <= story::now()
     }
 
     /// A counter of file changes, which lets callers skip rereading an unchanged disk.
@@ -127,7 +173,8 @@ impl Inner {
     }
 
     fn delay(&mut self) -> Duration {
-        Duration::from_millis(self.rng.random_range(0..=self.slowest_ms))
+        let hang_ms = self.hangs_until.saturating_sub(story::now());
+        Duration::from_millis(hang_ms + self.rng.random_range(self.write_ms.clone()))
     }
 }
 
@@ -184,6 +231,14 @@ impl Store for Disk {
 
     fn journal(&self) -> io::Result<Vec<Vec<u8>>> {
         Ok(self.inner().journal.clone())
+    }
+
+    fn truncate_journal(&self, bytes: u64) -> io::Result<()> {
+        let mut inner = self.inner();
+        let mut whole = inner.journal.concat();
+        whole.truncate(bytes as usize);
+        (inner.journal, inner.synced) = (vec![whole], 1);
+        Ok(())
     }
 
     fn clear(&self, folder: &str) -> io::Result<()> {

@@ -9,6 +9,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use rand::seq::IteratorRandom as _;
+
 /// The history of all client operations. Clones share state.
 #[derive(Debug, Clone, Default)]
 pub struct History(Arc<Mutex<BTreeMap<String, Key>>>);
@@ -67,6 +69,26 @@ impl History {
         }
         key.read.push((value, to));
         Ok(())
+    }
+
+    /// A random key.
+    pub fn any_key(&self) -> Option<String> {
+        let keys = self.0.lock().unwrap();
+        keys.keys().choose(&mut rand::rng()).cloned()
+    }
+
+    /// Whether a write that began at `since` or later was acknowledged.
+    pub fn has_written(&self, since: u64) -> bool {
+        let keys = self.0.lock().unwrap();
+        let has = |key: &Key| key.begun[..key.acked.len()].last() >= Some(&since);
+        keys.values().any(has)
+    }
+
+    /// Whether a read was answered at `since` or later.
+    pub fn has_read(&self, since: u64) -> bool {
+        let keys = self.0.lock().unwrap();
+        let has = |key: &Key| key.read.last().is_some_and(|(_, ended)| *ended >= since);
+        keys.values().any(has)
     }
 
     /// Every key with the value that was acknowledged last.

@@ -11,12 +11,10 @@ use futures_util::future::BoxFuture;
 use quorate::host::{Datagrams, Host, Listener, Store, Stream};
 use quorate_providers::{Dns, DnsError, Environment, Found, Io};
 
+use crate::clock;
 use crate::cloud::Cloud;
 use crate::disk::Disk;
 use crate::net::Net;
-
-/// The start time of every simulation, in Unix milliseconds.
-const EPOCH_MS: u64 = 1_700_000_000_000;
 
 /// A simulated computer's network card, clock and disk.
 #[derive(Debug, Clone)]
@@ -68,7 +66,7 @@ impl Host for SimHost {
     }
 
     fn now_ms(&self) -> u64 {
-        EPOCH_MS + self.net.now()
+        clock::now_ms() as u64
     }
 
     fn store(&self) -> Option<Arc<dyn Store>> {

@@ -8,6 +8,7 @@
 //! exits with 1.
 
 mod clients;
+mod clock;
 mod cloud;
 mod cold;
 mod computer;
@@ -15,9 +16,12 @@ mod disk;
 mod entropy;
 mod history;
 mod host;
+mod isolation;
 mod net;
 mod oracle;
+mod reasons;
 mod season;
+mod security;
 mod story;
 mod succession;
 mod world;
@@ -43,11 +47,15 @@ const LED: &str = "led";
 /// The output label of a cold start's time until all have joined.
 const JOINED: &str = "joined";
 
-/// The longest times of the cold starts so far, in milliseconds.
+/// The output label of a season's time from the end of the faults until all was well.
+const HEALED: &str = "healed";
+
+/// The longest times so far, in milliseconds.
 #[derive(Debug, Default)]
 struct Longest {
     led: AtomicU64,
     joined: AtomicU64,
+    healed: AtomicU64,
 }
 
 fn main() -> ExitCode {
@@ -82,7 +90,7 @@ fn one(run: Run, seed: u64, is_told: bool) -> ExitCode {
     story::begin(is_told);
     let figures = match run {
         Run::Season => {
-            Season::new(seed).run();
+            println!("{HEALED} {} ms after the faults", Season::new(seed).run());
             None
         }
         Run::Cold => Cold::new(seed).run(),
@@ -118,6 +126,8 @@ fn many(count: u64, first: u64) -> ExitCode {
     ];
     let held = runs.map(|(run, count)| all(run, count, first, &longest));
     let (led, joined) = (longest.led.into_inner(), longest.joined.into_inner());
+    let healed = longest.healed.into_inner();
+    println!("seasons: {HEALED} at most {healed} ms after the faults");
     println!("cold starts: {LED} at most {led} ms after enough, {JOINED} {joined} ms after all");
     ExitCode::from(u8::from(held.contains(&false)))
 }
@@ -130,9 +140,7 @@ fn all(run: Run, count: u64, first: u64, longest: &Longest) -> bool {
     let work = || {
         while let Some(seed) = take(&next, first + count) {
             let output = child(run, seed);
-            if run == Run::Cold {
-                longest.note(&String::from_utf8_lossy(&output.stdout));
-            }
+            longest.note(&String::from_utf8_lossy(&output.stdout));
             broken.fetch_add(u64::from(!report(run, seed, &output)), Ordering::SeqCst);
         }
     };
@@ -188,13 +196,14 @@ fn child(run: Run, seed: u64) -> Output {
 }
 
 impl Longest {
-    /// Parses the timings from a cold start's output.
+    /// Parses the timings from a run's output.
     fn note(&self, text: &str) {
         let words: Vec<&str> = text.split_whitespace().collect();
         for pair in words.windows(2) {
             let longest = match pair[0] {
                 LED => &self.led,
                 JOINED => &self.joined,
+                HEALED => &self.healed,
                 _ => continue,
             };
             let ms = pair[1].parse().unwrap_or(0);

@@ -66,6 +66,10 @@ struct Inner {
     rng: StdRng,
     weather: Weather,
     cuts: BTreeSet<(IpAddr, IpAddr, What)>,
+    /// The addresses of suspended computers, whose kernels answer nothing.
+    suspended: BTreeSet<IpAddr>,
+    /// Until when the cloud's API refuses all calls.
+    throttled_until: u64,
     events: BTreeMap<(u64, u64), Event>,
     ports: BTreeMap<SocketAddr, Port>,
     listeners: BTreeMap<SocketAddr, Listening>,
@@ -121,6 +125,8 @@ impl Net {
             rng,
             weather: Weather::CALM,
             cuts: BTreeSet::new(),
+            suspended: BTreeSet::new(),
+            throttled_until: 0,
             events: BTreeMap::new(),
             ports: BTreeMap::new(),
             listeners: BTreeMap::new(),
@@ -171,6 +177,36 @@ impl Net {
     /// Restores all cut links.
     pub fn heal(&self) {
         self.inner().cuts.clear();
+    }
+
+    /// Whether packets get through on time, where no link is cut.
+    pub fn is_calm(&self) -> bool {
+        self.inner().weather == Weather::CALM
+    }
+
+    /// Whether nothing is blocked between two addresses, in either direction.
+    pub fn is_linked(&self, one: IpAddr, other: IpAddr) -> bool {
+        let inner = self.inner();
+        let (one, other) = ((one, SERVER_PORT).into(), (other, SERVER_PORT).into());
+        !inner.is_cut(one, other) && !inner.is_cut(other, one)
+    }
+
+    /// Sets whether the computer at an address is suspended.
+    pub fn set_suspended(&self, ip: IpAddr, is_suspended: bool) {
+        let mut inner = self.inner();
+        inner.suspended.remove(&ip);
+        inner.suspended.extend(is_suspended.then_some(ip));
+    }
+
+    /// Makes the cloud's API refuse all calls until a time.
+    pub fn throttle(&self, until: u64) {
+        self.inner().throttled_until = until;
+    }
+
+    /// Whether the cloud's API refuses calls.
+    pub fn is_throttled(&self) -> bool {
+        let inner = self.inner();
+        inner.now < inner.throttled_until
     }
 
     /// Powers an address on. Its earlier connections are no longer valid.
@@ -285,7 +321,7 @@ impl Inner {
     fn is_cut(&self, from: SocketAddr, to: SocketAddr) -> bool {
         let is_rpc = from.port() == SERVER_PORT || to.port() == SERVER_PORT;
         let cut = |what| self.cuts.contains(&(from.ip(), to.ip(), what));
-        cut(What::All) || (is_rpc && cut(What::Rpc))
+        cut(What::All) || (is_rpc && cut(What::Rpc)) || self.suspended.contains(&to.ip())
     }
 
     /// When something that is sent now arrives.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use quorate::bootstrap::{Ledger, Seat};
 use quorate::datadir::DataDir;
-use quorate::http::RaftConfiguration;
-use quorate::types::{Announcement, ClusterId, MemberStatus};
+use quorate::http::{RaftConfiguration, RaftPeer};
+use quorate::types::{Announcement, ClusterId, MemberStatus, RaftId};
 
 use crate::computer::Computer;
 use crate::story;
@@ -23,19 +23,35 @@ pub struct Oracle {
     /// Each member's term, and the leader of each cluster and term.
     terms: BTreeMap<usize, u64>,
     leaders: BTreeMap<(ClusterId, u64), usize>,
+    /// The leader that each server knew at the last look.
+    followed: BTreeMap<usize, Option<RaftId>>,
     told: BTreeSet<String>,
 }
 
 impl Oracle {
-    /// Looks at every disk and every agent.
+    /// Looks at every disk and every server's raft state.
     pub fn check(&mut self, computers: &[Computer]) {
         for (at, computer) in computers.iter().enumerate() {
             self.check_disk(at, computer);
-            self.check_lists(computer);
-            if !computer.is_copy {
+            let peers = configuration(computer).map(|c| c.peers).unwrap_or_default();
+            self.check_peers(computer, &peers);
+            // Reading the term is slow, and it changes only together with the leader.
+            let leader = peers.iter().find(|it| it.is_leader).map(|it| it.raft_id);
+            let is_same = self.followed.insert(at, leader) == Some(leader) && leader.is_some();
+            if computer.is_server()
+                && !computer.is_copy
+                && (!is_same || story::now().is_multiple_of(1_000))
+            {
                 self.check_term(at, computer);
             }
         }
+    }
+
+    /// The computer that led a family's highest term, and that term.
+    pub fn leader(&self, family: char) -> Option<(usize, u64)> {
+        let cluster = *self.clusters.get(&family)?.first()?;
+        let mut terms = self.leaders.range((cluster, 0)..=(cluster, u64::MAX));
+        terms.next_back().map(|((_, term), at)| (*at, *term))
     }
 
     /// Forgets a disk that a fault has wiped.
@@ -132,7 +148,8 @@ impl Oracle {
         }
     }
 
-    fn check_lists(&mut self, computer: &Computer) {
+    /// Checks that an agent lists no member of another cluster.
+    pub fn check_members(&mut self, computer: &Computer) {
         let name = computer.role.name.clone();
         let members = computer.with(|node| node.members()).unwrap_or_default();
         let is_own = |says: &Announcement| says.gossip_addr.ip() == computer.ip;
@@ -145,7 +162,11 @@ impl Oracle {
             let other = &member.says.name;
             self.broken(format!("I5: {name} lists {other} of another cluster"));
         }
-        for peer in configuration(computer).map(|c| c.peers).unwrap_or_default() {
+    }
+
+    fn check_peers(&mut self, computer: &Computer, peers: &[RaftPeer]) {
+        let name = &computer.role.name;
+        for peer in peers {
             if !peer.name.starts_with(computer.role.family) {
                 let other = &peer.name;
                 self.broken(format!(

@@ -2,24 +2,39 @@
 
 mod happen;
 mod kinds;
+mod operations;
+mod scaling;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rand::RngExt as _;
 
 use crate::computer::Role;
+use crate::disk::HEALTHY_MS;
 use crate::net::Weather;
+use crate::security::Security;
 use crate::world::World;
+use crate::{cloud, story};
 use kinds::{KINDS, Kind};
+use operations::{OPERATIONS, Operation};
 
-/// How long faults are injected, in milliseconds.
+/// The family that has clients, scaling groups and secrets. The other one only has three servers.
+const FAMILY: char = 'x';
+/// How many kinds of fault a season has.
+const KINDS_EACH: usize = 7;
+/// Each season picks one of these as the highest number of clients.
+const CLIENTS_MAX: [u32; 8] = [1, 2, 2, 3, 5, 8, 16, 30];
+/// How many clients may be added, replaced or wiped.
+const SPARE_TOKENS: usize = 10;
+
+/// How long faults are injected, in milliseconds; half as long if an operation follows.
 const SEASON_MS: u64 = 40_000;
 
 /// Each season picks one of these as its disks' maximum sync time, in milliseconds.
 const SLOWEST_MS: [u64; 4] = [4, 4, 60, 300];
 /// The agents' arguments: short timeouts and short logs, so that more happens in less time.
-const WORDS: [&str; 5] = [
-    "--retry-join=servers.example",
+const WORDS: [&str; 4] = [
     "--retry-interval=10s",
     "--hcl=raft_snapshot_threshold = 60",
     "--hcl=raft_trailing_logs = 30",
@@ -37,11 +52,15 @@ enum Later {
     Calm,
     Resume(usize),
     Start(usize),
-    End(usize),
+    Terminate(usize),
+    EndCopy(usize),
     /// Resumes fault injection after a `Copy`. The pause is needed because the copy's identity
     /// conflict lingers for 10 s.
-    Rest,
+    CopyForgotten,
+    /// The end of a fault that ends by itself.
+    Nothing,
     DiskGood(usize),
+    ClockGood(usize),
     See(usize, Sight),
 }
 
@@ -59,29 +78,59 @@ pub struct Season {
     kinds: Vec<Kind>,
     last_wipe: u64,
     slowest_ms: u64,
-    /// When fault injection ends.
+    /// When the next fault is injected, and when fault injection ends.
+    next: u64,
     until: u64,
     had_long_cut: bool,
+    had_isolation: bool,
+    /// The `retry_join` entry of all agents.
+    source: &'static str,
+    security: Option<Arc<Security>>,
+    spare_tokens: usize,
+    /// The computers whose disks new servers and new clients start with.
+    server_image: Option<usize>,
+    client_image: Option<usize>,
+    operation: Option<Operation>,
+    /// Whether the operation has begun, so that faults hit only clients.
+    is_operating: bool,
 }
 
 impl Season {
     /// Creates the scenario for a seed.
     pub fn new(seed: u64) -> Self {
         let mut world = World::new();
-        let mut season_of: Vec<Kind> = KINDS.to_vec();
-        while season_of.len() > 5 {
-            let at = world.rng.random_range(0..season_of.len());
-            season_of.remove(at);
+        let mut kinds: Vec<Kind> = KINDS.to_vec();
+        while kinds.len() > KINDS_EACH {
+            kinds.remove(world.rng.random_range(0..kinds.len()));
         }
-        let slowest_ms = world.choose(&SLOWEST_MS).unwrap_or(4);
+        let most = world.choose(&CLIENTS_MAX).unwrap();
+        let clients = world.rng.random_range(most / 2..=most);
+        let operation = world
+            .choose(&OPERATIONS)
+            .filter(|_| world.rng.random_bool(0.5));
+        let is_secured = world.rng.random_bool(0.5);
+        let has_cloud = kinds.contains(&Kind::Throttle) || world.rng.random_bool(0.2);
         let mut season = Self {
-            world,
             later: Vec::new(),
-            kinds: season_of,
+            kinds,
             last_wipe: 0,
-            slowest_ms,
-            until: SEASON_MS,
+            slowest_ms: world.choose(&SLOWEST_MS).unwrap(),
+            next: world.rng.random_range(0..8_000),
+            until: SEASON_MS / if operation.is_some() { 2 } else { 1 },
             had_long_cut: false,
+            had_isolation: false,
+            source: if has_cloud {
+                cloud::JOIN
+            } else {
+                "servers.example"
+            },
+            security: is_secured.then(|| Security::new(clients as usize + SPARE_TOKENS)),
+            spare_tokens: SPARE_TOKENS,
+            server_image: None,
+            client_image: None,
+            operation,
+            is_operating: false,
+            world,
         };
         let (servers, expect) = match seed % 10 {
             1 | 6 => (5, 5),
@@ -90,15 +139,41 @@ impl Season {
             3 | 8 => (4, 3),
             _ => (3, 3),
         };
-        season.cast('x', (servers, expect), (seed / 5 % 3) as u32, seed);
-        if seed.is_multiple_of(3) || season.kinds.contains(&Kind::Reuse) {
+        let has_image = season.world.rng.random_bool(0.25);
+        season.world.tell(&format!(
+            "seed {seed}: {servers} servers expect {expect}; {clients} clients; secured: {is_secured}; \
+             image: {has_image}; {}; disks up to {} ms; {:?}; {operation:?}",
+            season.source, season.slowest_ms, season.kinds
+        ));
+        if has_image {
+            season.server_image = Some(season.make_image(Some(expect)));
+            season.client_image = Some(season.make_image(None));
+        }
+        season.cast(FAMILY, (servers, expect), clients, seed);
+        if seed.is_multiple_of(6) || season.kinds.contains(&Kind::Reuse) {
             season.cast('y', (3, 3), 0, seed);
         }
-        let kinds = format!("{:?}", season.kinds);
-        season.world.tell(&format!(
-            "seed {seed}: {servers} servers expect {expect}; disks up to {slowest_ms} ms; {kinds}"
-        ));
         season
+    }
+
+    /// The configuration of the next computer.
+    fn role(&self, family: char, expect: Option<u32>) -> Role {
+        let kind = if expect.is_some() { "s" } else { "c" };
+        let words = WORDS.map(str::to_owned).into_iter();
+        Role {
+            name: format!("{family}-{kind}{}", self.world.computers.len()),
+            family,
+            expect,
+            reconnect: if self.kinds.contains(&Kind::LongCut) {
+                FORGOTTEN_AFTER
+            } else {
+                Duration::from_hours(72)
+            },
+            words: words
+                .chain([format!("--retry-join={}", self.source)])
+                .collect(),
+            security: self.security.clone().filter(|_| family == FAMILY),
+        }
     }
 
     /// Adds the computers of one cluster. They start at random times and gradually appear in each
@@ -109,26 +184,10 @@ impl Season {
         } else {
             15_000
         };
-        let reconnect = if self.kinds.contains(&Kind::LongCut) {
-            FORGOTTEN_AFTER
-        } else {
-            Duration::from_hours(72)
-        };
         let mut cast = Vec::new();
         for n in 1..=servers + clients {
-            let is_server = n <= servers;
-            let kind = if is_server { "s" } else { "c" };
-            let role = Role {
-                name: format!("{family}-{kind}{n}"),
-                family,
-                expect: is_server.then_some(expect),
-                reconnect,
-                words: WORDS.map(str::to_owned).to_vec(),
-            };
             let ip = self.world.new_ip();
-            let at = self.world.add(role, ip);
-            self.world.computers[at].disk.set_slowest(self.slowest_ms);
-            cast.push(at);
+            cast.push(self.add(family, (n <= servers).then_some(expect), ip));
         }
         for at in cast {
             let ip = self.world.computers[at].ip;
@@ -146,38 +205,55 @@ impl Season {
         }
     }
 
-    /// Runs the faults and then the recovery period.
-    pub fn run(mut self) {
-        let mut next = self.world.rng.random_range(0..8_000);
-        while self.world.now < self.until {
-            let due = self.later.iter().map(|(at, _)| *at).min();
-            let until = due.unwrap_or(self.until).min(next).min(self.until);
-            self.world.run_until(until.max(self.world.now));
-            if !crate::story::failures().is_empty() {
-                return;
-            }
-            self.do_due();
-            if self.world.now >= next {
-                self.happen();
-                next = self.world.now + self.world.rng.random_range(300..6_000);
-            }
+    /// Runs the faults, the recovery and the operation. Returns the longest recovery in
+    /// milliseconds.
+    pub fn run(mut self) -> u64 {
+        while self.world.now < self.until && !story::has_failed() {
+            self.pass_until(self.until);
         }
         self.calm();
-        self.world.settle();
+        if let Some(operation) = self.operation.filter(|_| !story::has_failed()) {
+            self.is_operating = true;
+            self.operate(operation);
+            self.calm();
+        }
+        self.world.ask_all();
+        self.world.healed_ms
     }
 
-    /// Ends all remaining faults at once.
+    /// Lets time pass, with its faults.
+    fn pass_until(&mut self, end: u64) {
+        while self.world.now < end && !story::has_failed() {
+            let due = self.later.iter().map(|(at, _)| *at).min();
+            self.world
+                .run_until(due.unwrap_or(end).min(self.next).min(end));
+            self.do_due();
+            if self.world.now >= self.next {
+                self.happen();
+                self.next = self.in_ms(300, 6_000);
+            }
+        }
+    }
+
+    /// Ends all remaining faults at once, and waits for the recovery.
     fn calm(&mut self) {
-        self.world.tell("the weather ends");
+        if story::has_failed() {
+            return;
+        }
+        self.world.tell("the faults end");
         for (_, later) in std::mem::take(&mut self.later) {
             self.end(later);
         }
+        self.later.clear();
+        self.slowest_ms = *HEALTHY_MS.end();
         for computer in &self.world.computers {
-            computer.disk.set_slowest(4);
+            computer.disk.set_write_ms(HEALTHY_MS);
         }
         self.world.net.heal();
+        self.world.net.throttle(0);
         self.world.net.set_weather(Weather::CALM);
         self.world.update_views();
+        self.world.settle();
     }
 
     fn do_due(&mut self) {
@@ -203,24 +279,28 @@ impl Season {
                 self.world.net.heal();
             }
             Later::Calm => self.world.net.set_weather(Weather::CALM),
-            Later::Resume(at) => {
-                let now = self.world.now;
-                self.world.computers[at].resume(now);
-            }
+            Later::Resume(at) => self.world.computers[at].resume(&self.world.net),
             Later::Start(at) => {
                 if !self.world.computers[at].is_on() {
                     self.world.start(at);
                 }
             }
-            Later::End(at) => {
-                let net = self.world.net.clone();
-                self.world.computers[at].cut_power(&net);
-                self.later.push((self.world.now + 12_000, Later::Rest));
+            Later::Terminate(at) => self.terminate(at),
+            Later::EndCopy(at) => {
+                self.world.computers[at].cut_power(&self.world.net);
+                self.later
+                    .push((self.world.now + 12_000, Later::CopyForgotten));
             }
-            Later::Rest => {}
+            Later::CopyForgotten | Later::Nothing => {}
             Later::DiskGood(at) => {
                 self.world.computers[at].disk.set_full(false);
-                self.world.computers[at].disk.set_slowest(self.slowest_ms);
+                self.world.computers[at]
+                    .disk
+                    .set_write_ms(0..=self.slowest_ms);
+            }
+            Later::ClockGood(at) => {
+                self.world.tell("a clock is corrected");
+                self.world.computers[at].clock.set_error(0);
             }
             Later::See(at, sight) => self.see(at, &sight),
         }
@@ -231,6 +311,9 @@ impl Season {
             self.world.computers[at].ip,
             self.world.computers[at].role.family,
         );
+        if self.world.computers[at].is_terminated {
+            return;
+        }
         let mut servers = self.world.servers(family);
         if matches!(sight, Sight::Some) {
             servers.retain(|_| self.world.rng.random_bool(0.5));

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::{Context, Layer};
 use tracing_subscriber::prelude::*;
 
@@ -24,7 +25,8 @@ thread_local! {
 /// Starts capturing agents' logs and panics. Prints the trace if `is_told`.
 pub fn begin(is_told: bool) {
     IS_TOLD.store(is_told, Ordering::Relaxed);
-    tracing_subscriber::registry().with(Lines).init();
+    let ours = Targets::new().with_targets([("agent", Level::INFO), ("quorate", Level::INFO)]);
+    tracing_subscriber::registry().with(ours).with(Lines).init();
     std::panic::set_hook(Box::new(|panic| fail(&format!("panic: {panic}"))));
 }
 
@@ -32,6 +34,11 @@ pub fn begin(is_told: bool) {
 pub fn set_speaker(name: &str, now: u64) {
     SPEAKER.with_borrow_mut(|speaker| name.clone_into(speaker));
     NOW.set(now);
+}
+
+/// The milliseconds since the run began.
+pub fn now() -> u64 {
+    NOW.get()
 }
 
 /// Adds a line to the trace.
@@ -64,6 +71,11 @@ pub fn has_joined(name: &str) -> bool {
     JOINED.lock().unwrap().contains(name)
 }
 
+/// Whether a violation has been recorded.
+pub fn has_failed() -> bool {
+    !FAILURES.lock().unwrap().is_empty()
+}
+
 /// The violations recorded so far.
 pub fn failures() -> Vec<String> {
     FAILURES.lock().unwrap().clone()
@@ -80,10 +92,6 @@ struct Lines;
 impl<S: Subscriber> Layer<S> for Lines {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let meta = event.metadata();
-        let is_ours = meta.target().starts_with("agent") || meta.target().starts_with("quorate");
-        if *meta.level() > Level::INFO || !is_ours {
-            return;
-        }
         let mut line = Line::default();
         event.record(&mut line);
         if line.message.starts_with("Join cluster completed") {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate::types::ClusterId;
 use rand::RngExt as _;
 
-use crate::computer::{Computer, Role};
+use crate::computer::{Computer, Role, Running};
 use crate::story;
 use crate::world::World;
 
@@ -33,11 +33,15 @@ pub fn run(seed: u64) {
             expect: (!CLIENTS.contains(&at)).then_some(3),
             reconnect: Duration::from_hours(72),
             words: vec!["--retry-join=servers.example".to_owned()],
+            security: None,
         };
         let ip = world.new_ip();
         world.add(role, ip);
         // The history of a family's writes does not carry over to another cluster.
-        world.computers[at].has_workload = !CLIENTS.contains(&at);
+        world.computers[at].has_writers = !CLIENTS.contains(&at);
+        // A client that follows the successor gives up its session and its place in DNS.
+        world.computers[at].has_service = !CLIENTS.contains(&at);
+        world.family(family).reasons.clusters_mixed();
     }
     world.update_views();
     (0..CLIENTS.end).for_each(|at| world.start(at));
@@ -102,7 +106,7 @@ fn after_a_total_loss(world: &mut World, old: ClusterId) {
 /// The operator's command, on any new server.
 fn replace(world: &mut World, old: ClusterId, clients_follow: bool) {
     let server = &world.computers[world.rng.random_range(NEW)];
-    let Some(node) = server.node() else {
+    let Some(Running { node, .. }) = server.agent() else {
         return story::fail("a new server does not run");
     };
     server.spawn(async move {
@@ -116,7 +120,7 @@ fn replace(world: &mut World, old: ClusterId, clients_follow: bool) {
 fn introduce(world: &World) {
     let new = world.computers[NEW.start].ip.to_string();
     for computer in &world.computers[..CLIENTS.end] {
-        if let Some(node) = computer.node() {
+        if let Some(Running { node, .. }) = computer.agent() {
             let new = new.clone();
             computer.spawn(async move { drop(node.join(&new).await) });
         }
@@ -135,7 +139,7 @@ fn stay(world: &mut World, agents: Range<usize>, old: ClusterId) {
 
 fn until(world: &mut World, what: &str, is_so: impl Fn(&World) -> bool) {
     let end = world.now + STAGE_MS;
-    while story::failures().is_empty() && !is_so(world) {
+    while !story::has_failed() && !is_so(world) {
         if world.now >= end {
             return world.explain('y', &format!("did not happen: {what}"));
         }

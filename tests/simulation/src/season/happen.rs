@@ -1,9 +1,11 @@
 //! Injects faults, one at a time.
 
+use quorate::host::Store as _;
 use rand::RngExt as _;
 
 use super::kinds::Kind;
 use super::{Later, Season};
+use crate::clock::{DAY_MS, HOUR_MS};
 use crate::net::{TICK_MS, Weather, What};
 
 /// The longest that a power cut waits for a write to interrupt, in milliseconds.
@@ -13,14 +15,14 @@ const STRIKE_MS: u64 = 400;
 const LONG_CUT_MS: u64 = 26_000;
 
 impl Season {
-    fn in_ms(&mut self, least: u64, most: u64) -> u64 {
+    pub(super) fn in_ms(&mut self, least: u64, most: u64) -> u64 {
         self.world.now + self.world.rng.random_range(least..=most)
     }
 
-    /// The running computers, excluding those with a copied disk.
+    /// The members of any family whose process runs.
     fn running(&self) -> Vec<usize> {
         let all = self.world.computers.iter().enumerate();
-        all.filter(|(_, c)| c.is_on() && !c.is_paused() && !c.is_copy)
+        all.filter(|(_, c)| c.is_on() && !c.is_paused() && c.is_member())
             .map(|(at, _)| at)
             .collect()
     }
@@ -37,7 +39,7 @@ impl Season {
 
     /// Injects one random fault.
     pub(super) fn happen(&mut self) {
-        let is_copy = |later: &Later| matches!(later, Later::End(_) | Later::Rest);
+        let is_copy = |later: &Later| matches!(later, Later::EndCopy(_) | Later::CopyForgotten);
         if self.later.iter().any(|(_, later)| is_copy(later)) {
             return;
         }
@@ -45,7 +47,7 @@ impl Season {
         let Some(kind) = self.world.choose(&kinds) else {
             return;
         };
-        let Some(at) = self.world.choose(&self.running()) else {
+        let Some(at) = self.victim(kind) else {
             return;
         };
         if !self.is_possible(kind, at) {
@@ -54,10 +56,13 @@ impl Season {
         let name = self.world.computers[at].role.name.clone();
         self.world.tell(&format!("{kind:?}, beginning with {name}"));
         match kind {
-            Kind::Partition | Kind::OneWay | Kind::NoRpc => self.cut(kind, at),
+            Kind::Partition | Kind::OneWay | Kind::NoRpc | Kind::Isolate => self.cut(kind, at),
             Kind::Storm => self.storm(),
-            Kind::Pause => {
-                self.world.computers[at].pause();
+            Kind::Pause | Kind::Suspend => {
+                match kind {
+                    Kind::Pause => self.world.computers[at].pause(),
+                    _ => self.world.computers[at].suspend(&self.world.net),
+                }
                 let until = self.in_ms(200, 9_000);
                 self.later.push((until, Later::Resume(at)));
             }
@@ -74,31 +79,70 @@ impl Season {
             Kind::KillAll => self.stop_all(Kind::Kill),
             Kind::MoveAll => self.stop_all(Kind::Move),
             Kind::Wipe => self.wipe(at),
-            Kind::Copy => {
-                let copy = self.world.add_copy(at);
-                let until = self.in_ms(3_000, 12_000);
-                self.later.push((until, Later::End(copy)));
-            }
+            Kind::Copy => self.copy(at),
             Kind::Reuse => self.reuse(at),
             Kind::DiskTrouble => {
                 let is_full = self.world.rng.random_bool(0.5);
                 let disk = self.world.computers[at].disk.clone();
                 disk.set_full(is_full);
-                disk.set_slowest(400);
+                disk.set_write_ms(0..=400);
                 let until = self.in_ms(500, 6_000);
                 self.later.push((until, Later::DiskGood(at)));
             }
             Kind::SlowDisks => {
-                let (slowest, until) = (
-                    self.in_ms(50, 600) - self.world.now,
-                    self.in_ms(2_000, 9_000),
-                );
+                let slowest = self.world.choose(&[100, 300, 600, 2_000]).unwrap();
+                let until = self.in_ms(2_000, 9_000);
                 for at in self.running() {
-                    self.world.computers[at].disk.set_slowest(slowest);
+                    self.world.computers[at].disk.set_write_ms(0..=slowest);
                     self.later.push((until, Later::DiskGood(at)));
                 }
             }
+            Kind::HungDisk => {
+                let until = self.in_ms(1_000, 15_000);
+                self.world.computers[at].disk.hang(until);
+                self.last_until(until, Later::Nothing);
+            }
+            Kind::ClockJump => {
+                let errors = [2 * HOUR_MS, -2 * HOUR_MS, 31 * DAY_MS, -31 * DAY_MS];
+                let error = self.world.choose(&errors).unwrap();
+                self.world.tell(&format!("by {} h", error / HOUR_MS));
+                self.world.computers[at].clock.set_error(error);
+                let until = self.in_ms(2_000, 15_000);
+                self.later.push((until, Later::ClockGood(at)));
+            }
+            Kind::Throttle => {
+                let until = self.in_ms(2_000, 20_000);
+                self.world.net.throttle(until);
+            }
+            Kind::AddClient => drop(self.launch(None, None)),
+            Kind::RemoveClient => self.remove_client(at),
+            Kind::ReplaceClient => drop(self.replace(at)),
         }
+    }
+
+    /// Schedules the end of a fault, and makes the season last that long.
+    fn last_until(&mut self, until: u64, end: Later) {
+        self.until = self.until.max(until + 1_000);
+        self.later.push((until, end));
+    }
+
+    /// Chooses the computer for a fault. However many clients there are, servers get half of the
+    /// faults, except during an operation.
+    fn victim(&mut self, kind: Kind) -> Option<usize> {
+        let is_scaling = matches!(
+            kind,
+            Kind::AddClient | Kind::RemoveClient | Kind::ReplaceClient
+        );
+        let (servers, clients): (Vec<_>, Vec<_>) = self
+            .running()
+            .into_iter()
+            .partition(|at| self.world.computers[*at].is_server());
+        if self.is_operating || is_scaling {
+            return self.world.choose(&clients).filter(|_| kind.is_local());
+        }
+        let is_server = clients.is_empty() || self.world.rng.random_bool(0.5);
+        self.world
+            .choose(if is_server { &servers } else { &clients })
     }
 
     /// Whether a fault may hit this computer now. A `Copy` is never combined with other faults,
@@ -112,8 +156,32 @@ impl Season {
         match kind {
             Kind::Copy => self.is_quiet() && self.is_whole(at),
             Kind::LongCut => !self.had_long_cut && self.is_quiet() && self.is_whole(at),
+            // A token that is created with a wrong clock has a wrong expiry.
+            Kind::ClockJump => self.security.as_ref().is_none_or(|it| it.is_set_up()),
+            Kind::AddClient | Kind::ReplaceClient | Kind::Wipe => self.spare_tokens > 0,
             _ => true,
         }
+    }
+
+    /// Starts a copy of a computer's disk at another address, for a while.
+    fn copy(&mut self, of: usize) {
+        let (mut role, ip) = (self.world.computers[of].role.clone(), self.world.new_ip());
+        // A client's join token admits only one name.
+        let is_renamed = role.expect.is_some() && self.world.rng.random_bool(0.5);
+        if is_renamed {
+            role.name.push_str("-copy");
+        }
+        self.world.see_all(ip, role.family);
+        let at = self.world.add_from(of, role, ip);
+        let join_token = self.world.computers[of].join_token.clone();
+        let copy = &mut self.world.computers[at];
+        (copy.is_copy, copy.join_token) = (true, join_token);
+        if is_renamed {
+            copy.disk.delete("node-id");
+        }
+        self.world.start(at);
+        let until = self.in_ms(3_000, 12_000);
+        self.later.push((until, Later::EndCopy(at)));
     }
 
     /// Runs until more than half of these disks have unsynced writes, or `STRIKE_MS` passes.
@@ -155,8 +223,7 @@ impl Season {
         }
         let until = self.world.now + LONG_CUT_MS;
         self.had_long_cut = true;
-        self.until = self.until.max(until + 1_000);
-        self.later.push((until, Later::Reunite(side)));
+        self.last_until(until, Later::Reunite(side));
     }
 
     fn cut(&mut self, kind: Kind, at: usize) {
@@ -185,6 +252,11 @@ impl Season {
                     self.world.net.cut(*inside, *outside, what);
                 }
             }
+        }
+        if kind == Kind::Isolate && !self.had_isolation && !self.is_operating {
+            self.had_isolation = true;
+            let until = self.in_ms(5_000, 60_000);
+            return self.last_until(until, Later::Heal);
         }
         let until = self.in_ms(500, 15_000);
         self.later.push((until, Later::Heal));
@@ -218,7 +290,7 @@ impl Season {
         self.later.push((until, Later::Start(at)));
     }
 
-    /// Wipes one server of a complete cluster. Wiping several at once could lose data
+    /// Wipes one computer of a complete cluster. Wiping several at once could lose data
     /// irrecoverably.
     fn wipe(&mut self, at: usize) {
         let is_early = self.world.now < self.last_wipe + 5_000;
@@ -226,9 +298,25 @@ impl Season {
             return;
         }
         self.last_wipe = self.world.now;
-        let net = self.world.net.clone();
-        self.world.computers[at].cut_power(&net);
-        self.world.wipe(at);
+        self.spare_tokens -= 1;
+        let computer = &mut self.world.computers[at];
+        computer.cut_power(&self.world.net);
+        let family = computer.role.family;
+        let lost = match self.world.rng.random_range(0..4) {
+            0 => {
+                computer.disk.delete("node-id");
+                "node-id"
+            }
+            1 if computer.disk.clear("raft").is_ok() => "raft/",
+            _ => {
+                computer.disk.wipe();
+                computer.join_token = Default::default();
+                "everything"
+            }
+        };
+        self.world.tell(&format!("it has lost {lost}"));
+        self.world.wiped(at);
+        self.world.family(family).reasons.name_reused();
         let until = self.in_ms(100, 4_000);
         self.later.push((until, Later::Start(at)));
     }
@@ -248,6 +336,9 @@ impl Season {
         let both = [family, self.world.computers[other].role.family];
         if !both.iter().all(|family| self.world.is_whole(*family)) {
             return;
+        }
+        for family in both {
+            self.world.family(family).reasons.clusters_mixed();
         }
         let ip = self.world.computers[at].ip;
         self.stop(at, Kind::Move);

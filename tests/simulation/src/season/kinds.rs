@@ -1,7 +1,7 @@
 //! The kinds of fault.
 
 /// All kinds of fault. Each season uses a subset.
-pub(super) const KINDS: [Kind; 17] = [
+pub(super) const KINDS: [Kind; 25] = [
     Kind::Partition,
     Kind::LongCut,
     Kind::OneWay,
@@ -19,6 +19,14 @@ pub(super) const KINDS: [Kind; 17] = [
     Kind::Reuse,
     Kind::DiskTrouble,
     Kind::SlowDisks,
+    Kind::HungDisk,
+    Kind::Isolate,
+    Kind::Suspend,
+    Kind::ClockJump,
+    Kind::Throttle,
+    Kind::AddClient,
+    Kind::RemoveClient,
+    Kind::ReplaceClient,
 ];
 
 /// A kind of fault.
@@ -44,13 +52,13 @@ pub(super) enum Kind {
     PowerCut,
     /// A power cut at all of them, while they write.
     Blackout,
-    /// A server comes back with an empty disk.
+    /// A computer comes back with an empty disk, without `raft/`, or without `node-id`.
     Wipe,
     /// A computer comes back at another address.
     Move,
     /// All computers come back at other addresses.
     MoveAll,
-    /// A copy of a disk is started elsewhere.
+    /// A copy of a disk is started elsewhere, as it is or with a new name and node id.
     Copy,
     /// An address is reassigned to a computer of the other cluster.
     Reuse,
@@ -58,4 +66,43 @@ pub(super) enum Kind {
     DiskTrouble,
     /// All disks are slow.
     SlowDisks,
+    /// A disk completes no write for seconds.
+    HungDisk,
+    /// One computer has no network, for up to a minute.
+    Isolate,
+    /// A computer is suspended, and its monotonic clock stands still.
+    Suspend,
+    /// A wall clock is wrong by hours or a month.
+    ClockJump,
+    /// The cloud's API refuses all calls.
+    Throttle,
+    /// The clients' scaling group grows.
+    AddClient,
+    /// It shrinks; the client leaves or just vanishes.
+    RemoveClient,
+    /// A client is replaced, maybe under its name or at its address.
+    ReplaceClient,
+}
+
+impl Kind {
+    /// Whether the fault, applied to a client, leaves all servers alone.
+    pub(super) const fn is_local(self) -> bool {
+        use Kind::*;
+        matches!(
+            self,
+            OneWay
+                | NoRpc
+                | Pause
+                | Kill
+                | PowerCut
+                | Move
+                | HungDisk
+                | Isolate
+                | Suspend
+                | ClockJump
+                | AddClient
+                | RemoveClient
+                | ReplaceClient
+        )
+    }
 }

@@ -1,0 +1,108 @@
+//! The scaling groups of the first family: they launch computers from an image and terminate them.
+
+use std::net::IpAddr;
+
+use rand::RngExt as _;
+
+use super::{FAMILY, Later, Season};
+
+/// How many clients also write and read keys. All have a service and a session.
+const WRITING_CLIENTS: usize = 2;
+
+impl Season {
+    /// Makes the image: a disk on which an agent has run without peers. As is usual, `node-id` is
+    /// deleted afterwards.
+    pub(super) fn make_image(&mut self, expect: Option<u32>) -> usize {
+        let (role, ip) = (self.role(FAMILY, expect), self.world.new_ip());
+        let at = self.world.add(role, ip);
+        self.world.computers[at].is_terminated = true;
+        self.world.start(at);
+        self.world.run_until(self.world.now + 300);
+        self.world.computers[at].kill();
+        self.world.computers[at].cut_power(&self.world.net);
+        self.world.computers[at].disk.delete("node-id");
+        at
+    }
+
+    /// Adds a computer without power; a client if `expect` is none.
+    pub(super) fn add(&mut self, family: char, expect: Option<u32>, ip: IpAddr) -> usize {
+        let role = self.role(family, expect);
+        let writers = self
+            .world
+            .members(family)
+            .filter(|it| it.has_writers && !it.is_server())
+            .count();
+        let has_writers = expect.is_some() || writers < WRITING_CLIENTS;
+        let image = if expect.is_some() {
+            self.server_image
+        } else {
+            self.client_image
+        };
+        let at = match image.filter(|_| family == FAMILY) {
+            Some(image) => self.world.add_from(image, role, ip),
+            None => self.world.add(role, ip),
+        };
+        self.world.computers[at].has_writers = has_writers;
+        self.world.computers[at]
+            .disk
+            .set_write_ms(0..=self.slowest_ms);
+        at
+    }
+
+    /// Adds a computer that starts within a few seconds, at a new address unless one is given.
+    pub(super) fn launch(&mut self, expect: Option<u32>, ip: Option<IpAddr>) -> usize {
+        self.spare_tokens -= usize::from(expect.is_none());
+        let ip = ip.unwrap_or_else(|| self.world.new_ip());
+        let at = self.add(FAMILY, expect, ip);
+        self.world.update_views();
+        let start = self.in_ms(100, 5_000);
+        self.later.push((start, Later::Start(at)));
+        at
+    }
+
+    /// Switches a computer off for good.
+    pub(super) fn terminate(&mut self, at: usize) {
+        let computer = &mut self.world.computers[at];
+        computer.is_terminated = true;
+        computer.cut_power(&self.world.net);
+        if computer.is_server() {
+            self.world.family(FAMILY).reasons.server_terminated();
+        }
+        self.world.update_views();
+    }
+
+    /// Terminates a client, half of the time after it has left.
+    pub(super) fn remove_client(&mut self, at: usize) {
+        if self.world.rng.random_bool(0.5) {
+            return self.terminate(at);
+        }
+        self.world.computers[at].is_terminated = true;
+        self.leave(at);
+        self.later
+            .push((self.world.now + 3_000, Later::Terminate(at)));
+    }
+
+    /// Makes an agent leave, as `leave_on_terminate` does.
+    pub(super) fn leave(&self, at: usize) {
+        let computer = &self.world.computers[at];
+        if let Some(agent) = computer.agent() {
+            computer.spawn(async move { drop(agent.node.leave(true).await) });
+        }
+    }
+
+    /// Terminates a computer and launches another one, which may get its name and its address.
+    pub(super) fn replace(&mut self, old: usize) -> usize {
+        self.terminate(old);
+        let (role, ip) = (
+            self.world.computers[old].role.clone(),
+            self.world.computers[old].ip,
+        );
+        let ip = Some(ip).filter(|_| self.world.rng.random_bool(0.5));
+        let new = self.launch(role.expect, ip);
+        if self.world.rng.random_bool(0.5) {
+            self.world.computers[new].role.name = role.name;
+            self.world.family(FAMILY).reasons.name_reused();
+        }
+        new
+    }
+}
