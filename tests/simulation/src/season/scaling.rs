@@ -86,7 +86,7 @@ impl Season {
     pub(super) fn leave(&self, at: usize) {
         let computer = &self.world.computers[at];
         if let Some(agent) = computer.agent() {
-            computer.spawn(async move { drop(agent.node.leave(true).await) });
+            computer.spawn(async move { drop(agent.node.leave(false).await) });
         }
     }
 
