@@ -16,7 +16,8 @@ use super::difference::{Batch, Mark};
 use super::table::Table;
 use super::{CatalogFor, Services};
 use crate::acl::{self, Caller, TokenSetting};
-use crate::state::{Applied, Command, NodeInfo, NodeItems};
+use crate::state::{Applied, Command, NodeInfo, NodeItems, SERF_HEALTH};
+use crate::types::{Health, NodeId};
 
 /// The base interval between anti-entropy runs. Each run compares all local services and checks
 /// with the catalog. Random jitter can make the actual wait up to twice as long.
@@ -236,12 +237,18 @@ impl Services {
         self.change(|table, _| table.set_node(catalog.node()));
         let is_comparing = !state.is_compared;
         if is_comparing {
-            let node = self.read(|table| table.node.name.to_string());
+            let (node, id) = self.read(|table| (table.node.name.to_string(), table.node.id));
             let found = match catalog.look(node, None).await {
                 // Writing the node is refused too, and reports why.
                 Err(why) if acl::is_refusal(&why) => None,
                 found => found?.1,
             };
+            if let Some(holder) = found.as_ref().filter(|it| is_of_live_other(it, id)) {
+                let address = &holder.node.info.address;
+                return Err(format!(
+                    "the catalog still lists another node with this name as alive, at {address}"
+                ));
+            }
             self.change(|table, _| {
                 table.refused = None;
                 table.compare(found.as_ref());
@@ -317,6 +324,15 @@ impl Services {
     pub(crate) fn denied(&self) -> Option<String> {
         self.read(|table| table.denied.clone())
     }
+}
+
+/// Whether an entry belongs to another node that counts as alive, such as the machine that this one
+/// replaces. The leader removes that entry soon, with all services and sessions that were added to it.
+fn is_of_live_other(entry: &NodeItems, own: Option<NodeId>) -> bool {
+    let holder = entry.node.info.id.filter(|id| *id != NodeId::default());
+    let mut checks = entry.checks.iter().map(|it| &it.check);
+    holder.zip(own).is_some_and(|(holder, own)| holder != own)
+        && checks.any(|it| it.id == SERF_HEALTH && it.status != Health::Critical)
 }
 
 fn summary(refused: &[String]) -> String {

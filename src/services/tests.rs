@@ -293,6 +293,29 @@ async fn tag_override_keeps_catalog_tags() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn node_is_not_listed_while_a_live_node_has_its_name() {
+    let catalog = Arc::new(FakeCatalog::default());
+    let holder = |status| {
+        let mut registration = Registration {
+            node: node("n1"),
+            skip_node_update: false,
+            service: Some(service("db")),
+            checks: vec![check(SERF_HEALTH, "")],
+        };
+        registration.node.id = Some(crate::types::NodeId::new(8));
+        registration.checks[0].status = status;
+        Command::Register(vec![registration])
+    };
+    catalog.apply(&holder(Health::Passing));
+    let mut starting = Box::pin(World::on(Arc::clone(&catalog), Arc::default(), &[]));
+    let listed = tokio::time::timeout(Duration::from_secs(5), &mut starting).await;
+    assert!(listed.is_err());
+    assert_eq!(catalog.items("n1").unwrap().services.len(), 1);
+    catalog.apply(&holder(Health::Critical));
+    assert_eq!(starting.await.items().node.info.id, node("n1").id);
+}
+
+#[tokio::test(start_paused = true)]
 async fn registration_without_leader_syncs_later() {
     let world = World::new().await;
     let set = |failure: Option<&str>| {
