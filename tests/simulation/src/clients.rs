@@ -87,8 +87,8 @@ pub async fn read(process: Process, history: History) {
     }
 }
 
-/// Registers a service and keeps a session, and creates a new one when that has ended. Half of the
-/// applications give their sessions a TTL.
+/// Registers a service and keeps a session. When that has ended, it creates a new one once the agent
+/// is ready. Half of the applications give their sessions a TTL.
 pub async fn serve(process: Process) {
     let session = json!({"TTL": if rand::random() { "15s" } else { "" }});
     loop {
@@ -110,7 +110,9 @@ pub async fn serve(process: Process) {
                 Err(404) => process.set_session(None),
                 Err(_) => {}
             }
-        } else if let Ok(created) = put("/v1/session/create", session.clone()).await {
+        } else if agent.node.why().is_ready()
+            && let Ok(created) = put("/v1/session/create", session.clone()).await
+        {
             process.set_session(Some(created["ID"].as_str().unwrap().parse().unwrap()));
         }
     }

@@ -105,6 +105,8 @@ pub struct Running {
     pub node: Arc<dyn Node>,
     /// The agent for the workload.
     pub application: Arc<dyn Node>,
+    /// When it started.
+    pub started: u64,
     /// Its node id.
     pub id: NodeId,
     /// Its raft id, if it is a server.
@@ -142,6 +144,7 @@ impl Process {
             Running {
                 node: agent.node_with_token(MANAGEMENT),
                 application: agent.node_with_token(APPLICATION),
+                started: story::now(),
                 id: says.node_id,
                 raft_id: says.server().map(|it| it.raft_id),
                 has_service: Arc::default(),
@@ -375,10 +378,15 @@ impl Service {
             match Agent::start_with(host, self.host.discovery(), config.clone()).await {
                 Ok(mut agent) => {
                     process.set(Some(&agent));
+                    let in_use = Arc::downgrade(&process.agent().unwrap().node);
                     let end = agent.ended().await;
                     process.set(None);
                     story::tell(&format!("agent ended: {end:?}"));
                     agent.stop().await;
+                    // The workload shares the process, and its requests keep the agent's ports open.
+                    while in_use.strong_count() > 0 {
+                        sleep(RESTART_AFTER / 20).await;
+                    }
                     match end {
                         End::Left => return,
                         End::Restart => continue,

@@ -38,6 +38,8 @@ pub struct Isolation {
 
 #[derive(Debug, Default)]
 struct Node {
+    /// When its agent started; none until one has run.
+    started: Option<u64>,
     exposed_until: u64,
     /// What it had when it was last looked at while not exposed.
     session: Option<SessionId>,
@@ -46,9 +48,14 @@ struct Node {
 
 impl Isolation {
     /// Looks at the state of `leader`, a computer's index and its term.
-    pub fn check(&mut self, family: &[(usize, &Computer)], net: &Net, leader: (usize, u64)) {
+    pub fn check(
+        &mut self,
+        family: &[(usize, &Computer)],
+        net: &Net,
+        leader: Option<(usize, u64)>,
+    ) {
         let find = |at| family.iter().find(|it| it.0 == at).map(|it| it.1);
-        if let Some(leader) = find(leader.0) {
+        if let Some(leader) = leader.and_then(|(at, _)| find(at)) {
             self.read_state(leader);
         }
         let servers = family.iter().map(|it| it.1);
@@ -58,18 +65,20 @@ impl Isolation {
         for (at, computer) in family {
             self.check_node(*at, computer, is_exposed(computer, &servers, net));
         }
-        let now = story::now();
-        let old = self.leader.replace(leader).unwrap_or((usize::MAX, 0));
-        if !find(old.0).is_some_and(|it| can_lead(it, &servers, net)) {
-            self.leads_since = now;
-        }
-        if old != leader && now > self.leads_since + GRACE_MS {
-            let name = find(old.0).map_or("", |it| &it.role.name);
+        let (now, before) = (story::now(), std::mem::replace(&mut self.leader, leader));
+        let old = before
+            .and_then(|(at, _)| find(at))
+            .filter(|it| can_lead(it, &servers, net));
+        if let Some(old) = old
+            && before != leader
+            && now > self.leads_since + GRACE_MS
+        {
+            let name = &old.role.name;
             story::fail(&format!(
                 "isolation: {name} lost the leadership without a fault"
             ));
         }
-        if old != leader {
+        if old.is_none() || before != leader {
             self.leads_since = now;
         }
     }
@@ -108,15 +117,16 @@ impl Isolation {
 
     fn check_node(&mut self, at: usize, computer: &Computer, is_exposed: bool) {
         let (node, now) = (self.nodes.entry(at).or_default(), story::now());
-        // A computer that has not run yet has nothing to lose.
-        if is_exposed && (computer.agent().is_some() || node.exposed_until > 0) {
+        let before = node.started;
+        node.started = computer.agent().map(|it| it.started).or(before);
+        let has_restarted = before.is_some() && before != node.started;
+        if has_restarted || is_exposed && node.started.is_some() {
             node.exposed_until = now + GRACE_MS;
         }
         let Some(agent) = computer.agent().filter(|_| now >= node.exposed_until) else {
             (node.session, node.was_in_dns) = (None, false);
             return;
         };
-        node.exposed_until = now;
         let name = &computer.role.name;
         if node
             .session

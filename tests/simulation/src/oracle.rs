@@ -25,6 +25,8 @@ pub struct Oracle {
     leaders: BTreeMap<(ClusterId, u64), usize>,
     /// The leader that each server knew at the last look.
     followed: BTreeMap<usize, Option<RaftId>>,
+    /// The disks that have lost a part of their data. Their agents start as new servers.
+    wiped: BTreeSet<usize>,
     told: BTreeSet<String>,
 }
 
@@ -58,6 +60,7 @@ impl Oracle {
     pub fn wiped(&mut self, at: usize) {
         self.ledgers.remove(&at);
         self.terms.remove(&at);
+        self.wiped.insert(at);
     }
 
     /// How many clusters this group of agents has bootstrapped. Must be at most one.
@@ -99,6 +102,7 @@ impl Oracle {
         }
         if let (Some(old), new) = (before.cluster(), now.cluster())
             && new != Some(old)
+            && !(new.is_none() && (computer.is_copy || self.wiped.remove(&at)))
         {
             self.broken(format!("I1: {name} was in cluster {old} and is in {new:?}"));
         }

@@ -185,9 +185,9 @@ impl World {
             let all = self.computers.iter().enumerate();
             let ours: Vec<_> = all.filter(|(_, c)| c.role.family == *name).collect();
             family.reasons.check(&ours, &self.net);
-            if let Some(leader) = self.oracle.leader(*name) {
-                family.isolation.check(&ours, &self.net, leader);
-            }
+            family
+                .isolation
+                .check(&ours, &self.net, self.oracle.leader(*name));
         }
     }
 
