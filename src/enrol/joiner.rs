@@ -110,6 +110,12 @@ impl Joiner {
         }
     }
 
+    /// Whether the agent still has that random key. Members that look for an earlier owner of its
+    /// address then seem to have a wrong key.
+    pub(crate) fn awaits_keys(&self) -> bool {
+        self.client.kind != ProofKind::AclToken && lock(&self.stored).held.is_none()
+    }
+
     /// Connects the agent's token, and gives it the one that is stored.
     pub(crate) fn link(&self, tokens: Box<dyn AgentToken>) {
         self.client.tokens.get_or_init(|| tokens);

@@ -191,6 +191,7 @@ pub(super) fn why(
         registered: parts.registered.clone(),
         host: Arc::clone(&parts.host),
         bootstrap_expect: parts.config.bootstrap_expect,
+        joiner: parts.joiner.clone(),
     };
     tasks.spawn(
         "monitor",

@@ -14,6 +14,7 @@ use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::peers::Peers;
 use crate::agent::server::bootstrap::BootstrapDriver;
+use crate::enrol::Joiner;
 use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::raft::view::RaftView;
@@ -44,6 +45,7 @@ pub(crate) struct Inputs {
     pub(crate) registered: watch::Receiver<bool>,
     pub(crate) bootstrap_expect: Option<u32>,
     pub(crate) host: Arc<dyn Host>,
+    pub(crate) joiner: Option<Arc<Joiner>>,
 }
 
 /// Collects the facts that determine whether the agent is ready. It remembers some earlier values,
@@ -91,7 +93,8 @@ impl Gatherer {
             tls_called: conflicts::tls(&inputs.tls, &members, false),
             tls_caller: conflicts::tls(&inputs.tls, &members, true),
             is_called_with_another_key: self
-                .is_called_with_another_key(inputs.gossip.counters().turned_key),
+                .is_called_with_another_key(inputs.gossip.counters().turned_key)
+                && !inputs.joiner.as_ref().is_some_and(|it| it.awaits_keys()),
             founding: inputs.bootstrap.as_ref().map(|bootstrap| bootstrap.said()),
             voters: status
                 .map(|status| voters(&status, &members))
