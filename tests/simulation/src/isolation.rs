@@ -19,7 +19,7 @@ use crate::net::Net;
 use crate::oracle::configuration;
 use crate::story;
 
-/// How long a computer stays exposed after its fault, in milliseconds. TCP takes up to 5 s to
+/// How long a computer stays exposed once it is ready again, in milliseconds. TCP takes up to 5 s to
 /// resend, and a verdict that was reached during the fault must still be committed.
 const GRACE_MS: u64 = 10_000;
 
@@ -40,6 +40,8 @@ pub struct Isolation {
 struct Node {
     /// When its agent started; none until one has run.
     started: Option<u64>,
+    /// Whether it has been exposed, and has not been ready since.
+    is_returning: bool,
     exposed_until: u64,
     /// What it had when it was last looked at while not exposed.
     session: Option<SessionId>,
@@ -120,7 +122,11 @@ impl Isolation {
         let before = node.started;
         node.started = computer.agent().map(|it| it.started).or(before);
         let has_restarted = before.is_some() && before != node.started;
-        if has_restarted || is_exposed && node.started.is_some() {
+        let is_ready = || computer.with(|node| node.why().is_ready()) == Some(true);
+        node.is_returning = has_restarted
+            || is_exposed && node.started.is_some()
+            || node.is_returning && !is_ready();
+        if node.is_returning {
             node.exposed_until = now + GRACE_MS;
         }
         let Some(agent) = computer.agent().filter(|_| now >= node.exposed_until) else {

@@ -150,7 +150,10 @@ impl Season {
     fn expect_voters(&mut self) -> Option<()> {
         self.expect(VOTERS_MS, "scaling: the voters are not the servers", |it| {
             it.world.has_all_voters(FAMILY)
-        })
+        })?;
+        // A leader lists its new voters before that change is committed.
+        self.pass_until(self.world.now + 1_000);
+        Some(())
     }
 
     /// Lets time pass until a condition holds, and fails the run if that takes too long.
