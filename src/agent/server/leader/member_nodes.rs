@@ -76,15 +76,15 @@ fn missing(
         .filter_map(|member| {
             let name = member.says.name.as_str();
             let id = member.says.node_id;
-            // The name may have passed to another node, whose sessions must not end.
-            let has_entry = || {
-                state
-                    .node_id(name)
-                    .is_some_and(|it| it == id || it == NodeId::default())
-            };
+            // The entry may be another node's. A verdict on this member must neither end that
+            // node's sessions, nor revive it.
+            let holder = state.node_id(name);
+            if holder.is_some_and(|it| it != id && it != NodeId::default()) {
+                return None;
+            }
             let health = match member.status {
                 MemberStatus::Alive | MemberStatus::Leaving => Health::Passing,
-                MemberStatus::Failed if has_entry() => Health::Critical,
+                MemberStatus::Failed if holder.is_some() => Health::Critical,
                 MemberStatus::Failed | MemberStatus::Left => return None,
             };
             let checks = if state.health(name, SERF_HEALTH) == Some(health) {
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_member_is_critical_only_if_it_is_gone_and_owns_its_name() {
+    fn member_changes_only_its_own_entry_and_fails_only_if_it_is_gone() {
         let web = |n, status| [member(n, "web", status, Role::Client)];
         let mut state = State::default();
         let first = missing(&web(5, MemberStatus::Alive), &state, |_| false);
@@ -196,5 +196,9 @@ mod tests {
             let found = missing(&web(n, MemberStatus::Failed), &state, |_| is_gone);
             assert_eq!(found.len(), expected, "{n} {is_gone}");
         }
+        let failed = missing(&web(5, MemberStatus::Failed), &state, |_| true);
+        state.apply(3, &Command::Register(failed));
+        let revived = missing(&web(6, MemberStatus::Alive), &state, |_| false);
+        assert!(revived.is_empty());
     }
 }
