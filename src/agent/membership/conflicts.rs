@@ -4,6 +4,7 @@
 //! This module does not decide which agent is refused: gossip does.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -141,7 +142,10 @@ pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
 /// connections if `is_caller` is true, and at outgoing connections otherwise.
 pub(crate) fn tls(tls: &Tls, members: &[Member], is_caller: bool) -> Option<Said> {
     let troubles = tls.troubles(TLS_FRESH);
-    let last = troubles.iter().find(|one| one.is_caller == is_caller)?;
+    let mut troubles = troubles.iter().filter(|one| one.is_caller == is_caller);
+    // A client's certificate keeps no server from being ready. And a new server rejects every
+    // enrolled client, until the log has brought it the node CAs.
+    let last = troubles.find(|one| !is_caller || !has_only_clients(one.addr.ip(), members))?;
     let is_it = |member: &&Member| {
         let server = member.says.server();
         server.is_some_and(|server| server.rpc_addr == last.addr)
@@ -157,6 +161,12 @@ pub(crate) fn tls(tls: &Tls, members: &[Member], is_caller: bool) -> Option<Said
         line: format!("{who}: {}", last.fault),
         missing: vec![who],
     })
+}
+
+/// Whether the members at an address are clients, and there is one.
+fn has_only_clients(ip: IpAddr, members: &[Member]) -> bool {
+    let there = || members.iter().filter(|it| it.says.gossip_addr.ip() == ip);
+    there().next().is_some() && there().all(|it| it.says.server().is_none())
 }
 
 fn latest(
@@ -204,6 +214,16 @@ mod tests {
             own: false,
             refused_by,
         }
+    }
+
+    #[test]
+    fn only_an_address_without_servers_counts_as_a_client() {
+        use crate::http::fake::{member, server};
+        use crate::types::{MemberStatus::Alive, Role};
+        let members = [member(1, "c", Alive, Role::Client), server(1, "s", Alive)];
+        let ip = members[0].says.gossip_addr.ip();
+        let counts = [0, 1, 2].map(|count| has_only_clients(ip, &members[..count]));
+        assert_eq!(counts, [false, true, false]);
     }
 
     #[test]
