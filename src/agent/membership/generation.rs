@@ -43,11 +43,11 @@ pub(crate) async fn run(gossip: Gossip, dir: DataDir, end: mpsc::Sender<End>) {
     }
 }
 
-/// The generation of another process with this node id, if it is higher and that process did not
-/// report the conflict itself.
+/// The generation of another process with this node id, if it is higher and a third member has
+/// refused this agent for it. A process that meets this agent itself is no former one.
 fn higher(own: &Announcement, conflict: &Conflict) -> Option<u64> {
     let is_it = conflict.kind == ConflictKind::NodeId
-        && conflict.refused_by != Some(RefusedBy::Other)
+        && conflict.refused_by == Some(RefusedBy::Third)
         && conflict.theirs.node_id == Some(own.node_id);
     let generation = conflict.theirs.generation;
     generation.filter(|theirs| is_it && *theirs > own.generation)
