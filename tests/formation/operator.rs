@@ -205,6 +205,10 @@ fn bound_to_the_lost(world: &World) -> ClusterId {
         let mut ledger = promise(&view, &proposal);
         if name == "n2" {
             ledger = with_raft(&view, &ledger, cluster);
+            // Without any file of the log, the server would start as a new one.
+            let log = world.path("data-2/raft/log");
+            std::fs::create_dir_all(&log).unwrap();
+            std::fs::write(log.join("LOCK"), "").unwrap();
         }
         dir.store("founding", &ledger).unwrap();
     }

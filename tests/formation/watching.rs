@@ -285,10 +285,12 @@ async fn server_whose_leave_would_break_the_quorum_refuses_unless_forced() {
     vote(&all).await;
     let (mut dead, mut leaving) = (servers.pop().unwrap(), servers.pop().unwrap());
     dead.kill().await;
-    eventually("n3 is failed", || async {
-        (leaving.members(4).await == ["n3"]).then_some(())
-    })
-    .await;
+    for server in [&leaving, &servers[0]] {
+        eventually("n3 is failed", || async {
+            (server.members(4).await == ["n3"]).then_some(())
+        })
+        .await;
+    }
     let refused = asked(&leaving, &["leave"]).await;
     assert_eq!((refused.code, refused.stdout.as_str()), (Some(1), ""));
     let text = "Error leaving: Unexpected response code: 500 (leaving would break the quorum: the \
