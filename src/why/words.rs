@@ -50,7 +50,7 @@ pub(super) fn with_silent_sources(mut said: Said, asked: &[&Source]) -> Said {
             "{}; no answer for {} s or more from {}",
             said.line,
             least.as_secs(),
-            short_list(&silent.map(subject).collect::<Vec<_>>())
+            short_list(silent.map(subject))
         );
     }
     let is_new = |name: &String| !said.missing.contains(name);

@@ -23,6 +23,9 @@ use crate::story;
 /// resend, and a verdict that was reached during the fault must still be committed.
 const GRACE_MS: u64 = 10_000;
 
+/// An agent this young may have been down since the last look, in milliseconds.
+const RESTART_MS: u64 = 1_000;
+
 /// What the computers of one family have had so far.
 #[derive(Debug, Default)]
 pub struct Isolation {
@@ -171,6 +174,9 @@ fn can_lead(leader: &Computer, servers: &[&Computer], net: &Net) -> bool {
     let is_well = |it: &Computer| {
         it.is_member()
             && it.is_running()
+            && it
+                .agent()
+                .is_some_and(|agent| agent.started + RESTART_MS < story::now())
             && it.disk.is_healthy()
             && !it.clock.is_wrong()
             && net.is_linked(leader.ip, it.ip)
