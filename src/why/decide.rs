@@ -169,6 +169,10 @@ fn cut_off(facts: &Facts) -> Option<Said> {
 /// A failed outgoing connection is always reported. A failed incoming connection is reported only
 /// while this agent is waiting for other servers, because the peer may be one of them.
 fn tls_mismatch(facts: &Facts) -> Option<Said> {
+    // One server is enough for a client. Another one may lag, and not know its enrolment yet.
+    if !facts.is_server && has_server_with_leader(facts) {
+        return None;
+    }
     let waiting = [
         Reason::Joining,
         Reason::WaitingForServers,

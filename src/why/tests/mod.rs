@@ -306,6 +306,15 @@ fn client_relays_server_reason() {
 }
 
 #[test]
+fn client_that_one_server_serves_does_not_blame_tls() {
+    let facts = Facts {
+        tls_called: Some(said(Reason::TlsMismatch, &["s2"])),
+        ..told(client(), Reason::Ready)
+    };
+    check([(Reason::Joining, facts)]);
+}
+
+#[test]
 fn tls_mismatch_precedence_depends_on_direction() {
     let called = |facts| Facts {
         tls_called: Some(said(Reason::TlsMismatch, &["s2"])),
