@@ -219,8 +219,7 @@ impl Cold {
 
     fn has_all_joined(&self) -> bool {
         let all = &self.world.computers;
-        let is_ready = |c: &Computer| c.with(|node| node.why().is_ready()) == Some(true);
-        all.iter().all(is_ready) && self.world.is_settled(FAMILY)
+        all.iter().all(Computer::is_ready) && self.world.is_settled(FAMILY)
     }
 }
 

@@ -225,6 +225,11 @@ impl Computer {
         !self.is_paused() && self.agent().is_some()
     }
 
+    /// Whether an agent runs and reports that it is ready.
+    pub fn is_ready(&self) -> bool {
+        self.with(|node| node.why().is_ready()) == Some(true)
+    }
+
     /// The agent, while one runs.
     pub fn agent(&self) -> Option<Running> {
         self.life.as_ref()?.process.agent()

@@ -125,10 +125,9 @@ impl Isolation {
         let before = node.started;
         node.started = computer.agent().map(|it| it.started).or(before);
         let has_restarted = before.is_some() && before != node.started;
-        let is_ready = || computer.with(|node| node.why().is_ready()) == Some(true);
         node.is_returning = has_restarted
             || is_exposed && node.started.is_some()
-            || node.is_returning && !is_ready();
+            || node.is_returning && !computer.is_ready();
         if node.is_returning {
             node.exposed_until = now + GRACE_MS;
         }

@@ -24,7 +24,7 @@ enum Fault {
     /// A join source does not list all servers.
     PartialList,
     Throttling,
-    /// A server's disk is full, slow or hung.
+    /// A disk is full, slow or hung.
     Disk,
     Clock,
     /// An agent has the name or the id of another one.
@@ -92,7 +92,7 @@ impl Reasons {
             (Fault::ServerDown, servers().any(|it| !it.is_running())),
             (Fault::PartialList, members().any(lacks_server)),
             (Fault::Throttling, net.is_throttled()),
-            (Fault::Disk, servers().any(|it| !it.disk.is_healthy())),
+            (Fault::Disk, members().any(|it| !it.disk.is_healthy())),
             (Fault::Clock, members().any(|it| it.clock.is_wrong())),
             (Fault::Duplicate, all().any(|it| it.is_copy && it.is_on())),
         ];

@@ -149,8 +149,7 @@ fn until(world: &mut World, what: &str, is_so: impl Fn(&World) -> bool) {
 }
 
 fn are_ready(world: &World, agents: Range<usize>) -> bool {
-    let is_ready = |it: &Computer| it.with(|node| node.why().is_ready()) == Some(true);
-    world.computers[agents].iter().all(is_ready)
+    world.computers[agents].iter().all(Computer::is_ready)
 }
 
 fn cluster(computer: &Computer) -> Option<ClusterId> {

@@ -154,7 +154,10 @@ impl Season {
             return matches!(kind, Kind::Kill | Kind::PowerCut | Kind::SlowDisks);
         }
         match kind {
-            Kind::Copy => self.is_quiet() && self.is_whole(at),
+            // Before the original has enrolled, its copy could spend its join token.
+            Kind::Copy => {
+                self.is_quiet() && self.is_whole(at) && self.world.computers[at].is_ready()
+            }
             Kind::LongCut => !self.had_long_cut && self.is_quiet() && self.is_whole(at),
             // A token that is created with a wrong clock has a wrong expiry.
             Kind::ClockJump => self.security.as_ref().is_none_or(|it| it.is_set_up()),

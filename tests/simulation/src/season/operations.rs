@@ -134,7 +134,7 @@ impl Season {
             self.world.computers[*at].kill();
             self.world.start(*at);
             self.expect(VOTERS_MS, "a restart: not ready", |it| {
-                it.world.computers[*at].with(|node| node.why().is_ready()) == Some(true)
+                it.world.computers[*at].is_ready()
             })?;
         }
         Some(())
