@@ -27,6 +27,8 @@ const V0_1: Version = (0, 1);
 pub(crate) const V0_2: Version = (0, 2);
 /// Adds reads that the server filters, and ACLs.
 pub(crate) const V0_3: Version = (0, 3);
+/// Adds requests between datacenters, and what enrolment grants.
+pub(crate) const V0_4: Version = (0, 4);
 
 /// Prefix of the error message returned when a server is too old.
 pub(crate) const TOO_OLD: &str = "servers of an earlier version cannot read this yet";
