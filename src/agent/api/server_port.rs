@@ -12,7 +12,7 @@ use crate::agent::peers::Peers;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response, Time};
 use crate::agent::route::Router;
-use crate::agent::route::local::Local;
+use crate::agent::route::handlers::local::Local;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::bootstrap::{Offer, Speech};

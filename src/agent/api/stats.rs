@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::agent::route::local::Local;
+use crate::agent::route::handlers::local::Local;
 use crate::agent::running::Parts;
 use crate::gossip::{Counters, KeyUse, ShownKeys};
 use crate::http::{AutopilotReport, Stats};

@@ -8,7 +8,7 @@ use super::start::Base;
 use crate::agent::common::AgentError;
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::protocol::transport::RpcTransport;
-use crate::agent::route::acl::agreement;
+use crate::agent::route::handlers::acl::agreement;
 use crate::agent::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
 use crate::agent::server::identity::Starting;
 use crate::agent::server::{recover, rejoin_age, removed};

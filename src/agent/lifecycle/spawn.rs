@@ -15,7 +15,7 @@ use crate::agent::membership::evidence::Evidence;
 use crate::agent::membership::{adopt, conflicts, duplicate, generation, lost_cluster, member_log};
 use crate::agent::peers::Prober;
 use crate::agent::protocol::generations::Generations;
-use crate::agent::route::session_timers;
+use crate::agent::route::handlers::session_timers;
 use crate::agent::running::register::AgentCatalog;
 use crate::agent::running::{Parts, access, acl_warnings, clocks, register, removal, succession};
 use crate::agent::server::leader::Reconciler;

@@ -19,7 +19,7 @@ use crate::agent::membership::cluster_id::Membership;
 use crate::agent::peers::Peers;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::route::Router;
-use crate::agent::route::local::Local;
+use crate::agent::route::handlers::local::Local;
 use crate::agent::running::Parts;
 use crate::agent::running::access::Access;
 use crate::agent::running::acl_warnings::DeniedLookup;

@@ -5,17 +5,10 @@
 //! write with an unknown outcome is never retried: if the first attempt succeeded, the retry could
 //! overwrite another client's later write.
 
-pub(crate) mod acl;
-mod enrolment;
-pub(crate) mod local;
-mod reads;
-pub(crate) mod session_timers;
-mod snapshots;
+pub(crate) mod handlers;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transfers;
-pub(crate) mod voters;
-mod writes;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -37,7 +30,7 @@ use crate::http::NodeError;
 use crate::peers::Probe;
 use crate::rpc::{Outcome, Pool, RpcError};
 use crate::telemetry::series;
-use local::Local;
+use handlers::local::Local;
 
 /// Initial retry backoff. It doubles up to [`PAUSE_MAX`], and is cut short when the leader changes.
 const PAUSE_MIN: Duration = Duration::from_millis(5);

@@ -18,7 +18,7 @@ use crate::acl::{
 };
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::route::Router;
-use crate::agent::route::local::Local;
+use crate::agent::route::handlers::local::Local;
 use crate::api::{AccessControl, Edit, NodeError, Resolution};
 use crate::config::{AclConfig, AgentConfig, DownPolicy};
 use crate::host::{Host, lock};

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::Parts;
 use crate::acl::{Caller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
 use crate::agent::common::{AgentError, End};
-use crate::agent::route::acl::agreement;
+use crate::agent::route::handlers::acl::agreement;
 use crate::api::{AccessControl as _, Outcome, Resolution, Selection};
 use crate::host::lock;
 use crate::why::{Warning, WarningCode};

@@ -18,7 +18,7 @@ use tracing::{info, warn};
 
 use crate::agent::common::members::{alive, alive_servers, holder};
 use crate::agent::peers::Peers;
-use crate::agent::route::acl::AclAdmin;
+use crate::agent::route::handlers::acl::AclAdmin;
 use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View};
 use crate::gossip::Gossip;
 use crate::peers::{Probe, Question};

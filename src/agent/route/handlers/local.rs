@@ -11,12 +11,12 @@ use super::acl::{AclAdmin, Guard, Logins};
 use super::reads::{Reads, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
-use super::transfers::Transfers;
 use super::voters;
 use super::writes::Writes;
 use crate::acl::{Authorizer, Caller};
 use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Request, Response};
+use crate::agent::route::transfers::Transfers;
 use crate::api::{Workers, overloaded};
 use crate::config::AgentConfig;
 use crate::enrol::Issuer;
@@ -107,7 +107,7 @@ impl Local {
     }
 
     /// The threads for large work.
-    pub(super) const fn workers(&self) -> &Workers {
+    pub(crate) const fn workers(&self) -> &Workers {
         &self.workers
     }
 

@@ -14,7 +14,7 @@ use crate::acl::{
     MANAGEMENT_ID, NOT_BOOTSTRAPPED, NOT_FOUND, Object, Secret, Token,
 };
 use crate::agent::protocol::{Request, Response};
-use crate::agent::route::reads::{Rejection, barrier, failed};
+use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::api::enrolment::Operation;
 use crate::api::{Consistency, Edit, NodeError, Selection, enforce, rehearse};
 use crate::config::{AclConfig, AgentConfig};

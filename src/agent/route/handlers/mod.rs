@@ -1,0 +1,10 @@
+//! Answers the requests that reach a server. [`local::Local`] passes each one to its handler.
+
+pub(crate) mod acl;
+mod enrolment;
+pub(crate) mod local;
+mod reads;
+pub(crate) mod session_timers;
+mod snapshots;
+pub(crate) mod voters;
+mod writes;
