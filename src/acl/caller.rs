@@ -38,7 +38,7 @@ impl fmt::Debug for Secret {
 
 /// The sender of a request. The default has no token.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Caller {
+pub(crate) struct ApiCaller {
     pub(crate) token: Option<Secret>,
     /// Set by an agent that denies by default. A server that enforces no ACLs refuses such a
     /// request, so that the agent's API is never open by mistake.
@@ -51,7 +51,7 @@ pub(crate) struct Caller {
     pub(crate) is_server: bool,
 }
 
-impl Caller {
+impl ApiCaller {
     /// The caller with this token; without one if it is empty.
     pub(crate) fn with_token(token: &str) -> Self {
         Self {
@@ -149,11 +149,11 @@ impl AgentTokens {
             TokenSetting::ConfigFile => &mut self.config_file,
             TokenSetting::Dns => &mut self.dns,
             TokenSetting::Replication => &mut self.replication,
-        } = Caller::with_token(token).token;
+        } = ApiCaller::with_token(token).token;
     }
 
     /// The caller's own token, or else that of its setting, or else the default token.
-    pub(crate) fn token_of<'a>(&'a self, caller: &'a Caller) -> Option<&'a Secret> {
+    pub(crate) fn token_of<'a>(&'a self, caller: &'a ApiCaller) -> Option<&'a Secret> {
         let configured = match caller.setting {
             TokenSetting::Agent => &self.agent,
             TokenSetting::ConfigFile => &self.config_file,
@@ -167,8 +167,8 @@ impl AgentTokens {
     }
 
     /// The caller with the token of [`Self::token_of`].
-    pub(crate) fn identify(&self, caller: &Caller) -> Caller {
-        Caller {
+    pub(crate) fn identify(&self, caller: &ApiCaller) -> ApiCaller {
+        ApiCaller {
             token: self.token_of(caller).cloned(),
             ..*caller
         }

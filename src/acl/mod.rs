@@ -1,7 +1,7 @@
 //! Access control in Consul's model: rules, the objects that hold them, and the authorizer.
 //!
 //! ```text
-//!  Caller --> Token --+--> Policy ------------+--> Grant --> Authorizer --> allowed, or a Denial
+//!  ApiCaller --> Token --+--> Policy ------------+--> Grant --> Authorizer --> allowed, or a Denial
 //!  (secret)           +--> Role --> Policy ---+
 //!                     +--> Identity (template)+
 //! ```
@@ -19,7 +19,7 @@ pub(crate) mod template;
 mod tests;
 
 pub(crate) use authorizer::{Authorizer, DefaultPolicy, Denial, Grant, Holder, Source};
-pub(crate) use caller::{AgentTokens, Caller, Secret, TokenSetting};
+pub(crate) use caller::{AgentTokens, ApiCaller, Secret, TokenSetting};
 pub(crate) use object::{
     ANONYMOUS_ID, AuthMethod, BindingRule, Body, Identity, Kind, Link, Links, MANAGEMENT_ID,
     Object, Policy, Role, Token,

@@ -97,9 +97,9 @@ fn caller_falls_back_to_its_setting_and_then_to_the_default_token() {
     tokens.set(TokenSetting::Default, "default");
     tokens.set(TokenSetting::Dns, "dns");
     let callers = [
-        Caller::with_token("own"),
-        Caller::of(TokenSetting::Dns),
-        Caller::of(TokenSetting::Agent),
+        ApiCaller::with_token("own"),
+        ApiCaller::of(TokenSetting::Dns),
+        ApiCaller::of(TokenSetting::Agent),
     ];
     let used = callers.map(|caller| tokens.identify(&caller).secret().to_owned());
     assert_eq!(used, ["own", "dns", "default"]);

@@ -12,7 +12,7 @@ use tracing::warn;
 
 use super::NodeError;
 use crate::acl::{
-    self, Authorizer, Caller, DefaultPolicy, Denial, Grant, Kind, Object, Secret, TokenSetting,
+    self, ApiCaller, Authorizer, DefaultPolicy, Denial, Grant, Kind, Object, Secret, TokenSetting,
 };
 use crate::host::{LogLimiter, lock};
 use crate::telemetry::series;
@@ -67,18 +67,18 @@ pub(crate) trait AccessControl: Send + Sync {
     fn is_enforced_at(&self, server: crate::types::NodeId) -> Option<bool>;
 
     /// Gives a caller without a token the agent's token for it.
-    fn identify(&self, caller: &Caller) -> Caller;
+    fn identify(&self, caller: &ApiCaller) -> ApiCaller;
 
     /// Whether this agent can tell, without asking another, that the token is not valid.
-    fn is_revoked(&self, caller: &Caller) -> bool;
+    fn is_revoked(&self, caller: &ApiCaller) -> bool;
 
-    fn authorizer(&self, caller: Caller, how: Resolution) -> Pending<'_, Arc<Authorizer>>;
+    fn authorizer(&self, caller: ApiCaller, how: Resolution) -> Pending<'_, Arc<Authorizer>>;
 
     /// The rules of the caller, or of the token with this accessor.
-    fn grant(&self, caller: Caller, accessor: Option<String>) -> Pending<'_, Grant>;
+    fn grant(&self, caller: ApiCaller, accessor: Option<String>) -> Pending<'_, Grant>;
 
     /// Returns the object that was written or deleted; `None` if there was none to delete.
-    fn edit(&self, caller: Caller, edit: Edit) -> Pending<'_, Option<Object>>;
+    fn edit(&self, caller: ApiCaller, edit: Edit) -> Pending<'_, Option<Object>>;
 
     fn set_token(&self, setting: TokenSetting, token: String) -> Pending<'_, ()>;
 }

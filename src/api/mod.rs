@@ -5,7 +5,7 @@
 //!  (query::*)  (caller)   (?cached)                                 (agent)    Selection::run
 //! ```
 //!
-//! A handler holds a [`Reader`], which is bound to one [`Caller`]. It builds a typed query, and gets
+//! A handler holds a [`Reader`], which is bound to one [`ApiCaller`]. It builds a typed query, and gets
 //! a result that it may share with other handlers, together with its encodings. Work that is too
 //! large for an async task runs on [`Workers`].
 
@@ -25,10 +25,10 @@ mod tests;
 mod upstream;
 mod workers;
 
-pub(crate) use crate::acl::Caller;
+pub(crate) use crate::acl::ApiCaller;
 pub(crate) use access::{AccessControl, Edit, Resolution, enforce, rehearse};
 pub(crate) use node::{Consistency, NodeError};
-pub(crate) use reader::{Options, Reader, Response};
+pub(crate) use reader::{Options, ReadResult, Reader};
 pub(crate) use selected::Selected;
 #[cfg(test)]
 pub(crate) use selection::Data;

@@ -13,7 +13,7 @@ use super::selection::Data;
 use super::source::mismatch;
 use super::upstream::Upstream;
 use super::{
-    AccessControl, Caller, Consistency, NodeError, Reading, Resolution, Slots, Source, Workers,
+    AccessControl, ApiCaller, Consistency, NodeError, Reading, Resolution, Slots, Source, Workers,
 };
 use crate::acl::Authorizer;
 
@@ -34,7 +34,7 @@ pub(crate) struct Options {
 /// Reads the cluster's state on behalf of one caller.
 #[derive(Clone)]
 pub(crate) struct Reader {
-    caller: Caller,
+    caller: ApiCaller,
     source: Arc<dyn Source>,
     slots: Slots,
     cache: Arc<Cache>,
@@ -44,7 +44,7 @@ impl Reader {
     /// The reader for the anonymous caller.
     pub(crate) fn new(source: Arc<dyn Source>) -> Self {
         Self {
-            caller: Caller::default(),
+            caller: ApiCaller::default(),
             source,
             slots: Slots::default(),
             cache: Arc::default(),
@@ -52,7 +52,7 @@ impl Reader {
     }
 
     /// The reader of the same agent for another caller.
-    pub(crate) fn for_caller(&self, caller: Caller) -> Self {
+    pub(crate) fn for_caller(&self, caller: ApiCaller) -> Self {
         Self {
             caller,
             ..self.clone()
@@ -65,12 +65,12 @@ impl Reader {
     }
 
     /// The caller as it sent its request.
-    pub(crate) const fn sender(&self) -> &Caller {
+    pub(crate) const fn sender(&self) -> &ApiCaller {
         &self.caller
     }
 
     /// The caller, with the agent's token for it if it has none of its own.
-    pub(crate) fn caller(&self) -> Caller {
+    pub(crate) fn caller(&self) -> ApiCaller {
         let identified = self.access().map(|access| access.identify(&self.caller));
         identified.unwrap_or_else(|| self.caller.clone())
     }
@@ -101,7 +101,7 @@ impl Reader {
         &self,
         query: Typed<T>,
         options: Options,
-    ) -> impl Future<Output = Result<Response<T>, NodeError>> {
+    ) -> impl Future<Output = Result<ReadResult<T>, NodeError>> {
         let upstream = Upstream {
             source: Arc::clone(&self.source),
             slots: self.slots.clone(),
@@ -119,7 +119,7 @@ impl Reader {
         } else {
             async move { Ok((upstream.current(options.max_stale).await?, None)) }.boxed()
         };
-        reading.map_ok(move |(reading, cache_age): (Reading, _)| Response {
+        reading.map_ok(move |(reading, cache_age): (Reading, _)| ReadResult {
             is_filtered: has_token && reading.data.is_filtered(),
             reading,
             cache_age,
@@ -129,7 +129,7 @@ impl Reader {
 }
 
 /// The result of a [`Typed<T>`].
-pub(crate) struct Response<T> {
+pub(crate) struct ReadResult<T> {
     pub(crate) reading: Reading,
     /// On a cache hit, how long the result may have been out of date.
     pub(crate) cache_age: Option<Duration>,
@@ -138,7 +138,7 @@ pub(crate) struct Response<T> {
     pick: Pick<T>,
 }
 
-impl<T: 'static> Response<T> {
+impl<T: 'static> ReadResult<T> {
     /// The result.
     ///
     /// # Errors

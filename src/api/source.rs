@@ -11,7 +11,8 @@ use super::enrolment;
 use super::node::{Found, Node, Read};
 use super::selection::Inputs;
 use super::{
-    AccessControl, Caller, Consistency, NodeError, ROW_BYTES, Selected, Selection, Workers, filter,
+    AccessControl, ApiCaller, Consistency, NodeError, ROW_BYTES, Selected, Selection, Workers,
+    filter,
 };
 use crate::state::acl::View;
 use crate::state::{Answer, Query};
@@ -61,12 +62,12 @@ pub(crate) type Outcome = Result<Reading<Option<Arc<Selected>>>, NodeError>;
 /// Answers reads.
 pub(crate) trait Source: Send + Sync + 'static {
     /// Performs a read. A blocking read may fail with `NoLeader` as soon as its server cannot go on.
-    fn select<'a>(&'a self, caller: &'a Caller, select: Select) -> BoxFuture<'a, Outcome>;
+    fn select<'a>(&'a self, caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome>;
 
     /// Carries out an operation on enrolment. A backend without one has no CAs.
     fn enrolment<'a>(
         &'a self,
-        _caller: &'a Caller,
+        _caller: &'a ApiCaller,
         operation: enrolment::Operation,
     ) -> BoxFuture<'a, Result<serde_json::Value, NodeError>> {
         std::future::ready(operation.unsupported("this agent has no secure join")).boxed()
@@ -88,7 +89,7 @@ pub(crate) trait Source: Send + Sync + 'static {
 
 /// Makes a source of any implementation of the public trait.
 impl Source for (Arc<dyn Node>, Workers) {
-    fn select<'a>(&'a self, _caller: &'a Caller, select: Select) -> BoxFuture<'a, Outcome> {
+    fn select<'a>(&'a self, _caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
         select_by_queries(select, &self.1, |read| self.0.read(read)).boxed()
     }
 

@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::sharing::Flight;
 use super::source::mismatch;
 use super::{
-    Caller, Consistency, NodeError, OVERLOADED, Outcome, Reading, Select, Selection, Slot, Slots,
-    Source,
+    ApiCaller, Consistency, NodeError, OVERLOADED, Outcome, Reading, Select, Selection, Slot,
+    Slots, Source,
 };
 
 /// The pause after a blocking read has failed, so that a persistent failure is no busy loop.
@@ -21,7 +21,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 pub(super) struct Upstream {
     pub(super) source: Arc<dyn Source>,
     pub(super) slots: Slots,
-    pub(super) caller: Caller,
+    pub(super) caller: ApiCaller,
     pub(super) selection: Selection,
     pub(super) consistency: Consistency,
 }

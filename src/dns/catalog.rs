@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 
 use crate::api::node::{self, Read};
 use crate::api::{
-    Caller, Consistency, NodeError, Outcome, Reader, Select, Source, Workers, select_by_queries,
+    ApiCaller, Consistency, NodeError, Outcome, Reader, Select, Source, Workers, select_by_queries,
 };
 use crate::state::{Answer, Query};
 
@@ -63,7 +63,7 @@ struct CatalogSource {
 }
 
 impl Source for CatalogSource {
-    fn select<'a>(&'a self, _caller: &'a Caller, select: Select) -> BoxFuture<'a, Outcome> {
+    fn select<'a>(&'a self, _caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
         let read = async |read: Read| {
             let found = self
                 .catalog

@@ -15,7 +15,7 @@ use super::records::{self, Question, Records};
 use super::responder::Responder;
 use super::target::{self, Target};
 use crate::api::query::{self, Typed};
-use crate::api::{Consistency, Options, Response};
+use crate::api::{Consistency, Options, ReadResult};
 use crate::state::{Instance, PreparedAnswer, PreparedRead};
 use crate::types::duration;
 
@@ -132,7 +132,7 @@ impl Responder {
     /// Returns them in random order.
     fn served<'a>(
         &self,
-        answer: &'a Response<Vec<Instance>>,
+        answer: &'a ReadResult<Vec<Instance>>,
         tag: Option<&str>,
     ) -> Vec<&'a Instance> {
         let Ok(instances) = answer.value() else {
@@ -146,7 +146,7 @@ impl Responder {
     }
 
     /// Queries the catalog. Retries on the leader if the result is older than `max_stale`.
-    pub(super) async fn find<T>(&self, query: Typed<T>) -> Result<Response<T>, ResponseCode> {
+    pub(super) async fn find<T>(&self, query: Typed<T>) -> Result<ReadResult<T>, ResponseCode> {
         let max_stale = self.settings.allow_stale.then_some(self.settings.max_stale);
         let max_age = Some(self.cache.max_age).filter(|age| self.cache.enabled && !age.is_zero());
         let options = Options {

@@ -13,7 +13,7 @@ use tracing::{debug, info, warn};
 use super::message::{self, Proof, Request};
 use super::response::{Grant, Response};
 use super::rules::{Admitted, Denial, Rules, refused};
-use crate::acl::{self, Authorizer, Body, Caller, Kind, Level, Object, Resource};
+use crate::acl::{self, ApiCaller, Authorizer, Body, Kind, Level, Object, Resource};
 use crate::api::NodeError;
 use crate::config::{EnrolmentConfig, Platform};
 use crate::gossip::Gossip;
@@ -43,7 +43,7 @@ const SANS_MAX: usize = 64;
 /// What the issuer needs from the request path of its server.
 pub(crate) trait Server: Sync {
     /// The rights of a caller.
-    fn authorize(&self, caller: &Caller) -> Result<Arc<Authorizer>, NodeError>;
+    fn authorize(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError>;
 
     /// Writes a command if this server is the leader.
     fn commit(&self, command: Command) -> impl Future<Output = Result<Applied, NodeError>> + Send;
@@ -200,7 +200,7 @@ impl Issuer {
         }
         let (admitted, basis) = self.verify(server, request, challenge).await?;
         let has_token = admitted.method != Method::AutoEncrypt
-            && server.authorize(&Caller::default())?.is_enforced();
+            && server.authorize(&ApiCaller::default())?.is_enforced();
         let now_ms = self.clock.now_ms();
         let admission = Admission {
             is_name_in_use: self.is_name_in_use(request, &admitted.method, now_ms),
@@ -248,7 +248,7 @@ impl Issuer {
         };
         let admitted = match &request.proof {
             Proof::AclToken(token) if self.settings.auto_encrypt.allow_tls => {
-                let rights = server.authorize(&Caller::with_token(token))?;
+                let rights = server.authorize(&ApiCaller::with_token(token))?;
                 let verdict = rights.require(Resource::Node, Level::Write, name);
                 verdict.map_err(|denial| refused(denial.to_string()))?;
                 plain(Method::AutoEncrypt)

@@ -3,7 +3,7 @@
 use crate::acl::{Authorizer, Level, Resource};
 use crate::api::filter::{self, matching};
 use crate::api::query::Typed;
-use crate::api::{Consistency, Criteria, NodeError, Options, ROW_BYTES, Response, rehearse};
+use crate::api::{Consistency, Criteria, NodeError, Options, ROW_BYTES, ReadResult, rehearse};
 use crate::http::json::{Encoded, Style};
 use crate::http::server::compression;
 use crate::http::server::endpoint::Context;
@@ -33,7 +33,7 @@ pub(super) fn read_with<T>(
     context: &Context,
     query: Typed<T>,
     options: Options,
-) -> impl Future<Output = Result<Response<T>, Refusal>> {
+) -> impl Future<Output = Result<ReadResult<T>, Refusal>> {
     // This is no `async fn`, whose future would keep room for the query while it waits.
     let (is_blocking, reading) = (
         options.min_index.is_some(),
@@ -53,7 +53,7 @@ pub(super) async fn read<T>(
     context: &Context,
     request: &ApiRequest,
     query: Typed<T>,
-) -> Result<Response<T>, Refusal> {
+) -> Result<ReadResult<T>, Refusal> {
     let mut options = request.params.options(request.random)?;
     if request.params.has("cached") {
         if options.consistency == Consistency::Consistent {
@@ -91,7 +91,7 @@ pub(super) async fn serve<T: 'static>(
 pub(super) async fn reply<T: 'static>(
     context: &Context,
     request: &ApiRequest,
-    found: &Response<T>,
+    found: &ReadResult<T>,
     encode: impl FnOnce(&T, Style) -> Encoded + Send + 'static,
 ) -> HandlerResult {
     let (workers, is_pretty) = (context.reader.workers(), request.params.has("pretty"));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::Services;
 use super::table::{CheckRow, Moment, Table};
-use crate::acl::{Authorizer, Caller, Level, Resource, Secret};
+use crate::acl::{ApiCaller, Authorizer, Level, Resource, Secret};
 use crate::definition::Probe;
 use crate::types::{Check, Health};
 
@@ -20,7 +20,7 @@ impl Services {
     /// From now on, a local alias check sees only what its token may read. `resolve` returns `None`
     /// while no server can tell, and the check then keeps its last rights. Never returns.
     #[expect(clippy::infinite_loop, reason = "it ends by being dropped")]
-    pub(crate) async fn guard_aliases<F>(&self, resolve: impl Fn(Caller) -> F)
+    pub(crate) async fn guard_aliases<F>(&self, resolve: impl Fn(ApiCaller) -> F)
     where
         F: Future<Output = Option<Arc<Authorizer>>>,
     {
@@ -38,7 +38,7 @@ impl Services {
             let is_idle = rights.is_empty() && tokens.is_empty();
             rights.retain(|token, _| tokens.contains(token));
             for token in tokens {
-                let caller = Caller::with_token(token.as_ref().map_or("", Secret::expose));
+                let caller = ApiCaller::with_token(token.as_ref().map_or("", Secret::expose));
                 rights.extend(resolve(caller).await.map(|it| (token, it)));
             }
             if !is_idle {

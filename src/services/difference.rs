@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::table::{SyncStatus, Table};
-use crate::acl::{Caller, Level, Resource, Rule, TokenSetting};
+use crate::acl::{ApiCaller, Level, Resource, Rule, TokenSetting};
 use crate::state::{Command, Deregistration, NodeItems, Registration, SERF_HEALTH};
 
 /// Id of the service that the leader registers for each server.
@@ -48,7 +48,7 @@ pub(super) struct Batch {
     pub(super) command: Command,
     pub(super) marks: Vec<Mark>,
     /// Whose token writes it. The node and all removals belong to the agent itself.
-    pub(super) caller: Caller,
+    pub(super) caller: ApiCaller,
 }
 
 impl Table {
@@ -60,7 +60,7 @@ impl Table {
     /// `one_at_a_time` limits the command to one service. The caller sets it after a larger command
     /// was rejected, to find the service that caused the rejection.
     pub(super) fn next_batch(&self, one_at_a_time: bool) -> Option<Batch> {
-        let caller = Caller::of(TokenSetting::Agent);
+        let caller = ApiCaller::of(TokenSetting::Agent);
         if let Some(id) = self.gone_services.first() {
             let checks = self
                 .gone_checks
@@ -101,7 +101,7 @@ impl Table {
     fn registrations(&self, one_at_a_time: bool) -> Option<Batch> {
         let services = self.services.values().map(|row| (row.sync, &row.caller));
         let checks = self.checks.values().map(|row| (row.sync, &row.caller));
-        let agent = Caller::of(TokenSetting::Agent);
+        let agent = ApiCaller::of(TokenSetting::Agent);
         let mut all = std::iter::once((self.node_sync, &agent))
             .chain(services)
             .chain(checks);
@@ -144,7 +144,7 @@ impl Table {
     /// Builds one registration per service from the unsynced services and health checks. Node-level
     /// checks go into a separate registration, which comes first. Each registration comes with a
     /// list of the items to mark as synced once it is written.
-    fn groups(&self, caller: &Caller) -> Vec<(Registration, Vec<Mark>)> {
+    fn groups(&self, caller: &ApiCaller) -> Vec<(Registration, Vec<Mark>)> {
         let token = self.tokens.token_of(caller);
         let is_due =
             |sync: SyncStatus, own| !sync.is_synced() && self.tokens.token_of(own) == token;

@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
-use crate::acl::{Caller, TokenSetting};
+use crate::acl::{ApiCaller, TokenSetting};
 use crate::definition::{CheckDefinition, encode_check, encode_service};
 use crate::types::{Check, Health, Service};
 
@@ -54,7 +54,7 @@ impl FileChange {
         }
     }
 
-    pub(super) fn service(service: &Service, caller: &Caller) -> Self {
+    pub(super) fn service(service: &Service, caller: &ApiCaller) -> Self {
         Self::of(
             SERVICES,
             &service.id,
@@ -65,7 +65,7 @@ impl FileChange {
     pub(super) fn check(
         check: &Check,
         definition: Option<&CheckDefinition>,
-        caller: &Caller,
+        caller: &ApiCaller,
     ) -> Self {
         Self::of(
             CHECKS,
@@ -99,7 +99,7 @@ impl FileChange {
     }
 }
 
-fn with_token(mut content: Value, caller: &Caller) -> Value {
+fn with_token(mut content: Value, caller: &ApiCaller) -> Value {
     if let Some(token) = content.get_mut("Token") {
         *token = caller.secret().into();
     }
@@ -107,7 +107,7 @@ fn with_token(mut content: Value, caller: &Caller) -> Value {
 }
 
 /// The caller whose token stands in a stored file, or in a definition of a configuration file.
-pub(super) fn caller_of(content: &Value, setting: TokenSetting) -> Caller {
+pub(super) fn caller_of(content: &Value, setting: TokenSetting) -> ApiCaller {
     let fields = content.as_object().into_iter().flatten();
     let mut tokens = fields.filter(|(name, _)| name.eq_ignore_ascii_case("token"));
     // A token of another type must not count as absent, which would select the agent's token.
@@ -116,9 +116,9 @@ pub(super) fn caller_of(content: &Value, setting: TokenSetting) -> Caller {
         Value::String(text) => Some(text.clone()),
         other => Some(other.to_string()),
     });
-    Caller {
+    ApiCaller {
         setting,
-        ..Caller::with_token(&token.unwrap_or_default())
+        ..ApiCaller::with_token(&token.unwrap_or_default())
     }
 }
 

@@ -35,7 +35,7 @@ use rand::RngExt as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::acl::{AgentTokens, Caller};
+use crate::acl::{AgentTokens, ApiCaller};
 use crate::definition::Probe;
 use crate::state::{CheckEntry, NodeInfo};
 use crate::tls;
@@ -53,10 +53,10 @@ pub use table::{Origin, Rules};
 
 /// The services and checks of this agent. Clones share the same data.
 #[derive(Clone)]
-pub struct Services(Arc<Shared>, Caller);
+pub struct Services(Arc<Shared>, ApiCaller);
 
 /// Returns the catalog as it acts for one caller.
-pub(crate) type CatalogFor = Arc<dyn Fn(Caller) -> Arc<dyn Catalogue> + Send + Sync>;
+pub(crate) type CatalogFor = Arc<dyn Fn(ApiCaller) -> Arc<dyn Catalogue> + Send + Sync>;
 
 struct Shared {
     table: Mutex<Table>,
@@ -121,12 +121,12 @@ impl Services {
                 progress: watch::Sender::new(Progress::IDLE),
                 is_listed: watch::Sender::default(),
             }),
-            Caller::default(),
+            ApiCaller::default(),
         )
     }
 
     /// The same registry for another caller. What it registers is synced with that caller's token.
-    pub(crate) fn for_caller(&self, caller: Caller) -> Self {
+    pub(crate) fn for_caller(&self, caller: ApiCaller) -> Self {
         Self(Arc::clone(&self.0), caller)
     }
 

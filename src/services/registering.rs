@@ -9,7 +9,7 @@ use tracing::{info, warn};
 use super::files::FileChange;
 use super::table::{Moment, Origin, Table};
 use super::{Services, run};
-use crate::acl::Caller;
+use crate::acl::ApiCaller;
 use crate::definition::{CheckDefinition, Probe, ServiceDefinition};
 use crate::types::{Check, Health};
 
@@ -219,7 +219,7 @@ impl Services {
         Err(ServicesError::Failed(text.to_owned()))
     }
 
-    fn origin(&self) -> (Origin, Caller) {
+    fn origin(&self) -> (Origin, ApiCaller) {
         (Origin::Api, self.1.clone())
     }
 

@@ -9,7 +9,7 @@ use tracing::{debug, warn};
 use super::Services;
 use super::files::{self, CHECKS, FileChange, SERVICES, STATES};
 use super::table::{Origin, Table};
-use crate::acl::{Caller, TokenSetting};
+use crate::acl::{ApiCaller, TokenSetting};
 use crate::definition::{
     CheckDefinition, DefinitionError, ServiceDefinition, StoredCheck, read_check, read_service,
 };
@@ -87,7 +87,7 @@ impl Services {
         values: &[Value],
         read: fn(Loose) -> Result<T, DefinitionError>,
         checks: fn(&T) -> &[CheckDefinition],
-    ) -> Vec<(T, Caller)> {
+    ) -> Vec<(T, ApiCaller)> {
         let read = |value: &Value| {
             let definition = Loose::new(value.clone()).map_err(DefinitionError::from);
             let definition = definition.and_then(read).map_err(|why| why.to_string())?;
@@ -153,7 +153,7 @@ impl Services {
 
     /// Restores a persisted check. Returns false if the check already exists, its service is gone,
     /// or it is a script check and scripts are now disabled.
-    fn restore_check(&self, kept: StoredCheck, caller: Caller) -> bool {
+    fn restore_check(&self, kept: StoredCheck, caller: ApiCaller) -> bool {
         let StoredCheck {
             mut check,
             definition,
@@ -193,7 +193,7 @@ impl Services {
         &self,
         folder: &'static str,
         read: fn(Value) -> Result<T, DefinitionError>,
-    ) -> Vec<(T, Caller)> {
+    ) -> Vec<(T, ApiCaller)> {
         let files = self.0.keeper.kept(folder).await.unwrap_or_else(|error| {
             warn!(target: "agent", %error, folder, "failed to read stored registrations");
             Vec::new()

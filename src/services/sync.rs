@@ -15,7 +15,7 @@ use tracing::{debug, error, info, warn};
 use super::difference::{Batch, Mark};
 use super::table::Table;
 use super::{CatalogFor, Services};
-use crate::acl::{self, Caller, TokenSetting};
+use crate::acl::{self, ApiCaller, TokenSetting};
 use crate::state::{Applied, Command, NodeInfo, NodeItems, SERF_HEALTH};
 use crate::types::{Health, NodeId};
 
@@ -139,7 +139,7 @@ impl Services {
 
     /// Synchronises until the future is dropped.
     pub(super) async fn synchronise(&self, catalog_for: &CatalogFor) {
-        let catalog = catalog_for(Caller::default());
+        let catalog = catalog_for(ApiCaller::default());
         let _idle_after = IdleOnDrop(self);
         let mut state = SyncState::default();
         let mut sync_requests = self.0.sync_requests.subscribe();
@@ -221,7 +221,7 @@ impl Services {
     /// Syncs once: writes the unsynced services and checks to the catalog. If a full comparison
     /// with the catalog is due, runs the comparison first.
     async fn round(&self, catalog_for: &CatalogFor, state: &mut SyncState) -> Result<(), String> {
-        let agent = Caller::of(TokenSetting::Agent);
+        let agent = ApiCaller::of(TokenSetting::Agent);
         let catalog = catalog_for(self.read(|table| table.tokens.identify(&agent)));
         let waited = state.waits_for_upgrade;
         state.waits_for_upgrade = catalog.enter_as_before().await?;

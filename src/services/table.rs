@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::counting::Counter;
-use crate::acl::{AgentTokens, Caller};
+use crate::acl::{AgentTokens, ApiCaller};
 use crate::definition::{CheckDefinition, Probe};
 use crate::state::{CheckEntry, NodeInfo, SERF_HEALTH};
 use crate::types::{Check, Health, Service};
@@ -66,7 +66,7 @@ pub(super) struct ServiceRow {
     pub(super) service: Arc<Service>,
     pub(super) origin: Origin,
     /// Who registered it. It is written to the catalog with that token.
-    pub(super) caller: Caller,
+    pub(super) caller: ApiCaller,
     pub(super) sync: SyncStatus,
 }
 
@@ -76,7 +76,7 @@ pub(super) struct CheckRow {
     pub(super) definition: Option<Arc<CheckDefinition>>,
     pub(super) origin: Origin,
     /// Who registered it. It is written to the catalog with that token.
-    pub(super) caller: Caller,
+    pub(super) caller: ApiCaller,
     pub(super) sync: SyncStatus,
     /// The version of the check's definition. If the check is redefined while it runs, the result
     /// of that run carries the old version and is ignored.
@@ -161,7 +161,7 @@ impl Table {
         }
     }
 
-    pub(super) fn set_service(&mut self, service: Service, (origin, caller): (Origin, Caller)) {
+    pub(super) fn set_service(&mut self, service: Service, (origin, caller): (Origin, ApiCaller)) {
         let old = self.services.get(&service.id);
         let mut sync = old.map(|old| old.sync).unwrap_or_default();
         if old.is_none_or(|old| *old.service != service || old.caller != caller) {
@@ -183,7 +183,7 @@ impl Table {
         &mut self,
         mut check: Check,
         definition: Option<CheckDefinition>,
-        (origin, caller): (Origin, Caller),
+        (origin, caller): (Origin, ApiCaller),
         at: Moment,
     ) {
         let old = self.checks.get(&check.id).cloned();

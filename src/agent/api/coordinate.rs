@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use tracing::debug;
 
 use super::node::AgentNode;
-use crate::acl::{Caller, TokenSetting};
+use crate::acl::{ApiCaller, TokenSetting};
 use crate::agent::protocol::upgrade;
 use crate::agent::running::Parts;
 use crate::http::{Consistency, Node, NodeError, Read};
@@ -47,7 +47,7 @@ const MOVE_SHARE: f64 = 0.2;
 
 /// Runs until the agent stops.
 pub(crate) async fn publish(parts: Arc<Parts>) {
-    let node = AgentNode::new(Arc::clone(&parts)).for_caller(Caller::of(TokenSetting::Agent));
+    let node = AgentNode::new(Arc::clone(&parts)).for_caller(ApiCaller::of(TokenSetting::Agent));
     let mut pause = Duration::ZERO;
     sleep(FIRST_AFTER).await;
     loop {

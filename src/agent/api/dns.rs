@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tracing::info;
 
-use crate::acl::{Caller, TokenSetting};
+use crate::acl::{ApiCaller, TokenSetting};
 use crate::agent::common::runtime;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::running::Parts;
@@ -42,7 +42,7 @@ pub(crate) fn serve(
     }
     let host = Arc::clone(&parts.host);
     let backend = Backend {
-        reader: reader.for_caller(Caller::of(TokenSetting::Dns)),
+        reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
         node: parts.config.node_name.to_string(),
         now_ms: Arc::new(move || host.now_ms()),
     };

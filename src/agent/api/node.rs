@@ -14,7 +14,7 @@ use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::why;
 use crate::api::enrolment::Operation;
-use crate::api::{AccessControl, Caller, Outcome, Select, Source, Workers, select_by_queries};
+use crate::api::{AccessControl, ApiCaller, Outcome, Select, Source, Workers, select_by_queries};
 use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
 use crate::gossip::{KeyChange, MemberKeys};
 use crate::http::{
@@ -30,17 +30,17 @@ use crate::why::{Details, Report, ServerWord};
 #[derive(Debug, Clone)]
 pub(crate) struct AgentNode {
     parts: Arc<Parts>,
-    caller: Caller,
+    caller: ApiCaller,
 }
 
 impl AgentNode {
     /// The agent for the anonymous caller.
     pub(crate) fn new(parts: Arc<Parts>) -> Self {
-        let caller = Caller::default();
+        let caller = ApiCaller::default();
         Self { parts, caller }
     }
 
-    pub(crate) fn for_caller(&self, caller: Caller) -> Self {
+    pub(crate) fn for_caller(&self, caller: ApiCaller) -> Self {
         let parts = Arc::clone(&self.parts);
         Self { parts, caller }
     }
@@ -49,7 +49,7 @@ impl AgentNode {
         self.parts.router.ask_for(self.caller(), call)
     }
 
-    fn caller(&self) -> Caller {
+    fn caller(&self) -> ApiCaller {
         self.parts.access.identify(&self.caller)
     }
 
@@ -72,7 +72,7 @@ impl AgentNode {
 }
 
 impl Source for AgentNode {
-    fn select<'a>(&'a self, caller: &'a Caller, select: Select) -> BoxFuture<'a, Outcome> {
+    fn select<'a>(&'a self, caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
         async move {
             let outcome = self.parts.router.select(caller, &select).await;
             match outcome {
@@ -96,7 +96,7 @@ impl Source for AgentNode {
 
     fn enrolment<'a>(
         &'a self,
-        caller: &'a Caller,
+        caller: &'a ApiCaller,
         operation: Operation,
     ) -> BoxFuture<'a, Result<serde_json::Value, NodeError>> {
         async move {

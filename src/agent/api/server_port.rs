@@ -50,7 +50,7 @@ impl ServerPort {
     fn start(
         self: Arc<Self>,
         caller: &Caller,
-        mut user: crate::api::Caller,
+        mut user: crate::api::ApiCaller,
         envelope: Envelope,
     ) -> Result<Reply, Refusal> {
         let party = &caller.remote.party;
@@ -185,7 +185,7 @@ impl Dispatch for ServerPort {
 )]
 fn serve(
     router: Arc<Router>,
-    user: crate::api::Caller,
+    user: crate::api::ApiCaller,
     is_last_hop: bool,
     request: Request,
 ) -> impl Future<Output = Result<Response, Refusal>> {
@@ -207,7 +207,7 @@ fn serve(
 fn forward(
     router: &Router,
     local: &Local,
-    user: crate::api::Caller,
+    user: crate::api::ApiCaller,
     request: Request,
 ) -> impl Future<Output = Response> {
     // A client may know a server that has a leader, so do not hold its read at one that is cut

@@ -10,7 +10,7 @@ use futures_util::{StreamExt as _, stream};
 
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
-use crate::api::Caller;
+use crate::api::ApiCaller;
 use crate::http::{Consistency, NodeError, SnapshotDownload};
 
 /// Timeout for fetching one chunk. The timeout is long because a state that compresses well yields
@@ -20,7 +20,7 @@ const CHUNK_TIMEOUT: Duration = Duration::from_mins(2);
 /// Asks a server to take a snapshot.
 pub(super) async fn save(
     parts: Arc<Parts>,
-    caller: Caller,
+    caller: ApiCaller,
     consistency: Consistency,
 ) -> Result<SnapshotDownload, NodeError> {
     if upgrade::has_server_before(upgrade::V0_2, &parts.gossip.members()) {
@@ -44,7 +44,7 @@ pub(super) async fn save(
 async fn fetch(parts: &Parts, server: SocketAddr, id: u64) -> Result<Bytes, NodeError> {
     let call = call::snapshot_chunk(id);
     if let Some(local) = parts.router.local().filter(|it| it.addr() == Some(server)) {
-        return (call.answer)(local.answer(&Caller::default(), &call.request).await);
+        return (call.answer)(local.answer(&ApiCaller::default(), &call.request).await);
     }
     let fetched = call.send(parts.router.pool(), server, CHUNK_TIMEOUT).await;
     fetched.map_err(|error| NodeError::Failed(format!("snapshot from {server}: {error}")))

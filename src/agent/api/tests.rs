@@ -8,7 +8,7 @@ use futures_util::poll;
 use crate::agent::Agent;
 use crate::agent::common::{chain, dev_config};
 use crate::agent::protocol::{RaftMessage, call};
-use crate::api::{Caller, Consistency, Criteria, Select, Selection, Source as _, query};
+use crate::api::{ApiCaller, Consistency, Criteria, Select, Selection, Source as _, query};
 use crate::state::tests::{check, key_op, lock, on_node, service, session, set};
 use crate::state::{
     Answer, Applied, ChecksOf, Command, KvVerb, Query, RESULTS_TOO_LARGE, SessionsOf,
@@ -25,7 +25,7 @@ async fn server() -> Agent {
     loop {
         let found = agent
             .source()
-            .select(&Caller::default(), select(&own, min_index))
+            .select(&ApiCaller::default(), select(&own, min_index))
             .await;
         match found {
             Ok(found) if found.data.as_ref().is_some_and(|data| !data.is_empty()) => return agent,
@@ -57,7 +57,7 @@ fn web(port: u16, tag: &str, status: Health) -> Command {
 #[tokio::test]
 async fn blocking_reads_wake_only_for_data_that_they_show() {
     let agent = server().await;
-    let (node, source, caller) = (agent.node(), agent.source(), Caller::default());
+    let (node, source, caller) = (agent.node(), agent.source(), ApiCaller::default());
     let filter = |text: &str| Criteria {
         filter: text.to_owned(),
         ..Criteria::default()
@@ -120,7 +120,7 @@ async fn equal_blocking_reads_of_different_callers_share_one_computation() {
     for n in 0..300 {
         node.apply(set(&format!("k/{n}"), "v", None)).await.unwrap();
     }
-    let callers = ["a", "b"].map(Caller::with_token);
+    let callers = ["a", "b"].map(ApiCaller::with_token);
     let (tree, key) = (query::tree("k/".into()), query::key("k/new".into()));
     for (selection, value) in [(key.into_selection(), "1"), (tree.into_selection(), "2")] {
         let read = |caller, min_index| source.select(caller, select(&selection, min_index));

@@ -20,7 +20,7 @@ use crate::agent::common::tasks::Tasks;
 use crate::agent::common::{AgentError, End};
 use crate::agent::running::{Parts, reload};
 use crate::agent::server::rejoin_age;
-use crate::api::Caller;
+use crate::api::ApiCaller;
 use crate::config::{AgentConfig, Config};
 use crate::host::{Host, Real};
 use crate::http::{Api, Node};
@@ -90,7 +90,7 @@ impl Agent {
     /// itself, such as [`Node::leave`], checks no token; to serve other callers, use [`Agent::api`].
     pub fn node_with_token(&self, token: &str) -> Arc<dyn Node> {
         let node = AgentNode::new(Arc::clone(&self.parts));
-        Arc::new(node.for_caller(Caller::with_token(token)))
+        Arc::new(node.for_caller(ApiCaller::with_token(token)))
     }
 
     /// The agent's HTTP API, with its access control. It works also if no HTTP port is open.

@@ -13,7 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 use tracing::{info, warn};
 
 use super::{BATCHES_MAX, Batch, Peers};
-use crate::acl::Caller;
+use crate::acl::ApiCaller;
 use crate::agent::common::{chain, publish};
 use crate::agent::protocol::call::{self, CallError};
 use crate::agent::protocol::{Envelope, Request, encode};
@@ -66,7 +66,7 @@ impl Prober {
     /// Asks a server for its reason on behalf of a caller. The table never sees the result, because
     /// other callers may not.
     pub(crate) async fn ask_for(
-        caller: &Caller,
+        caller: &ApiCaller,
         pool: &Pool,
         addr: SocketAddr,
     ) -> Result<Said, CallError> {

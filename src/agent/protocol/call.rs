@@ -9,7 +9,7 @@ use super::{
     Payload, RaftAnswer, RaftMessage, Request, Response, Time, WireError, decode, encode_request,
 };
 use crate::acl::{Grant, Object};
-use crate::api::{Caller, Edit, Reading, Select};
+use crate::api::{ApiCaller, Edit, Reading, Select};
 use crate::bootstrap;
 use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
@@ -49,13 +49,14 @@ impl<T> Call<T> {
         to: SocketAddr,
         timeout: Duration,
     ) -> Result<T, CallError> {
-        self.send_for(&Caller::default(), pool, to, timeout).await
+        self.send_for(&ApiCaller::default(), pool, to, timeout)
+            .await
     }
 
     /// Like [`Self::send`], on behalf of a caller. The server must know callers.
     pub(crate) async fn send_for(
         self,
-        caller: &Caller,
+        caller: &ApiCaller,
         pool: &Pool,
         to: SocketAddr,
         timeout: Duration,

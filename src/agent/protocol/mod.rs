@@ -17,7 +17,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::acl::{Grant, Object};
-use crate::api::{Caller, Edit, Reading, Select, Selected};
+use crate::api::{ApiCaller, Edit, Reading, Select, Selected};
 use crate::bootstrap;
 use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
@@ -76,7 +76,7 @@ pub(crate) enum Request {
     /// the snapshot.
     SnapshotChunk(u64),
     /// Names the caller of the request that follows in the same frame; see [`encode_request`].
-    From(Caller),
+    From(ApiCaller),
     /// A read that the server filters.
     Select(Select),
     /// Requests a part of a [`Payload::Stored`].
@@ -314,7 +314,7 @@ pub(crate) fn encode<T: Serialize>(message: &T) -> Result<Bytes, WireError> {
 /// because a server that does not know callers would skip that and run the request unchecked.
 pub(crate) fn encode_request(
     is_last_hop: bool,
-    caller: &Caller,
+    caller: &ApiCaller,
     request: &Request,
 ) -> Result<Bytes, WireError> {
     if !caller.is_sent() {
@@ -331,11 +331,11 @@ pub(crate) fn encode_request(
 }
 
 /// Reads what [`encode_request`] wrote.
-pub(crate) fn decode_request(payload: &[u8]) -> Result<(Caller, Envelope), WireError> {
+pub(crate) fn decode_request(payload: &[u8]) -> Result<(ApiCaller, Envelope), WireError> {
     let (mut envelope, rest): (Envelope, _) =
         postcard::take_from_bytes(payload).map_err(WireError)?;
     let Request::From(caller) = envelope.request else {
-        return Ok((Caller::default(), envelope));
+        return Ok((ApiCaller::default(), envelope));
     };
     envelope.request = decode(rest)?;
     Ok((caller, envelope))
@@ -352,7 +352,7 @@ mod tests {
 
     #[test]
     fn caller_round_trips_with_request_and_is_hidden_in_debug() {
-        let caller = Caller::with_token("s3cret");
+        let caller = ApiCaller::with_token("s3cret");
         let bytes = encode_request(true, &caller, &Request::Leader).unwrap();
         let (decoded, envelope) = decode_request(&bytes).unwrap();
         assert_eq!(decoded, caller);

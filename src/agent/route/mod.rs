@@ -24,7 +24,7 @@ use crate::agent::common::members::alive_servers;
 use crate::agent::peers::Peers;
 use crate::agent::protocol::call::Call;
 use crate::agent::protocol::{self, Request, Response, upgrade};
-use crate::api::{Caller, INLINE_BYTES_MAX, Workers, overloaded};
+use crate::api::{ApiCaller, INLINE_BYTES_MAX, Workers, overloaded};
 use crate::gossip::Gossip;
 use crate::http::NodeError;
 use crate::peers::Probe;
@@ -106,13 +106,13 @@ impl Router {
     /// `NoServers` immediately if this client knows no server. Otherwise the error of the last
     /// attempt, once `rpc_hold_timeout` has expired.
     pub(crate) fn ask<T>(&self, call: Call<T>) -> impl Future<Output = Result<T, NodeError>> {
-        self.ask_for(Caller::default(), call)
+        self.ask_for(ApiCaller::default(), call)
     }
 
     /// Like [`Self::ask`], on behalf of a caller.
     pub(crate) fn ask_for<T>(
         &self,
-        caller: Caller,
+        caller: ApiCaller,
         call: Call<T>,
     ) -> impl Future<Output = Result<T, NodeError>> {
         series::CLIENT_RPC.count();
@@ -129,7 +129,7 @@ impl Router {
     /// duration of a blocking query.
     pub(crate) fn forward(
         &self,
-        mut caller: Caller,
+        mut caller: ApiCaller,
         mut request: Request,
     ) -> impl Future<Output = Result<Response, NodeError>> {
         let is_status = caller.is_server || matches!(request, Request::Leader | Request::Peers);
@@ -203,7 +203,7 @@ impl Router {
         let _either_is_fine = timeout_at(until, changed).await;
     }
 
-    async fn attempt(&self, caller: &Caller, request: &Request, deadline: Instant) -> Attempt {
+    async fn attempt(&self, caller: &ApiCaller, request: &Request, deadline: Instant) -> Attempt {
         let Some(local) = &self.local else {
             return Box::pin(self.attempt_as_client(caller, request, deadline)).await;
         };
@@ -223,7 +223,7 @@ impl Router {
         &self,
         local: &Local,
         leader: SocketAddr,
-        (caller, request): (&Caller, &Request),
+        (caller, request): (&ApiCaller, &Request),
         deadline: Instant,
     ) -> Attempt {
         // Reads are safe to retry, so abandon this attempt as soon as the leader changes.
@@ -237,7 +237,7 @@ impl Router {
 
     async fn attempt_as_client(
         &self,
-        caller: &Caller,
+        caller: &ApiCaller,
         request: &Request,
         deadline: Instant,
     ) -> Attempt {
@@ -318,7 +318,7 @@ impl Router {
     fn encode_for(
         &self,
         to: SocketAddr,
-        (caller, request): (&Caller, &Request),
+        (caller, request): (&ApiCaller, &Request),
         is_last_hop: bool,
     ) -> Result<Bytes, String> {
         let is_new = matches!(
@@ -335,7 +335,7 @@ impl Router {
         } else if is_too_old && is_new {
             return Err(upgrade::TOO_OLD.to_owned());
         }
-        let anonymous = Caller::default();
+        let anonymous = ApiCaller::default();
         let caller = if is_too_old { &anonymous } else { caller };
         protocol::encode_request(is_last_hop, caller, request).map_err(|error| error.to_string())
     }
@@ -343,7 +343,7 @@ impl Router {
     async fn send(
         &self,
         to: &SocketAddr,
-        (caller, request): (&Caller, &Request),
+        (caller, request): (&ApiCaller, &Request),
         is_last_hop: bool,
         deadline: Instant,
     ) -> Attempt {

@@ -229,7 +229,7 @@ async fn leader_request_moves_on_from_departed_server() {
         servers[0].gossip.stop().await;
     };
     let (answer, ()) = within(futures_util::future::join(
-        router.forward(crate::api::Caller::default(), Request::Leader),
+        router.forward(ApiCaller::default(), Request::Leader),
         leave,
     ))
     .await;
@@ -245,7 +245,7 @@ async fn failing_server_is_tried_last() {
     let router = router(&gossip, LONG);
     prefer(&router.peers, &servers[0]);
     for _ in 0..5 {
-        within(router.forward(crate::api::Caller::default(), write()))
+        within(router.forward(ApiCaller::default(), write()))
             .await
             .unwrap();
     }
@@ -258,7 +258,7 @@ async fn request_without_leader_is_held_until_timeout() {
     let hold = Duration::from_millis(400);
     let short = router(&gossip, hold);
     let began = Instant::now();
-    let refused = within(short.forward(crate::api::Caller::default(), write())).await;
+    let refused = within(short.forward(ApiCaller::default(), write())).await;
     assert!(matches!(refused, Err(NodeError::NoLeader)), "{refused:?}");
     assert!(
         began.elapsed() >= hold.saturating_sub(PAUSE_MAX),
@@ -273,7 +273,7 @@ async fn request_without_leader_is_held_until_timeout() {
         *servers[0].script.act.lock().unwrap() = IS_LED;
     };
     let (answer, ()) = within(futures_util::future::join(
-        patient.forward(crate::api::Caller::default(), write()),
+        patient.forward(ApiCaller::default(), write()),
         election,
     ))
     .await;
@@ -293,7 +293,7 @@ async fn write_to_dying_server_is_unknown_and_not_retried() {
             servers[0].die().await;
         };
         let (answer, ()) = within(futures_util::future::join(
-            router.forward(crate::api::Caller::default(), change),
+            router.forward(ApiCaller::default(), change),
             death,
         ))
         .await;
@@ -308,7 +308,7 @@ async fn read_moves_on_from_hung_server() {
     let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
     let router = router(&gossip, LONG);
     prefer(&router.peers, &servers[0]);
-    let told = within(router.forward(crate::api::Caller::default(), Request::Peers)).await;
+    let told = within(router.forward(ApiCaller::default(), Request::Peers)).await;
     assert!(matches!(told, Ok(Response::Peers(_))), "{told:?}");
     assert_eq!(servers[0].count(), 3, "the read and two probes");
     assert_eq!(first(&router.peers).addr, servers[1].addr);

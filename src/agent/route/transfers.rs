@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::Router;
 use crate::agent::protocol::Payload;
 use crate::agent::protocol::call::{self, CallError};
-use crate::api::{Caller, INLINE_BYTES_MAX, NodeError, Outcome, Select, Selected};
+use crate::api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Outcome, Select, Selected};
 use crate::host::lock;
 
 /// The size of a chunk. At 3 Mbit/s it still arrives within `rpc_hold_timeout`.
@@ -67,7 +67,7 @@ impl Transfers {
 
 impl Router {
     /// Routes a read, and fetches its result.
-    pub(crate) async fn select(&self, caller: &Caller, select: &Select) -> Outcome {
+    pub(crate) async fn select(&self, caller: &ApiCaller, select: &Select) -> Outcome {
         let reading = self
             .ask_for(caller.clone(), call::select(select.clone()))
             .await?;

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::tokens::Tokens;
 use crate::acl::{
-    Authorizer, Caller, DefaultPolicy, Grant, Holder, Level, NOT_FOUND, Object, Resource, Rule,
+    ApiCaller, Authorizer, DefaultPolicy, Grant, Holder, Level, NOT_FOUND, Object, Resource, Rule,
     Secret, Source, TokenSetting,
 };
 use crate::agent::protocol::{call, upgrade};
@@ -85,7 +85,11 @@ impl Access {
         }
     }
 
-    async fn resolve(&self, caller: Caller, how: Resolution) -> Result<Arc<Authorizer>, NodeError> {
+    async fn resolve(
+        &self,
+        caller: ApiCaller,
+        how: Resolution,
+    ) -> Result<Arc<Authorizer>, NodeError> {
         let is_enabled = self.resolver.config.enabled;
         if !is_enabled && how != Resolution::Confirmed {
             return Ok(Authorizer::unrestricted());
@@ -124,7 +128,7 @@ pub(crate) async fn guard_aliases(parts: Arc<super::Parts>) {
 type Resolved = Result<Arc<Authorizer>, NodeError>;
 
 impl Resolver {
-    async fn at_server(&self, local: &Local, caller: &Caller, how: Resolution) -> Resolved {
+    async fn at_server(&self, local: &Local, caller: &ApiCaller, how: Resolution) -> Resolved {
         let own = local.guard().authorizer(caller);
         // The leader may know a token that has not reached this server yet.
         if (own.is_ok() && how != Resolution::Confirmed) || !local.guard().follows() {
@@ -136,7 +140,7 @@ impl Resolver {
         }
     }
 
-    async fn at_client(self: &Arc<Self>, caller: Caller, how: Resolution) -> Resolved {
+    async fn at_client(self: &Arc<Self>, caller: ApiCaller, how: Resolution) -> Resolved {
         if how == Resolution::Confirmed {
             return self.fetch(&caller, patience(how, false)).await;
         }
@@ -179,14 +183,14 @@ impl Resolver {
         ))))
     }
 
-    fn extend(&self, caller: &Caller) {
+    fn extend(&self, caller: &ApiCaller) {
         if let Some(cached) = lock(&self.cache).get_mut(&caller.token) {
             cached.fresh_until = Instant::now() + RETRY_DELAY;
         }
     }
 
     /// Asks a server, and updates the cache. An error that is no refusal means that none has decided.
-    async fn fetch(&self, caller: &Caller, patience: Duration) -> Resolved {
+    async fn fetch(&self, caller: &ApiCaller, patience: Duration) -> Resolved {
         let asking = self.router.ask_for(caller.clone(), call::resolve(None));
         let answer = timeout(patience, Box::pin(asking)).await;
         let mut grant = match answer.unwrap_or(Err(NodeError::NoLeader)) {
@@ -220,7 +224,7 @@ impl Resolver {
     }
 }
 
-fn remember(cache: &mut HashMap<Option<Secret>, Cached>, caller: &Caller, cached: Cached) {
+fn remember(cache: &mut HashMap<Option<Secret>, Cached>, caller: &ApiCaller, cached: Cached) {
     cache.insert(caller.token.clone(), cached);
     if cache.len() > CACHED_MAX
         && let Some((oldest, _)) = cache.iter().min_by_key(|(_, it)| it.fresh_until)
@@ -248,11 +252,11 @@ impl AccessControl for Access {
         self.resolver.router.local()?.guard().is_enforced_at(server)
     }
 
-    fn identify(&self, caller: &Caller) -> Caller {
+    fn identify(&self, caller: &ApiCaller) -> ApiCaller {
         self.tokens.now().identify(caller)
     }
 
-    fn is_revoked(&self, caller: &Caller) -> bool {
+    fn is_revoked(&self, caller: &ApiCaller) -> bool {
         if let Some(local) = self.resolver.router.local() {
             return local.guard().authorizer(caller).is_err();
         }
@@ -261,13 +265,13 @@ impl AccessControl for Access {
         cached.is_some_and(|it| it.authorizer.is_expired(|| self.host.now_ms()))
     }
 
-    fn authorizer(&self, caller: Caller, how: Resolution) -> BoxFuture<'_, Resolved> {
+    fn authorizer(&self, caller: ApiCaller, how: Resolution) -> BoxFuture<'_, Resolved> {
         self.resolve(caller, how).boxed()
     }
 
     fn grant(
         &self,
-        caller: Caller,
+        caller: ApiCaller,
         accessor: Option<String>,
     ) -> BoxFuture<'_, Result<Grant, NodeError>> {
         self.resolver
@@ -276,7 +280,11 @@ impl AccessControl for Access {
             .boxed()
     }
 
-    fn edit(&self, caller: Caller, edit: Edit) -> BoxFuture<'_, Result<Option<Object>, NodeError>> {
+    fn edit(
+        &self,
+        caller: ApiCaller,
+        edit: Edit,
+    ) -> BoxFuture<'_, Result<Option<Object>, NodeError>> {
         self.resolver
             .router
             .ask_for(caller, call::edit_acl(edit))
@@ -305,7 +313,7 @@ mod tests {
     #[test]
     fn full_cache_evicts_its_oldest_token() {
         let (mut cache, mut fresh_until) = (HashMap::new(), Instant::now());
-        let caller = |n: usize| Caller::with_token(&n.to_string());
+        let caller = |n: usize| ApiCaller::with_token(&n.to_string());
         for n in 0..=CACHED_MAX {
             fresh_until += Duration::from_secs(1);
             let authorizer = Authorizer::unrestricted();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::Parts;
-use crate::acl::{Caller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
+use crate::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
 use crate::agent::common::{AgentError, End};
 use crate::agent::route::handlers::acl::agreement;
 use crate::api::{AccessControl as _, Outcome, Resolution, Selection};
@@ -25,7 +25,7 @@ pub(crate) struct DeniedLookup(Mutex<Option<(Instant, Selection)>>);
 
 impl DeniedLookup {
     /// Remembers a read, if it was such a lookup.
-    pub(crate) fn note(&self, caller: &Caller, selection: Selection, outcome: &Outcome) {
+    pub(crate) fn note(&self, caller: &ApiCaller, selection: Selection, outcome: &Outcome) {
         let is_denied = match outcome {
             Ok(reading) => reading
                 .data
@@ -108,7 +108,7 @@ async fn dns(parts: &Parts) -> Option<Warning> {
     if at.elapsed() > DNS_TTL {
         return None;
     }
-    let caller = parts.access.identify(&Caller::of(TokenSetting::Dns));
+    let caller = parts.access.identify(&ApiCaller::of(TokenSetting::Dns));
     let why = match parts.access.authorizer(caller, Resolution::Confirmed).await {
         Err(error) if error.is_refusal() => format!("acl.tokens.dns is refused: {error}"),
         Err(_no_server) => return None,

@@ -16,7 +16,7 @@ use super::{Parts, handed_over};
 use crate::agent::common::{End, chain};
 use crate::agent::protocol::call;
 use crate::agent::server::leader::{peers, servers};
-use crate::api::Caller;
+use crate::api::ApiCaller;
 use crate::autopilot::{Peer, Server, breaks_quorum};
 use crate::datadir::DataDir;
 use crate::host::lock;
@@ -306,9 +306,9 @@ impl Parts {
     }
 
     async fn is_in_configuration(&self, own: RaftId) -> bool {
-        let server = Caller {
+        let server = ApiCaller {
             is_server: true,
-            ..Caller::default()
+            ..ApiCaller::default()
         };
         let now = self
             .router

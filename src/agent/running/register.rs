@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use super::Parts;
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::route::Router;
-use crate::api::Caller;
+use crate::api::ApiCaller;
 use crate::config::{AgentConfig, Config};
 use crate::gossip::Gossip;
 use crate::http::{Consistency, Found, NodeError, Read};
@@ -39,7 +39,7 @@ const SYNC_JITTER: Duration = Duration::from_secs(3);
 /// Reads and writes the service catalog by sending requests to the servers.
 #[derive(Debug, Clone)]
 pub(crate) struct AgentCatalog {
-    caller: Caller,
+    caller: ApiCaller,
     router: Arc<Router>,
     gossip: Gossip,
     settings: watch::Receiver<Arc<AgentConfig>>,
@@ -56,11 +56,11 @@ impl AgentCatalog {
             settings: parts.settings.watch(),
             raft_view: parts.raft_view.clone(),
             was_refused: Arc::default(),
-            caller: Caller::default(),
+            caller: ApiCaller::default(),
         }
     }
 
-    pub(crate) fn for_caller(&self, caller: Caller) -> Self {
+    pub(crate) fn for_caller(&self, caller: ApiCaller) -> Self {
         Self {
             caller,
             ..self.clone()

@@ -8,7 +8,7 @@ use arc_swap::{ArcSwap, Guard};
 use tracing::{info, warn};
 
 use super::Parts;
-use crate::acl::{AgentTokens, Caller, Secret, TokenSetting};
+use crate::acl::{AgentTokens, ApiCaller, Secret, TokenSetting};
 use crate::agent::common::chain;
 use crate::config::AclConfig;
 use crate::datadir::{DataDir, DataDirError};
@@ -132,7 +132,7 @@ impl Tokens {
 /// Weak, because the agent's parts hold the joiner.
 impl crate::enrol::AgentToken for Weak<Parts> {
     fn secret(&self) -> String {
-        let agent = Caller::of(TokenSetting::Agent);
+        let agent = ApiCaller::of(TokenSetting::Agent);
         let caller = self
             .upgrade()
             .map(|it| it.access.tokens.now().identify(&agent));

@@ -20,7 +20,7 @@ use tracing::debug;
 
 use crate::acl::DefaultPolicy;
 use crate::api::node::Node;
-use crate::api::{AccessControl, Caller, Reader};
+use crate::api::{AccessControl, ApiCaller, Reader};
 use crate::http::server::compression;
 use crate::http::server::csrf::reject_cross_origin;
 use crate::http::server::endpoints::Endpoint;
@@ -35,7 +35,7 @@ use crate::services::Services;
 use crate::types::Announcement;
 
 /// Returns the agent as it acts for one caller.
-pub(crate) type NodeFor = Box<dyn Fn(Caller) -> Arc<dyn Node> + Send + Sync>;
+pub(crate) type NodeFor = Box<dyn Fn(ApiCaller) -> Arc<dyn Node> + Send + Sync>;
 
 /// What a handler works with. Cheap to clone.
 #[derive(Clone)]
@@ -91,7 +91,7 @@ impl Context {
         node_for: NodeFor,
         stopping: CancellationToken,
     ) -> Self {
-        let node = node_for(Caller::default());
+        let node = node_for(ApiCaller::default());
         let own = node.own().says;
         let shared = Arc::new(Shared {
             page: Page::new(&node.ui(), own.datacenter.as_str()),
@@ -109,7 +109,7 @@ impl Context {
         }))
     }
 
-    fn for_caller(&self, caller: Caller) -> Self {
+    fn for_caller(&self, caller: ApiCaller) -> Self {
         if caller.is_anonymous() {
             return self.clone();
         }
@@ -238,7 +238,7 @@ fn serve(
 
 /// Finds the request's token where Consul looks for it. A malformed token stays a token, because a
 /// caller without one gets the agent's default token.
-fn caller_of(params: &Params, headers: &HeaderMap) -> Caller {
+fn caller_of(params: &Params, headers: &HeaderMap) -> ApiCaller {
     let header = |name| {
         let value = headers.get(name).filter(|it| !it.is_empty())?;
         Some(String::from_utf8_lossy(value.as_bytes()))
@@ -251,7 +251,7 @@ fn caller_of(params: &Params, headers: &HeaderMap) -> Caller {
         is_bearer.then(|| token.trim_ascii())
     };
     let token = params.non_empty("token").or(own.as_deref());
-    Caller::with_token(token.or_else(bearer).unwrap_or_default())
+    ApiCaller::with_token(token.or_else(bearer).unwrap_or_default())
 }
 
 /// Validates a request and returns its query parameters. Fails if the request is a forbidden write,

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use crate::api::node::Node;
-use crate::api::{Caller, NodeError, Options, Reader, Workers, query};
+use crate::api::{ApiCaller, NodeError, Options, Reader, Workers, query};
 use crate::http::fake::FakeNode;
 
 const MINUTE: Duration = Duration::from_mins(1);
@@ -107,7 +107,7 @@ async fn each_watcher_keeps_its_own_timeout() {
 async fn callers_with_different_tokens_share_nothing() {
     let (reader, fake) = reader();
     for token in ["one", "two", "one"] {
-        let reader = reader.for_caller(Caller::with_token(token));
+        let reader = reader.for_caller(ApiCaller::with_token(token));
         reader.read(tree(), cached()).await.unwrap();
     }
     sleep(MINUTE / 2).await;

@@ -8,7 +8,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use crate::api::query::{self, Typed};
-use crate::api::{Options, Response};
+use crate::api::{Options, ReadResult};
 use crate::http::json::agent::LockedKvJson;
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
@@ -112,7 +112,7 @@ async fn read_either<T: 'static>(
     [exact, cleaned]: [&str; 2],
     query: impl Fn(String) -> Typed<Vec<T>>,
     options: Options,
-) -> Result<Response<Vec<T>>, Refusal> {
+) -> Result<ReadResult<Vec<T>>, Refusal> {
     let read = |key: &str, min_index| {
         let options = Options {
             min_index,

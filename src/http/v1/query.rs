@@ -8,7 +8,7 @@ use rand::seq::SliceRandom as _;
 use serde_json::{Value, json};
 
 use super::catalog::write;
-use crate::api::{Consistency, NodeError, Options, Reading, Response, query};
+use crate::api::{Consistency, NodeError, Options, ReadResult, Reading, query};
 use crate::http::json::Style;
 use crate::http::json::catalog::InstanceJson;
 use crate::http::json::unknown::refuse_mistakes;
@@ -176,7 +176,7 @@ async fn read_now(
     context: &Context,
     request: &ApiRequest,
     read: PreparedRead,
-) -> Result<Response<PreparedAnswer>, Refusal> {
+) -> Result<ReadResult<PreparedAnswer>, Refusal> {
     let options = Options {
         min_index: None,
         is_cached: request.params.has("cached") && context.rules.config.use_cache,
@@ -190,7 +190,7 @@ fn content(answer: &PreparedAnswer) -> Result<&PreparedFound, NodeError> {
     found.map_err(|text| NodeError::Failed(text.clone()))
 }
 
-fn first(found: &Response<PreparedAnswer>) -> Result<&Arc<PreparedQuery>, Refusal> {
+fn first(found: &ReadResult<PreparedAnswer>) -> Result<&Arc<PreparedQuery>, Refusal> {
     let first = content(found.value()?)?.queries.first();
     first.ok_or_else(|| Refusal::not_found("Query not found"))
 }

@@ -7,7 +7,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
 use super::local::Local;
-use crate::acl::{Authorizer, Caller};
+use crate::acl::{ApiCaller, Authorizer};
 use crate::agent::protocol::Response;
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
@@ -17,7 +17,7 @@ use crate::state::{Applied, Command};
 use crate::tls::Channel;
 
 impl Server for Local {
-    fn authorize(&self, caller: &Caller) -> Result<Arc<Authorizer>, NodeError> {
+    fn authorize(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError> {
         self.guard().authorizer(caller)
     }
 

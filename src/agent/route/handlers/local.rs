@@ -13,7 +13,7 @@ use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
 use super::voters;
 use super::writes::Writes;
-use crate::acl::{Authorizer, Caller};
+use crate::acl::{ApiCaller, Authorizer};
 use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Request, Response};
 use crate::agent::route::transfers::Transfers;
@@ -162,7 +162,7 @@ impl Local {
     }
 
     /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
-    pub(crate) async fn answer(&self, caller: &Caller, request: &Request) -> Response {
+    pub(crate) async fn answer(&self, caller: &ApiCaller, request: &Request) -> Response {
         let authorizer = match self.guard.admit(caller, request).await {
             Ok(authorizer) => authorizer,
             Err(response) => return response,

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::acl::Guard;
-use crate::acl::{Authorizer, Caller, Level, Resource, Rule};
+use crate::acl::{ApiCaller, Authorizer, Level, Resource, Rule};
 use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Response};
 use crate::api::{
@@ -39,7 +39,7 @@ const LOOKUP_BYTES_MAX: usize = 8 << 20;
 pub(super) type Rejection = Response;
 
 /// A caller, and the rights with which the guard admitted it.
-type Admitted<'a> = (&'a Caller, Arc<Authorizer>);
+type Admitted<'a> = (&'a ApiCaller, Arc<Authorizer>);
 
 /// An index, and the result unless the caller already has it.
 type Update = (u64, Option<Arc<Selected>>);
@@ -149,7 +149,7 @@ impl Reads {
     }
 
     /// Under the default policy `allow`, counts a read whose result `deny` would take away.
-    async fn rehearse(&self, caller: &Caller, selection: &Selection) -> Option<()> {
+    async fn rehearse(&self, caller: &ApiCaller, selection: &Selection) -> Option<()> {
         let authorizer = self.readmit(caller, selection).ok()?;
         let strict = authorizer.under_deny()?;
         selection.filtering(&strict)?;
@@ -172,7 +172,7 @@ impl Reads {
     /// runs.
     fn readmit(
         &self,
-        caller: &Caller,
+        caller: &ApiCaller,
         selection: &Selection,
     ) -> Result<Arc<Authorizer>, NodeError> {
         let authorizer = self.guard.authorizer(caller)?;
@@ -180,7 +180,9 @@ impl Reads {
         permitted.map_err(|denial| NodeError::Failed(denial.to_string()))?;
         let query = selection.executes().filter(|_| authorizer.is_enforced());
         match query.and_then(|name| self.raft.shared_state().token_of_query(name)) {
-            Some(token) => self.guard.authorizer(&Caller::with_token(token.expose())),
+            Some(token) => self
+                .guard
+                .authorizer(&ApiCaller::with_token(token.expose())),
             None => Ok(authorizer),
         }
     }

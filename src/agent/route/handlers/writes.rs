@@ -14,7 +14,7 @@ use crate::state::{Applied, Command, KvVerb, RESULTS_TOO_LARGE, TxnOp};
 
 /// The writes of one server.
 #[derive(Debug)]
-pub(super) struct Writes {
+pub(crate) struct Writes {
     raft: Raft,
     gossip: Gossip,
     workers: Workers,

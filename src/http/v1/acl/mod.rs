@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::acl::{Kind, NOT_FOUND, Object, TokenSetting};
-use crate::api::{Edit, Response, query};
+use crate::api::{Edit, ReadResult, query};
 use crate::http::json::acl::{decode, encode, id_field};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
@@ -66,7 +66,7 @@ async fn read(
     context: &Context,
     request: &ApiRequest,
     lookup: Lookup,
-) -> Result<Response<Vec<Object>>, Refusal> {
+) -> Result<ReadResult<Vec<Object>>, Refusal> {
     listing::read_with(
         context,
         query::acl(lookup),

@@ -10,7 +10,7 @@ use tracing::{info, warn};
 
 use super::guard::{Guard, management_token};
 use super::logins::{Logins, check_binding, uuid, verifier_of};
-use crate::acl::{Body, Caller, DENIED, DefaultPolicy, Kind, NOT_FOUND, Object, Secret};
+use crate::acl::{ApiCaller, Body, DENIED, DefaultPolicy, Kind, NOT_FOUND, Object, Secret};
 use crate::agent::protocol::{Response, upgrade};
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::agent::route::handlers::writes::Writes;
@@ -49,7 +49,7 @@ impl AclAdmin {
     /// Performs an edit that the guard has admitted.
     pub(in crate::agent::route) async fn edit(
         &self,
-        caller: &Caller,
+        caller: &ApiCaller,
         edit: Edit,
     ) -> Result<Option<Object>, Rejection> {
         if !self.guard.config.enabled {
@@ -108,7 +108,7 @@ impl AclAdmin {
 
     async fn delete(
         &self,
-        caller: &Caller,
+        caller: &ApiCaller,
         object: Option<&Object>,
     ) -> Result<Option<Object>, Rejection> {
         let Some(object) = object else {
@@ -130,7 +130,7 @@ impl AclAdmin {
     async fn log_out(&self, token: Option<&Object>) -> Result<Option<Object>, Rejection> {
         match token {
             Some(token) if token.auth_method().is_some() => {
-                self.delete(&Caller::default(), Some(token)).await
+                self.delete(&ApiCaller::default(), Some(token)).await
             }
             Some(_) => Err(invalid(format!("{DENIED}: token wasn't created via login"))),
             None => Err(invalid(NOT_FOUND)),

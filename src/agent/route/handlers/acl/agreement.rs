@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::acl::{Caller, DefaultPolicy};
+use crate::acl::{ApiCaller, DefaultPolicy};
 use crate::agent::common::AgentError;
 use crate::agent::common::members::other_servers;
 use crate::agent::protocol::call::{self, CallError};
@@ -152,9 +152,9 @@ async fn ask(server: &Announcement, recorded: Policy, pool: &Pool) -> Option<Pol
     if !upgrade::runs(upgrade::V0_3, server) {
         return Some(None);
     }
-    let caller = Caller {
+    let caller = ApiCaller {
         is_server: true,
-        ..Caller::default()
+        ..ApiCaller::default()
     };
     let to = server.server()?.rpc_addr;
     match call::resolve(None)

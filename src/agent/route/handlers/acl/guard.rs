@@ -10,8 +10,8 @@ use super::agreement::{Agreement, Comparison, Own};
 use crate::acl::Level::{Read, Write};
 use crate::acl::Resource::{Acl, Agent, Operator};
 use crate::acl::{
-    Authorizer, Body, Caller, DENIED, DISABLED, DefaultPolicy, Denial, Grant, Holder, Kind, Link,
-    MANAGEMENT_ID, NOT_BOOTSTRAPPED, NOT_FOUND, Object, Secret, Token,
+    ApiCaller, Authorizer, Body, DENIED, DISABLED, DefaultPolicy, Denial, Grant, Holder, Kind,
+    Link, MANAGEMENT_ID, NOT_BOOTSTRAPPED, NOT_FOUND, Object, Secret, Token,
 };
 use crate::agent::protocol::{Request, Response};
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
@@ -128,13 +128,13 @@ impl Guard {
             && recorded().is_some_and(|it| it == DefaultPolicy::Deny || !self.config.enabled)
     }
 
-    pub(in crate::agent::route) fn is_initial_management(&self, caller: &Caller) -> bool {
+    pub(in crate::agent::route) fn is_initial_management(&self, caller: &ApiCaller) -> bool {
         let initial = self.config.initial_management.as_ref();
         initial.is_some_and(|secret| *secret == *caller.secret())
     }
 
     /// The rules of the caller's token.
-    fn grant(&self, caller: &Caller, state: &State) -> Result<Grant, NodeError> {
+    fn grant(&self, caller: &ApiCaller, state: &State) -> Result<Grant, NodeError> {
         let Some(default) = self.enforced(state) else {
             if !caller.needs_acls {
                 return Ok(Grant::new(Holder::Unresolved, None));
@@ -165,7 +165,7 @@ impl Guard {
     /// The response to `Request::Resolve`.
     pub(in crate::agent::route) fn resolve(
         &self,
-        caller: &Caller,
+        caller: &ApiCaller,
         accessor: Option<&str>,
     ) -> Result<Grant, NodeError> {
         let state = self.raft.shared_state();
@@ -178,7 +178,7 @@ impl Guard {
     }
 
     /// The caller's rights according to this server's state, however old that is.
-    pub(crate) fn authorizer(&self, caller: &Caller) -> Result<Arc<Authorizer>, NodeError> {
+    pub(crate) fn authorizer(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError> {
         if self.is_in_doubt() {
             return Err(NodeError::NoLeader);
         }
@@ -202,7 +202,7 @@ impl Guard {
         Ok(authorizer)
     }
 
-    fn remember(&self, caller: &Caller, grant: &Grant, rights_index: u64) -> Arc<Authorizer> {
+    fn remember(&self, caller: &ApiCaller, grant: &Grant, rights_index: u64) -> Arc<Authorizer> {
         if grant.default.is_none() {
             return Authorizer::unrestricted();
         }
@@ -219,7 +219,7 @@ impl Guard {
     /// Checks a request, and returns the rights by which its result is filtered.
     pub(in crate::agent::route) async fn admit(
         &self,
-        caller: &Caller,
+        caller: &ApiCaller,
         request: &Request,
     ) -> Result<Arc<Authorizer>, Rejection> {
         if is_open(caller, request) {
@@ -264,7 +264,12 @@ impl Guard {
         has_state.ok_or(Response::NotLeader)
     }
 
-    fn check(&self, caller: &Caller, request: &Request, it: &Authorizer) -> Result<(), Rejection> {
+    fn check(
+        &self,
+        caller: &ApiCaller,
+        request: &Request,
+        it: &Authorizer,
+    ) -> Result<(), Rejection> {
         let plain;
         let selection = match request {
             Request::Select(select) => Some(&select.selection),
@@ -352,7 +357,7 @@ impl Guard {
     }
 
     /// Whether the caller may know more about this server's readiness than its reason code.
-    pub(crate) fn shows_details(&self, caller: &Caller) -> bool {
+    pub(crate) fn shows_details(&self, caller: &ApiCaller) -> bool {
         let permits = |it: Arc<Authorizer>| self.permit(&Request::Why, &it).is_ok();
         caller.is_server || self.authorizer(caller).is_ok_and(permits)
     }
@@ -370,7 +375,7 @@ impl Guard {
 }
 
 /// Whether a request needs no token.
-const fn is_open(caller: &Caller, request: &Request) -> bool {
+const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
     match request {
         Request::Leader
         | Request::Peers
@@ -416,7 +421,7 @@ mod tests {
     fn cache_is_bounded_by_rule_count_and_cleared_on_acl_change() {
         let entry = |n: usize| {
             (
-                Caller::with_token(&n.to_string()).token,
+                ApiCaller::with_token(&n.to_string()).token,
                 Authorizer::unrestricted(),
             )
         };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::acl::{ANONYMOUS_ID, Caller, DENIED, Kind, Level, Resource, Rule};
+use crate::acl::{ANONYMOUS_ID, ApiCaller, DENIED, Kind, Level, Resource, Rule};
 use crate::agent::Agent;
 use crate::agent::protocol::Request;
 use crate::agent::protocol::call::Call;
@@ -349,7 +349,7 @@ fn requests(session: &str) -> Vec<Case> {
 
 impl Cluster {
     /// Sends a request straight to the server port, and returns the response as text.
-    async fn call(&self, caller: &Caller, request: Request) -> String {
+    async fn call(&self, caller: &ApiCaller, request: Request) -> String {
         let call = Call {
             request,
             answer: |response| Ok(format!("{response:?}")),
@@ -368,9 +368,9 @@ async fn every_request_of_the_server_port_needs_exactly_its_permission() {
     for (request, needs, marker) in requests(&cluster.session) {
         for (token, is_allowed) in cluster.callers(needs).await {
             // A client that claims to be a server gains nothing.
-            let caller = Caller {
+            let caller = ApiCaller {
                 is_server: true,
-                ..Caller::with_token(&token)
+                ..ApiCaller::with_token(&token)
             };
             let text = cluster.call(&caller, request.clone()).await;
             let has_passed = marker.map_or_else(|| !text.contains(DENIED), |it| text.contains(it));
@@ -380,7 +380,7 @@ async fn every_request_of_the_server_port_needs_exactly_its_permission() {
             );
         }
     }
-    let (root, nobody) = (Caller::with_token(ROOT), Caller::default());
+    let (root, nobody) = (ApiCaller::with_token(ROOT), ApiCaller::default());
     assert!(
         cluster
             .call(&root, Request::Why)
