@@ -26,19 +26,13 @@ pub(crate) use object::{
 };
 pub(crate) use rule::{Level, Resource, Rule};
 
-/// The error for an unknown, deleted or expired token. Consul's clients look for these words.
-pub(crate) const NOT_FOUND: &str = "ACL not found";
-/// The same before the first bootstrap, in Consul's words.
-pub(crate) const NOT_BOOTSTRAPPED: &str = "ACL system must be bootstrapped before making any \
-    requests that require authorization: ACL not found";
+use crate::types::ErrorKind;
+
+/// The error for an unknown, deleted or expired token.
+pub(crate) const NOT_FOUND: &str = ErrorKind::UnknownToken.words();
 /// The start of the error for a missing permission.
-pub(crate) const DENIED: &str = "Permission denied";
+pub(crate) const DENIED: &str = ErrorKind::Denied.words();
 /// The start of the error for an ACL request to an agent or cluster without ACLs.
-pub(crate) const DISABLED: &str = "ACL support disabled";
+pub(crate) const DISABLED: &str = ErrorKind::AclsDisabled.words();
 /// What is shown instead of a secret.
 pub(crate) const HIDDEN: &str = "<hidden>";
-
-/// Whether an error message refuses the caller, so that a retry would not help.
-pub(crate) fn is_refusal(message: &str) -> bool {
-    message.starts_with(DENIED) || message.starts_with(NOT_FOUND) || message == NOT_BOOTSTRAPPED
-}

@@ -83,13 +83,6 @@ pub(crate) trait AccessControl: Send + Sync {
     fn set_token(&self, setting: TokenSetting, token: String) -> Pending<'_, ()>;
 }
 
-impl NodeError {
-    /// Whether the caller's token is unknown or lacks a permission.
-    pub(crate) fn is_refusal(&self) -> bool {
-        matches!(self, Self::Failed(text) if acl::is_refusal(text))
-    }
-}
-
 /// Runs a permission check.
 pub(crate) fn enforce(
     authorizer: &Authorizer,

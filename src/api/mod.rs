@@ -26,6 +26,7 @@ mod upstream;
 mod workers;
 
 pub(crate) use crate::acl::ApiCaller;
+pub(crate) use crate::types::ErrorKind;
 pub(crate) use access::{AccessControl, Edit, Resolution, enforce, rehearse};
 pub(crate) use node::{Consistency, NodeError};
 pub(crate) use reader::{Options, ReadResult, Reader};
@@ -35,4 +36,4 @@ pub(crate) use selection::Data;
 pub(crate) use selection::{Criteria, Selection, Usage};
 pub(crate) use sharing::{Slot, Slots, Versioned};
 pub(crate) use source::{Outcome, Reading, Select, Source, select_by_queries};
-pub(crate) use workers::{INLINE_BYTES_MAX, OVERLOADED, ROW_BYTES, Workers, overloaded};
+pub(crate) use workers::{INLINE_BYTES_MAX, ROW_BYTES, Workers, overloaded};

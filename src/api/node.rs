@@ -18,13 +18,9 @@ use crate::gossip::{KeyChange, MemberKeys};
 use crate::services::Services;
 use crate::state::{Answer, Applied, Command, Query, SessionEntry};
 use crate::types::{
-    Announcement, ClusterId, Coordinate, Member, MemberStatus, NodeId, RaftId, SessionId,
+    Announcement, ClusterId, Coordinate, ErrorKind, Member, MemberStatus, NodeId, RaftId, SessionId,
 };
 use crate::why::{Details, Report, ServerWord};
-
-/// When an agent is asked to join itself, its error message ends with this text.
-pub(crate) const OWN_ADDRESS: &str =
-    "is this agent's own address; specify the address of another agent";
 
 /// Why a request failed. These messages are sent to API clients, so they match Consul's wording
 /// wherever Consul has the same error.
@@ -45,6 +41,37 @@ pub enum NodeError {
     /// Any other error. The message explains what failed, where, and what to do.
     #[error("{0}")]
     Failed(String),
+}
+
+impl NodeError {
+    /// The kind, from which callers choose a status, a retry or advice.
+    pub(crate) fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NoLeader => ErrorKind::NoLeader,
+            Self::NoServers => ErrorKind::NoServers,
+            Self::NotFound(_) => ErrorKind::NotFound,
+            Self::Invalid(_) => ErrorKind::Invalid,
+            Self::Failed(message) => ErrorKind::of_message(message),
+        }
+    }
+
+    /// Whether the caller's token is unknown or lacks a permission.
+    pub(crate) fn is_refusal(&self) -> bool {
+        self.kind().is_refusal()
+    }
+}
+
+impl ErrorKind {
+    /// An error of this kind. `detail` follows the kind's words, and brings its own punctuation.
+    pub(crate) fn error(self, detail: &str) -> NodeError {
+        match self {
+            Self::NoLeader => NodeError::NoLeader,
+            Self::NoServers => NodeError::NoServers,
+            Self::NotFound => NodeError::NotFound(detail.to_owned()),
+            Self::Invalid => NodeError::Invalid(detail.to_owned()),
+            _ => NodeError::Failed(self.message(detail)),
+        }
+    }
 }
 
 /// The consistency of a read.

@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::sharing::Flight;
 use super::source::mismatch;
 use super::{
-    ApiCaller, Consistency, NodeError, OVERLOADED, Outcome, Reading, Select, Selection, Slot,
-    Slots, Source,
+    ApiCaller, Consistency, ErrorKind, NodeError, Outcome, Reading, Select, Selection, Slot, Slots,
+    Source,
 };
 
 /// The pause after a blocking read has failed, so that a persistent failure is no busy loop.
@@ -151,8 +151,5 @@ impl Upstream {
 }
 
 fn is_temporary(error: &NodeError) -> bool {
-    match error {
-        NodeError::Failed(text) => text.starts_with(OVERLOADED),
-        _ => *error == NodeError::NoLeader,
-    }
+    matches!(error.kind(), ErrorKind::Overloaded | ErrorKind::NoLeader)
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::Semaphore;
 
-use super::NodeError;
+use super::{ErrorKind, NodeError};
 
 /// Work on up to this many bytes takes less than a millisecond, and runs on the caller's task.
 pub(crate) const INLINE_BYTES_MAX: usize = 64 << 10;
@@ -21,12 +21,9 @@ const QUEUE_TIME_MAX: Duration = Duration::from_secs(4);
 /// Once large responses in memory take this many bytes, further ones are refused.
 const HELD_BYTES_MAX: usize = 512 << 20;
 
-/// Prefix of the error for a request that may succeed later. The HTTP status is 429.
-pub(crate) const OVERLOADED: &str = "the agent is overloaded";
-
 /// The error for a request that was not run because of `why`.
 pub(crate) fn overloaded(why: &str) -> NodeError {
-    NodeError::Failed(format!("{OVERLOADED}: {why}; retry later"))
+    ErrorKind::Overloaded.error(&format!(": {why}; retry later"))
 }
 
 /// Runs large work on a few blocking threads, and accounts for large buffers. Clones share both.
@@ -165,7 +162,7 @@ mod tests {
         }
         tokio::time::pause();
         let refused = workers.run(MEDIUM_BYTES_MAX + 1, || Ok(7)).await;
-        assert!(refused.unwrap_err().to_string().starts_with(OVERLOADED));
+        assert_eq!(refused.unwrap_err().kind(), ErrorKind::Overloaded);
     }
 
     #[tokio::test]

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use super::connect::AgentOptions;
 use super::live::wait_for;
 use super::{Failure, World};
-use crate::http::{ClientError, OWN_ADDRESS};
+use crate::http::ClientError;
+use crate::types::ErrorKind;
 
 /// Tell the agent to join the cluster of another agent
 ///
@@ -78,5 +79,6 @@ impl Join {
 
 /// Returns whether a join failed because the agent was asked to join its own address.
 fn is_own(error: &ClientError) -> bool {
-    matches!(error, ClientError::Status { body, .. } if body.trim_end().ends_with(OWN_ADDRESS))
+    matches!(error, ClientError::Status { body, .. } 
+        if ErrorKind::of_message(body.trim_end()) == ErrorKind::OwnAddress)
 }

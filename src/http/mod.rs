@@ -17,7 +17,6 @@ mod tests;
 mod ui;
 mod v1;
 
-pub(crate) use crate::api::node::OWN_ADDRESS;
 pub use crate::api::node::{
     Abandoned, AutopilotReport, AutopilotServer, Consistency, Found, Node, NodeError, Own,
     PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,

@@ -13,6 +13,7 @@
 mod alias;
 mod counting;
 mod deadlines;
+mod denied;
 mod difference;
 mod files;
 mod permission;

@@ -12,12 +12,13 @@ use rand::RngExt as _;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, error, info, warn};
 
+use super::denied::{Denials, Denied};
 use super::difference::{Batch, Mark};
 use super::table::Table;
 use super::{CatalogFor, Services};
-use crate::acl::{self, ApiCaller, TokenSetting};
+use crate::acl::{ApiCaller, TokenSetting};
 use crate::state::{Applied, Command, NodeInfo, NodeItems, SERF_HEALTH};
-use crate::types::{Health, NodeId};
+use crate::types::{ErrorKind, Health, NodeId};
 
 /// The base interval between anti-entropy runs. Each run compares all local services and checks
 /// with the catalog. Random jitter can make the actual wait up to twice as long.
@@ -34,6 +35,9 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 /// Backoff after the catalog rejected a write. The backoff is long because a retry can only
 /// succeed after the catalog changes or an operator intervenes.
 const REJECTED_BACKOFF: Duration = Duration::from_secs(15);
+
+/// How many rejected writes a message names.
+pub(super) const SHOWN: usize = 3;
 
 /// The result of reading a node from the catalog, as `(raft index, node)`. The node is `None` if
 /// it is not registered. Pass the index to a blocking query to wait for the next change.
@@ -240,7 +244,7 @@ impl Services {
             let (node, id) = self.read(|table| (table.node.name.to_string(), table.node.id));
             let found = match catalog.look(node, None).await {
                 // Writing the node is refused too, and reports why.
-                Err(why) if acl::is_refusal(&why) => None,
+                Err(why) if ErrorKind::of_message(&why).is_refusal() => None,
                 found => found?.1,
             };
             if let Some(holder) = found.as_ref().filter(|it| is_of_live_other(it, id)) {
@@ -256,7 +260,7 @@ impl Services {
             state.is_compared = true;
             state.compare_at = Some(next_comparison(catalog.agents()));
         }
-        let refused = self.write_all(catalog_for).await?;
+        let (refused, denied) = self.write_all(catalog_for).await?;
         if refused != state.refused
             && let Some(error) = &refused
         {
@@ -266,9 +270,7 @@ impl Services {
             state.compare_at = Some(Instant::now() + REJECTED_BACKOFF);
         }
         // Only a comparison tries everything again, so only after one is a denial known to be over.
-        let is_denial = |text: &String| text.contains(acl::DENIED) || text.contains(acl::NOT_FOUND);
-        let denied = refused.clone().filter(is_denial);
-        if denied.is_some() || is_comparing {
+        if !denied.is_empty() || is_comparing {
             self.change(|table, _| table.denied = denied);
         }
         state.refused = refused;
@@ -276,25 +278,35 @@ impl Services {
         Ok(())
     }
 
-    /// Writes all pending local changes to the catalog. If the catalog rejects any writes,
-    /// returns `Ok(Some(_))` with a description of the first few.
-    async fn write_all(&self, catalog_for: &CatalogFor) -> Result<Option<String>, String> {
+    /// Writes all pending local changes to the catalog. Returns a description of the first few that
+    /// were rejected, and all that ACLs denied.
+    async fn write_all(
+        &self,
+        catalog_for: &CatalogFor,
+    ) -> Result<(Option<String>, Denials), String> {
         let mut one_at_a_time = false;
-        let mut refused = Vec::new();
+        let (mut refused, mut denials) = (Vec::new(), Denials::new());
         while let Some(batch) = self.read(|table| table.next_batch(one_at_a_time)) {
             let catalog = catalog_for(self.read(|table| table.tokens.identify(&batch.caller)));
-            let why = match catalog.write(batch.command.clone()).await {
-                Ok(Applied::Refused(why)) => why,
-                Err(why) if acl::is_refusal(&why) => format!("{why} ({})", self.advice(&batch)),
-                written => {
-                    written?;
+            let (why, denied) = match catalog.write(batch.command.clone()).await {
+                Ok(Applied::Refused(why)) => (why, None),
+                Ok(_) => {
                     log(&batch.marks);
                     self.change(|table, _| table.confirm(&batch.marks));
                     continue;
                 }
+                Err(why) => {
+                    let kind = ErrorKind::of_message(&why);
+                    let Some(denied) = self.read(|table| Denied::new(kind, &batch, table)) else {
+                        return Err(why);
+                    };
+                    (format!("{why} ({})", denied.cause()), Some(denied))
+                }
             };
             if one_at_a_time {
-                refused.push(format!("{}: {why}", named(&batch)));
+                let line = format!("{}: {why}", named(&batch));
+                denials.extend(denied.map(|denied| (line.clone(), denied)));
+                refused.push(line);
                 self.change(|table, _| {
                     table.refused = Some(summary(&refused));
                     table.postpone(&batch.marks);
@@ -302,27 +314,7 @@ impl Services {
             }
             one_at_a_time = !one_at_a_time;
         }
-        Ok((!refused.is_empty()).then(|| summary(&refused)))
-    }
-
-    /// Names the token that was refused, and the rule that it needs.
-    fn advice(&self, batch: &Batch) -> String {
-        let token = match batch.caller.token {
-            Some(_) => "the token that registered it".to_owned(),
-            None => format!("acl.tokens.{}", batch.caller.setting.name()),
-        };
-        let rule = self.read(|table| {
-            batch
-                .marks
-                .first()
-                .map(|mark| table.rule_for(mark).to_string())
-        });
-        format!("{token} needs the rule {}", rule.unwrap_or_default())
-    }
-
-    /// What ACLs have kept out of the catalog in the last sync.
-    pub(crate) fn denied(&self) -> Option<String> {
-        self.read(|table| table.denied.clone())
+        Ok(((!refused.is_empty()).then(|| summary(&refused)), denials))
     }
 }
 
@@ -335,8 +327,7 @@ fn is_of_live_other(entry: &NodeItems, own: Option<NodeId>) -> bool {
         && checks.any(|it| it.id == SERF_HEALTH && it.status != Health::Critical)
 }
 
-fn summary(refused: &[String]) -> String {
-    const SHOWN: usize = 3;
+pub(super) fn summary(refused: &[String]) -> String {
     let mut lines: Vec<String> = refused.iter().take(SHOWN).cloned().collect();
     lines.extend((refused.len() > SHOWN).then(|| format!("and {} more", refused.len() - SHOWN)));
     lines.join("; ")

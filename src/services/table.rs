@@ -116,7 +116,7 @@ pub(super) struct Table {
     /// agent compares all of its services and checks with the catalog.
     pub(super) refused: Option<String>,
     /// Like `refused`, for writes that ACLs denied. It stays while they are tried again.
-    pub(super) denied: Option<String>,
+    pub(super) denied: super::denied::Denials,
     pub(super) tokens: AgentTokens,
     /// `None` if ACLs are switched off.
     pub(super) alias_rights: Option<super::alias::AliasRights>,
@@ -140,7 +140,7 @@ impl Table {
             next_deadline: None,
             checks_version: 0,
             refused: None,
-            denied: None,
+            denied: Vec::new(),
             tokens: AgentTokens::default(),
             alias_rights: None,
             last: 1,

@@ -47,7 +47,6 @@ pub use query::{
 pub use removed::{Removal, RemovalEntry, Removals};
 pub use restore::RestoreStep;
 pub use tables::Tables;
-pub(crate) use txn::RESULTS_TOO_LARGE;
 pub use txn::{KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
 
 use serde::{Deserialize, Serialize};

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::codec::{DecodeError, Layout, read_value};
-use super::{Answer, Applied, Changes, Query, Removals, SessionsOf, State};
+use super::{Answer, Applied, Changes, Query, Removals, State, Tables};
 
 /// The magic bytes at the start of a backup of the state. They are followed by the format version,
 /// as one digit.
@@ -124,15 +124,38 @@ impl State {
     /// Returns the index of the most recent write. Considers only the data that would be replaced
     /// by restoring a backup, so user events do not count.
     pub(crate) fn last_index(&self) -> u64 {
-        let tables = [
-            Query::Instances { service: None },
-            Query::Sessions(SessionsOf::All),
-            Query::Coordinates { node: None },
-            Query::Autopilot,
+        // Without `..`, so that a new table cannot be forgotten.
+        let Self {
+            kv,
+            nodes,
+            removals: _,
+            autopilot,
+            tables,
+            acls,
+            enrolment: _,
+            prepared,
+        } = self;
+        let Tables {
+            catalog,
+            sessions,
+            locks: _,
+            coordinates,
+            events: _,
+            restores,
+        } = tables;
+        let indexes = [
+            kv.index(),
+            nodes.index(),
+            autopilot.index(),
+            acls.index(),
+            prepared.index(),
+            catalog.services_index(),
+            catalog.checks_index(),
+            sessions.index(),
+            coordinates.index(),
+            restores.index,
         ];
-        let indexes = tables.iter().map(|query| self.index_of(query));
-        let others = [self.acls.index(), self.prepared.index()];
-        indexes.chain(others).fold(self.kv.index(), u64::max)
+        indexes.into_iter().fold(1, u64::max)
     }
 
     /// Converts a raft index to the index that API clients see. The two are normally equal.

@@ -559,7 +559,7 @@ fn oversized_results_are_dropped_and_replay_writes_the_same() {
     let mut ops = vec![key_op(KvVerb::GetTree, "k/"); 127];
     ops.push(key_op(KvVerb::Set, "last"));
     let (command, mut replayed) = (Command::Txn(ops), state.clone());
-    let refused = Applied::Refused(RESULTS_TOO_LARGE.to_owned());
+    let refused = Applied::Refused(crate::types::ErrorKind::ResultsTooLarge.message(""));
     assert_eq!(state.apply(20, &command), refused);
     replayed.replay(20, &command, &mut Changes::default());
     assert_eq!(

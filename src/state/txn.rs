@@ -9,14 +9,10 @@ use super::changes::{Changes, Topic};
 use super::key::Key;
 use super::session::locking::KeyWrite;
 use super::{Applied, CatalogNode, CheckEntry, LockedEntry, NodeInfo, ServiceEntry, State};
-use crate::types::{Check, Service, SessionId, encoded_len};
+use crate::types::{Check, ErrorKind, Service, SessionId, encoded_len};
 
 /// Maximum size of the results of one transaction, in bytes. They fit into one RPC frame.
 const RESULTS_BYTES_MAX: usize = 60 << 20;
-
-/// The error for results above [`RESULTS_BYTES_MAX`].
-pub(crate) const RESULTS_TOO_LARGE: &str =
-    "the results of the transaction exceed 60 MiB; read large trees with /v1/kv/?recurse";
 
 /// One operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -179,7 +175,7 @@ impl State {
             changes.roll_back(mark);
             results.list.clear();
         } else if results.room.is_none() {
-            return Applied::Refused(RESULTS_TOO_LARGE.to_owned());
+            return Applied::Refused(ErrorKind::ResultsTooLarge.message(""));
         }
         let results = results.list;
         Applied::Txn(TxnDone { results, errors })

@@ -14,7 +14,9 @@ use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::why;
 use crate::api::enrolment::Operation;
-use crate::api::{AccessControl, ApiCaller, Outcome, Select, Source, Workers, select_by_queries};
+use crate::api::{
+    AccessControl, ApiCaller, ErrorKind, Outcome, Select, Source, Workers, select_by_queries,
+};
 use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
 use crate::gossip::{KeyChange, MemberKeys};
 use crate::http::{
@@ -76,7 +78,7 @@ impl Source for AgentNode {
         async move {
             let outcome = self.parts.router.select(caller, &select).await;
             match outcome {
-                Err(NodeError::Failed(text)) if text.starts_with(upgrade::TOO_OLD) => {
+                Err(error) if error.kind() == ErrorKind::TooOld => {
                     let node = self.for_caller(caller.clone());
                     Box::pin(select_by_queries(select, self.workers(), |read| {
                         node.read(read)
@@ -102,8 +104,8 @@ impl Source for AgentNode {
         async move {
             let node = self.for_caller(caller.clone());
             match node.ask(call::enrolment(operation.clone())).await {
-                Err(NodeError::Failed(text)) if text.starts_with(upgrade::TOO_OLD) => {
-                    operation.unsupported(&text)
+                Err(error) if error.kind() == ErrorKind::TooOld => {
+                    operation.unsupported(&error.to_string())
                 }
                 json => serde_json::from_str(json?.expose()).map_err(|_quotes_it| {
                     NodeError::Failed("a server sent invalid JSON".to_owned())

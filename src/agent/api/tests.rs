@@ -10,9 +10,7 @@ use crate::agent::common::{chain, dev_config};
 use crate::agent::protocol::{RaftMessage, call};
 use crate::api::{ApiCaller, Consistency, Criteria, Select, Selection, Source as _, query};
 use crate::state::tests::{check, key_op, lock, on_node, service, session, set};
-use crate::state::{
-    Answer, Applied, ChecksOf, Command, KvVerb, Query, RESULTS_TOO_LARGE, SessionsOf,
-};
+use crate::state::{Answer, Applied, ChecksOf, Command, KvVerb, Query, SessionsOf};
 use crate::tls::make::{Ca, Wish};
 use crate::types::{ClusterId, Health, Service, SessionId};
 
@@ -161,7 +159,7 @@ async fn transaction_with_oversized_results_is_refused_before_it_writes() {
         .unwrap();
     let mut ops = vec![key_op(KvVerb::GetTree, "k/"); 127];
     ops.push(key_op(KvVerb::Set, "last"));
-    let refused = Applied::Refused(RESULTS_TOO_LARGE.to_owned());
+    let refused = Applied::Refused(crate::api::ErrorKind::ResultsTooLarge.message(""));
     assert_eq!(node.apply(Command::Txn(ops)).await, Ok(refused));
     let read = crate::http::Read {
         query: Query::KvGet { key: "last".into() },

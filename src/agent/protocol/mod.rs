@@ -144,17 +144,50 @@ impl Request {
 
     /// Whether the request changes something, so that repeating it may do harm.
     pub(crate) const fn is_change(&self) -> bool {
-        if let Self::Enrolment(operation) = self {
-            return operation.is_change();
+        self.how_to_verify().is_some()
+    }
+
+    /// For a change, how the caller finds out whether it was made. `None` if it is safe to repeat.
+    pub(crate) const fn how_to_verify(&self) -> Option<&'static str> {
+        match self {
+            Self::Write(command) => Some(match command {
+                Command::KvSet { .. }
+                | Command::KvDelete { .. }
+                | Command::KvDeleteTree { .. }
+                | Command::KvLock { .. } => "read the key",
+                Command::Register(_) | Command::Deregister(_) => "read the node from the catalog",
+                Command::BeginSession(_) | Command::EndSession(_) => "list the sessions",
+                Command::Prepared(_) => "list the prepared queries",
+                Command::FireEvent(_) => "list the events",
+                _ => "read what it would have changed",
+            }),
+            Self::Acl(_) => Some("list the tokens or other ACL objects that it concerns"),
+            Self::Enrolment(operation) if operation.is_change() => {
+                Some("list the join tokens, nodes or CAs with `quorate secure-join`")
+            }
+            Self::RemovePeer(_) | Self::RemoveServer { .. } | Self::TransferLeader(_) => {
+                Some("check the raft configuration")
+            }
+            Self::Raft(_)
+            | Self::Founding(_)
+            | Self::Read(_)
+            | Self::Leader
+            | Self::Peers
+            | Self::RaftConfiguration { .. }
+            | Self::Removal(_)
+            | Self::Why
+            | Self::Autopilot
+            | Self::RenewSession(_)
+            | Self::SaveSnapshot(_)
+            | Self::SnapshotChunk(_)
+            | Self::From(_)
+            | Self::Select(_)
+            | Self::Chunk { .. }
+            | Self::Resolve(_)
+            | Self::Enrolment(_)
+            | Self::Predecessors
+            | Self::Time => None,
         }
-        matches!(
-            self,
-            Self::Write(_)
-                | Self::Acl(_)
-                | Self::RemovePeer(_)
-                | Self::RemoveServer { .. }
-                | Self::TransferLeader(_)
-        )
     }
 
     /// Limits the time that a read blocks. A retry uses this to wait only for the time that is left.

@@ -10,13 +10,14 @@
 
 use std::net::SocketAddr;
 
+use super::Request;
 use crate::agent::common::members::{alive_servers, has_raft_id};
 use crate::http::NodeError;
 use crate::raft::PeerStatus;
 use crate::state::{
     Answer, CatalogNode, Command, LockedEntry, NodeInfo, Query, RestoreStep, TxnOp,
 };
-use crate::types::{Announcement, Member, MemberStatus, NodeName, RaftId};
+use crate::types::{Announcement, ErrorKind, Member, MemberStatus, NodeName, RaftId};
 
 /// A major and a minor version.
 pub(crate) type Version = (u64, u64);
@@ -30,8 +31,33 @@ pub(crate) const V0_3: Version = (0, 3);
 /// Adds requests between datacenters, and what enrolment grants.
 pub(crate) const V0_4: Version = (0, 4);
 
-/// Prefix of the error message returned when a server is too old.
-pub(crate) const TOO_OLD: &str = "servers of an earlier version cannot read this yet";
+/// The first version that understands a request. What it carries may need a later one.
+pub(crate) const fn request_since(request: &Request) -> Version {
+    match request {
+        Request::Raft(_)
+        | Request::Founding(_)
+        | Request::Write(_)
+        | Request::Read(_)
+        | Request::Leader
+        | Request::Peers
+        | Request::RaftConfiguration { .. }
+        | Request::RemovePeer(_)
+        | Request::TransferLeader(_)
+        | Request::RemoveServer { .. }
+        | Request::Removal(_)
+        | Request::Why
+        | Request::Autopilot => V0_1,
+        Request::RenewSession(_) | Request::SaveSnapshot(_) | Request::SnapshotChunk(_) => V0_2,
+        Request::From(_)
+        | Request::Select(_)
+        | Request::Chunk { .. }
+        | Request::Resolve(_)
+        | Request::Acl(_)
+        | Request::Enrolment(_)
+        | Request::Predecessors => V0_3,
+        Request::Time => V0_4,
+    }
+}
 
 /// The first version that can apply a command.
 const fn command_since(command: &Command) -> Version {
@@ -120,9 +146,7 @@ pub(crate) fn check(
     if names.is_empty() {
         return Ok(());
     }
-    Err(NodeError::Failed(format!(
-        "{TOO_OLD}; upgrade {names} first"
-    )))
+    Err(ErrorKind::TooOld.error(&format!("; upgrade {names} first")))
 }
 
 /// Whether a command has a node name with a space or a slash, which version 0.2 cannot decode.

@@ -18,13 +18,13 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::acl::{DENIED, DefaultPolicy};
+use crate::acl::DefaultPolicy;
 use crate::agent::common::chain;
 use crate::agent::common::members::alive_servers;
 use crate::agent::peers::Peers;
 use crate::agent::protocol::call::Call;
 use crate::agent::protocol::{self, Request, Response, upgrade};
-use crate::api::{ApiCaller, INLINE_BYTES_MAX, Workers, overloaded};
+use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Workers, overloaded};
 use crate::gossip::Gossip;
 use crate::http::NodeError;
 use crate::peers::Probe;
@@ -320,24 +320,24 @@ impl Router {
         to: SocketAddr,
         (caller, request): (&ApiCaller, &Request),
         is_last_hop: bool,
-    ) -> Result<Bytes, String> {
-        let is_new = matches!(
-            request,
-            Request::Select(_) | Request::Resolve(_) | Request::Acl(_) | Request::Enrolment(_)
-        );
-        let is_too_old = (is_new || caller.is_sent())
-            && !upgrade::server_runs(upgrade::V0_3, to, &self.gossip.members());
-        if is_too_old && caller.needs_acls {
-            return Err(format!(
-                "{DENIED}: the server at {to} is too old to enforce ACLs; upgrade all servers before \
+    ) -> Result<Bytes, NodeError> {
+        // A server of version 0.1 refuses the requests of 0.2 itself.
+        let since = upgrade::request_since(request);
+        let lacks = |version| !upgrade::server_runs(version, to, &self.gossip.members());
+        let is_new = since >= upgrade::V0_3;
+        let ignores_callers = (is_new || caller.is_sent()) && lacks(upgrade::V0_3);
+        if ignores_callers && caller.needs_acls {
+            return Err(ErrorKind::Unenforced.error(&format!(
+                ", but the server at {to} is too old to enforce ACLs; upgrade all servers before \
                  setting acl.default_policy to deny"
-            ));
-        } else if is_too_old && is_new {
-            return Err(upgrade::TOO_OLD.to_owned());
+            )));
+        } else if is_new && (ignores_callers || (since > upgrade::V0_3 && lacks(since))) {
+            return Err(ErrorKind::TooOld.error(""));
         }
         let anonymous = ApiCaller::default();
-        let caller = if is_too_old { &anonymous } else { caller };
-        protocol::encode_request(is_last_hop, caller, request).map_err(|error| error.to_string())
+        let caller = if ignores_callers { &anonymous } else { caller };
+        let encoded = protocol::encode_request(is_last_hop, caller, request);
+        encoded.map_err(|error| NodeError::Failed(error.to_string()))
     }
 
     async fn send(
@@ -353,7 +353,7 @@ impl Router {
             Err(_) if caller.needs_acls && !self.servers().contains(to) => {
                 return Attempt::Retry(NodeError::NoLeader);
             }
-            Err(text) => return Attempt::Fatal(NodeError::Failed(text)),
+            Err(error) => return Attempt::Fatal(error),
         };
         // Wait slightly past the deadline. The remote server also retries until the deadline, and
         // its error is more informative than a local timeout. If that server may forward the
@@ -394,25 +394,17 @@ fn classify(response: Response) -> Attempt {
 /// Decides whether a request may be retried after an RPC error.
 fn after_failure(request: &Request, to: SocketAddr, error: &RpcError) -> Attempt {
     let text = NodeError::Failed(format!("rpc error making call to {to}: {}", chain(error)));
-    match (error.outcome(), request) {
+    match (error.outcome(), request.how_to_verify()) {
         _ if matches!(error, RpcError::Busy { .. }) => {
             Attempt::Retry(overloaded(&error.to_string()))
         }
         // Another attempt would get the same refusal.
         (Outcome::Answered, _) => Attempt::Fatal(text),
         (Outcome::NotSent, _) => Attempt::Retry(NodeError::NoLeader),
-        (Outcome::Unknown, Request::Write(_) | Request::Acl(_)) => {
-            Attempt::Fatal(NodeError::Failed(format!(
-                "the write may or may not have been done: {to} stopped responding during the request \
-             ({error}); read the key before writing again"
-            )))
-        }
-        (Outcome::Unknown, request) if request.is_change() => {
-            Attempt::Fatal(NodeError::Failed(format!(
-                "the change may or may not have been made: {to} stopped responding during the \
-                 request ({error}); check the raft configuration before retrying"
-            )))
-        }
-        _ => Attempt::Retry(text),
+        (Outcome::Unknown, Some(verify)) => Attempt::Fatal(NodeError::Failed(format!(
+            "the write may or may not have been done: {to} stopped responding during the request \
+             ({error}); {verify} before writing again"
+        ))),
+        (Outcome::Unknown, None) => Attempt::Retry(text),
     }
 }

@@ -282,8 +282,12 @@ async fn request_without_leader_is_held_until_timeout() {
 
 #[tokio::test]
 async fn write_to_dying_server_is_unknown_and_not_retried() {
-    let changes = [write(), Request::TransferLeader(None)];
-    for change in changes {
+    let changes = [
+        (write(), "read the key"),
+        (Request::TransferLeader(None), "raft configuration"),
+        (Request::Write(Command::Register(Vec::new())), "the catalog"),
+    ];
+    for (change, advice) in changes {
         let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
         let router = router(&gossip, LONG);
         prefer(&router.peers, &servers[0]);
@@ -299,6 +303,7 @@ async fn write_to_dying_server_is_unknown_and_not_retried() {
         .await;
         let text = answer.unwrap_err().to_string();
         assert!(text.contains("may or may not have been"), "{text}");
+        assert!(text.contains(advice), "{text}");
         assert_eq!(servers[1].count(), 0);
     }
 }

@@ -13,13 +13,13 @@ use tokio::time::{Instant, timeout};
 
 use super::tokens::Tokens;
 use crate::acl::{
-    ApiCaller, Authorizer, DefaultPolicy, Grant, Holder, Level, NOT_FOUND, Object, Resource, Rule,
-    Secret, Source, TokenSetting,
+    ApiCaller, Authorizer, DefaultPolicy, Grant, Holder, Level, Object, Resource, Rule, Secret,
+    Source, TokenSetting,
 };
-use crate::agent::protocol::{call, upgrade};
+use crate::agent::protocol::call;
 use crate::agent::route::Router;
 use crate::agent::route::handlers::local::Local;
-use crate::api::{AccessControl, Edit, NodeError, Resolution};
+use crate::api::{AccessControl, Edit, ErrorKind, NodeError, Resolution};
 use crate::config::{AclConfig, AgentConfig, DownPolicy};
 use crate::host::{Host, lock};
 
@@ -103,7 +103,7 @@ impl Access {
             None => self.resolver.at_client(caller, how).await?,
         };
         if authorizer.is_expired(|| self.host.now_ms()) {
-            return Err(NodeError::Failed(NOT_FOUND.to_owned()));
+            return Err(ErrorKind::UnknownToken.error(""));
         }
         Ok(authorizer)
     }
@@ -200,9 +200,7 @@ impl Resolver {
                 return Err(error);
             }
             // An agent that denies by default gets a refusal instead.
-            Err(error) if error.to_string().starts_with(upgrade::TOO_OLD) => {
-                Grant::new(Holder::Unresolved, None)
-            }
+            Err(error) if error.kind() == ErrorKind::TooOld => Grant::new(Holder::Unresolved, None),
             Err(no_server) => return Err(no_server),
         };
         if self.config.default_policy() == Some(DefaultPolicy::Deny) {

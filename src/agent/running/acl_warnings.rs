@@ -44,13 +44,9 @@ impl DeniedLookup {
 pub(crate) async fn run(parts: Arc<Parts>) {
     loop {
         sleep(POLL_INTERVAL).await;
-        let (warnings, name) = (&parts.why.warnings, &parts.config.node_name);
-        let sync = parts.services.denied().map(|line| {
-            let advice = format!(
-                "Add the rule, or give {name} another token with `quorate acl set-agent-token`."
-            );
-            Warning::new(line, advice)
-        });
+        let warnings = &parts.why.warnings;
+        let sync = parts.services.denied();
+        let sync = sync.map(|(line, advice)| Warning::new(line, advice));
         warnings.set(WarningCode::AclSyncDenied, sync);
         warnings.set(WarningCode::AclDnsDenied, dns(&parts).await);
         let is_waiting = parts

@@ -27,11 +27,11 @@ use crate::agent::peers::Peers;
 use crate::agent::route::Router;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
+use crate::api::{ErrorKind, NodeError};
 use crate::config::AgentConfig;
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
 use crate::host::{Clock, Host};
-use crate::http::{NodeError, OWN_ADDRESS};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
 use crate::services::Services;
@@ -110,7 +110,7 @@ impl Parts {
         let reached = report.contacted.len();
         if reached == 0 {
             let error = if report.failed.is_empty() {
-                format!("{address} {OWN_ADDRESS}")
+                ErrorKind::OwnAddress.message(address)
             } else {
                 failures(&report)
             };

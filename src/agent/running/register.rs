@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use super::Parts;
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::route::Router;
-use crate::api::ApiCaller;
+use crate::api::{ApiCaller, ErrorKind};
 use crate::config::{AgentConfig, Config};
 use crate::gossip::Gossip;
 use crate::http::{Consistency, Found, NodeError, Read};
@@ -152,7 +152,7 @@ impl Catalogue for AgentCatalog {
             let found = tokio::select! {
                 biased;
                 found = self.ask(Query::NodeItems { node }, newer_than) => found,
-                true = older => return Err(upgrade::TOO_OLD.to_owned()),
+                true = older => return Err(ErrorKind::TooOld.message("")),
             };
             let found = found.map_err(|error| error.to_string())?;
             match found.answer {
@@ -165,13 +165,12 @@ impl Catalogue for AgentCatalog {
 
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>> {
         async move {
-            let written = self.write(command).await.map_err(|error| error.to_string());
-            if let Err(why) = &written
-                && why.starts_with(upgrade::TOO_OLD)
-            {
-                self.was_refused.store(true, Ordering::Relaxed);
-            }
-            written
+            self.write(command).await.map_err(|error| {
+                if error.kind() == ErrorKind::TooOld {
+                    self.was_refused.store(true, Ordering::Relaxed);
+                }
+                error.to_string()
+            })
         }
         .boxed()
     }

@@ -147,8 +147,8 @@ impl crate::enrol::AgentToken for Weak<Parts> {
 
     fn is_refused(&self) -> bool {
         self.upgrade().is_some_and(|parts| {
-            let (tokens, denied) = (&parts.access.tokens, parts.services.denied());
-            denied.is_some_and(|text| text.contains("acl.tokens.agent"))
+            let tokens = &parts.access.tokens;
+            parts.services.is_agent_token_refused()
                 && tokens.now().agent == lock(&tokens.layers).issued
         })
     }

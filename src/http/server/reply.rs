@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use crate::acl::DISABLED;
 use crate::api::node::{Consistency, NodeError};
-use crate::api::{OVERLOADED, Reading};
+use crate::api::{ErrorKind, Reading};
 use crate::definition::DefinitionError;
 use crate::http::json::Style;
 use crate::http::server::request::{BodyLimit, Params};
@@ -48,6 +48,8 @@ pub(in crate::http) struct Refusal {
     status: StatusCode,
     text: String,
     reason: Option<&'static str>,
+    /// The kind of the agent's error, if this is one.
+    pub(in crate::http) kind: ErrorKind,
 }
 
 impl Refusal {
@@ -165,6 +167,7 @@ impl Refusal {
             status,
             text: text.into(),
             reason: None,
+            kind: ErrorKind::Other,
         }
     }
 
@@ -185,25 +188,21 @@ impl From<NodeError> for Refusal {
     /// Maps an agent error to an HTTP error. An invalid request gets status 400, and overload 429. As
     /// in Consul, everything else gets 500, even a request that names an unknown member.
     fn from(error: NodeError) -> Self {
-        let reason = match &error {
-            NodeError::NoLeader => Some("no-leader"),
-            NodeError::NoServers => Some("no-servers"),
-            NodeError::Invalid(text) => return Self::bad(text),
-            NodeError::Failed(text) if text.starts_with(OVERLOADED) => {
-                return Self {
-                    reason: Some("overloaded"),
-                    ..Self::new(StatusCode::TOO_MANY_REQUESTS, text)
-                };
-            }
-            NodeError::Failed(text) if error.is_refusal() => return Self::forbidden(text),
-            NodeError::Failed(text) if text.starts_with(DISABLED) => {
-                return Self::unauthorized(text);
-            }
-            NodeError::NotFound(_) | NodeError::Failed(_) => None,
+        let kind = error.kind();
+        let (status, reason) = match kind {
+            ErrorKind::NoLeader => (StatusCode::INTERNAL_SERVER_ERROR, Some("no-leader")),
+            ErrorKind::NoServers => (StatusCode::INTERNAL_SERVER_ERROR, Some("no-servers")),
+            ErrorKind::Invalid => (StatusCode::BAD_REQUEST, None),
+            ErrorKind::Overloaded => (StatusCode::TOO_MANY_REQUESTS, Some("overloaded")),
+            ErrorKind::AclsDisabled => (StatusCode::UNAUTHORIZED, None),
+            _ if kind.is_refusal() => (StatusCode::FORBIDDEN, None),
+            _ => (StatusCode::INTERNAL_SERVER_ERROR, None),
         };
         Self {
+            status,
+            text: error.to_string(),
             reason,
-            ..Self::failed(error.to_string())
+            kind,
         }
     }
 }

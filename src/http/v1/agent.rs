@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::acl::{Level, Resource};
+use crate::api::ErrorKind;
 use crate::api::filter::fields::fields;
 use crate::api::filter::matching::{number, text, text_map};
-use crate::api::node::{NodeError, OWN_ADDRESS};
 use crate::http::json::agent::{BUILD_DATE, MemberJson, SelfJson, VersionJson};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
@@ -101,9 +101,7 @@ pub(in crate::http) async fn join(context: Context, request: ApiRequest) -> Hand
     match context.node.join(&request.rest).await {
         // Consul's clients expect success when an agent is told to join itself, so hide this error.
         // `quorate join` wants the error, and asks for it with `?others`.
-        Err(NodeError::Failed(text))
-            if text.ends_with(OWN_ADDRESS) && !request.params.has("others") =>
-        {
+        Err(error) if error.kind() == ErrorKind::OwnAddress && !request.params.has("others") => {
             Ok(Reply::empty())
         }
         joined => joined.map(|_reached| Reply::empty()).map_err(Refusal::from),

@@ -14,9 +14,8 @@ use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::{ApiRequest, BodyLimit, Params, parse_json};
-use crate::state::{
-    Applied, Command, KvVerb, RESULTS_TOO_LARGE, TxnDone, TxnOp, TxnResult, TxnVerb,
-};
+use crate::state::{Applied, Command, KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
+use crate::types::ErrorKind;
 use crate::types::{Loose, decode, encoded_len, is_blank};
 
 /// Maximum number of operations in one transaction. Consul has the same limit.
@@ -78,7 +77,9 @@ fn outcome(applied: &Applied) -> Result<(StatusCode, &TxnDone), Refusal> {
     match applied {
         Applied::Txn(done) if done.errors.is_empty() => Ok((StatusCode::OK, done)),
         Applied::Txn(done) => Ok((StatusCode::CONFLICT, done)),
-        Applied::Refused(text) if text == RESULTS_TOO_LARGE => Err(Refusal::too_many(text)),
+        Applied::Refused(text) if ErrorKind::of_message(text) == ErrorKind::ResultsTooLarge => {
+            Err(Refusal::too_many(text))
+        }
         Applied::Refused(text) => Err(Refusal::failed(text)),
         _ => Err(Refusal::failed("unexpected result of a transaction")),
     }

@@ -7,10 +7,10 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use super::reads::{Rejection, barrier, failed};
 use crate::agent::protocol::{Response, upgrade};
-use crate::api::{NodeError, ROW_BYTES, Workers};
+use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers};
 use crate::gossip::Gossip;
 use crate::raft::{Freshness, Raft, WriteError};
-use crate::state::{Applied, Command, KvVerb, RESULTS_TOO_LARGE, TxnOp};
+use crate::state::{Applied, Command, KvVerb, TxnOp};
 
 /// The writes of one server.
 #[derive(Debug)]
@@ -44,9 +44,13 @@ impl Writes {
         };
         match self.raft.write(command.clone()).await {
             // The keys grew after the dry run.
-            Ok(Applied::Refused(text)) if text == RESULTS_TOO_LARGE => Response::Failed(
-                NodeError::Failed(format!("the transaction was applied, but {text}")),
-            ),
+            Ok(Applied::Refused(text))
+                if ErrorKind::of_message(&text) == ErrorKind::ResultsTooLarge =>
+            {
+                Response::Failed(NodeError::Failed(format!(
+                    "the transaction was applied, but {text}"
+                )))
+            }
             Ok(applied) => Response::Written(applied),
             Err(WriteError::NotLeader { .. }) => Response::NotLeader,
             Err(error) => Response::Failed(NodeError::Failed(error.to_string())),

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::acl::{Kind, NOT_FOUND, Object, TokenSetting};
-use crate::api::{Edit, ReadResult, query};
+use crate::api::{Edit, ErrorKind, ReadResult, query};
 use crate::http::json::acl::{decode, encode, id_field};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
@@ -133,7 +133,7 @@ pub(in crate::http) async fn own_token(context: Context, request: ApiRequest) ->
     let lookup = Lookup::Secret(context.reader.caller().token.unwrap_or_default());
     let shown = show(Kind::Token, &context, &request, lookup).await;
     shown.map_err(|refusal| {
-        if refusal.to_string() == NOT_FOUND {
+        if refusal.kind == ErrorKind::UnknownToken {
             absent(Kind::Token)
         } else {
             refusal

@@ -11,10 +11,10 @@ use tracing::{info, warn};
 use super::guard::{Guard, management_token};
 use super::logins::{Logins, check_binding, uuid, verifier_of};
 use crate::acl::{ApiCaller, Body, DENIED, DefaultPolicy, Kind, NOT_FOUND, Object, Secret};
-use crate::agent::protocol::{Response, upgrade};
+use crate::agent::protocol::Response;
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::agent::route::handlers::writes::Writes;
-use crate::api::{Edit, NodeError};
+use crate::api::{Edit, ErrorKind, NodeError};
 use crate::config::AclRules;
 use crate::raft::{Freshness, Raft};
 use crate::state::Applied;
@@ -220,7 +220,7 @@ impl AclAdmin {
         }
         match self.try_maintain(is_start).await {
             Ok(()) => true,
-            Err(Response::Failed(error)) => error.to_string().starts_with(upgrade::TOO_OLD),
+            Err(Response::Failed(error)) => error.kind() == ErrorKind::TooOld,
             Err(_not_leader) => false,
         }
     }

@@ -11,12 +11,12 @@ use crate::acl::Level::{Read, Write};
 use crate::acl::Resource::{Acl, Agent, Operator};
 use crate::acl::{
     ApiCaller, Authorizer, Body, DENIED, DISABLED, DefaultPolicy, Denial, Grant, Holder, Kind,
-    Link, MANAGEMENT_ID, NOT_BOOTSTRAPPED, NOT_FOUND, Object, Secret, Token,
+    Link, MANAGEMENT_ID, Object, Secret, Token,
 };
 use crate::agent::protocol::{Request, Response};
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::api::enrolment::Operation;
-use crate::api::{Consistency, Edit, NodeError, Selection, enforce, rehearse};
+use crate::api::{Consistency, Edit, ErrorKind, NodeError, Selection, enforce, rehearse};
 use crate::config::{AclConfig, AgentConfig};
 use crate::gossip::Gossip;
 use crate::host::{Clock, lock};
@@ -139,8 +139,8 @@ impl Guard {
             if !caller.needs_acls {
                 return Ok(Grant::new(Holder::Unresolved, None));
             }
-            return Err(NodeError::Failed(format!(
-                "{DENIED}: this agent denies by default, but the server {} enforces no ACLs; set \
+            return Err(ErrorKind::Unenforced.error(&format!(
+                ", but the server {} enforces no ACLs; set \
                  acl.enabled and acl.default_policy on the servers first",
                 self.node
             )));
@@ -157,7 +157,7 @@ impl Guard {
                 let token = management_token("initial_management", "", Secret::default(), 0);
                 Ok(acls.grant(&token, &self.datacenter, default))
             }
-            None if acls.bootstrap_index() == 0 => Err(NodeError::Failed(NOT_BOOTSTRAPPED.into())),
+            None if acls.bootstrap_index() == 0 => Err(ErrorKind::NotBootstrapped.error("")),
             None => Err(not_found()),
         }
     }
@@ -391,7 +391,7 @@ const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
 }
 
 fn not_found() -> NodeError {
-    NodeError::Failed(NOT_FOUND.to_owned())
+    ErrorKind::UnknownToken.error("")
 }
 
 /// A token with the policy `global-management`.

@@ -1,0 +1,195 @@
+//! A write to the catalog that ACLs refused, and the repair that fits its cause.
+
+use super::Services;
+use super::difference::Batch;
+use super::table::Table;
+use crate::acl::{Rule, TokenSetting};
+use crate::types::ErrorKind;
+
+/// The token that a write was sent with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Token {
+    /// The one that came with the registration.
+    Own,
+    /// The one in this setting.
+    Of(TokenSetting),
+    /// None, because this setting is empty.
+    Unset(TokenSetting),
+}
+
+/// Why ACLs refused a write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Denied {
+    kind: ErrorKind,
+    token: Token,
+    rule: Rule,
+    /// Whether the agent wrote on its own behalf.
+    is_for_agent: bool,
+}
+
+impl Denied {
+    /// `None` if `kind` is no refusal.
+    pub(super) fn new(kind: ErrorKind, batch: &Batch, table: &Table) -> Option<Self> {
+        let (caller, tokens) = (&batch.caller, &table.tokens);
+        let token = match tokens.token_of(caller) {
+            _ if caller.token.is_some() => Token::Own,
+            None => Token::Unset(caller.setting),
+            used if used == tokens.default.as_ref() => Token::Of(TokenSetting::Default),
+            Some(_) => Token::Of(caller.setting),
+        };
+        let rule = table.rule_for(batch.marks.first()?);
+        let is_for_agent = token != Token::Own && caller.setting == TokenSetting::Agent;
+        kind.is_refusal().then_some(Self {
+            kind,
+            token,
+            rule,
+            is_for_agent,
+        })
+    }
+
+    /// Names the token, and what is wrong with it.
+    pub(super) fn cause(&self) -> String {
+        let rule = &self.rule;
+        let token = match self.token {
+            Token::Own => "the token that registered it".to_owned(),
+            Token::Unset(TokenSetting::Default) => {
+                "it was registered without a token, and".to_owned()
+            }
+            Token::Of(setting) | Token::Unset(setting) => format!("acl.tokens.{}", setting.name()),
+        };
+        match self.kind {
+            ErrorKind::NotBootstrapped => "the cluster has no tokens yet".to_owned(),
+            ErrorKind::Unenforced => "no token was checked".to_owned(),
+            ErrorKind::UnknownToken => format!("{token} is unknown to the servers"),
+            _ => format!("{token} needs the rule {rule}"),
+        }
+    }
+
+    fn advice(&self, node: &str) -> String {
+        let rule = &self.rule;
+        let set = |setting: TokenSetting| {
+            format!("`quorate acl set-agent-token {}` on {node}", setting.name())
+        };
+        match (self.kind, self.token) {
+            (ErrorKind::NotBootstrapped, _) => {
+                "Run `quorate acl bootstrap`, or restore the snapshot that has the tokens."
+                    .to_owned()
+            }
+            (ErrorKind::Unenforced, _) => {
+                "Make every server enforce ACLs: upgrade it, and set `acl.enabled` and \
+                 `acl.default_policy`."
+                    .to_owned()
+            }
+            (ErrorKind::UnknownToken, Token::Own) => format!(
+                "Its token has expired, was deleted, or was lost in a restore. Register it again on \
+                 {node}, with a token that has the rule {rule}."
+            ),
+            (ErrorKind::UnknownToken, Token::Of(setting)) => format!(
+                "Give the SecretID of an existing token, not its AccessorID, to {}.",
+                set(setting)
+            ),
+            (_, Token::Own) => format!(
+                "Add the rule to that token, or register it again on {node} with another token."
+            ),
+            (_, Token::Unset(TokenSetting::Default)) => {
+                format!("Register it again on {node}, with a token that has the rule.")
+            }
+            (_, Token::Unset(TokenSetting::Agent)) => format!(
+                "Create a token with `quorate acl token create -node-identity={node}:DATACENTER`, and \
+                 give it to {}.",
+                set(TokenSetting::Agent)
+            ),
+            (_, Token::Unset(setting)) => format!(
+                "Put a `token` that has the rule into the definition, or give one to {}.",
+                set(setting)
+            ),
+            (_, Token::Of(TokenSetting::Default)) => format!(
+                "Give it a token of its own on {node}: a rule for acl.tokens.default would apply to \
+                 every caller without a token."
+            ),
+            (_, Token::Of(setting)) => format!(
+                "Add the rule to that token, or give another one to {}.",
+                set(setting)
+            ),
+        }
+    }
+}
+
+/// The refusals of one sync, each with its line for the operator.
+pub(super) type Denials = Vec<(String, Denied)>;
+
+impl Services {
+    /// What ACLs have kept out of the catalog in the last sync, and the advice for it.
+    pub(crate) fn denied(&self) -> Option<(String, String)> {
+        self.read(|table| {
+            let lines: Vec<_> = table.denied.iter().map(|(line, _)| line.clone()).collect();
+            let mut advice = Vec::new();
+            for (_, denied) in table.denied.iter().take(super::sync::SHOWN) {
+                let next = denied.advice(table.node.name.as_str());
+                if !advice.contains(&next) {
+                    advice.push(next);
+                }
+            }
+            (!lines.is_empty()).then(|| (super::sync::summary(&lines), advice.join(" ")))
+        })
+    }
+
+    /// Whether the last sync needed another `acl.tokens.agent`.
+    pub(crate) fn is_agent_token_refused(&self) -> bool {
+        self.read(|table| table.denied.iter().any(|(_, denied)| denied.is_for_agent))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::acl::{Level, Resource};
+
+    #[test]
+    fn advice_fits_the_error_and_the_token() {
+        use ErrorKind::{NotBootstrapped, Unenforced, UnknownToken};
+        use TokenSetting::{Agent, ConfigFile};
+        let (lacks, default) = (ErrorKind::Denied, TokenSetting::Default);
+        for (kind, token, has, has_not) in [
+            (lacks, Token::Of(Agent), "Add the rule", "AccessorID"),
+            (UnknownToken, Token::Of(Agent), "not its AccessorID", "rule"),
+            (UnknownToken, Token::Own, "Register it again", "set-agent"),
+            (
+                lacks,
+                Token::Unset(default),
+                "without a token",
+                "acl.tokens",
+            ),
+            (
+                lacks,
+                Token::Of(default),
+                "token of its own",
+                "Add the rule",
+            ),
+            (
+                lacks,
+                Token::Unset(Agent),
+                "-node-identity=n1",
+                "Add the rule",
+            ),
+            (
+                lacks,
+                Token::Unset(ConfigFile),
+                "definition",
+                "Add the rule",
+            ),
+            (NotBootstrapped, Token::Own, "acl bootstrap", "rule"),
+            (Unenforced, Token::Own, "every server", "rule"),
+        ] {
+            let rule = Rule::new(Resource::Service, "web", Level::Write);
+            let denied = Denied {
+                kind,
+                token,
+                rule,
+                is_for_agent: false,
+            };
+            let text = format!("{} {}", denied.cause(), denied.advice("n1"));
+            assert!(text.contains(has) && !text.contains(has_not), "{text}");
+        }
+    }
+}
