@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!  ApiCaller --> Token --+--> Policy ------------+--> Grant --> Authorizer --> allowed, or a Denial
-//!  (secret)           +--> Role --> Policy ---+
-//!                     +--> Identity (template)+
+//!  (secret)              +--> Role --> Policy ---+
+//!                        +--> Identity (template)+
 //! ```
 //!
 //! This module is pure. The objects are stored in `state::acl`, and servers enforce them in

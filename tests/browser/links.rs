@@ -37,7 +37,8 @@ const LINKS: &[(&str, &str)] = &[
     ("_default/dc1/nodes", "Nodes"),
     ("_other/dc1/nodes", "Not here"),
     ("dc1/intentions", "Not here"),
-    ("dc2/services", "dc2"),
+    ("dc2/services", "Services"),
+    ("dc1/acls/tokens", "Access"),
     ("#/dc1/services", "Services"),
     ("#/dc1/kv/a/b/edit", "a/b"),
 ];

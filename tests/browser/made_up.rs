@@ -130,6 +130,9 @@ pub(crate) fn cluster(asked: &Asked, word: &str) -> Option<Made> {
         }
         "health/state/critical" | "health/state/any" => json!([check]),
         "health/state/warning" => json!([]),
+        "secure-join/nodes" | "acl/tokens" | "acl/policies" => {
+            json!([{"ID": word, "Name": word, "Node": word, "AccessorID": word, "Description": word}])
+        }
         path if path.starts_with("internal/ui/node/") => node,
         path if path.starts_with("health/service/") => {
             json!([{"Node": node, "Service": service, "Checks": [check]}])
@@ -169,6 +172,7 @@ pub(crate) fn pages(word: &str) -> Vec<String> {
         "dc1/nodes",
         "dc1/services",
         "dc1/checks",
+        "dc1/acls",
         "dc1/kv/",
         "dc1/kv/create",
         "settings",

@@ -17,6 +17,7 @@ mod editor;
 #[path = "../support/eventually.rs"]
 mod eventually;
 mod foreign;
+mod hidden;
 mod keys;
 mod links;
 mod live;

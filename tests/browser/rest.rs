@@ -63,9 +63,9 @@ async fn idle_page_polls_slowly_and_hidden_page_never() {
         // Deduplicate, because on a busy machine some requests have already been repeated.
         let first = first.iter().filter(|line| !line.contains("data:"));
         let first: BTreeSet<_> = first.map(|line| line.split('?').next()).collect();
-        // One request for the document, two for the agent, three for the servers, and one for the
-        // servers' reason codes.
-        assert!(first.len() <= 7, "{path}: {:?}", tab.seen().requests);
+        // One request for the document, three for the agent and its datacenters, three for the
+        // servers, and two for what is failing.
+        assert!(first.len() <= 9, "{path}: {:?}", tab.seen().requests);
         tab.forget();
         passes(&tab, Duration::from_mins(1)).await;
         let count = tab.seen().requests.len();

@@ -199,6 +199,18 @@ impl Tab {
         self.call("Input.insertText", json!({"text": text})).await;
     }
 
+    /// Saves a picture of the page in the folder that `QUORATE_SCREENSHOTS` names, if it is set.
+    pub(crate) async fn keep_screenshot(&self, name: &str) {
+        if let Ok(folder) = std::env::var("QUORATE_SCREENSHOTS") {
+            let size =
+                json!({"width": 1100, "height": 800, "deviceScaleFactor": 1, "mobile": false});
+            self.call("Emulation.setDeviceMetricsOverride", size).await;
+            let shot = self.call("Page.captureScreenshot", json!({})).await;
+            let png = STANDARD.decode(shot["data"].as_str().unwrap()).unwrap();
+            std::fs::write(format!("{folder}/{name}.png"), png).unwrap();
+        }
+    }
+
     /// Presses a key, such as `Tab`.
     pub(crate) async fn press(&self, key: &str) {
         let (code, text) = match key {

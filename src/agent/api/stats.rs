@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::agent::route::handlers::local::Local;
 use crate::agent::running::Parts;
+use crate::api::AccessControl as _;
 use crate::gossip::{Counters, KeyUse, ShownKeys};
 use crate::http::{AutopilotReport, Stats};
 use crate::raft::Status;
@@ -168,9 +169,14 @@ fn keys(shown: &ShownKeys) -> Group {
     group
 }
 
+fn acl(parts: &Parts) -> String {
+    let policy = parts.access.default_policy();
+    policy.map_or("disabled", |_| "enabled").to_owned()
+}
+
 fn client(parts: &Parts) -> Group {
     group([
-        ("acl", "disabled".to_owned()),
+        ("acl", acl(parts)),
         ("known_servers", parts.router.servers().len().to_string()),
         ("server", "false".to_owned()),
     ])
@@ -182,7 +188,7 @@ fn server(parts: &Parts, status: &Status) -> Group {
         .as_ref()
         .map(|(_, peer)| peer.rpc_addr.to_string());
     group([
-        ("acl", "disabled".to_owned()),
+        ("acl", acl(parts)),
         ("bootstrap", parts.config.bootstrap.to_string()),
         ("known_datacenters", "1".to_owned()),
         // Raft keeps the role without a quorum, but alerts count the servers that really lead.

@@ -31,24 +31,26 @@ function verdict() {
 const warnings = () => (why.value?.Warnings ?? []).map((warning, at) =>
   h("section", { key: `warning ${at}`, class: "verdict warn" },
     h("p", {}, state("warn", warning.Code), warning.Line && [": ", prose(warning.Line)]),
-    h("p", { class: "faint" }, prose(warning.Advice))));
+    // Without the right to read this agent, the advice only says how a command gets that right.
+    why.value.Line !== "" && h("p", { class: "faint" }, prose(warning.Advice))));
 
 /** How much is failing in the cluster. */
 function healthPanel() {
   const answer = askFailing();
   const all = answer.value ?? [];
-  const distinct = (field, keep) => new Set(all.filter(keep).map((check) => check[field])).size;
+  // A failing check of a node makes all services there unhealthy, so the checks alone do not tell how many.
+  const unhealthy = (all.length ? ask("internal/ui/services", { every: 60_000, isState: true }).value ?? [] : []).filter((service) => worst(service) !== "passing");
   const critical = all.filter((check) => check.Status === "critical").length;
   const counts = [
-    ["bad", distinct("Node", (check) => check.CheckID === "serfHealth"), "failed node", `${links.page("nodes")}?status=failed`],
+    ["bad", all.filter((check) => check.CheckID === "serfHealth").length, "failed node", `${links.page("nodes")}?status=failed`],
     ["bad", critical, "critical check", links.page("checks")],
     ["warn", all.length - critical, "check with a warning", links.page("checks"), "checks with a warning"],
-    [critical ? "bad" : "warn", distinct("ServiceName", (check) => check.ServiceName), "service with a failing check", links.page("services"), "services with a failing check"],
+    [critical ? "bad" : "warn", unhealthy.length, "unhealthy service", links.page("services")],
   ].filter(([, number]) => number > 0);
   return panel("Health", FAILING, trouble(answer),
     answer.value && h("p", { key: "counts", class: "tools" }, counts.length
       ? counts.map(([kind, number, one, href, many]) => h("a", { href }, state(kind, count(number, one, many))))
-      : state("good", answer.isFiltered ? "Every visible check passes." : "Every check passes.")));
+      : mayHide(answer) ? state("idle", "No failing check is visible.") : state("good", "Every check passes.")));
 }
 
 /** The agent's own sentences, which put names of settings and commands between backticks. */

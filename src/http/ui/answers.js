@@ -47,6 +47,7 @@ async function send(path, { method = "GET", body, signal, patience = PATIENCE, s
     },
     signal: signal ? AbortSignal.any([signal, late]) : late,
   });
+  deniesByDefault = response.headers.get("x-consul-default-acl-policy") === "deny";
   const text = await response.text();
   if (response.status === 404 && text === "") return { text: "null", headers: response.headers };
   if (!response.ok) throw new Refused(text || `The agent answers with status ${response.status}.`, { cause: response.status });
@@ -69,7 +70,7 @@ async function load(path, { read, every, isState }) {
     answer.error = error instanceof Refused ? error.message : "the agent is not responding";
     answer.isDenied = error.cause === 403 && /Permission denied|ACL not found/.test(error.message);
     if (answer.isDenied) answer.value = undefined;
-    answer.until = now() + (answer.isDenied ? every : RETRY);
+    answer.until = now() + (answer.isDenied || error.cause === 401 ? every : RETRY);
   }
   if (answers.get(path) === answer) isRestricted ||= answer.isDenied || answer.isFiltered;
   answer.at = now();
@@ -85,6 +86,12 @@ function loadNeeded() {
     const isOld = settings.live && now() >= answer.until;
     if (!answer.isBusy && (isOld || answer.until === 0)) load(path, how);
   }
+}
+
+/** Forgets all that was read, because the token or the datacenter has changed. */
+function forgetAll() {
+  answers.clear();
+  listed = { prefix: "", names: [] };
 }
 
 /** Forgets what no page needs, so that memory stays what it is. */

@@ -6,7 +6,7 @@ function readEntry(text) {
   const entry = JSON.parse(text.replace(/"Flags":(\d+)/, '"Flags":"$1"'))?.[0];
   if (!entry) return null;
   const bytes = Uint8Array.from(atob(entry.Value ?? ""), (char) => char.charCodeAt(0));
-  return { flags: entry.Flags, index: entry.ModifyIndex, created: entry.CreateIndex, bytes, text: textOf(bytes) };
+  return { flags: entry.Flags, index: entry.ModifyIndex, created: entry.CreateIndex, session: entry.Session, bytes, text: textOf(bytes) };
 }
 
 /** A value as text, or null if a text field would not give the same bytes back. */
@@ -55,13 +55,47 @@ pages.key = (at) => {
 const viewer = (at, entry, path) => h("div", { key: "viewer" },
   h("dl", { class: "pairs facts" },
     fact("Size", size(entry.bytes.length)), fact("Flags", entry.flags), fact("Changed at index", entry.index), fact("Created at index", entry.created)),
+  entry.session && lock(entry.session),
   entry.bytes.length ? h("pre", { tabindex: "0", "aria-label": "Value" }, shownValue(entry)) : h("p", { class: "faint" }, "The value is empty."),
   entry.text === null && h("p", { key: "binary" }, "This value is not plain text, so it cannot be edited here. ",
     entry.bytes.length > HEX_MOST && `Its first ${size(HEX_MOST)} are shown. `, command(`quorate kv put ${quoted(at.name)} @FILE`)),
   h("div", { class: "actions" },
-    entry.text !== null && h("button", { key: "edit", type: "button", class: "main", onclick: () => beginEdit(at, entry) }, "Edit"),
+    entry.text !== null && !entry.session && h("button", { key: "edit", type: "button", class: "main", onclick: () => beginEdit(at, entry) }, "Edit"),
     h("a", { class: "button", href: api(`${path}?raw`), download: at.name.split("/").pop() || "value" }, "Save as a file"),
-    h("button", { type: "button", class: "danger quiet", onclick: () => askDelete(at, entry) }, "Delete")));
+    entry.session
+      ? h("button", { key: "release", type: "button", class: "danger quiet", onclick: () => askEndSession(entry.session) }, "Release the lock")
+      : h("button", { key: "delete", type: "button", class: "danger quiet", onclick: () => askDelete(at, entry) }, "Delete")));
+
+/** Which session holds a key. Its details need the right to read the sessions of its node. */
+function lock(id) {
+  const session = askState(`session/info/${part(id)}`).value?.[0];
+  return h("div", { key: "lock", class: "trouble" },
+    h("p", {}, state("warn", "Locked"), " by the session ", h("code", {}, id)),
+    session && h("dl", { class: "pairs" },
+      fact("Node", h("a", { href: links.page("nodes", session.Node) }, session.Node)),
+      session.Name && fact("Name", session.Name),
+      session.TTL && fact("TTL", session.TTL),
+      fact("When it ends", session.Behavior === "delete" ? "its keys are deleted" : "its keys are released")));
+}
+
+function askEndSession(id) {
+  question = {
+    title: "End the session that holds this lock?",
+    text: "It loses all its locks. If its behaviour is to delete, those keys are deleted. Its program may go on working until it notices.",
+    action: "End the session",
+    run: async () => {
+      try {
+        await send(`session/destroy/${part(id)}`, { method: "PUT" });
+        done = "The session has ended.";
+      } catch (error) {
+        done = error.cause === 403 ? `The session goes on: ${error.message}` : `It is not known whether the session has ended: ${error.message}`;
+      }
+      renew();
+      draw();
+    },
+  };
+  draw();
+}
 
 const quoted = (text) => (/^[\w./][\w./-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 

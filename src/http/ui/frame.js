@@ -47,11 +47,13 @@ function go(href) {
 }
 
 function arrive() {
+  const before = shownDatacenter();
   here = route(location);
   while (here.moved) {
     history.replaceState(null, "", here.moved);
     here = route(location);
   }
+  if (shownDatacenter() !== before) forgetAll();
   isUnsaved = () => false;
   done = "";
   question = null;
@@ -84,6 +86,7 @@ const MENU = [
   ["Nodes", ["nodes", "node"], () => links.page("nodes")],
   ["Services", ["services", "service", "checks"], () => links.page("services")],
   ["Keys", ["keys", "key", "create"], () => links.folder("")],
+  ["Access", ["access", "policy"], () => links.page("acls")],
 ];
 
 /** The state of the agent in a word. */
@@ -128,19 +131,34 @@ function bar() {
         : why.at > 0 && h("span", { key: "at", class: "faint", tick: () => `answered ${span((now() - why.at) / 1000)} ago` })));
 }
 
+/** The datacenter that is shown, as a choice if there are several. */
+function datacenters() {
+  const shown = shownDatacenter();
+  const all = [...new Set([DATACENTER, ...ask("catalog/datacenters", { every: 120_000 }).value ?? [], shown])];
+  if (all.length === 1) return h("span", { key: "datacenter" }, shown);
+  const choose = ({ target }) => {
+    const name = target.value;
+    // The reader may choose to stay with unsaved text.
+    target.value = shown;
+    go(new URL(`${part(name)}/services`, PAGE).href);
+  };
+  return h("select", { key: `datacenter ${shown}`, "aria-label": "Datacenter", onchange: choose },
+    all.map((name) => h("option", { key: name, value: name, selected: name === shown }, name)));
+}
+
 /** Which agent this is. */
 function identity() {
-  const self = ask("agent/self", { every: 60_000 }).value;
+  const self = ask("agent/self", { every: 120_000 }).value;
   const cluster = self?.Member.Tags.cluster;
   return h("div", { key: "identity", class: "identity" },
-    h("span", {}, DATACENTER),
+    datacenters(),
     self && [
-      h("span", {}, h("b", {}, self.Config.NodeName)),
+      h("span", {}, isRemote() && "through ", h("b", {}, self.Config.NodeName), isRemote() && ` in ${DATACENTER}`),
       h("span", {}, self.Config.Server ? "server" : "client"),
       h("span", {}, cluster ? ["cluster ", short(cluster)] : "in no cluster"),
       h("span", {}, "version ", self.Member.Tags.build?.split(":").pop() ?? self.Config.Version),
     ],
-    h("span", {}, token ? "with token" : isRestricted ? "without token" : "no token needed"),
+    h("span", {}, token ? "with token" : hasAcls() ? "without token" : "no token needed"),
     h("a", { class: "end", href: links.settings(), "aria-current": here.page === "settings" ? "page" : null }, "Settings"));
 }
 
@@ -171,9 +189,8 @@ function dialog() {
 function paint() {
   address = location.href;
   needed = new Map();
-  const isElsewhere = here.where && here.where.toLowerCase() !== DATACENTER;
-  const { title, body } = isElsewhere ? elsewhere(here.where) : pages[here.page](here);
-  document.title = `${title} · ${said.label || DATACENTER} · Quorate`;
+  const { title, body } = pages[here.page](here);
+  document.title = `${title} · ${(!isRemote() && said.label) || shownDatacenter()} · Quorate`;
   document.documentElement.dataset.theme = settings.theme;
   document.body.classList.toggle("lost", Boolean(lost));
   fill(document.body, [
@@ -194,11 +211,6 @@ function paint() {
 
 let isFirst = true;
 
-const elsewhere = (name) => ({
-  title: name,
-  body: h("p", {}, `This agent is in the datacenter ${DATACENTER} and knows no other. `, h("a", { href: links.agent() }, `Go to ${DATACENTER}`)),
-});
-
 pages.absent = ({ what }) => ({
   title: "Not here",
   body: h("p", {}, `Quorate does not have ${what}. `, h("a", { href: links.agent() }, "Go to this agent")),
@@ -215,5 +227,6 @@ pages.settings = () => ({
       h("input", { type: "checkbox", once: (node) => { node.checked = settings.live; }, onchange: (event) => set("live", event.target.checked) }),
       "Update automatically"),
     h("p", { class: "faint apart" }, "A token is kept until this tab is closed."),
+    tokenInUse(),
     tokenForm()),
 });

@@ -18,11 +18,11 @@ pages.keys = ({ prefix }) => {
     body: panel(prefix ? "In this folder" : "All keys", path,
       crumbs(prefix),
       h("div", { key: "tools", class: "tools" }, search("Prefix"),
-        answer.value !== undefined && h("span", { class: "faint" }, count(names.length, "name")),
+        answer.value !== undefined && tally(count(names.length, "name"), answer),
         h("a", { class: "button", href: links.create(prefix) }, "New key"),
         prefix.endsWith("/") && h("button", { type: "button", class: "danger quiet", onclick: () => askDeleteFolder(prefix) }, "Delete folder")),
       trouble(answer),
-      answer.value !== undefined && !names.length && !answer.isFiltered && h("p", { key: "none", class: "faint" }, text ? "No name begins with that." : "No keys here."),
+      answer.value !== undefined && !names.length && !mayHide(answer) && h("p", { key: "none", class: "faint" }, text ? "No name begins with that." : "No keys here."),
       names.length > 0 && table("Names", ["Name", "Kind"], cut(names, KEYS_MOST, 2, (name) => keyRow(name, prefix)))),
   };
 };

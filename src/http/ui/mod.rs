@@ -40,6 +40,7 @@ const SCRIPT: &[&str] = &[
     include_str!("services.js"),
     include_str!("keys.js"),
     include_str!("editor.js"),
+    include_str!("access.js"),
     include_str!("start.js"),
 ];
 

@@ -9,8 +9,11 @@ const NODE_RANKS = {
   version: (node) => node.build,
 };
 
+/** This agent's gossip says nothing about another datacenter. */
+const askMembers = (filter) => (isRemote() ? { ...NONE, value: [] } : ask(filter ? `agent/members?filter=${part(filter)}` : "agent/members"));
+
 pages.nodes = () => {
-  const members = ask("agent/members");
+  const members = askMembers();
   const entries = askState("catalog/nodes");
   const failing = askFailing();
   const checks = failing.value && Map.groupBy(failing.value, (check) => check.Node);
@@ -19,35 +22,33 @@ pages.nodes = () => {
   const wanted = query("status");
   const kept = ordered(all, (node) => node.id, NODE_RANKS)
     .filter((node) => (!wanted || node.state === wanted) && (!text || node.text.includes(text)));
+  const columns = [{ name: "Name", sort: "name" }, "Address", "Checks"];
+  if (!isRemote()) columns.splice(1, 1, { name: "State", sort: "state" }, { name: "Role", sort: "role" }, "Address", { name: "Version", sort: "version" }, "Catalogue");
   return {
     title: "Nodes",
-    body: panel("All nodes", "agent/members",
+    body: panel("All nodes", isRemote() ? "catalog/nodes" : "agent/members",
       h("div", { key: "tools", class: "tools" }, search("Filter"),
-        choice("State", "status", [["", "any"], ["alive", "alive"], ["failed", "failed"], ["left", "left"], ["not in gossip", "not in gossip"]]),
-        (members.value || entries.value) && h("span", { class: "faint" }, kept.length === all.length ? count(all.length, "node") : `${kept.length.toLocaleString("en")} of ${count(all.length, "node")}`)),
+        !isRemote() && choice("State", "status", [["", "any"], ["alive", "alive"], ["failed", "failed"], ["left", "left"], ["not in gossip", "not in gossip"]]),
+        (members.value || entries.value) && tally(kept.length === all.length ? count(all.length, "node") : `${kept.length.toLocaleString("en")} of ${count(all.length, "node")}`, members, entries)),
       trouble(members, entries),
-      table("Nodes", [
-        { name: "Name", sort: "name" }, { name: "State", sort: "state" }, { name: "Role", sort: "role" }, "Address", { name: "Version", sort: "version" }, "Catalogue", "Checks",
-      ], cut(kept, NODES_MOST, 7, (node) => nodeRow(node, checks)))),
+      table("Nodes", columns, cut(kept, NODES_MOST, columns.length, (node) => nodeRow(node, checks, mayHide(failing))))),
   };
 };
 
 const STATE_KINDS = { alive: "good", failed: "bad" };
 
-const nodeRow = (node, checks) => h("tr", { key: node.id },
+const nodeRow = (node, checks, isPartial) => h("tr", { key: node.id },
   h("th", { scope: "row" }, h("a", { href: links.page("nodes", node.name) }, node.name)),
-  h("td", {}, state(STATE_KINDS[node.state] ?? "idle", node.state)),
-  h("td", {}, node.role),
-  h("td", {}, node.address),
-  h("td", {}, node.build),
-  h("td", {}, node.listed),
-  h("td", {}, checks && node.listed === "listed" && failures(checks.get(node.name) ?? [])));
+  ...(isRemote() ? [node.address] : [state(STATE_KINDS[node.state] ?? "idle", node.state), node.role, node.address, node.build, node.listed])
+    .map((cell) => h("td", {}, cell)),
+  h("td", {}, checks && node.listed === "listed" && failures(checks.get(node.name) ?? [], isPartial)));
 
 /** The worst status among the checks of a node that do not pass, and how many have it. */
-function failures(checks) {
+function failures(checks, isPartial) {
   const critical = checks.filter((check) => check.Status === "critical").length;
   if (critical) return state("bad", `${critical} critical`);
-  return checks.length ? state("warn", `${checks.length} warning`) : "none failing";
+  if (checks.length) return state("warn", `${checks.length} warning`);
+  return isPartial ? "no failure visible" : "none failing";
 }
 
 /** Every node that gossip or the catalog knows. */
@@ -73,11 +74,12 @@ function nodesOf(members, entries) {
 }
 
 pages.node = ({ name }) => {
-  const members = ask(`agent/members?filter=${part(`Name == ${JSON.stringify(name)}`)}`);
+  const members = askMembers(`Name == ${JSON.stringify(name)}`);
   const entry = askState(`internal/ui/node/${part(name)}`);
   const member = members.value?.[0];
   const node = entry.value;
-  const isAbsent = members.value && !member && node === null;
+  const isAbsent = members.value && !member && node === null && !mayHide(members, entry);
+  const none = mayHide(entry) ? "None visible." : "None.";
   return {
     title: name,
     body: [
@@ -103,8 +105,8 @@ pages.node = ({ name }) => {
         ? table("Services", ["Service", "Id", "Address", "Tags"], node.Services.map((one) => h("tr", { key: one.ID },
           h("th", { scope: "row" }, h("a", { href: links.page("services", one.Service) }, one.Service)),
           h("td", {}, one.ID), h("td", {}, withPort(one.Address || node.Address, one.Port)), h("td", {}, tags(one.Tags)))))
-        : h("p", { class: "faint" }, "None.")),
-      node && panel("Checks", "", checksTable(node.Checks ?? [], "None.")),
+        : h("p", { class: "faint" }, none)),
+      node && panel("Checks", "", checksTable(node.Checks ?? [], none)),
     ],
   };
 };

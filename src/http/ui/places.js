@@ -6,8 +6,15 @@ const PAGE = new URL(said.page, location.href);
 const API = new URL(`${said.root}v1/`, location.href);
 const DATACENTER = said.datacenter;
 
-/** The address of something below `/v1/`. */
-const api = (path) => new URL(path, API).href;
+/** The datacenter that is shown. */
+const shownDatacenter = () => here.where?.toLowerCase() ?? DATACENTER;
+const isRemote = () => shownDatacenter() !== DATACENTER;
+
+/** The address of something below `/v1/`, in the datacenter that is shown. `agent/` is always this agent. */
+function api(path) {
+  const isForwarded = isRemote() && !path.startsWith("agent/");
+  return new URL(isForwarded ? `${path}${path.includes("?") ? "&" : "?"}dc=${part(shownDatacenter())}` : path, API).href;
+}
 
 /** One part of a path. Slashes are written out, so that nothing on the way merges or drops them. */
 const part = (text) => encodeURIComponent(text);
@@ -25,7 +32,7 @@ function keyPath(key) {
 const links = {
   agent: () => PAGE.href,
   settings: () => new URL("settings", PAGE).href,
-  page: (name, ...parts) => new URL([DATACENTER, name, ...parts].map(part).join("/"), PAGE).href,
+  page: (name, ...parts) => new URL([shownDatacenter(), name, ...parts].map(part).join("/"), PAGE).href,
   folder: (prefix) => links.page("kv") + (prefix ? `/${keyPath(prefix)}` : "/"),
   key: (key) => `${links.page("kv")}/${key.endsWith("/") ? part(key) : keyPath(key)}/edit`,
   create: (prefix) => `${links.page("kv")}/${prefix ? `${keyPath(prefix).replace(/\/$/, "")}/` : ""}create`,
@@ -74,6 +81,8 @@ function routeWithin(page, rest, raw) {
       return name ? { page: "node", name } : { page: "nodes" };
     case "checks":
       return { page: "checks" };
+    case "acls":
+      return name === "policies" && rest[1] ? { page: "policy", id: rest[1] } : { page: "access" };
     case "kv":
       return routeKey(rest, raw);
     default:

@@ -1,18 +1,33 @@
 // The servers, as gossip sees them and as raft counts them, side by side: what one of the two does not
 // know is mostly what is wrong.
 
-pages.servers = () => ({ title: "Servers", body: serversPanel("Gossip and Raft", true) });
+pages.servers = () => ({ title: "Servers", body: isRemote() ? remoteServers() : serversPanel("Gossip and Raft", true) });
+
+/** The servers of another datacenter, as its leader sees them. */
+function remoteServers() {
+  const health = ask("operator/autopilot/state");
+  return panel("Raft", "operator/autopilot/state", trouble(health),
+    health.value && table("Servers of this datacenter", ["Name", "Role", "State", "Last contact", "Address"],
+      Object.values(health.value.Servers).map((server) => h("tr", { key: server.ID },
+        h("th", { scope: "row" }, server.Name),
+        h("td", {}, server.Status),
+        h("td", {}, server.Healthy ? state("good", "healthy") : state("warn", "not healthy")),
+        h("td", { class: "number" }, rounded(server.LastContact)),
+        h("td", {}, server.Address)))));
+}
 
 const ALIVE = 1;
 const GOSSIP = { 1: "alive", 2: "leaving", 3: "left", 4: "failed" };
 
 function serversPanel(title, hasReasons) {
-  const members = ask(`agent/members?filter=${part("Tags.role == consul")}`);
+  const members = askMembers("Tags.role == consul");
   const peers = ask("operator/raft/configuration?stale");
   // Only a leader knows the servers' health. What it said before an outage is no longer true.
   const health = isOutage() ? NONE : ask("operator/autopilot/state");
   const words = hasReasons ? ask("operator/why") : NONE;
   const rows = joined(members.value ?? [], peers.value?.Servers ?? [], Object.values(health.value?.Servers ?? {}), words.value ?? []);
+  // A voter whose node is hidden must not look like one that is gone.
+  for (const row of rows) row.isHidden = !row.member && (!members.value || mayHide(members));
   const last = Math.max(0, ...rows.map((row) => row.health?.LastIndex ?? 0));
   return panel(title, "operator/autopilot/state",
     summary(rows, peers, health),
@@ -35,7 +50,7 @@ function joined(members, peers, health, words) {
 /** How many may still fail: the first thing that is asked before one is stopped. */
 function summary(rows, peers, health) {
   const voters = rows.filter((row) => row.peer?.Voter);
-  if (!peers.value || !voters.length) return null;
+  if (!peers.value || !voters.length || voters.some((row) => row.isHidden)) return null;
   const alive = voters.filter((row) => row.member?.Status === ALIVE).length;
   const majority = Math.floor(voters.length / 2) + 1;
   const spare = health.value && !health.error ? Math.min(health.value.FailureTolerance, alive - majority) : alive - majority;
@@ -76,7 +91,8 @@ function serverRow(row, last, isKnown) {
 }
 
 /** What the two pictures of one server come to. */
-function judge({ member, peer, health, id }, isKnown) {
+function judge({ member, peer, health, id, isHidden }, isKnown) {
+  if (isHidden) return { kind: "idle", text: "not visible" };
   const isAlive = member?.Status === ALIVE;
   if (!peer) {
     if (!isKnown) return { kind: "idle", text: isAlive ? "here" : "gone" };

@@ -28,9 +28,9 @@ pages.services = () => {
       h("p", { key: "checks" }, failing ? [state("bad", `${count(failing, "unhealthy service")}.`), " "] : null, h("a", { href: links.page("checks") }, "Failing checks")),
       h("div", { key: "tools", class: "tools" }, search("Filter"),
         choice("Health", "status", [["", "any"], ["critical", "critical"], ["warning", "warning"], ["passing", "passing"]]),
-        answer.value && h("span", { class: "faint" }, count(kept.length, "service"))),
+        answer.value && tally(count(kept.length, "service"), answer)),
       trouble(answer),
-      answer.value && !all.length && !answer.isFiltered && h("p", { key: "none", class: "faint" }, "No service is registered."),
+      answer.value && !all.length && !mayHide(answer) && h("p", { key: "none", class: "faint" }, "No service is registered."),
       all.length > 0 && table("Services", [{ name: "Name", sort: "name" }, "Health", { name: "Instances", sort: "instances" }, "Checks", "Tags"],
         cut(kept, SERVICES_MOST, 5, serviceRow))),
   };
@@ -53,7 +53,7 @@ pages.service = ({ name, instance }) => {
     body: [
       panel("Instances", `health/service/${part(name)}`,
         trouble(answer),
-        answer.value && !all.length && !answer.isFiltered && h("p", { key: "none" }, "No instance of this service is registered."),
+        answer.value && !all.length && !mayHide(answer) && h("p", { key: "none" }, "No instance of this service is registered."),
         all.length > 0 && table("Instances", ["Instance", "Health", "Node", "Address", "Tags", "Metadata"], cut(all, SERVICES_MOST, 6, (one) =>
           h("tr", { key: `${one.Node.Node} ${one.Service.ID}`, "aria-current": one.Service.ID === instance ? "true" : null },
             h("th", { scope: "row" }, one.Service.ID),
@@ -73,7 +73,7 @@ pages.checks = () => {
   return {
     title: "Failing checks",
     body: panel("Checks that do not pass", "health/state/critical", trouble(critical, warning),
-      checksTable(all, critical.value && warning.value && !critical.isFiltered && !warning.isFiltered ? "Every check passes." : "")),
+      checksTable(all, critical.value && warning.value && !mayHide(critical, warning) ? "Every check passes." : "")),
   };
 };
 

@@ -10,6 +10,18 @@ try {
 /** Whether the agent has refused or hidden something since the token was set. */
 let isRestricted = false;
 
+let deniesByDefault = false;
+
+/** Whether ACLs are on, here or, as a warning may show, only at the servers. */
+const hasAcls = () => deniesByDefault || isRestricted || answers.get("agent/self")?.value?.Stats?.consul?.acl === "enabled"
+  || Boolean(why.value?.Warnings?.some((warning) => warning.Code.startsWith("acl-")));
+
+/** The API never tells a caller without a token that entries were left out. */
+const isAnonymous = () => !token && hasAcls();
+
+/** Whether an entry that these answers lack may exist all the same. */
+const mayHide = (...all) => isAnonymous() || all.some((answer) => answer.isFiltered);
+
 function setToken(text) {
   token = text;
   try {
@@ -19,8 +31,7 @@ function setToken(text) {
   }
   // Nothing that was read with the old token stays on the page.
   isRestricted = false;
-  answers.clear();
-  listed = { prefix: "", names: [] };
+  forgetAll();
   why = { ...NONE, hash: "" };
   held.abort();
   draw();
@@ -43,12 +54,18 @@ const tokenForm = () =>
 function tokenPrompt() {
   const refusals = [...needed.keys()].filter((path) => path !== "agent/self")
     .map((path) => answers.get(path)).filter((answer) => answer?.isDenied);
-  const isPartial = here.page === "agent" && why.value?.Line === "";
+  const isPartial = here.page !== "settings" && (isAnonymous() || (here.page === "agent" && why.value?.Line === ""));
   if (!refusals.length && !isPartial) return null;
   const isUnknown = refusals.some((answer) => answer.error.includes("ACL not found"));
   return h("section", { key: "prompt", class: "panel" },
     h("p", {}, isUnknown
       ? [state("bad", "Unknown token"), ": it is mistyped, has expired or was deleted."]
       : [state("warn", token ? "Another token is needed" : "A token is needed"), " to see all of this page."]),
-    tokenForm());
+    here.page !== "settings" && tokenForm());
+}
+
+/** Says which token is in use. Asking also shows a token that is unknown. */
+function tokenInUse() {
+  const own = token && ask("acl/token/self").value;
+  return own && h("p", { key: "in use" }, "In use: the token ", short(own.AccessorID), own.Description && `, ${own.Description}`);
 }

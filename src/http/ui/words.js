@@ -82,10 +82,14 @@ function trouble(...answers) {
   return [
     why.value && !isLed() && answers.some((answer) => answer.isState)
       && h("p", { key: "stale", class: "trouble" }, state("warn", "May be out of date"), ": the agent is not ready, so this is one server's own copy."),
-    answers.some((answer) => answer.isFiltered)
-      && h("p", { key: "filtered", class: "trouble" }, state("idle", "Some entries are hidden"), " by ACLs. ", h("a", { href: links.settings() }, "Use another token")),
+    mayHide(...answers) && h("p", { key: "filtered", class: "trouble" }, token
+      ? [state("idle", "Some entries are hidden"), " by ACLs. ", h("a", { href: links.settings() }, "Use another token")]
+      : [state("idle", "Entries may be hidden"), ": without a token, the agent does not say."]),
   ];
 }
+
+/** How many entries a list has. */
+const tally = (text, ...answers) => h("span", { class: "faint" }, text, mayHide(...answers) && " visible");
 
 /** A table that scrolls by itself where it is too wide. On a phone its rows are stacked. */
 const table = (name, columns, rows) =>
