@@ -21,7 +21,7 @@ mod tests;
 use crate::common::machine::{Cloud, Facts, group, recognise};
 use crate::common::options::ENDPOINT_TYPE;
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, Key, Keys, Kind, Lookup, Provider, Query, QueryError,
+    ADDRESS_KEYS, About, BoxFuture, Key, Keys, Kind, Lookup, Pace, Provider, Query, QueryError,
     ResolveError, Seen,
 };
 
@@ -91,6 +91,11 @@ impl Provider for Auto {
             (false, true) => Err(query.refusal("tag_key", "is required with `tag_value`")),
             _ => Ok(()),
         }
+    }
+
+    fn pace(&self, _query: &Query) -> Pace {
+        // The cloud is known only during the lookup, so this is the pace of most large clouds.
+        Pace::every(1)
     }
 
     fn read<'a>(

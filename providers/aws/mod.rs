@@ -39,7 +39,7 @@ mod transport;
 mod truncation;
 
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Keys, Lookup, Provider, Query, QueryError,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, Keys, Lookup, Pace, Provider, Query, QueryError,
     ResolveError, Seen,
 };
 
@@ -77,6 +77,11 @@ impl Provider for Aws {
 
     fn check(&self, query: &Query) -> Result<(), QueryError> {
         Settings::from_query(query).map(|_settings| ())
+    }
+
+    fn pace(&self, _query: &Query) -> Pace {
+        // Three calls a second, of the 20 that EC2 allows an account in one region.
+        Pace::every(1)
     }
 
     fn read<'a>(

@@ -31,8 +31,8 @@ mod transport;
 use std::collections::HashSet;
 
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, HTTP_KEYS, Keys, Kind, Lookup, Provider, Query, QueryError,
-    ResolveError, Seen,
+    ADDRESS_KEYS, About, BoxFuture, HTTP_KEYS, Keys, Kind, Lookup, Pace, Provider, Query,
+    QueryError, ResolveError, Seen,
 };
 
 use keys::{Settings, Wanted};
@@ -66,6 +66,11 @@ impl Provider for Azure {
 
     fn check(&self, query: &Query) -> Result<(), QueryError> {
         Settings::from_query(query).map(|_settings| ())
+    }
+
+    fn pace(&self, _query: &Query) -> Pace {
+        // A lookup lists the machines up to twice, which makes 120 of the 300 lists a minute.
+        Pace::every(3)
     }
 
     fn read<'a>(

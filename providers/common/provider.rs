@@ -105,6 +105,16 @@ pub struct Pace {
     pub refused: Duration,
 }
 
+impl Pace {
+    /// A pace with only an interval.
+    pub(crate) const fn every(seconds: u64) -> Self {
+        Self {
+            interval: Duration::from_secs(seconds),
+            refused: Duration::ZERO,
+        }
+    }
+}
+
 /// Describes a provider for the help text and the README. Keep each field to a few lines, and use
 /// no Markdown except backticks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

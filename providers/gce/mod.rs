@@ -32,7 +32,7 @@ mod tests;
 mod zones;
 
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Keys, Lookup, Provider, Query,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Keys, Lookup, Pace, Provider, Query,
     QueryError, ResolveError, Seen,
 };
 
@@ -70,6 +70,11 @@ impl Provider for Gce {
 
     fn check(&self, query: &Query) -> Result<(), QueryError> {
         Settings::from_query(query).map(|_settings| ())
+    }
+
+    fn pace(&self, _query: &Query) -> Pace {
+        // The quota differs between projects, so this is the pace of EC2.
+        Pace::every(1)
     }
 
     fn read<'a>(

@@ -25,8 +25,8 @@ use list::List;
 use crate::common::host_port;
 use crate::common::machine::group;
 use crate::{
-    ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Provider,
-    Query, QueryError, ResolveError, Seen, escape, judge_status,
+    ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Pace,
+    Provider, Query, QueryError, ResolveError, Seen, escape, judge_status,
 };
 
 const NAME: &str = "k8s";
@@ -56,6 +56,14 @@ impl Provider for Kubernetes {
 
     fn check(&self, query: &Query) -> Result<(), QueryError> {
         keys::check(query)
+    }
+
+    fn pace(&self, query: &Query) -> Pace {
+        match query.value("source") {
+            Some("ordinal" | "service_dns") => Pace::default(),
+            // There is no quota, but a list may read all pods of the namespace from etcd.
+            _ => Pace::every(1),
+        }
     }
 
     fn read<'a>(

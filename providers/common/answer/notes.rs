@@ -14,6 +14,7 @@ pub struct Notes(Arc<Mutex<Lines>>);
 struct Lines {
     places: Vec<String>,
     steps: Vec<String>,
+    was_throttled: bool,
 }
 
 impl Notes {
@@ -27,6 +28,16 @@ impl Notes {
     /// `recognised AWS by sys_vendor`. They contain no secrets.
     pub fn steps(&self) -> Vec<String> {
         self.lines().steps.clone()
+    }
+
+    /// Whether the API throttled a call of the lookup, even if a retry succeeded. A program that
+    /// runs on many machines should then repeat its lookups less often.
+    pub fn was_throttled(&self) -> bool {
+        self.lines().was_throttled
+    }
+
+    pub(crate) fn add_throttling(&self) {
+        self.lines().was_throttled = true;
     }
 
     pub(crate) fn add_place(&self, place: &str) {

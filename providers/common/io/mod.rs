@@ -140,6 +140,13 @@ impl Io {
         }
     }
 
+    /// Records that the API has throttled a call.
+    pub(crate) fn throttled(&self) {
+        if let Some(notes) = &self.notes {
+            notes.add_throttling();
+        }
+    }
+
     /// Returns a clone for one lookup, and the receiver of the records that the lookup skips.
     pub(crate) fn for_lookup(&self) -> (Self, Receiver<Gap>) {
         let (sender, receiver) = mpsc::channel();

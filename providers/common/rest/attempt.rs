@@ -56,6 +56,9 @@ pub(super) async fn with_retries(call: &Call<'_>) -> Result<Reply, ResolveError>
             Ok(outcome) => return outcome,
             Err(failure) => failure,
         };
+        if failure.error.kind() == Kind::Throttled {
+            call.rest.lookup.io.throttled();
+        }
         let left = call.rest.until.saturating_sub(clock.elapsed());
         let pause = failure.pause(attempt, left, clock.chance());
         if attempt >= ATTEMPTS_MAX || pause >= left {
