@@ -300,6 +300,13 @@ secure_join {
   # it defaults to quorate.
   #audience = "api://a"
 
+  # In Azure: the client id of the managed identity to prove, if the VM has several. Defaults to
+  # the variable AZURE_CLIENT_ID.
+  #azure_client_id = "6f1c2b3a-9d4e-4f50-8a61-7b2c3d4e5f60"
+
+  # In AWS: prove the role of the instance, even if the process has other credentials.
+  aws_instance_role = false
+
   # The projected token of the pod's service account, by default /var/run/secrets/quorate/token.
   # It is read at each attempt.
   #kubernetes_token_file = "t"
@@ -318,7 +325,7 @@ secure_join {
 
   # On servers: the platform identities that may join, such as { platform = "aws", account =
   # "123456789012", role = "web" }.
-  #rules = [{ platform = "aws" account = 1 role = "a" }]
+  #rules = [{ platform = "aws" account = 123456789012 role = "a" }]
 
   # On servers: how long the certificates of clients are valid: 72h, or less. Clients renew them
   # after 50 to 70 % of that time.

@@ -97,7 +97,7 @@ mod vultr;
 
 use std::path::PathBuf;
 
-use common::{grammar, names, redaction, registry};
+use common::{aws_identity, grammar, names, redaction, registry};
 
 #[cfg(any(test, feature = "conformance"))]
 pub use common::conformance;
@@ -106,6 +106,7 @@ pub use common::watch;
 pub use common::answer::{
     Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, Notes, Seen,
 };
+pub use common::aws_identity::{AwsCredentials, AwsSource};
 pub use common::error::{Kind, ResolveError, Retry};
 pub use common::grammar::{
     Broken, GrammarError, KEYS_MAX, Mistake, Pairs, Picture, TEXT_BYTES_MAX, is_plain,
@@ -292,6 +293,42 @@ pub async fn resolve_within(
 /// [`ResolveError`] if there is no address or the resolver does not answer; never an empty list.
 pub async fn lookup(host: &str, io: &Io) -> Result<Answer, ResolveError> {
     names::lookup(host, io, &Limits::default()).await
+}
+
+/// Finds the AWS region of this program: that of `AWS_REGION` or `AWS_DEFAULT_REGION`, or else the
+/// one that `source` leads to.
+///
+/// # Errors
+/// [`ResolveError`] if there is none.
+pub async fn aws_region(io: &Io, source: AwsSource) -> Result<String, ResolveError> {
+    if let Some(region) = aws_identity::named_region(io) {
+        return Ok(region);
+    }
+    #[cfg(feature = "aws")]
+    if source == AwsSource::Chain && matches!(io.environment(), Environment::Process) {
+        return Box::pin(aws::own::region(io)).await;
+    }
+    Box::pin(aws_identity::instance_region(io, source)).await
+}
+
+/// Finds the AWS credentials of this program. A web identity is exchanged at the STS of `region`.
+///
+/// # Errors
+/// [`ResolveError`] if `source` has none, or does not answer.
+#[cfg_attr(
+    not(feature = "aws"),
+    expect(unused_variables, reason = "only the SDK knows web identities")
+)]
+pub async fn aws_credentials(
+    io: &Io,
+    source: AwsSource,
+    region: &str,
+) -> Result<AwsCredentials, ResolveError> {
+    #[cfg(feature = "aws")]
+    if source == AwsSource::Chain && matches!(io.environment(), Environment::Process) {
+        return Box::pin(aws::own::credentials(io, region)).await;
+    }
+    Box::pin(aws_identity::credentials(io, source)).await
 }
 
 fn tables(providers: &[&dyn Provider]) -> Vec<(&'static str, Keys)> {

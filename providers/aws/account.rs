@@ -57,9 +57,7 @@ impl Account {
     ) -> Result<Self, ResolveError> {
         let transport = Transport::open(lookup);
         let pair = key_pair(lookup).await?;
-        let config = ProviderConfig::without_region()
-            .with_behavior_version(Some(behavior()))
-            .with_http_client(Chain::new(transport.clone()));
+        let config = config(&transport);
         let (mut regions, mut origin) = (settings.regions.clone(), None);
         if regions.is_empty() {
             let (region, found_in) = default_region::find(&transport, &config).await?;
@@ -114,6 +112,13 @@ impl Account {
     }
 }
 
+/// The settings of the SDK's providers of credentials and regions.
+pub(super) fn config(transport: &Transport) -> ProviderConfig {
+    ProviderConfig::without_region()
+        .with_behavior_version(Some(behavior()))
+        .with_http_client(Chain::new(transport.clone()))
+}
+
 /// The access key in the query.
 async fn key_pair(lookup: Lookup<'_>) -> Result<Option<Credentials>, ResolveError> {
     let Some(id) = lookup.value("access_key_id") else {
@@ -127,7 +132,7 @@ async fn key_pair(lookup: Lookup<'_>) -> Result<Option<Credentials>, ResolveErro
 
 /// Loads the SDK's configuration from the process environment. The access key in `pair`, if given,
 /// replaces the SDK's credential chain.
-async fn from_process(
+pub(super) async fn from_process(
     transport: &Transport,
     config: &ProviderConfig,
     region: &str,
@@ -186,7 +191,7 @@ fn from_variables(variables: &Environment, region: &str, pair: Option<Credential
 }
 
 /// Loads the credentials that sign API calls. If the query has `role_arn`, assumes that role.
-async fn credentials(
+pub(super) async fn credentials(
     transport: &Transport,
     shared: &SdkConfig,
     regions: &[String],

@@ -28,6 +28,7 @@ mod ecs;
 mod failure;
 mod instances;
 mod keys;
+pub(crate) mod own;
 mod regions;
 mod role;
 mod search;

@@ -20,7 +20,7 @@ pub async fn instance_metadata(io: &Io, cloud: &str, path: &str) -> Result<Secre
         ResolveError::new(kind, "auto", "ask the machine's metadata service").with("cause", cause)
     };
     let cloud = Cloud::from_name(cloud).ok_or_else(|| error(Kind::Query, "unknown cloud"))?;
-    let query = Query::parse("provider=auto").map_err(|it| ResolveError::query("auto", it))?;
+    let query = own_query()?;
     let mut io = io.clone();
     io.assumed_cloud = Some(cloud.word());
     let lookup = Lookup {
@@ -35,4 +35,9 @@ pub async fn instance_metadata(io: &Io, cloud: &str, path: &str) -> Result<Secre
     let bytes =
         bytes.ok_or_else(|| error(Kind::Credentials, "the machine has no role or identity"))?;
     Ok(Secret::new(String::from_utf8_lossy(&bytes).trim()))
+}
+
+/// The query of requests that belong to no lookup. It has no settings.
+pub(crate) fn own_query() -> Result<Query, ResolveError> {
+    Query::parse("provider=auto").map_err(|it| ResolveError::query("auto", it))
 }

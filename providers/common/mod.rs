@@ -4,6 +4,7 @@
 
 pub(crate) mod answer;
 pub(crate) mod auth;
+pub(crate) mod aws_identity;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 pub(crate) mod error;

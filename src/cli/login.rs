@@ -5,14 +5,14 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{StringValueParser, TypedValueParser as _};
-use quorate_providers::{Io, detect_cloud};
+use quorate_providers::{AwsSource, Io, aws_region, detect_cloud};
 use reqwest::Url;
 use serde_json::{Value, json};
 
 use super::connect::{AgentOptions, ServerOptions};
 use super::{Failure, World};
 use crate::acl::Secret;
-use crate::enrol::proof::{aws_credentials, aws_region, read_token};
+use crate::enrol::proof::{aws_credentials, read_token};
 use crate::login::{Credentials, Signer};
 
 /// Exchange a proof of identity for an ACL token
@@ -169,22 +169,28 @@ impl Aws {
 
     async fn bearer(&self) -> Result<String, String> {
         let io = Io::real();
-        let has_endpoint = io
-            .environment()
-            .value("AWS_EC2_METADATA_SERVICE_ENDPOINT")
-            .is_some();
-        let is_in_aws = has_endpoint || matches!(detect_cloud(&io).await, Some("aws" | "ecs"));
+        let signs = [
+            "AWS_EC2_METADATA_SERVICE_ENDPOINT",
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+            "AWS_WEB_IDENTITY_TOKEN_FILE",
+        ];
+        let has_sign = signs.iter().any(|it| io.environment().value(it).is_some());
+        let source = if has_sign || matches!(detect_cloud(&io).await, Some("aws" | "ecs")) {
+            AwsSource::Chain
+        } else {
+            AwsSource::Variables
+        };
+        let region = match &self.region {
+            Some(region) => region.clone(),
+            None => aws_region(&io, source).await.map_err(|it| it.to_string())?,
+        };
         let credentials = match (&self.key_id, &self.key) {
             (Some(id), Some(key)) => Credentials {
                 access_key_id: id.clone(),
                 secret_access_key: key.expose().to_owned(),
                 token: self.session_token.as_ref().map(|it| it.expose().to_owned()),
             },
-            _ => aws_credentials(&io, is_in_aws).await?,
-        };
-        let region = match &self.region {
-            Some(region) => region.clone(),
-            None => aws_region(&io, is_in_aws).await?,
+            _ => aws_credentials(&io, source, &region).await?,
         };
         let signer = Signer {
             credentials,

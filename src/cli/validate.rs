@@ -7,6 +7,7 @@ use super::agent::check_query;
 use super::{Failure, World};
 use crate::config::{self, Mode};
 use crate::datadir::DataDir;
+use crate::enrol::Rules;
 use crate::host::{Host as _, Real};
 use crate::tls::Expiry;
 
@@ -36,12 +37,16 @@ impl Validate {
         let checked = config::check_files(&self.paths, self.format.as_deref(), check_query);
         let (config, mut warnings) =
             checked.map_err(Failure::context("Config validation failed"))?;
+        Rules::validate(&config.enrolment).map_err(Failure::context("Config validation failed"))?;
         let ports = [config.tls_of_rpc(), config.tls_of_https()];
         let expiries: BTreeSet<_> = ports.iter().filter_map(Expiry::of_file).collect();
         let now_ms = Real.now_ms();
         warnings.extend(expiries.iter().filter_map(|it| it.warning(now_ms)));
         // Only a warning, because operators validate their files while Consul still runs.
-        if let Some(dir) = config.data_dir.filter(|_| config.mode == Mode::Server)
+        if let Some(dir) = config
+            .data_dir
+            .as_ref()
+            .filter(|_| config.mode == Mode::Server)
             && let Err(error) = DataDir::check_not_consul(dir.as_path())
         {
             warnings.push(error.to_string());

@@ -43,6 +43,8 @@ pub(crate) struct SecureJoin {
     pub(crate) enabled: bool,
     pub(crate) platform: Option<Platform>,
     pub(crate) audience: Option<String>,
+    pub(crate) azure_client_id: Option<String>,
+    pub(crate) aws_instance_role: bool,
     pub(crate) kubernetes_token_file: Option<PathBuf>,
     pub(crate) token: Option<JoinTokenText>,
     pub(crate) token_file: Option<PathBuf>,
@@ -153,7 +155,7 @@ impl Platform {
     pub(crate) const fn claims(self) -> &'static [&'static str] {
         match self {
             Self::Aws => &["account", "role"],
-            Self::Azure => &["tenant", "subscription", "resource_group"],
+            Self::Azure => &["tenant", "subscription", "object_id"],
             Self::Gce => &["project", "service_account"],
             Self::Kubernetes => &["namespace", "service_account"],
         }
@@ -162,7 +164,14 @@ impl Platform {
     const fn options(self) -> &'static [&'static str] {
         match self {
             Self::Aws => &["partition", "sts_endpoint"],
-            Self::Azure => &["audience", "issuer", "scale_set"],
+            // Rules of version 0.3 have the last two, and must not keep a server from starting.
+            Self::Azure => &[
+                "audience",
+                "issuer",
+                "ca_file",
+                "resource_group",
+                "scale_set",
+            ],
             Self::Gce => &["audience", "issuer"],
             Self::Kubernetes => &["audience", "host", "ca_file", "token_file"],
         }
@@ -218,6 +227,10 @@ impl JoinRule {
     }
 
     fn check(&self) -> Result<(), String> {
+        // It admits nobody: see `flaw`.
+        if self.get("resource_group").is_some() {
+            return Ok(());
+        }
         let is_open = |name: &&&str| self.get(name).is_none_or(|it| it.contains('*'));
         if let Some(name) = self.platform.claims().iter().find(is_open) {
             return Err(format!(
@@ -233,8 +246,6 @@ impl JoinRule {
             "it needs an `audience` that only this cluster uses"
         } else if has("name") && has("name_prefix") {
             "`name` and `name_prefix` exclude each other"
-        } else if has("scale_set") && !has("name_prefix") {
-            "`scale_set` needs `name_prefix`"
         } else {
             return Ok(());
         };

@@ -30,6 +30,7 @@ mod merged;
 mod nearest;
 mod place;
 mod report;
+mod rule_forms;
 mod secret;
 mod services;
 pub(crate) mod settings;
@@ -50,7 +51,7 @@ pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
 pub use command::command;
 pub use dns::{DnsConfig, RecursorStrategy, Soa};
 pub(crate) use enrolment::{
-    Authorization, EnrolmentConfig, JoinRule, Platform, ProofKind, SecureJoin, is_platform_audience,
+    Authorization, EnrolmentConfig, JoinRule, Platform, ProofKind, SecureJoin,
 };
 pub use error::{ConfigError, ConfigErrors};
 pub use explain::{Explained, explain};
@@ -58,6 +59,7 @@ pub use http::{ApiAddress, ApiPlace, ApiPort, HttpConfig, UnixSockets, WRITE_BYT
 pub(crate) use join_source::JoinSource;
 pub(crate) use machine::host_node_id;
 pub use nearest::nearest;
+pub(crate) use rule_forms::{AZURE_AUDIENCE, azure_application};
 pub use secret::GossipKey;
 pub use services::{Definitions, ScriptChecks, UiConfig};
 pub use settings::{Group, Kind, SETTINGS, Setting};
@@ -154,7 +156,7 @@ pub(crate) fn check_files(
     paths: &[PathBuf],
     format: Option<&str>,
     check_query: QueryCheck,
-) -> Result<(Config, Vec<String>), ConfigErrors> {
+) -> Result<(AgentConfig, Vec<String>), ConfigErrors> {
     if paths.is_empty() {
         return Err(ConfigErrors::one(ConfigError::NoFiles));
     }
@@ -164,7 +166,9 @@ pub(crate) fn check_files(
         ..CommandLine::default()
     };
     let (loaded, _merged) = load_given(given, check_query, &Machine::any())?;
-    Ok((loaded.config.base, loaded.warnings))
+    let flaws = loaded.config.enrolment.secure_join.flaws().into_iter();
+    let flaws = flaws.map(|(text, from)| ConfigError::Conflict { text, from });
+    ConfigErrors::from_list(flaws.collect()).map_or(Ok((loaded.config, loaded.warnings)), Err)
 }
 
 /// Reads the service definitions from the given files and directories. The files need not form a

@@ -189,7 +189,7 @@ impl Issuer {
         request: &Request,
         challenge: &[u8; 32],
     ) -> Result<Grant, Denial> {
-        check_form(request, challenge).map_err(refused)?;
+        check_form(request, challenge, &self.tls.server_name()).map_err(refused)?;
         let own = self.gossip.own();
         if request
             .cluster
@@ -418,7 +418,11 @@ impl Issuer {
 }
 
 /// Checks what needs no state: the signature, and the characters of the names.
-pub(super) fn check_form(request: &Request, challenge: &[u8; 32]) -> Result<(), &'static str> {
+pub(super) fn check_form(
+    request: &Request,
+    challenge: &[u8; 32],
+    server_name: &str,
+) -> Result<(), &'static str> {
     let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, &request.public_key);
     key.verify(&message::signed_text(challenge), &request.signature)
         .map_err(|_wrong| "the request is not signed by its key")?;
@@ -426,13 +430,20 @@ pub(super) fn check_form(request: &Request, challenge: &[u8; 32]) -> Result<(), 
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         name.len() < 254 && name.bytes().all(is_allowed)
     };
-    // The name becomes part of claim assertions, which quotes could alter.
-    if !matches!(request.proof, Proof::AclToken(_)) && !is_plain(request.name.as_str()) {
-        return Err("the node name may have only letters, digits, -, _ and .");
+    // The name becomes part of claim assertions, which quotes and escapes could alter.
+    let has_quotes = request.name.as_str().contains(['"', '\'', '`', '\\']);
+    if has_quotes && !matches!(request.proof, Proof::AclToken(_)) {
+        return Err("the node name may have no quotes or backslashes");
     }
-    let is_unfit = |name: &String| !is_plain(name) || name.to_lowercase().starts_with("server.");
+    let is_unfit = |name: &String| {
+        let name = name.trim_end_matches('.');
+        !is_plain(name.strip_prefix("*.").unwrap_or(name))
+            || name
+                .replacen('*', "server", 1)
+                .eq_ignore_ascii_case(server_name)
+    };
     if request.dns_names.iter().any(is_unfit) {
-        return Err("a DNS name of the certificate is invalid, a wildcard, or that of a server");
+        return Err("a DNS name of the certificate is invalid, or covers that of the servers");
     }
     if request.dns_names.len() + request.addresses.len() > SANS_MAX {
         return Err("a certificate has at most 64 DNS names and addresses");

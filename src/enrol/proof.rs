@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use quorate_providers::{Io, detect_cloud, instance_metadata};
+use quorate_providers::{AwsSource, Io, aws_region, detect_cloud, instance_metadata};
 use tokio::io::AsyncReadExt as _;
 
 use super::message::Proof;
-use crate::config::{Platform, SecureJoin, is_platform_audience};
-use crate::login::{Credentials, Signer, container_credentials};
+use crate::config::{AZURE_AUDIENCE, Platform, SecureJoin, azure_application};
+use crate::login::{AzureProof, Credentials, Signer};
 
 /// The audience of Google's tokens if none is set. The challenge makes each one unique.
 pub(super) const AUDIENCE: &str = "quorate";
@@ -33,29 +33,8 @@ pub(super) async fn of_platform(
     };
     let audience = settings.audience.as_deref();
     let bearer = match platform {
-        Platform::Aws => {
-            let signer = Signer {
-                credentials: aws_credentials(io, true).await?,
-                region: aws_region(io, true).await?,
-                sts_endpoint: None,
-                server_id: None,
-                now_ms,
-            };
-            signer
-                .bearer(Some(challenge))
-                .map_err(|error| error.to_string())?
-        }
-        Platform::Azure => {
-            let audience = audience.filter(|it| !is_platform_audience(it));
-            let audience = audience.ok_or("Azure needs secure_join.audience")?;
-            let path = "metadata/identity/oauth2/token?api-version=2018-02-01&resource=";
-            let json = metadata(io, platform, &format!("{path}{audience}")).await?;
-            let json: serde_json::Value = serde_json::from_str(&json).unwrap_or_default();
-            let token = json.get("access_token").and_then(|it| it.as_str());
-            token
-                .ok_or("Azure's metadata service returns no token")?
-                .to_owned()
-        }
+        Platform::Aws => of_aws(settings, io, challenge, now_ms).await?,
+        Platform::Azure => of_azure(settings, io, challenge).await?,
         Platform::Gce => {
             let audience = audience.unwrap_or(AUDIENCE);
             let path = "computeMetadata/v1/instance/service-accounts/default/identity";
@@ -89,39 +68,85 @@ async fn metadata(io: &Io, platform: Platform, path: &str) -> Result<String, Str
     Ok(text.reveal().to_owned())
 }
 
-/// Finds AWS credentials: in the environment, of the ECS task, or of the instance's role. The
-/// metadata service is used only if `is_in_aws`: elsewhere any host could have its address.
-pub(crate) async fn aws_credentials(io: &Io, is_in_aws: bool) -> Result<Credentials, String> {
+async fn of_azure(settings: &SecureJoin, io: &Io, challenge: &str) -> Result<String, String> {
+    let audience = settings.audience.as_deref();
+    let audience = audience.filter(|it| azure_application(it).is_some());
+    let audience = audience
+        .ok_or_else(|| format!("in Azure, set secure_join.audience to {AZURE_AUDIENCE}"))?;
+    let path = format!("identity/oauth2/token?api-version=2018-02-01&resource={audience}");
     let variable = |name| io.environment().value(name);
-    if let Some(access_key_id) = variable("AWS_ACCESS_KEY_ID")
-        && let Some(secret_access_key) = variable("AWS_SECRET_ACCESS_KEY")
-    {
-        return Ok(Credentials {
-            access_key_id,
-            secret_access_key,
-            token: variable("AWS_SESSION_TOKEN"),
-        });
+    let client = settings.azure_client_id.clone();
+    let client =
+        client.or_else(|| variable("AZURE_CLIENT_ID").or_else(|| variable("ARM_CLIENT_ID")));
+    let selector = client.map(|id| format!("&client_id={id}"));
+    let selected = format!("{path}{}", selector.as_deref().unwrap_or_default());
+    let mut token = azure_field(io, &selected, "access_token").await;
+    // As in discovery: a variable may name an application, and no identity of this VM.
+    if token.is_err() && selector.is_some() && settings.azure_client_id.is_none() {
+        token = azure_field(io, &path, "access_token").await.or(token);
     }
-    if let Some(path) = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") {
-        return container_credentials(&path)
-            .await
-            .map_err(|error| error.to_string());
-    }
-    if !is_in_aws {
-        return Err("AWS credentials not found".to_owned());
-    }
-    let roles = "latest/meta-data/iam/security-credentials/";
-    let role = metadata(io, Platform::Aws, roles).await?;
-    let json = metadata(io, Platform::Aws, &format!("{roles}{role}")).await?;
-    serde_json::from_str(&json).map_err(|_quotes_it| "the instance's role has no key".to_owned())
+    let token = token.map_err(|error| {
+        format!("{error}; secure_join.azure_client_id chooses among several identities")
+    })?;
+    let nonce = AzureProof::nonce(challenge);
+    let path = format!("attested/document?api-version=2020-09-01&nonce={nonce}");
+    let document = azure_field(io, &path, "signature").await?;
+    serde_json::to_string(&AzureProof { token, document }).map_err(|error| error.to_string())
 }
 
-/// Finds the AWS region, like [`aws_credentials`].
-pub(crate) async fn aws_region(io: &Io, is_in_aws: bool) -> Result<String, String> {
-    let variable = |name| io.environment().value(name);
-    match variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")) {
-        Some(region) => Ok(region),
-        None if is_in_aws => metadata(io, Platform::Aws, "latest/meta-data/placement/region").await,
-        None => Err("AWS region not found".to_owned()),
+async fn azure_field(io: &Io, path: &str, name: &str) -> Result<String, String> {
+    let json = metadata(io, Platform::Azure, &format!("metadata/{path}")).await?;
+    let json: serde_json::Value = serde_json::from_str(&json).unwrap_or_default();
+    let text = json.get(name).and_then(|it| it.as_str()).map(str::to_owned);
+    text.ok_or_else(|| format!("Azure's metadata service returns no {name}"))
+}
+
+async fn of_aws(
+    settings: &SecureJoin,
+    io: &Io,
+    challenge: &str,
+    now_ms: u64,
+) -> Result<String, String> {
+    let source = if settings.aws_instance_role {
+        AwsSource::InstanceRole
+    } else {
+        AwsSource::Chain
+    };
+    let region = aws_region(io, source).await.map_err(|it| it.to_string())?;
+    let mut credentials = aws_credentials(io, source, &region).await?;
+    // No rule admits an IAM user, whose key is usually there for discovery.
+    if credentials.token.is_none() && is_ec2_instance(io).await {
+        let role = aws_credentials(io, AwsSource::InstanceRole, &region).await;
+        credentials = role.unwrap_or(credentials);
     }
+    let signer = Signer {
+        credentials,
+        region,
+        sts_endpoint: None,
+        server_id: None,
+        now_ms,
+    };
+    signer.bearer(Some(challenge)).map_err(|it| it.to_string())
+}
+
+/// Whether this program runs directly on an EC2 instance, and not in a pod or task.
+async fn is_ec2_instance(io: &Io) -> bool {
+    let endpoint = io.environment().value("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+    let cloud = detect_cloud(io).await;
+    cloud == Some("aws") || endpoint.is_some() && !matches!(cloud, Some("k8s" | "ecs"))
+}
+
+/// Finds the AWS credentials that sign a proof.
+pub(crate) async fn aws_credentials(
+    io: &Io,
+    source: AwsSource,
+    region: &str,
+) -> Result<Credentials, String> {
+    let found = quorate_providers::aws_credentials(io, source, region).await;
+    let found = found.map_err(|error| error.to_string())?;
+    Ok(Credentials {
+        access_key_id: found.access_key_id,
+        secret_access_key: found.secret_access_key.reveal().to_owned(),
+        token: found.session_token.map(|it| it.reveal().to_owned()),
+    })
 }

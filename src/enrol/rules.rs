@@ -4,7 +4,7 @@ use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
 
 use super::proof::AUDIENCE;
-use crate::config::{Authorization, EnrolmentConfig, JoinRule, Platform};
+use crate::config::{Authorization, EnrolmentConfig, JoinRule, Platform, azure_application};
 use crate::login::{Claims, Failure, Verifier};
 use crate::state::enrolment::{Digest, Method};
 use crate::tls::sha256;
@@ -61,13 +61,12 @@ impl Rules {
     pub(crate) fn new(settings: &EnrolmentConfig) -> Result<Self, String> {
         let mut groups: Vec<Group> = Vec::new();
         for rule in &settings.secure_join.rules {
-            let invalid = |reason| format!("secure_join.rules: {}: {reason}", rule.describe());
-            let (kind, config) = verifier_config(rule).map_err(invalid)?;
-            let verifier = Verifier::for_enrolment(kind, &config).map_err(invalid)?;
-            let mut blank = verifier.blank_claims();
-            blank.set("instance_name", "");
-            let template = rule.get("name").unwrap_or_default();
-            blank.interpolate(template).map_err(invalid)?;
+            // Loading the configuration has warned about it.
+            if rule.platform == Platform::Azure && rule.flaw().is_some() {
+                continue;
+            }
+            let config = verifier_config(rule).map_err(|it| invalid(rule, &it))?;
+            let (verifier, config) = (verifier(rule, &config)?, config.1);
             match groups.iter_mut().find(|group| group.config == config) {
                 Some(group) => group.rules.push(rule.clone()),
                 None => groups.push(Group {
@@ -89,6 +88,13 @@ impl Rules {
             Some((verifier.ok()?, it))
         });
         Ok(Self { groups, intro })
+    }
+
+    /// Like [`Self::new`], but skips the rules whose files only a server may have.
+    pub(crate) fn validate(settings: &EnrolmentConfig) -> Result<(), String> {
+        settings.secure_join.rules.iter().try_for_each(|rule| {
+            verifier_config(rule).map_or(Ok(()), |config| verifier(rule, &config).map(drop))
+        })
     }
 
     /// Checks the JWT of `auto_config`. `name` must have no characters that end a quoted string.
@@ -128,7 +134,7 @@ impl Rules {
         challenge: &str,
         name: &str,
     ) -> Result<Admitted, Denial> {
-        let challenge = matches!(platform, Platform::Aws | Platform::Gce).then_some(challenge);
+        let challenge = (platform != Platform::Kubernetes).then_some(challenge);
         let mut denial = refused(format!("no rule is for {}", platform.as_str()));
         let (mut unavailable, mut mismatches) = (None, Vec::new());
         for group in self.groups.iter().filter(|it| it.platform == platform) {
@@ -146,11 +152,10 @@ impl Rules {
             };
             for rule in &group.rules {
                 let Some(mismatch) = identity.mismatch(rule, name) else {
-                    let is_single = !identity.instance.is_empty();
                     return Ok(Admitted {
                         method: Method::Platform(rule.describe()),
                         instance: identity.instance,
-                        proof: (challenge.is_none() && is_single).then(|| digest_of(bearer)),
+                        proof: challenge.is_none().then(|| digest_of(bearer)),
                     });
                 };
                 mismatches.push(format!("{}: {mismatch}", rule.describe()));
@@ -168,6 +173,39 @@ fn digest_of(jwt: &str) -> Digest {
     sha256(signed.as_bytes())
 }
 
+fn invalid(rule: &JoinRule, reason: &str) -> String {
+    format!("secure_join.rules: {}: {reason}", rule.describe())
+}
+
+/// Creates a rule's verifier, and checks that the rule's `name` uses only its claims.
+fn verifier(rule: &JoinRule, (kind, config): &(&str, Value)) -> Result<Verifier, String> {
+    let verifier = Verifier::for_enrolment(kind, config).map_err(|it| invalid(rule, &it))?;
+    let mut blank = verifier.blank_claims();
+    for claim in rule.platform.claims().iter().chain(&["instance_name"]) {
+        blank.set(claim, "");
+    }
+    let name = blank.interpolate(rule.get("name").unwrap_or_default());
+    name.map(|_| verifier).map_err(|it| invalid(rule, &it))
+}
+
+fn read(path: &str) -> Result<String, String> {
+    std::fs::read_to_string(path).map_err(|error| format!("read {path}: {error}"))
+}
+
+/// Accepts tokens of version 1 and 2. The latter have only the application's id as their audience.
+fn azure_config(rule: &JoinRule, audience: &str) -> Result<Value, String> {
+    let tenant = rule.get("tenant").unwrap_or_default().to_lowercase();
+    let public = [
+        format!("https://sts.windows.net/{tenant}/"),
+        format!("https://login.microsoftonline.com/{tenant}/v2.0"),
+    ];
+    Ok(json!({
+        "Issuers": rule.get("issuer").map_or_else(|| json!(public), |it| json!([it])),
+        "Audiences": [audience, azure_application(audience).unwrap_or(audience).to_lowercase()],
+        "CACert": rule.get("ca_file").map(read).transpose()?,
+    }))
+}
+
 /// The type and configuration of the auth method that verifies proofs for a rule.
 fn verifier_config(rule: &JoinRule) -> Result<(&'static str, Value), String> {
     let audience = rule.get("audience").unwrap_or(AUDIENCE);
@@ -183,14 +221,7 @@ fn verifier_config(rule: &JoinRule) -> Result<(&'static str, Value), String> {
             "aws-iam",
             json!({ "STSEndpoint": rule.get("sts_endpoint") }),
         ),
-        Platform::Azure => {
-            let issuer = format!(
-                "https://sts.windows.net/{}/",
-                rule.get("tenant").unwrap_or("")
-            );
-            let mappings = json!({ "tid": "tenant", "xms_az_rid": "vm", "xms_mirid": "identity" });
-            ("jwt", jwt(&issuer.to_lowercase(), mappings))
-        }
+        Platform::Azure => ("azure", azure_config(rule, audience)?),
         Platform::Gce => {
             let mappings = json!({
                 "email": "service_account",
@@ -205,11 +236,9 @@ fn verifier_config(rule: &JoinRule) -> Result<(&'static str, Value), String> {
                 let own = rule.get(name);
                 own.map_or_else(|| format!("{SERVICE_ACCOUNT}/{file}"), str::to_owned)
             };
-            let ca_file = path("ca_file", "ca.crt");
-            let ca = std::fs::read_to_string(&ca_file);
             let config = json!({
                 "Host": rule.get("host").unwrap_or("https://kubernetes.default.svc"),
-                "CACert": ca.map_err(|error| format!("read {ca_file}: {error}"))?,
+                "CACert": read(&path("ca_file", "ca.crt"))?,
                 "TokenFile": path("token_file", "token"),
                 "Audience": audience,
             });
@@ -223,31 +252,44 @@ struct Identity {
     platform: Platform,
     /// Also has the claims that a rule names, and `instance_name`.
     claims: Claims,
-    /// Empty for the identity that all machines of an Azure scale set share.
     instance: String,
 }
 
 impl Identity {
     fn new(platform: Platform, mut claims: Claims) -> Result<Self, Failure> {
-        let [vm, identity] = ["value.vm", "value.identity"].map(|name| claims.get(name));
-        let resource = if vm.is_empty() { identity } else { vm }.to_lowercase();
-        let get = |names: [&str; 4]| names.map(|name| claims.get(name).to_owned()).to_vec();
+        if platform == Platform::Aws && claims.get("session_name").is_empty() {
+            return Err(Failure::Refused(format!(
+                "the proof is that of the IAM user {}, and only roles can enrol; remove its key, \
+                 or set secure_join.aws_instance_role",
+                claims.get("entity_name")
+            )));
+        }
+        let get = |names: &[&str]| -> Vec<String> {
+            let values = names.iter().map(|name| claims.get(name).to_owned());
+            values.collect()
+        };
         // The claims of the platform's rules, then the machine's id and its name.
         let values = match platform {
-            Platform::Aws => get(["account_id", "entity_name", "session_name", "session_name"]),
-            Platform::Gce => get([
+            Platform::Aws => get(&["account_id", "entity_name", "session_name", "session_name"]),
+            Platform::Gce => get(&[
                 "value.project",
                 "value.service_account",
                 "value.id",
                 "value.name",
             ]),
-            Platform::Kubernetes => get([
+            Platform::Kubernetes => get(&[
                 "serviceaccount.namespace",
                 "serviceaccount.name",
                 "pod.uid",
                 "pod.name",
             ]),
-            Platform::Azure => azure(claims.get("value.tenant"), &resource).unwrap_or_default(),
+            Platform::Azure => get(&[
+                "value.tenant",
+                "value.subscription",
+                "value.object_id",
+                "value.id",
+                "value.id",
+            ]),
         };
         let ([.., id, name], false) = (&values[..], values.iter().any(String::is_empty)) else {
             let reason = "the proof names no instance, VM or pod";
@@ -257,21 +299,11 @@ impl Identity {
             claims.set(claim, value);
         }
         claims.set("instance_name", name);
-        let set = id
-            .split_once("/virtualmachinescalesets/")
-            .map(|(_, rest)| rest);
-        let is_shared = set.is_some_and(|rest| !rest.contains('/'));
-        claims.set(
-            "scale_set",
-            set.and_then(|rest| rest.split('/').next())
-                .unwrap_or_default(),
-        );
         let scope = values.first().map_or("", String::as_str);
-        let instance = (!is_shared).then(|| format!("{} {scope} {id}", platform.as_str()));
         Ok(Self {
             platform,
             claims,
-            instance: instance.unwrap_or_default(),
+            instance: format!("{} {scope} {id}", platform.as_str()),
         })
     }
 
@@ -293,9 +325,6 @@ impl Identity {
         let claim = claims.find_map(|claim| differs(claim, rule.get(claim)));
         let other = match self.platform {
             Platform::Aws => differs("partition", rule.get("partition").or(Some("aws"))),
-            _ if self.instance.is_empty() || rule.get("scale_set").is_some() => {
-                differs("scale_set", rule.get("scale_set"))
-            }
             _ => None,
         };
         let is_allowed = if let Some(template) = rule.get("name") {
@@ -308,22 +337,4 @@ impl Identity {
         let name = (!is_allowed).then(|| "the node name is outside the rule".to_owned());
         claim.or(other).or(name)
     }
-}
-
-/// Splits the id of a VM or scale set, in lower case.
-fn azure(tenant: &str, id: &str) -> Option<Vec<String>> {
-    let (scope, machine) = id.split_once("/providers/microsoft.compute/")?;
-    let (subscription, group) = scope
-        .strip_prefix("/subscriptions/")?
-        .split_once("/resourcegroups/")?;
-    let name = match machine.split('/').collect::<Vec<_>>()[..] {
-        ["virtualmachines" | "virtualmachinescalesets", name] => name.to_owned(),
-        ["virtualmachinescalesets", set, "virtualmachines", number] => format!("{set}_{number}"),
-        _ => return None,
-    };
-    Some(
-        [tenant, subscription, group, id, &name]
-            .map(str::to_owned)
-            .into(),
-    )
 }

@@ -239,13 +239,17 @@ fn request_needs_the_signature_of_its_key_and_plain_names() {
         addresses: Vec::new(),
         proof: Proof::Key,
     };
-    check_form(&request("web.example"), &challenge).unwrap();
-    check_form(&request("web.example"), &[2; 32]).unwrap_err();
+    for name in ["web.example", "*.example.com", "server.example.com"] {
+        check_form(&request(name), &challenge, SERVER).unwrap();
+    }
+    check_form(&request("web.example"), &[2; 32], SERVER).unwrap_err();
     let mut bytes = postcard::to_stdvec(&request("web.example")).unwrap();
     // The second letter of the node name.
-    bytes[2] = b'"';
-    let quoted = check_form(&postcard::from_bytes(&bytes).unwrap(), &challenge);
-    assert!(quoted.unwrap_err().contains("the node name may have only"));
+    for (letter, is_allowed) in [(b':', true), (b'"', false), (b'`', false), (b'\\', false)] {
+        bytes[2] = letter;
+        let verdict = check_form(&postcard::from_bytes(&bytes).unwrap(), &challenge, SERVER);
+        assert_eq!(verdict.is_ok(), is_allowed, "{verdict:?}");
+    }
     let foreign = Request {
         public_key: KeyPair::generate().unwrap().public_key_raw().to_vec(),
         ..request("web.example")
@@ -253,9 +257,10 @@ fn request_needs_the_signature_of_its_key_and_plain_names() {
     for request in [
         foreign,
         request("*.dc1.consul"),
-        request("Server.dc1.consul"),
+        request("Server.dc1.consul."),
+        request("a.*.example"),
     ] {
-        check_form(&request, &challenge).unwrap_err();
+        check_form(&request, &challenge, SERVER).unwrap_err();
     }
 }
 

@@ -53,22 +53,18 @@ impl Fetcher {
         })
     }
 
-    /// For a service that only this machine can reach, and so no proxy.
-    pub(super) fn direct() -> Self {
-        Self {
-            roots: None,
-            is_direct: true,
-            client: OnceCell::new(),
+    /// The CAs that this client trusts.
+    pub(super) async fn roots(&self) -> RootCertStore {
+        let mut roots = self.roots.clone().unwrap_or_else(RootCertStore::empty);
+        if roots.is_empty() {
+            let system = tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await;
+            roots.add_parsable_certificates(system.map(|it| it.certs).unwrap_or_default());
         }
+        roots
     }
 
     async fn build(&self) -> Result<Client, Box<dyn Error + Send + Sync>> {
-        let mut roots = self.roots.clone().unwrap_or_else(RootCertStore::empty);
-        if roots.is_empty() {
-            let system =
-                tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await?;
-            roots.add_parsable_certificates(system.certs);
-        }
+        let roots = self.roots().await;
         let ring = Arc::new(rustls::crypto::ring::default_provider());
         let tls = ClientConfig::builder_with_provider(ring)
             .with_safe_default_protocol_versions()?

@@ -1,10 +1,11 @@
-//! Verifies proofs of identity: a JWT, the token of a Kubernetes service account, or a signed
-//! request to AWS.
+//! Verifies proofs of identity: a JWT, the token of a Kubernetes service account, a signed
+//! request to AWS, or the token and attested document of an Azure VM.
 //!
 //! A [`Verifier`] turns a proof into [`Claims`]. What those claims may do is decided elsewhere. A
 //! proof is a secret and never appears in an error. It never chooses a key or an arbitrary host.
 
 mod aws;
+mod azure;
 mod claims;
 mod fetch;
 mod jwt;
@@ -16,8 +17,8 @@ use std::fmt;
 
 use serde_json::Value;
 
-pub(crate) use aws::container_credentials;
 pub(crate) use aws::sign::{Credentials, Signer};
+pub(crate) use azure::AzureProof;
 pub(crate) use claims::Claims;
 
 use crate::types::{Loose, LooseError};
@@ -62,6 +63,7 @@ enum Method {
     Jwt(Box<jwt::Jwt>),
     Kubernetes(Box<kubernetes::Kubernetes>),
     Aws(Box<aws::Aws>),
+    Azure(Box<azure::Azure>),
 }
 
 impl Verifier {
@@ -75,7 +77,8 @@ impl Verifier {
 
     /// Like [`Self::new`], for a rule in the server's own configuration. A JWT needs `exp`. AWS
     /// accepts every principal, so the caller must check the claims. Kubernetes takes `Audience`,
-    /// reads the reviewer's token from `TokenFile`, and ignores annotations.
+    /// reads the reviewer's token from `TokenFile`, and ignores annotations. The type `azure`
+    /// exists only here.
     pub(crate) fn for_enrolment(kind: &str, config: &Value) -> Result<Self, String> {
         Self::parse(kind, config, true).map_err(|Invalid(reason)| reason)
     }
@@ -88,6 +91,7 @@ impl Verifier {
                 Method::Kubernetes(kubernetes::Kubernetes::new(&mut config, is_enrolment)?.into())
             }
             "aws-iam" => Method::Aws(aws::Aws::new(&mut config, is_enrolment)?.into()),
+            "azure" if is_enrolment => Method::Azure(azure::Azure::new(&mut config)?.into()),
             _ => return Err("the type must be jwt, kubernetes or aws-iam".into()),
         };
         // A misspelt `BoundIssuer` would otherwise trust every issuer.
@@ -101,8 +105,8 @@ impl Verifier {
     /// Verifies a proof.
     ///
     /// With a `challenge`, the proof must have been made for it. A JWT then has the audience
-    /// `<bound audience>/<challenge>`, and a request to AWS has it in a signed header. Kubernetes
-    /// cannot make such a proof.
+    /// `<bound audience>/<challenge>`, and a request to AWS has it in a signed header. Azure
+    /// needs one. Kubernetes cannot make such a proof.
     ///
     /// # Errors
     /// See [`Failure`].
@@ -120,6 +124,10 @@ impl Verifier {
         match (&self.0, challenge) {
             (Method::Jwt(it), _) => Box::pin(it.verify(bearer, challenge, &mut claims)).await?,
             (Method::Aws(it), _) => Box::pin(it.verify(bearer, challenge, &mut claims)).await?,
+            (Method::Azure(it), Some(challenge)) => {
+                Box::pin(it.verify(bearer, challenge, &mut claims)).await?;
+            }
+            (Method::Azure(_), None) => return Err(refused("Azure's proof needs a challenge")),
             (Method::Kubernetes(it), None) => Box::pin(it.verify(bearer, &mut claims)).await?,
             (Method::Kubernetes(_), Some(_)) => {
                 return Err(refused("a Kubernetes token cannot hold a challenge"));
@@ -134,6 +142,7 @@ impl Verifier {
             Method::Jwt(it) => it.blank_claims(),
             Method::Kubernetes(_) => Claims::kubernetes(),
             Method::Aws(it) => it.blank_claims(),
+            Method::Azure(_) => azure::Azure::blank_claims(),
         }
     }
 }

@@ -8,6 +8,7 @@ use time::UtcDateTime;
 use time::format_description::well_known::Rfc3339;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use super::node::BACKDATED;
 use super::{Settings, files};
 
 /// How long before its end a certificate is due for renewal. One that lives less than ten times as
@@ -32,6 +33,7 @@ impl Expiry {
             || "the certificate that the cluster issued".to_owned(),
             |file| format!("the certificate in {}", file.display()),
         );
+        let backdated = file.map_or(BACKDATED, |_| Duration::ZERO);
         let expiries = chain.iter().filter_map(|der| {
             let (_, certificate) = X509Certificate::from_der(der).ok()?;
             let validity = certificate.validity();
@@ -39,7 +41,7 @@ impl Expiry {
                 .map(|time| Duration::from_secs(time.timestamp().try_into().unwrap_or(0)));
             Some(Self {
                 end,
-                notice: NOTICE.min(end.saturating_sub(start) / 10),
+                notice: NOTICE.min(end.saturating_sub(start + backdated) / 10),
                 origin: origin.clone(),
             })
         });
@@ -85,10 +87,27 @@ mod tests {
     }
 
     #[test]
+    fn backdating_does_not_count_as_life() {
+        let (ca, key) = crate::tls::create_ca(DAY_MS).unwrap();
+        let own = rcgen::KeyPair::generate().unwrap();
+        let certificate = crate::tls::NodeCertificate {
+            name: "web",
+            public_key: own.public_key_raw(),
+            dns_names: &[],
+            addresses: &[],
+            now_ms: DAY_MS,
+            lifetime: Duration::from_secs(10),
+        };
+        let expiry = Expiry::of(&[certificate.sign(&ca, &key).unwrap().into()], None).unwrap();
+        assert_eq!(expiry.warning(DAY_MS + 8_000), None);
+        assert!(expiry.warning(DAY_MS + 9_000).is_some());
+    }
+
+    #[test]
     fn warning_starts_30_days_or_a_tenth_of_the_life_before_the_first_end() {
         for (lives, first_day) in [(&[365][..], 335), (&[10], 9), (&[365, 100], 90)] {
             let chain: Vec<_> = lives.iter().copied().map(lasting).collect();
-            let expiry = Expiry::of(&chain, None).unwrap();
+            let expiry = Expiry::of(&chain, Some(Path::new("a"))).unwrap();
             assert_eq!(expiry.warning(first_day * DAY_MS - 1), None, "{lives:?}");
             let warning = expiry.warning(first_day * DAY_MS).unwrap();
             assert!(warning.contains("expires at 197"), "{warning}");

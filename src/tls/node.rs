@@ -21,7 +21,7 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 use super::verify::verify_chain;
 
 /// How far a certificate's validity is backdated, to allow for clock skew.
-const BACKDATED: Duration = Duration::from_mins(5);
+pub(super) const BACKDATED: Duration = Duration::from_mins(5);
 /// How long a node CA is valid: ten years, as in Consul.
 pub(crate) const CA_LIFETIME: Duration = Duration::from_hours(24 * 3_650);
 

@@ -213,10 +213,13 @@ fn https_port(it: &mut Reader<'_>) -> Option<u16> {
     const NO_CERTIFICATE: &str = "needs a certificate; set cert_file and key_file in tls.https";
     let port = optional_port(it).filter(|port| *port > 0)?;
     let tls = it.config.tls.of_https(&it.config.tls_extras);
-    match (tls.cert_file, it.config.ports.http) {
-        (Some(_), _) => {}
-        (None, None) => it.refuse(it.value()?, NO_CERTIFICATE),
-        (None, Some(_)) => it
+    // Only an enrolment that can work brings a certificate.
+    super::enrolment::ignore_unusable(it);
+    let has_certificate = tls.cert_file.is_some() || it.config.awaits_https_certificate();
+    match (has_certificate, it.config.ports.http) {
+        (true, _) => {}
+        (false, None) => it.refuse(it.value()?, NO_CERTIFICATE),
+        (false, Some(_)) => it
             .report
             .warn(format!("HTTPS is disabled: ports.https {NO_CERTIFICATE}")),
     }

@@ -13,7 +13,7 @@ use crate::config::enrolment::{
     Authorization, CERTIFICATE_TTL_MAX, JoinRule, Platform, ProofKind, is_platform_audience,
 };
 use crate::config::{ConfigError, Mode, mask};
-use crate::types::JoinTokenText;
+use crate::types::{JoinTokenText, NodeId};
 
 /// The shortest life of a node certificate. A client looks at its certificate once a second.
 const CERTIFICATE_TTL_MIN: Duration = Duration::from_secs(4);
@@ -29,6 +29,13 @@ settings! {
     /// The audience of the identity token, as in the servers' rule. Azure needs it. In Google Cloud
     /// it defaults to quorate.
     "secure_join.audience" => enrolment.secure_join.audience = |it| it.parse(audience);
+
+    /// In Azure: the client id of the managed identity to prove, if the VM has several. Defaults to
+    /// the variable AZURE_CLIENT_ID.
+    "secure_join.azure_client_id" => enrolment.secure_join.azure_client_id = |it| it.parse(client_id);
+
+    /// In AWS: prove the role of the instance, even if the process has other credentials.
+    "secure_join.aws_instance_role" => enrolment.secure_join.aws_instance_role, default("false");
 
     /// The projected token of the pod's service account, by default
     /// /var/run/secrets/quorate/token. It is read at each attempt.
@@ -128,6 +135,11 @@ fn audience(text: &str) -> Result<String, &'static str> {
     Ok(text.to_owned())
 }
 
+fn client_id(text: &str) -> Result<String, &'static str> {
+    let id = text.parse::<NodeId>().map(|_| text.to_owned());
+    id.map_err(|_invalid| "is not a UUID")
+}
+
 fn addresses(it: &mut Reader<'_>) -> Option<Vec<IpAddr>> {
     let (key, texts) = (it.setting.key, it.list(|text| Ok(text.to_owned()))?);
     let parsed = texts.iter().filter_map(|text| {
@@ -177,6 +189,9 @@ pub(super) fn check(it: &mut Reader<'_>) {
     ignore_unusable(it);
     let (tls, is_server) = (it.config.tls_of_rpc(), it.config.mode == Mode::Server);
     let settings = &it.config.enrolment;
+    for (text, instead) in settings.secure_join.flaws() {
+        it.report.warn(format!("{text}: {instead}"));
+    }
     let denies = it.config.acl.default_policy() == Some(crate::acl::DefaultPolicy::Deny);
     if settings.auto_encrypt.allow_tls && !denies {
         it.report.warn(
@@ -217,7 +232,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
 
 /// Turns off Consul's settings where they cannot work. Earlier versions started with them, so they
 /// cause only a warning.
-fn ignore_unusable(it: &mut Reader<'_>) {
+pub(super) fn ignore_unusable(it: &mut Reader<'_>) {
     let (tls, is_server) = (it.config.tls_of_rpc(), it.config.mode == Mode::Server);
     let can_enrol = !is_server && tls.ca_file.is_some();
     let can_admit = is_server && tls.ca_file.is_some() && tls.cert_file.is_some();

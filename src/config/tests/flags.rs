@@ -93,6 +93,12 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("secure_join.enabled", "true", "true"),
     ("secure_join.platform", "\"gce\"", ""),
     ("secure_join.audience", "\"api://a\"", ""),
+    (
+        "secure_join.azure_client_id",
+        "\"6f1c2b3a-9d4e-4f50-8a61-7b2c3d4e5f60\"",
+        "",
+    ),
+    ("secure_join.aws_instance_role", "true", ""),
     ("secure_join.kubernetes_token_file", "\"t\"", ""),
     (
         "secure_join.token",
@@ -103,7 +109,7 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("secure_join.allow_tokens", "true", ""),
     (
         "secure_join.rules",
-        "[{ platform = \"aws\" account = 1 role = \"a\" }]",
+        "[{ platform = \"aws\" account = 123456789012 role = \"a\" }]",
         "",
     ),
     ("secure_join.certificate_ttl", "\"1h\"", ""),

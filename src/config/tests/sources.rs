@@ -23,6 +23,7 @@ fn empty_command_line_gives_defaults() {
         },
         "secure_join": {
             "enabled": false, "platform": null, "audience": null, "kubernetes_token_file": null,
+            "azure_client_id": null, "aws_instance_role": false,
             "token": null, "token_file": null, "allow_tokens": false, "rules": [], "certificate_ttl": null
         },
         "auto_encrypt": { "tls": false, "dns_san": [], "ip_san": [], "allow_tls": false },

@@ -166,10 +166,27 @@ fn https_without_certificate_warns_or_fails() {
 }
 
 #[test]
+fn https_may_await_the_certificate_of_an_enrolment() {
+    let words = ["--data-dir=/data", "--https-port=8501"];
+    let (ca, auto) = (
+        "--hcl=ca_file = \"ca\"",
+        "--hcl=auto_encrypt { tls = true }",
+    );
+    for method in [auto, "--secure-join"] {
+        for http in ["--http-port=-1", "--http-port=8500"] {
+            let loaded = load(&[words[0], words[1], ca, method, http]).unwrap();
+            assert!(!loaded.warnings.concat().contains("HTTPS"), "{method}");
+        }
+    }
+    let told = mistakes(&[words[0], words[1], auto, "--http-port=-1"]);
+    assert!(told[0].contains("needs a certificate"), "{told:?}");
+}
+
+#[test]
 fn unsafe_enrolment_config_is_rejected() {
     let tls = blocks("verify_incoming = true", "");
     let rule = |fields: &str| format!("--hcl=secure_join {{ rules {{ {fields} }} }}");
-    let azure = r#"platform = "azure" tenant = "t" subscription = "s" resource_group = "g""#;
+    let azure = r#"platform = "azure" tenant = "t" subscription = "s" object_id = "o""#;
     let kubernetes = r#"platform = "k8s" namespace = "n" service_account = "s""#;
     let on_a_server = [
         (rule(r#"platform = "aws" role = "web""#), "exact `account`"),
@@ -197,10 +214,6 @@ fn unsafe_enrolment_config_is_rejected() {
                 r#"{azure} audience = "https://management.azure.com/""#
             )),
             "`audience`",
-        ),
-        (
-            rule(&format!(r#"{azure} audience = "a" scale_set = "s""#)),
-            "`name_prefix`",
         ),
         (rule(kubernetes), "`audience`"),
         ("--secure-join".to_owned(), "only a client"),

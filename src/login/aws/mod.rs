@@ -90,7 +90,12 @@ impl Aws {
             signed.require(CHALLENGE_HEADER, challenge)?;
         }
         let request = self.rebuild(&signed, "sts", self.sts.as_ref())?;
-        let mut arn = read_caller(&send(&self.fetcher, request).await?, claims)
+        let response = send(&self.fetcher, request).await;
+        let document = response.map_err(|failure| match (failure, signed.clock_difference()) {
+            (Failure::Refused(reason), Some(clock)) => refused(format!("{reason}; {clock}")),
+            (failure, _) => failure,
+        })?;
+        let mut arn = read_caller(&document, claims)
             .ok_or_else(|| refused("STS names no IAM user or role"))?;
         if self.reads_entity {
             arn = self.read_entity(&signed.entity_request()?, claims).await?;
@@ -165,16 +170,18 @@ async fn send(fetcher: &Fetcher, request: Request) -> Result<Document, Failure> 
     Err(unavailable(&url, reason))
 }
 
-/// Fetches the credentials of the ECS task that this process is in. ECS names `path` in a variable.
-pub(crate) async fn container_credentials(path: &str) -> Result<sign::Credentials, Failure> {
-    let url = Url::parse(&format!(
-        "http://169.254.170.2/{}",
-        path.trim_start_matches('/')
-    ));
-    let url = url.map_err(|_invalid| refused("the path of the task's credentials is invalid"))?;
-    let request = Request::new(reqwest::Method::GET, url);
-    let json = Fetcher::direct().json(request).await?;
-    serde_json::from_value(json).map_err(|_quotes_it| refused("the task has no credentials"))
+/// The domain of a region's endpoints, as in the table of partitions of Amazon's SDKs.
+fn domain(region: &str) -> &'static str {
+    let partitions = [
+        ("cn-", "amazonaws.com.cn"),
+        ("eusc-", "amazonaws.eu"),
+        ("us-iso-", "c2s.ic.gov"),
+        ("us-isob-", "sc2s.sgov.gov"),
+        ("us-isof-", "csp.hci.ic.gov"),
+        ("eu-isoe-", "cloud.adc-e.uk"),
+    ];
+    let own = partitions.into_iter().find(|it| region.starts_with(it.0));
+    own.map_or("amazonaws.com", |(_, domain)| domain)
 }
 
 /// Sets the claims that STS gives, and returns the ARN of the user or role.
@@ -237,7 +244,12 @@ mod tests {
         };
         assert!(is_accepted("https://sts.amazonaws.com/"));
         assert!(is_accepted("https://sts-fips.us-gov-west-1.amazonaws.com"));
+        assert!(is_accepted("https://sts.cn-north-1.amazonaws.com.cn/"));
+        assert!(is_accepted("https://sts.eusc-de-east-1.amazonaws.eu/"));
+        assert!(is_accepted("https://sts.us-iso-east-1.c2s.ic.gov/"));
         for url in [
+            "https://sts.eu-west-1.amazonaws.eu/",
+            "https://sts.amazonaws.eu/",
             "http://sts.amazonaws.com/",
             "https://sts.amazonaws.com:8443/",
             "https://sts.amazonaws.com/other",

@@ -10,19 +10,16 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Url;
-use serde::Deserialize;
 use serde_json::json;
 
-use super::{CHALLENGE_HEADER, SERVER_ID_HEADER, read_caller, send};
+use super::{CHALLENGE_HEADER, SERVER_ID_HEADER, domain, read_caller, send};
 use crate::login::fetch::Fetcher;
 use crate::login::{Claims, Failure, refused};
 
 const CALLER_IDENTITY: &str = "Action=GetCallerIdentity&Version=2011-06-15";
 const UNSIGNABLE: &str = "the AWS credentials or the server id are not valid in an HTTP header";
 
-/// An access key, with the field names of the metadata services.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
+/// An access key.
 pub(crate) struct Credentials {
     pub(crate) access_key_id: String,
     pub(crate) secret_access_key: String,
@@ -64,6 +61,7 @@ impl Signer {
         let (host, region) = match self.region.as_str() {
             it if it.starts_with("cn-") => ("iam.cn-north-1.amazonaws.com.cn", "cn-north-1"),
             it if it.starts_with("us-gov-") => ("iam.us-gov.amazonaws.com", "us-gov-west-1"),
+            it if it.starts_with("eusc-") => ("iam.eusc-de-east-1.amazonaws.eu", "eusc-de-east-1"),
             _ => ("iam.amazonaws.com", "us-east-1"),
         };
         let url = format!("https://{host}/");
@@ -84,8 +82,7 @@ impl Signer {
         let is_valid = region
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || c == '-');
-        let suffix = if region.starts_with("cn-") { ".cn" } else { "" };
-        let regional = Url::parse(&format!("https://sts.{region}.amazonaws.com{suffix}/"));
+        let regional = Url::parse(&format!("https://sts.{region}.{}/", domain(region)));
         let url = self.sts_endpoint.clone().or_else(|| regional.ok());
         url.filter(|_| is_valid)
             .ok_or_else(|| refused("the AWS region is invalid"))

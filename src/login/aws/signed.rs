@@ -9,6 +9,8 @@ use regex_lite::Regex;
 use reqwest::header::{HOST, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, Request, Url};
 use serde::Deserialize;
+use time::macros::format_description;
+use time::{OffsetDateTime, PrimitiveDateTime};
 
 use crate::login::{Failure, refused};
 
@@ -27,13 +29,20 @@ const HEADERS: [&str; 10] = [
 ];
 
 /// Amazon's own hosts. A looser pattern would match hosts of its customers, such as S3 buckets.
-static OFFICIAL: LazyLock<Option<Regex>> = LazyLock::new(|| {
-    let region = r"[a-z]{2}(-[a-z]+){1,2}-[0-9]|us-gov|global";
-    Regex::new(&format!(
-        r"^(sts|iam)(-fips)?(\.({region}))?\.amazonaws\.com(\.cn)?$"
-    ))
-    .ok()
-});
+fn is_official(host: &str) -> bool {
+    static FORM: LazyLock<Option<Regex>> = LazyLock::new(|| {
+        let region = r"(?:[a-z]{2}|eusc)(?:-[a-z]+){1,2}-[0-9]|us-gov|global";
+        Regex::new(&format!(r"^(?:sts|iam)(?:-fips)?(?:\.({region}))?\.(.+)$")).ok()
+    });
+    let parts = FORM.as_ref().and_then(|it| it.captures(host));
+    parts.is_some_and(|parts| {
+        let part = |index| parts.get(index).map_or("", |it| it.as_str());
+        part(2) == super::domain(part(1))
+    })
+}
+
+/// From how many minutes a clock's difference can explain a refusal. AWS allows 5 to 15.
+const CLOCK_MINUTES_MIN: u64 = 5;
 
 /// A POST request that its maker signed and did not send.
 pub(super) struct Signed {
@@ -107,6 +116,17 @@ impl Signed {
         self.headers.get(name)?.to_str().ok()
     }
 
+    /// Describes how far the signer's clock is from this one, if AWS may refuse it for that.
+    pub(super) fn clock_difference(&self) -> Option<String> {
+        let format = format_description!("[year][month][day]T[hour][minute][second]Z");
+        let signed = PrimitiveDateTime::parse(self.header("x-amz-date")?, format).ok()?;
+        let seconds = (signed.assume_utc() - OffsetDateTime::now_utc()).whole_seconds();
+        let side = if seconds > 0 { "ahead of" } else { "behind" };
+        let minutes = (seconds.unsigned_abs() + 30) / 60;
+        (minutes >= CLOCK_MINUTES_MIN)
+            .then(|| format!("the signer's clock is {minutes} min {side} the server's"))
+    }
+
     /// Whether the body has this `Action`, and otherwise only `Version` and `parameter`.
     pub(super) fn is_action(&self, action: &str, parameter: Option<&str>) -> bool {
         let is_extra = |pair: &&str| {
@@ -146,8 +166,7 @@ impl Signed {
         more_headers: &[String],
     ) -> Result<Request, Failure> {
         let host = self.url.authority();
-        let is_official = OFFICIAL.as_ref().is_some_and(|it| it.is_match(host));
-        let is_official = is_official && host.starts_with(service) && self.url.path() == "/";
+        let is_official = is_official(host) && host.starts_with(service) && self.url.path() == "/";
         let url = match endpoint {
             Some(url) if is_official || url.authority() == host => url.clone(),
             None if is_official && self.url.scheme() == "https" => self.url.clone(),

@@ -95,6 +95,13 @@ impl Keys {
         Ok(Self::Configured(Arc::new(KeySet { keys, issuer: None })))
     }
 
+    /// Whether the keys are fetched from this issuer.
+    pub(super) fn are_of(&self, issuer: &str) -> bool {
+        let is_same =
+            |url: &Url| url.as_str().trim_end_matches('/') == issuer.trim_end_matches('/');
+        matches!(self, Self::Fetched(remote) if is_same(&remote.url))
+    }
+
     /// Returns the current keys. Fetches them if they are old or lack the key `id`.
     pub(super) async fn get(&self, id: Option<&str>) -> Fetched {
         let remote = match self {

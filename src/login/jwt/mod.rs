@@ -6,6 +6,8 @@ mod keys;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, Validation};
 use serde_json::Value;
@@ -56,6 +58,17 @@ impl Jwt {
             implied_lifetime: leeway(config, "ExpirationLeeway", IMPLIED_LIFETIME)?,
             implied_start: leeway(config, "NotBeforeLeeway", IMPLIED_LIFETIME)?,
         })
+    }
+
+    /// Picks the verifier of the issuer that a token claims to be from, or else the first.
+    pub(super) fn for_issuer_of<'a>(all: &'a [Self], token: &str) -> Option<&'a Self> {
+        let payload = URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap_or_default());
+        let payload: Value =
+            serde_json::from_slice(&payload.unwrap_or_default()).unwrap_or_default();
+        let issuer = payload.get("iss").and_then(Value::as_str);
+        let issuer = issuer.unwrap_or_default();
+        let named = all.iter().find(|it| it.keys.are_of(issuer));
+        named.or_else(|| all.first())
     }
 
     pub(super) fn blank_claims(&self) -> Claims {

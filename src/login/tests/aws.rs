@@ -181,3 +181,31 @@ async fn entity_details_must_be_those_of_the_caller() {
         "not GetRole",
     );
 }
+
+#[tokio::test]
+async fn refusal_names_a_wrong_clock_in_the_european_sovereign_cloud_too() {
+    let sts = Mock::start(|_, _| (403, String::new())).await;
+    let now_ms = crate::host::Host::now_ms(&crate::host::Real);
+    for (now_ms, end) in [
+        (now_ms + 1_210_000, "clock is 20 min ahead of the server's"),
+        (now_ms - 1_190_000, "clock is 20 min behind the server's"),
+        (now_ms, "status 403 "),
+    ] {
+        let signer = Signer {
+            credentials: Credentials {
+                access_key_id: "id".to_owned(),
+                secret_access_key: "secret".to_owned(),
+                token: None,
+            },
+            region: "eusc-de-east-1".to_owned(),
+            sts_endpoint: None,
+            server_id: None,
+            now_ms,
+        };
+        let bearer = signer.bearer(None).unwrap();
+        let failure = verifier(&sts).verify(&bearer, None).await.unwrap_err();
+        assert!(failure.to_string().ends_with(end), "{failure}");
+    }
+    let (_, headers, _) = sts.received.lock().unwrap().remove(0);
+    assert_eq!(headers["host"], "sts.eusc-de-east-1.amazonaws.eu");
+}

@@ -9,7 +9,7 @@ async fn auto_encrypt_needs_a_token_for_the_node_and_serves_https() {
     let token = cluster.put("/v1/acl/token", &identity).await;
     let settings = format!(
         "-hcl=encrypt = \"{GOSSIP_KEY}\" ports {{ https = 8501 }} auto_encrypt {{ tls = true \
-         ip_san = [\"{}\"] dns_san = [\"n2.example\"] }} acl {{ enabled = true tokens {{ agent = {} }} }}",
+         ip_san = [\"{}\"] dns_san = [\"*.a.example\", \"server.example\"] }} acl {{ enabled = true tokens {{ agent = {} }} }}",
         cluster.world.addr(2),
         token["SecretID"]
     );
@@ -22,7 +22,8 @@ async fn auto_encrypt_needs_a_token_for_the_node_and_serves_https() {
     // A reload must keep the issued certificate.
     client.signal("HUP").await;
     client.logged("settings reloaded").await;
-    serves_https_as(&cluster, &client, "n2.example").await;
+    serves_https_as(&cluster, &client, "n2.a.example").await;
+    assert!(!client.log_text().contains("HTTPS is disabled"));
 }
 
 /// Checks that the client's certificate is valid for its address and for a name.

@@ -1,5 +1,7 @@
 //! Clients that hold no secret join a cluster with mutual TLS, gossip encryption and default deny.
 
+mod aws;
+mod azure;
 mod consul;
 mod platforms;
 mod stand_ins;
@@ -162,7 +164,7 @@ impl Signer {
 }
 
 /// Serves HTTP on loopback, and returns the address. `respond` gets that address, the path and the
-/// query's parameters. The responses carry the header of Google's metadata service.
+/// query's parameters. The responses carry the headers of Google's and Amazon's metadata services.
 async fn mock(
     respond: impl Fn(&str, &str, &Value) -> Option<String> + Clone + Send + Sync + 'static,
 ) -> String {
@@ -173,8 +175,17 @@ async fn mock(
     let own = addr.clone();
     let handler = move |uri: Uri, Query(query): Query<Value>| async move {
         let body = respond(&own, uri.path(), &query).ok_or(StatusCode::SERVICE_UNAVAILABLE);
-        ([("metadata-flavor", "Google")], body)
+        let lifetime = ("x-aws-ec2-metadata-token-ttl-seconds", "21600");
+        ([("metadata-flavor", "Google"), lifetime], body)
     };
     tokio::spawn(async { axum::serve(listener, axum::Router::new().fallback(handler)).await });
     addr
+}
+
+/// Serves HTTP on loopback, and returns the URL.
+async fn serve(router: axum::Router) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async { axum::serve(listener, router).await });
+    url
 }

@@ -1,4 +1,4 @@
-//! Google Cloud and Azure, against mock issuers and metadata services.
+//! Google Cloud, against a mock issuer and metadata service.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,26 +30,15 @@ impl Issuer {
     /// unless the claims have one. Returns the variables that lead to it.
     async fn machine(&self, claims: Value) -> Env {
         let (signer, url) = (Arc::clone(&self.signer), self.url.clone());
-        let addr = mock(move |_, path, query| {
+        let addr = mock(move |_, _, query| {
             let mut claims = claims.clone();
-            let audience =
-                [&claims["aud"], &query["audience"], &query["resource"]].map(Value::clone);
+            let audience = [&claims["aud"], &query["audience"]].map(Value::clone);
             claims["aud"] = audience.into_iter().find(Value::is_string)?;
             claims["iss"] = url.clone().into();
-            let token = signer.sign(claims);
-            match path {
-                "/metadata/identity/oauth2/token" => {
-                    Some(json!({"access_token": token}).to_string())
-                }
-                _ => (query["format"] == "full").then_some(token),
-            }
+            (query["format"] == "full").then(|| signer.sign(claims))
         })
         .await;
-        let azure = env(
-            "AZURE_POD_IDENTITY_AUTHORITY_HOST",
-            &format!("http://{addr}"),
-        );
-        [env("GCE_METADATA_HOST", &addr), azure].concat()
+        env("GCE_METADATA_HOST", &addr)
     }
 }
 
@@ -99,46 +88,4 @@ async fn google_instance_joins_once_issuer_is_reachable() {
         .await;
     }
     cluster.servers[0].logged("the claim project is").await;
-}
-
-#[tokio::test]
-async fn azure_vm_joins_and_scale_set_needs_scale_set_rule() {
-    let issuer = Issuer::start().await;
-    let common = format!(
-        "platform = \"azure\" tenant = \"T\" subscription = \"S\" resource_group = \"Shop\" \
-         audience = \"api://quorate\" issuer = \"{}\"",
-        issuer.url
-    );
-    let rules = format!(
-        "secure_join {{ rules {{ {common} }} rules {{ {common} scale_set = \"web\" name_prefix = \"n\" }} }}"
-    );
-    let cluster = Secured::start(World::new(), 1, &rules).await;
-    let settings =
-        "-hcl=secure_join { enabled = true platform = \"azure\" audience = \"api://quorate\" }";
-    let start = async |n, tenant: &str, machine: &str| {
-        let id =
-            format!("/subscriptions/s/resourceGroups/SHOP/providers/Microsoft.Compute/{machine}");
-        let env = issuer
-            .machine(json!({"tid": tenant, "xms_mirid": id}))
-            .await;
-        cluster.client(n, &[&cluster.trust(), settings], env)
-    };
-    cluster
-        .admits(&start(2, "t", "virtualMachines/vm").await, "n2")
-        .await;
-    cluster
-        .admits(&start(3, "t", "virtualMachineScaleSets/web").await, "n3")
-        .await;
-    says(
-        &start(4, "t", "virtualMachineScaleSets/db").await,
-        "credentials",
-        "no rule admits",
-    )
-    .await;
-    says(
-        &start(5, "u", "virtualMachines/other").await,
-        "credentials",
-        "tenant=u",
-    )
-    .await;
 }

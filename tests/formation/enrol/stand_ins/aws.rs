@@ -38,6 +38,7 @@ async fn assume_role(moto: &str) -> Value {
         "AccessKeyId": text("AccessKeyId"),
         "SecretAccessKey": text("SecretAccessKey"),
         "Token": text("SessionToken"),
+        "Expiration": "2100-01-01T00:00:00Z",
     })
 }
 

@@ -1,0 +1,92 @@
+//! Which AWS credentials a client proves, against mocks that check no signatures.
+
+use axum::http::{HeaderMap, Uri};
+
+use super::*;
+
+/// Serves STS, the instance's metadata and the endpoint of EKS Pod Identity. A key's id is the name
+/// of its role, or `user`.
+async fn aws() -> String {
+    let key = |id: &str| {
+        let key = json!({
+            "Code": "Success",
+            "AccessKeyId": id,
+            "SecretAccessKey": "secret",
+            "Token": "token",
+            "Expiration": "2100-01-01T00:00:00Z",
+        });
+        key.to_string()
+    };
+    let handler = move |uri: Uri, headers: HeaderMap| async move {
+        let body = match uri.path() {
+            "/latest/api/token" => "session".to_owned(),
+            "/latest/meta-data/placement/region" => "eusc-de-east-1".to_owned(),
+            "/latest/meta-data/iam/security-credentials/" => "host".to_owned(),
+            "/latest/meta-data/iam/security-credentials/host" => key("host"),
+            "/v1/credentials" if headers["authorization"] == "of the pod" => key("pod"),
+            _ => caller(&headers),
+        };
+        ([("x-aws-ec2-metadata-token-ttl-seconds", "21600")], body)
+    };
+    serve(axum::Router::new().fallback(handler)).await
+}
+
+fn caller(headers: &HeaderMap) -> String {
+    assert_eq!(headers["host"], "sts.eusc-de-east-1.amazonaws.eu");
+    let authorization = headers["authorization"].to_str().unwrap();
+    let resource = match authorization.split(['=', '/']).nth(1).unwrap() {
+        "user" => "user/discovery".to_owned(),
+        role => format!("assumed-role/{role}/i-0a"),
+    };
+    format!(
+        "<GetCallerIdentityResponse><GetCallerIdentityResult><UserId>ID</UserId>\
+         <Arn>arn:aws-eusc:sts::123456789012:{resource}</Arn><Account>123456789012</Account>\
+         </GetCallerIdentityResult></GetCallerIdentityResponse>"
+    )
+}
+
+#[tokio::test]
+async fn client_proves_the_role_of_its_pod_or_instance_and_never_a_user() {
+    let url = aws().await;
+    let rule = format!(
+        "secure_join {{ rules {{ platform = \"aws\" account = \"123456789012\" role = \"pod\" \
+         partition = \"aws-eusc\" sts_endpoint = \"{url}\" }} }}"
+    );
+    let cluster = Secured::start(World::new(), 1, &rule).await;
+    let start = |n, setting: &str, variables: &[Env]| {
+        let settings =
+            format!("-hcl=secure_join {{ enabled = true platform = \"aws\" {setting} }}");
+        let instance = env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &url);
+        let variables = [instance, variables.concat()].concat();
+        cluster.client(n, &[&cluster.trust(), &settings], variables)
+    };
+    let token = cluster.world.write("pod-token", "of the pod");
+    let pod = [
+        env(
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+            &format!("{url}/v1/credentials"),
+        ),
+        env(
+            "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+            token.to_str().unwrap(),
+        ),
+    ];
+    let user = [
+        env("AWS_ACCESS_KEY_ID", "user"),
+        env("AWS_SECRET_ACCESS_KEY", "secret"),
+        env("KUBERNETES_SERVICE_HOST", "127.0.0.1"),
+    ];
+    if cfg!(feature = "aws") {
+        cluster.admits(&start(2, "", &pod), "n2").await;
+    } else {
+        says(&start(2, "", &pod), "credentials", "the feature `aws`").await;
+    }
+    for (client, words) in [
+        (start(3, "aws_instance_role = true", &pod), "role=host"),
+        (start(4, "", &user[..2]), "role=host"),
+        (start(5, "", &user), "the IAM user discovery"),
+        (start(6, "", &[]), "role=host"),
+    ] {
+        says(&client, "credentials", words).await;
+    }
+}
