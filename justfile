@@ -105,6 +105,15 @@ dist *ARGS:
 package *ARGS: (dist ARGS)
     config/debian/build "${CARGO_TARGET_DIR:-target}/dist/quorate" "${CARGO_TARGET_DIR:-target}/debian"
 
+# Build a static program, an archive, a Debian package and checksums into target/releases, and test them; needs musl-gcc and dpkg-deb.
+release *ARGS:
+    config/release/build {{ARGS}}
+
+# Build the manual as a book, into target/book/book; needs mdbook.
+book:
+    config/release/manual "${CARGO_TARGET_DIR:-target}/book"
+    mdbook build "${CARGO_TARGET_DIR:-target}/book"
+
 # Test the entrypoint and the Kubernetes manifest without a container engine; needs root and `just stand-ins`.
 containers:
     cargo build {{small}} --bin quorate

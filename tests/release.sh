@@ -1,0 +1,35 @@
+#!/usr/bin/env bash
+# Packs a program as a release, unpacks it outside the checkout, and forms a cluster with what was unpacked.
+#
+# usage: tests/release.sh PROGRAM [OUTPUT-DIRECTORY]
+set -euo pipefail
+dir=$(mktemp -d)
+agents=()
+trap 'kill "${agents[@]}" 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
+out=$(realpath -m "${2:-$dir/out}")
+# Compressing a debug build would take minutes.
+[[ $# == 2 ]] || export DPKG_DEB_COMPRESSOR_TYPE=none
+strip -o "$dir/stripped" "${1:?the path of the program}"
+read -r -d '' _ archive _ package < <("$(dirname "$0")/../config/release/pack" "$dir/stripped" "$out") || true
+
+cd "$out"
+sha256sum --check "${archive%.tar.gz}.sha256"
+cd "$dir"
+tar --extract --file "$out/$archive" --strip-components=1
+dpkg-deb --extract "$out/$package" package
+cmp quorate package/usr/bin/quorate
+diff --recursive manual package/usr/share/doc/quorate/manual
+[[ -f manual/providers/operator.md && -f manual/src/docs/recovery.md ]]
+
+# Addresses of this run's own, so that the default ports are free.
+net=127.$((100 + $$ / 256 % 100)).$(($$ % 256))
+for n in 1 2 3; do
+    ./quorate agent -server -bootstrap-expect 3 -node "s$n" -data-dir "data$n" -bind "$net.$n" -client "$net.$n" -retry-join "$net.1" >"$n.log" 2>&1 &
+    agents+=($!)
+done
+until ./quorate kv put -http-addr "$net.2:8500" greeting hello 2>/dev/null; do
+    ((SECONDS < 180)) || { tail ./*.log && exit 1; }
+    sleep 0.2
+done
+[[ $(./quorate kv get -http-addr "$net.3:8500" greeting) == hello ]]
+echo "ok: $archive forms a cluster"
