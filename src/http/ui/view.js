@@ -8,6 +8,7 @@ const h = (tag, props, ...inside) => ({ tag, props: props ?? {}, inside });
 
 /** Characters that would not be seen, or turn what stands around them. */
 const HIDDEN =
+  // eslint-disable-next-line no-control-regex, no-misleading-character-class -- each is to be found by itself
   /([\u0000-\u0008\u000b-\u001f\u007f-\u009f\u00ad\u061c\u115f\u1160\u17b4\u17b5\u180e\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\u3164\ufeff\uffa0\ufff9-\ufffb]|[\u{e0000}-\u{e007f}])/u;
 
 const mark = (char) =>

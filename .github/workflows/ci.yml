@@ -1,0 +1,28 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests build released commits.
+          fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/quorate
+          key: ci-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml') }}
+          restore-keys: ci-
+      # Network namespaces need root. Ubuntu's Chromium is a snap, which does not start in one.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" CHROMIUM=google-chrome .ci/run
+      - run: sudo chown -R "$USER" ~/.cache/quorate
