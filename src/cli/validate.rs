@@ -39,7 +39,7 @@ impl Validate {
             checked.map_err(Failure::context("Config validation failed"))?;
         Rules::validate(&config.enrolment).map_err(Failure::context("Config validation failed"))?;
         let ports = [config.tls_of_rpc(), config.tls_of_https()];
-        let expiries: BTreeSet<_> = ports.iter().filter_map(Expiry::of_file).collect();
+        let expiries: BTreeSet<_> = ports.iter().flat_map(Expiry::of_files).collect();
         let now_ms = Real.now_ms();
         warnings.extend(expiries.iter().filter_map(|it| it.warning(now_ms)));
         // Only a warning, because operators validate their files while Consul still runs.

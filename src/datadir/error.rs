@@ -3,6 +3,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The usual cause of a denied access: an earlier start or command as another user.
+fn ownership(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => ", which must belong to the user that runs the agent",
+        _ => "",
+    }
+}
+
 /// A failure of the data directory.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -42,7 +50,7 @@ pub enum DataDirError {
         path: PathBuf,
     },
     /// An I/O operation failed.
-    #[error("{operation} {}", path.display())]
+    #[error("{operation} {}{}: {source}", path.display(), ownership(source))]
     Io {
         /// The operation that failed, such as `write`.
         operation: &'static str,
@@ -139,5 +147,24 @@ fn advice(path: &Path) -> &'static str {
             "restore it from a backup of this same agent, or move the data directory aside to \
              start as a new agent (do not copy it from another agent)"
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn message_has_the_cause_without_its_source() {
+        let error = DataDirError::Io {
+            operation: "open",
+            path: "data/enrolment.record".into(),
+            source: io::ErrorKind::PermissionDenied.into(),
+        };
+        let text = error.to_string();
+        assert!(
+            text.ends_with("runs the agent: permission denied"),
+            "{text}"
+        );
     }
 }

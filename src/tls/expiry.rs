@@ -1,4 +1,4 @@
-//! When an agent's own certificate expires.
+//! When an agent's own certificate, or a CA that it trusts, expires.
 
 use std::path::Path;
 use std::time::Duration;
@@ -48,10 +48,19 @@ impl Expiry {
         expiries.min()
     }
 
-    /// The expiry of `cert_file`, if that file can be read.
-    pub(crate) fn of_file(settings: &Settings) -> Option<Self> {
-        let file = settings.cert_file.as_deref()?;
-        Self::of(&files::certificates("cert_file", file).ok()?, Some(file))
+    /// The expiry of the first of the CAs from `ca_file` to end.
+    pub(super) fn of_cas(cas: &[CertificateDer<'_>], settings: &Settings) -> Option<Self> {
+        let origin = format!("a CA in {}", settings.ca_file.as_deref()?.display());
+        Self::of(cas, None).map(|first| Self { origin, ..first })
+    }
+
+    /// The expiries of `cert_file` and `ca_file`, as far as the files can be read.
+    pub(crate) fn of_files(settings: &Settings) -> Vec<Self> {
+        let own = |file| Self::of(&files::certificates("cert_file", file).ok()?, Some(file));
+        let cas = |file| Self::of_cas(&files::trusted(file).ok()?, settings);
+        let own = settings.cert_file.as_deref().and_then(own);
+        let cas = settings.ca_file.as_deref().and_then(cas);
+        own.into_iter().chain(cas).collect()
     }
 
     /// The remaining validity; zero once the certificate has expired.

@@ -80,6 +80,7 @@ pub(super) struct Material {
     pub(super) server_cas: Vec<CertificateDer<'static>>,
     pub(super) registry: Option<Arc<dyn Registry>>,
     pub(super) expiry: Option<Expiry>,
+    pub(super) ca_expiry: Option<Expiry>,
 }
 
 impl Files {
@@ -173,6 +174,7 @@ impl Material {
         let expiry = |(chain, _): Identity| Expiry::of(&chain, settings.cert_file.as_deref());
         Ok(Self {
             expiry: inputs.own().and_then(expiry),
+            ca_expiry: Expiry::of_cas(&inputs.files.cas, &settings),
             server: server.map(Arc::new),
             is_strict: settings.verify_incoming,
             client: client.transpose()?.map(Arc::new),

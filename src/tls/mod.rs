@@ -115,6 +115,11 @@ impl Tls {
         self.material.load().expiry.clone()
     }
 
+    /// When the first CA in `ca_file` expires.
+    pub(crate) fn ca_expiry(&self) -> Option<Expiry> {
+        self.material.load().ca_expiry.clone()
+    }
+
     fn of(material: Material, inputs: Inputs) -> Self {
         Self {
             material: Arc::new(ArcSwap::from_pointee(material)),

@@ -68,7 +68,8 @@ type Rule = fn(&Said, &Facts, &Signs) -> Explained;
 
 /// Returns the status to report instead of `said`, and its cause if one was observed.
 pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
-    let rules: [Rule; 12] = [
+    let rules: [Rule; 13] = [
+        address_gone,
         disk,
         copied,
         slow_disks,
@@ -157,6 +158,20 @@ const fn lacks_peers(reason: Reason) -> bool {
             | Reason::WaitingUnknownPeers
             | Reason::NoServers
     )
+}
+
+/// The agent may still reach the others, but the catalog and DNS send everyone to the old address.
+fn address_gone(said: &Said, _: &Facts, signs: &Signs) -> Explained {
+    let code = WarningCode::AddressGone;
+    let warning = signs.warnings.get(&code)?;
+    (!matches!(said.reason, Reason::Leaving | Reason::Removed)).then(|| {
+        let said = Said {
+            reason: Reason::PortUnreached,
+            line: warning.line.clone(),
+            missing: vec![signs.name.clone()],
+        };
+        (said, code, warning.advice.clone())
+    })
 }
 
 /// A server that cannot write names itself as missing, and the others repeat its status.

@@ -26,6 +26,7 @@ codes! {
     LargePacketsLost, "large-packets-lost";
     SameAddress, "same-advertised-address";
     AddressUnreachable, "address-unreachable";
+    AddressGone, "address-gone";
     MemberUnreachable, "member-unreachable";
     UdpBlocked, "udp-blocked";
     OtherCluster, "other-cluster";
@@ -43,6 +44,10 @@ codes! {
     DiskNearlyFull, "disk-nearly-full";
     Unencrypted, "unencrypted-connections";
     CertificateExpiring, "certificate-expiring";
+    CaExpiring, "ca-expiring";
+    ConnectionLimit, "connection-limit";
+    ReloadFailed, "reload-failed";
+    RestartNeeded, "restart-needed";
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";
     AclNotEnforced, "acl-not-enforced";

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 
+use crate::agent::common::chain;
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::api::ApiCaller;
@@ -47,5 +48,5 @@ async fn fetch(parts: &Parts, server: SocketAddr, id: u64) -> Result<Bytes, Node
         return (call.answer)(local.answer(&ApiCaller::default(), &call.request).await);
     }
     let fetched = call.send(parts.router.pool(), server, CHUNK_TIMEOUT).await;
-    fetched.map_err(|error| NodeError::Failed(format!("snapshot from {server}: {error}")))
+    fetched.map_err(|error| NodeError::Failed(format!("snapshot from {server}: {}", chain(&error))))
 }

@@ -87,8 +87,12 @@ pub(crate) async fn start(
     let (source_statuses, seen_sources) = watch::channel(sources.initial_status());
     let (why, publisher) = Why::new(seen_sources, base.host.now_ms());
     let (peers, prober) = Peers::new(gossip.clone(), base.pool.clone());
-    let (settings, reload_requests) =
-        Settings::new(config.clone(), (tls.clone(), https), gossip.clone());
+    let (settings, reload_requests) = Settings::new(
+        config.clone(),
+        (tls.clone(), https),
+        gossip.clone(),
+        why.warnings.clone(),
+    );
 
     let raft = server.as_ref().map(|server| server.raft.clone());
     let raft_view = spawn::raft_view(raft.clone(), end.clone(), &tasks);

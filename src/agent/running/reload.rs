@@ -1,6 +1,6 @@
 //! Reloads the settings without a restart, as far as possible.
 //!
-//! An invalid configuration changes nothing. Settings that need a restart are named in the log,
+//! An invalid configuration changes nothing. Settings that need a restart raise a warning,
 //! whereas Consul ignores them silently.
 
 use std::fmt;
@@ -10,10 +10,12 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{error, info, warn};
 
+use crate::agent::common::warnings::Warnings;
 use crate::agent::membership::gossip_keys;
 use crate::config::{AclConfig, AgentConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
 use crate::gossip::{Gossip, Keys};
 use crate::tls::Tls;
+use crate::why::{Warning, WarningCode};
 
 /// The callbacks that a running agent uses to reload its configuration and change the log level.
 pub struct Reload {
@@ -65,6 +67,7 @@ pub(crate) struct Settings {
     /// The certificates of the API.
     https: Tls,
     gossip: Gossip,
+    warnings: Warnings,
 }
 
 impl Settings {
@@ -74,6 +77,7 @@ impl Settings {
         config: AgentConfig,
         (tls, https): (Tls, Tls),
         gossip: Gossip,
+        warnings: Warnings,
     ) -> (Self, mpsc::Receiver<ReloadRequest>) {
         let (reload_requests, receiver) = mpsc::channel(RELOAD_QUEUE_MAX);
         let now = watch::Sender::new(Arc::new(config));
@@ -83,6 +87,7 @@ impl Settings {
             tls,
             https,
             gossip,
+            warnings,
         };
         (settings, receiver)
     }
@@ -125,6 +130,19 @@ impl Settings {
     /// # Errors
     /// If the settings are invalid or a file cannot be used. Nothing is applied then.
     pub(crate) fn reload(&self, reload: &Reloader) -> Result<(), String> {
+        let applied = self.apply(reload);
+        let warning = applied.as_ref().err().map(|problems| {
+            let problems = problems.split_whitespace().collect::<Vec<_>>().join(" ");
+            Warning::new(
+                format!("the last reload changed nothing: {problems}"),
+                "Correct the settings and run `quorate reload`. A restart may fail until then.",
+            )
+        });
+        self.warnings.set(WarningCode::ReloadFailed, warning);
+        applied
+    }
+
+    fn apply(&self, reload: &Reloader) -> Result<(), String> {
         let Loaded {
             next,
             keys,
@@ -151,6 +169,13 @@ impl Settings {
         if !need_restart.is_empty() {
             warn!(target: "agent", settings = names(&need_restart), "changed settings need a restart");
         }
+        let warning = (!need_restart.is_empty()).then(|| {
+            Warning::new(
+                format!("a reload cannot change {}", names(&need_restart)),
+                "Restart the agent, or undo the change and run `quorate reload`.",
+            )
+        });
+        self.warnings.set(WarningCode::RestartNeeded, warning);
         (reload.set_log_level)(next.log_level);
         self.now
             .send_replace(Arc::new(reloaded(&before, next, has_new_keys)));

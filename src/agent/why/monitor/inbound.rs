@@ -1,9 +1,11 @@
 //! Warns if nothing arrives from other members, for example because of a wrong `advertise_addr`.
 //! This agent can still connect to them, so it appears alive and may even be ready.
 
+use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use super::every;
+use super::{Inputs, every};
 use crate::agent::common::members::other_servers;
 use crate::agent::common::warnings::Warnings;
 use crate::agent::protocol::upgrade;
@@ -31,12 +33,43 @@ pub(super) async fn run(gossip: &Gossip, warnings: &Warnings) {
         // Once a call is due it stays due, because the others may declare this agent failed.
         let is_due = uncalled > 0 || expects_call(gossip, &own);
         uncalled = count(uncalled, is_due && !gossip.was_called());
+        if warnings.now().contains_key(&WarningCode::AddressGone) {
+            // That explains the silence, so no firewall is to blame.
+            (deaf, uncalled) = (0, 0);
+        }
         let is_uncalled = uncalled >= WARN_AFTER_CHECKS;
         let warning = is_uncalled.then(|| unreachable(&own, deaf > 1));
         warnings.set(WarningCode::AddressUnreachable, warning);
         let warning = (deaf >= WARN_AFTER_CHECKS && !is_uncalled).then(|| udp_blocked(&own));
         warnings.set(WarningCode::UdpBlocked, warning);
         before = now;
+    }
+}
+
+/// Warns while the machine lacks an address that the agent binds or advertises. An address that it
+/// never had, as behind NAT, is not watched.
+pub(super) async fn watch_addresses(inputs: &Inputs) {
+    let own = inputs.gossip.own();
+    let is_gone = |ip: &IpAddr| {
+        let bound = inputs.host.datagrams(SocketAddr::new(*ip, 0));
+        bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
+    };
+    let mut watched = vec![own.gossip_addr.ip(), inputs.gossip.local_addr().ip()];
+    watched.dedup();
+    watched.retain(|ip| !ip.is_unspecified() && !is_gone(ip));
+    let (mut tick, name) = (every(POLL_INTERVAL), &own.name);
+    while !watched.is_empty() {
+        tick.tick().await;
+        let warning = watched.iter().copied().find(is_gone).map(|ip| {
+            Warning::new(
+                format!("{ip} is no longer an address of the machine of {name}"),
+                format!(
+                    "Restart {name}, so that it uses the new address; if `bind_addr` or \
+                     `advertise_addr` is {ip}, change that first. Or give the address back."
+                ),
+            )
+        });
+        inputs.why.warnings.set(WarningCode::AddressGone, warning);
     }
 }
 

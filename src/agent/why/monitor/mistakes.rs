@@ -33,6 +33,7 @@ pub(super) async fn run(inputs: &Inputs) {
             (WarningCode::SeveralBootstrap, several_bootstrap(&members)),
             (WarningCode::Unencrypted, unencrypted(inputs, &own)),
             (WarningCode::CertificateExpiring, expiring(inputs, &own)),
+            (WarningCode::CaExpiring, ca_expiring(inputs)),
         ] {
             inputs.why.warnings.set(code, warning);
         }
@@ -137,5 +138,15 @@ fn expiring(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
          renews by itself, and logs why it cannot.",
         own.name
     );
+    Some(Warning::new(line, advice))
+}
+
+fn ca_expiring(inputs: &Inputs) -> Option<Warning> {
+    let mut expiries = [&inputs.tls, &inputs.https]
+        .into_iter()
+        .filter_map(Tls::ca_expiry);
+    let line = expiries.find_map(|it| it.warning(inputs.host.now_ms()))?;
+    let advice = "Replace the CA as the manual's page on TLS describes, and remove the old one from \
+                  `ca_file`. Agents go on trusting an expired CA, but other programs refuse it.";
     Some(Warning::new(line, advice))
 }

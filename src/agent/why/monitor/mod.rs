@@ -20,6 +20,7 @@ pub(crate) async fn run(inputs: Inputs, dir: DataDir) {
         disk::run(&dir, &inputs.why.warnings),
         disk::watch_syncs(&dir, &inputs),
         inbound::run(&inputs.gossip, &inputs.why.warnings),
+        inbound::watch_addresses(&inputs),
         members::run(&inputs),
         mistakes::run(&inputs),
         servers::ask_reasons(&inputs),
