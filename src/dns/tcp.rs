@@ -14,7 +14,7 @@ use tracing::{debug, warn};
 
 use super::responder::Responder;
 use super::{QUERY_BYTES_MAX, Transport};
-use crate::host::{Refused, descriptor_share, propagate_panic};
+use crate::host::{Refused, connection_limit, propagate_panic};
 
 /// Maximum number of open TCP connections. Further connections are closed. The maximum is an
 /// estimate: most DNS clients use UDP, so few connections are needed. The number of connections is
@@ -29,7 +29,8 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Accepts and serves connections. Never returns.
 pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responder>>) {
-    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptor_share() / 4)));
+    let (count, limit) = connection_limit(CONNECTIONS_MAX, 4);
+    let slots = Arc::new(Semaphore::new(count));
     let mut connections = JoinSet::new();
     let (mut refused, mut over_limit) = (Refused::default(), Refused::default());
     loop {
@@ -52,7 +53,7 @@ pub(super) async fn serve(listener: TcpListener, responder: Arc<ArcSwap<Responde
         };
         let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
             if let Some(count) = over_limit.tell() {
-                warn!(addr = %client, count, "dns connections rejected: limit reached");
+                warn!(addr = %client, count, limit, "dns connections rejected: limit reached");
             }
             continue;
         };

@@ -38,6 +38,18 @@ pub fn descriptor_share() -> usize {
     share(getrlimit(Resource::Nofile).current)
 }
 
+/// The limit for a listener that takes at most `max` connections and one in `parts` of its share.
+/// The text tells an operator the number and where it comes from.
+pub(crate) fn connection_limit(max: usize, parts: usize) -> (usize, String) {
+    let descriptors = getrlimit(Resource::Nofile).current;
+    let count = max.min(share(descriptors) / parts);
+    let text = match descriptors.filter(|_| count < max) {
+        Some(files) => format!("{count} connections, because of the limit of {files} open files"),
+        None => format!("{count} connections"),
+    };
+    (count, text)
+}
+
 fn share(descriptors: Option<u64>) -> usize {
     descriptors
         .and_then(|count| usize::try_from(count / SHARES).ok())

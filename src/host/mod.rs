@@ -30,6 +30,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 pub use bind_error::why_not_bound;
 pub(crate) use clock::{CLOCK_TOLERANCE_MS, Clock};
 pub(crate) use closing::{WriteTimeout, drain};
+pub(crate) use descriptors::connection_limit;
 pub use descriptors::{Refused, descriptor_share, raise_descriptor_limit};
 pub(crate) use log_limit::{LogLimiter, Refusal};
 pub(crate) use panics::{lock, propagate_panic};

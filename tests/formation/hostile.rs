@@ -185,7 +185,24 @@ async fn idle_connections_leave_descriptors_for_server() {
         agent.write("alive", "in the crowd").await;
         assert_eq!(agent.read("alive").await.1, "in the crowd");
         if port == 8500 {
-            assert!(closed(&crowd) <= 190 - 79, "closed below the bound");
+            // Eight connections are spare.
+            assert!(closed(&crowd) <= 190 - 71, "closed below the bound");
+            let why = eventually("`info -why` works in the crowd", || async {
+                let output = crate::support::quorate(&["info", "-why"], Some(agent.url(""))).await;
+                (output.code == Some(0)).then_some(output.stdout)
+            })
+            .await;
+            assert!(
+                why.contains("connection-limit") && why.contains("LimitNOFILE"),
+                "{why}"
+            );
+            let refused = crate::support::quorate(&["members"], Some(agent.url("")))
+                .await
+                .stderr;
+            assert!(
+                refused.contains("429") && refused.contains("240 open files"),
+                "{refused}"
+            );
         }
     }
 }

@@ -7,9 +7,12 @@ use std::net::SocketAddr;
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use nix::unistd::{Group, User};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
+use tokio::sync::watch;
+use tokio::time::timeout;
 use tracing::{info, warn};
 
 use super::node::AgentNode;
@@ -17,12 +20,14 @@ use super::{statsd, watches};
 use crate::agent::common::AgentError;
 use crate::agent::common::runtime;
 use crate::agent::common::tasks::Tasks;
+use crate::agent::common::warnings::Warnings;
 use crate::agent::running::Parts;
 use crate::api::Reader;
 use crate::config::{AgentConfig, ApiPlace, UnixSockets};
 use crate::host::why_not_bound;
 use crate::http::{Api, Listener};
 use crate::tls::Tls;
+use crate::why::{Warning, WarningCode};
 
 /// A bound listener of the HTTP API.
 pub(crate) struct ApiListener {
@@ -171,8 +176,22 @@ pub(crate) fn serve(
             drop(one.socket);
         });
     }
+    let warnings = parts.why.warnings.clone();
+    tasks.spawn("http limits", warn_of_refusals(api.refusals(), warnings));
     tasks.spawn("watches", watches::run(api.clone(), parts.settings.watch()));
     (api, first)
+}
+
+/// Keeps a warning raised until no connection has been turned away for a minute.
+async fn warn_of_refusals(mut refusals: watch::Receiver<Option<Warning>>, warnings: Warnings) {
+    while refusals.changed().await.is_ok() {
+        refusals.mark_changed();
+        while let Ok(Ok(())) = timeout(Duration::from_mins(1), refusals.changed()).await {
+            let latest = refusals.borrow().clone();
+            warnings.set(WarningCode::ConnectionLimit, latest);
+        }
+        warnings.set(WarningCode::ConnectionLimit, None);
+    }
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ pub(super) mod permission;
 pub(super) mod reply;
 pub(super) mod request;
 pub(super) mod rules;
+mod slots;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -29,28 +30,24 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
 use futures_util::FutureExt as _;
+use futures_util::future::{Either, ready};
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use crate::api::node::Node;
 use crate::api::{Reader, Workers};
-use crate::host::{Refused, Stream, descriptor_share, drain, lock, propagate_panic};
+use crate::host::{Refused, Stream, drain, lock, propagate_panic};
 use crate::http::server::endpoint::{Context, NodeFor};
 use crate::http::server::listener::{Connection, Listener, Origin};
 use crate::tls::Tls;
-
-/// Maximum number of open HTTP connections. New connections beyond the limit are closed. The limit
-/// is also capped at a third of the process's file descriptor limit.
-///
-/// The number is high because each blocking query holds a connection, and a proxy may watch
-/// thousands of services.
-const CONNECTIONS_MAX: usize = 50_000;
+use crate::why::Warning;
+use slots::{SPARE_HEADER_TIMEOUT, SPARE_TIMEOUT, Slot, Slots};
 
 /// Maximum size of the request line and headers in bytes; enough for a long percent-encoded key.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
@@ -93,7 +90,7 @@ pub async fn serve(listener: TcpListener, node: Arc<dyn Node>, stop: impl Future
 pub struct Api {
     context: Context,
     stopping: CancellationToken,
-    slots: Arc<Semaphore>,
+    slots: Arc<Slots>,
     clients: Arc<Clients>,
 }
 
@@ -118,9 +115,14 @@ impl Api {
         Self {
             context: Context::new(reader, node_for, stopping.clone()),
             stopping,
-            slots: Arc::new(Semaphore::new(CONNECTIONS_MAX.min(descriptor_share()))),
+            slots: Arc::default(),
             clients: Arc::default(),
         }
+    }
+
+    /// Changes whenever a connection is turned away, and tells why.
+    pub(crate) fn refusals(&self) -> watch::Receiver<Option<Warning>> {
+        self.slots.refusals.subscribe()
     }
 
     /// Serves the HTTP API on `listener` until `stop` completes. See [`serve`] for how shutdown
@@ -178,27 +180,41 @@ impl Api {
                     continue;
                 }
             };
-            let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() else {
-                if let Some(count) = over_limit.tell() {
-                    let addr = origin.0.map(tracing::field::display);
-                    warn!(addr, count, "http connections rejected: limit reached");
-                }
-                continue;
-            };
+            let slot = self.slots.take(origin);
+            if slot.as_ref().is_none_or(|slot| slot.is_spare)
+                && let Some(count) = over_limit.tell()
+            {
+                let (addr, limit) = (origin.0.map(tracing::field::display), &self.slots.limit);
+                warn!(addr, count, %limit, "http connections rejected: limit reached");
+            }
+            let Some(slot) = slot else { continue };
+            let is_spare = slot.is_spare;
             let is_plain = listener.tls().is_none();
             let Some(permits) = self.admit(slot, &connection, origin, is_plain) else {
                 continue;
             };
             let (api, tls) = (self.clone(), listener.tls().cloned());
+            if is_spare {
+                let serving = api.serve_connection(connection, tls, origin, true);
+                let serving = tokio::time::timeout(SPARE_TIMEOUT, serving);
+                connections.spawn(serving.map(move |_done_or_late| drop(permits)));
+                continue;
+            }
             connections.spawn(async move {
-                api.serve_connection(connection, tls, origin).await;
+                api.serve_connection(connection, tls, origin, false).await;
                 drop(permits);
             });
         }
     }
 
     /// Serves one connection. If the connection uses TLS, performs the handshake first.
-    async fn serve_connection(self, connection: Connection, tls: Option<Tls>, origin: Origin) {
+    async fn serve_connection(
+        self,
+        connection: Connection,
+        tls: Option<Tls>,
+        origin: Origin,
+        is_spare: bool,
+    ) {
         let stream = match tls {
             None => Some(connection.into_stream()),
             Some(tls) => {
@@ -209,7 +225,7 @@ impl Api {
             }
         };
         if let Some(mut stream) = stream
-            && self.serve_http(&mut stream, origin).await
+            && self.serve_http(&mut stream, origin, is_spare).await
         {
             Box::pin(self.stopping.run_until_cancelled(drain(&mut stream))).await;
         }
@@ -220,17 +236,21 @@ impl Api {
     /// connections. Unix socket clients have no IP address and are exempt.
     fn admit(
         &self,
-        slot: OwnedSemaphorePermit,
+        slot: Slot,
         connection: &Connection,
         origin: Origin,
         is_plain: bool,
-    ) -> Option<(OwnedSemaphorePermit, Option<ClientPermit>)> {
+    ) -> Option<(Slot, Option<ClientPermit>)> {
         let Some(client) = origin.0 else {
             return Some((slot, None));
         };
         let max = self.context.node.http().max_conns_per_client;
         let Some(permit) = Clients::try_acquire(&self.clients, client, max) else {
             debug!(addr = %client, "http connection rejected: per-client limit reached");
+            self.slots.refusals.send_replace(Some(Warning::new(
+                format!("a client has reached its limit of {max} connections to the HTTP API"),
+                "Find it (`ss -tnp`), or raise `limits.http_max_conns_per_client` and reload.",
+            )));
             if is_plain {
                 connection.try_send(TOO_MANY);
             }
@@ -241,16 +261,25 @@ impl Api {
 
     /// Serves HTTP requests on an established stream. Returns whether the client may have a last
     /// response to read.
-    async fn serve_http(&self, stream: &mut Stream, origin: Origin) -> bool {
+    async fn serve_http(&self, stream: &mut Stream, origin: Origin, is_spare: bool) -> bool {
         let mut builder = Builder::new();
+        if is_spare {
+            builder
+                .keep_alive(false)
+                .header_read_timeout(SPARE_HEADER_TIMEOUT);
+        } else {
+            builder.header_read_timeout(HEADER_TIMEOUT);
+        }
         builder
             .timer(TokioTimer::new())
-            .header_read_timeout(HEADER_TIMEOUT)
             .max_buf_size(HEAD_BYTES_MAX)
             // Capitalise header names as Go does, because scripts match them case-sensitively.
             .title_case_headers(true);
         let service = service_fn(|request: Request<hyper::body::Incoming>| {
-            let answer = self.context.answer(request.map(Body::new), origin);
+            let answer = match is_spare.then(|| self.slots.refuse(&request)).flatten() {
+                Some(refusal) => Either::Left(ready(refusal.into_response())),
+                None => Either::Right(self.context.answer(request.map(Body::new), origin)),
+            };
             answer.map(announce_close).never_error()
         });
         let stream = TokioIo::new(escape::Escaping::new(stream));
@@ -341,7 +370,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let api = Api {
-            slots: Arc::new(Semaphore::new(1)),
+            slots: Arc::new(Slots::new(1, String::new())),
             ..Api::new(Arc::new(FakeNode::default()))
         };
         let asking = async {
