@@ -25,6 +25,8 @@ mod why;
 pub(crate) use common::chain;
 pub use common::error::{AgentError, End};
 pub use lifecycle::Agent;
+#[cfg(test)]
+pub(crate) use lifecycle::dev::DevAgent;
 pub use lifecycle::run::run;
 pub(crate) use lifecycle::run::run_agent;
 pub use running::reload::Reload;

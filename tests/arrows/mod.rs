@@ -208,7 +208,11 @@ fn judge(sources: &[Source], level: impl Fn(&str) -> Option<u8>) -> Vec<String> 
         };
         for other in scan::imports(&source.code, |word| is_submodule(sources, source, word)) {
             let is_lower = level(&other).is_some_and(|level| level < own);
-            if modules.contains(other.as_str()) && other != source.module && !is_lower {
+            // The tests of an interface run it on a whole agent.
+            let starts_agent =
+                other == "agent" && source.parts.first().is_some_and(|it| it == "tests");
+            let is_allowed = is_lower || starts_agent;
+            if modules.contains(other.as_str()) && other != source.module && !is_allowed {
                 wrong.push(format!(
                     "{}: {} must not know {other}",
                     source.path.display(),

@@ -1,6 +1,8 @@
 //! Starts an agent, runs it as a process, and stops it.
 
 mod auto_reload;
+#[cfg(test)]
+pub(super) mod dev;
 mod gossip;
 pub(super) mod run;
 mod server;

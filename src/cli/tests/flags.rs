@@ -51,12 +51,11 @@ async fn flags_may_be_repeated_empty_or_state_the_default_as_scripts_write_them(
 
 #[tokio::test]
 async fn results_are_printed_as_json() {
-    let served = serve_fake().await;
-    served.node.applies_writes();
+    let served = crate::agent::DevAgent::start().await;
     for (line, at, wanted) in [
-        ("members", "/0/Name", json!("s1")),
+        ("members", "/0/Name", json!("server")),
         ("catalog nodes", "/0/Meta/rack", json!("a")),
-        ("catalog services", "", json!({})),
+        ("catalog services", "", json!({"consul": []})),
         ("catalog datacenters", "", json!(["dc1"])),
         ("operator raft list-peers", "/Servers/0/Leader", json!(true)),
         (

@@ -5,35 +5,36 @@ use std::io::{Cursor, Write as _};
 use tempfile::NamedTempFile;
 
 use super::{Captured, done, failed, run, run_in};
+use crate::agent::DevAgent;
 use crate::http::fake::serve_fake;
 use crate::http::{Consistency, NodeError};
 use crate::state::Query;
 
 #[tokio::test]
 async fn get_prints_each_output_form() {
-    let served = serve_fake().await;
-    served.node.set("app/mode", b"blue");
-    served.node.set("app/none", b"");
-    let mode = "\
-CreateIndex      11
+    let agent = DevAgent::start().await;
+    let detailed = |key, value, index| {
+        format!(
+            "\
+CreateIndex      {index}
 Flags            7
-Key              app/mode
+Key              {key}
 LockIndex        0
-ModifyIndex      11
+ModifyIndex      {index}
 Session          -
-Value            blue
-";
-    let none = mode
-        .replace("11", "12")
-        .replace("mode", "none")
-        .replace("blue", "");
+Value            {value}
+"
+        )
+    };
+    let mode = detailed("app/mode", "blue", agent.set("app/mode", b"blue").await);
+    let none = detailed("app/none", "", agent.set("app/none", b"").await);
     let both = format!("{mode}\n{none}");
     for (args, stdout) in [
         (&["get", "app/mode"][..], "blue\n"),
         (&["get", "/app/mode"], "blue\n"),
         (&["get", "app/none"], "\n"),
         (&["get", "-base64", "app/mode"], "Ymx1ZQ==\n"),
-        (&["get", "-detailed", "app/mode"], mode),
+        (&["get", "-detailed", "app/mode"], &mode),
         (&["get", "-recurse", "app/"], "app/mode:blue\napp/none:\n"),
         (
             &["get", "-recurse", "-base64"],
@@ -46,7 +47,7 @@ Value            blue
         (&["get", "-recurse", "gone"], ""),
     ] {
         let args = [&["kv"], args].concat();
-        assert_eq!(run(&served, &args).await, done(stdout), "{args:?}");
+        assert_eq!(run(&agent, &args).await, done(stdout), "{args:?}");
     }
 }
 
@@ -89,7 +90,7 @@ async fn get_options_reach_agent() {
 
 #[tokio::test]
 async fn failed_get_prints_reason() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let elsewhere =
         "Error querying Consul agent: Unexpected response code: 500 (No path to datacenter)\n";
     for (args, stderr) in [
@@ -100,8 +101,9 @@ async fn failed_get_prints_reason() {
         (&["-datacenter=dc2", "a"], elsewhere),
     ] {
         let args = [&["kv", "get"], args].concat();
-        assert_eq!(run(&served, &args).await, failed(stderr), "{args:?}");
+        assert_eq!(run(&agent, &args).await, failed(stderr), "{args:?}");
     }
+    let served = serve_fake().await;
     served.node.fail(NodeError::NoLeader);
     let stderr = "Error querying Consul agent: Unexpected response code: 500 (No cluster leader)\n";
     assert_eq!(run(&served, &["kv", "get", "a"]).await, failed(stderr));
@@ -109,48 +111,48 @@ async fn failed_get_prints_reason() {
 
 #[tokio::test]
 async fn write_reaches_the_agent() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let mut file = NamedTempFile::new().unwrap();
     write!(file, "from a file").unwrap();
     let at_file = format!("@{}", file.path().display());
-    let set = |value: &str, flags: u64, cas: &str| {
-        format!("KvSet {{ key: \"a/b\", value: b\"{value}\", flags: {flags}, cas: {cas} }}")
-    };
-    for (args, call) in [
-        (&["a/b", "blue"][..], set("blue", 0, "None")),
-        (&["/a/b"], set("", 0, "None")),
-        (&["a/b", ""], set("", 0, "None")),
-        (&["a/b", &at_file], set("from a file", 0, "None")),
-        (&["-base64", "a/b", "Ymx1ZQ=="], set("blue", 0, "None")),
-        (&["-flags=7", "a/b", "x"], set("x", 7, "None")),
-        (&["-cas", "a/b", "x"], set("x", 0, "Some(0)")),
-        (
-            &["-cas", "-modify-index=4", "a/b", "x"],
-            set("x", 0, "Some(4)"),
-        ),
+    let index = format!("-modify-index={}", agent.set("a/b", b"old").await);
+    for (args, stored) in [
+        (&["-cas", index.as_str(), "a/b", "x"][..], "x/0"),
+        (&["a/b", "blue"], "blue/0"),
+        (&["/a/b"], "/0"),
+        (&["a/b", &at_file], "from a file/0"),
+        (&["a/b", ""], "/0"),
+        (&["-base64", "a/b", "Ymx1ZQ=="], "blue/0"),
+        (&["-flags=7", "a/b", "x"], "x/7"),
     ] {
         let args = [&["kv", "put"], args].concat();
-        let ran = run(&served, &args).await;
+        let ran = run(&agent, &args).await;
         assert_eq!(ran, done("Success! Data written to: a/b\n"), "{args:?}");
-        assert_eq!(served.node.calls().last(), Some(&call), "{args:?}");
+        assert_eq!(agent.keys().await, [format!("a/b={stored}")], "{args:?}");
+    }
+    // Without an index, `-cas` only creates.
+    for (key, code) in [("a/b", 1), ("new", 0)] {
+        assert_eq!(
+            run(&agent, &["kv", "put", "-cas", key, "x"]).await.code,
+            code
+        );
     }
 }
 
 #[tokio::test]
 async fn value_is_read_from_standard_input() {
-    let served = serve_fake().await;
-    let addr = served.addr.to_string();
+    let agent = DevAgent::start().await;
+    let addr = agent.addr.to_string();
     let (mut world, captured) = Captured::world([("QUORATE_HTTP_ADDR", addr.as_str())]);
     world.stdin = Box::new(Cursor::new(b"piped\n".to_vec()));
     let ran = run_in(world, captured, &["kv", "put", "k", "-"]).await;
     assert_eq!(ran, done("Success! Data written to: k\n"));
-    let call = r#"KvSet { key: "k", value: b"piped\n", flags: 0, cas: None }"#;
-    assert_eq!(served.node.calls(), [call]);
+    assert_eq!(agent.keys().await, ["k=piped\n/0"]);
 }
 
 #[tokio::test]
 async fn failed_put_prints_reason() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let too_long = NamedTempFile::new().unwrap();
     too_long.as_file().set_len(600_000).unwrap();
     let too_long = format!("@{}", too_long.path().display());
@@ -171,9 +173,9 @@ async fn failed_put_prints_reason() {
         (&["a", &too_long], refused),
     ] {
         let args = [&["kv", "put"], args].concat();
-        assert_eq!(run(&served, &args).await, failed(stderr), "{args:?}");
+        assert_eq!(run(&agent, &args).await, failed(stderr), "{args:?}");
     }
-    let ran = run(&served, &["kv", "put", "-base64", "a", "%"]).await;
+    let ran = run(&agent, &["kv", "put", "-base64", "a", "%"]).await;
     assert_eq!(ran.code, 1);
     assert!(
         ran.stderr
@@ -185,42 +187,28 @@ async fn failed_put_prints_reason() {
 
 #[tokio::test]
 async fn deletion_reaches_the_agent() {
-    let served = serve_fake().await;
-    let (key, tree) = (
-        "Success! Deleted key: a\n",
-        "Success! Deleted keys with prefix: ",
-    );
-    for (args, stdout, call) in [
-        (
-            &["/a"][..],
-            key.to_owned(),
-            r#"KvDelete { key: "a", cas: None }"#,
-        ),
-        (
-            &["-cas", "-modify-index=4", "a"],
-            key.to_owned(),
-            r#"KvDelete { key: "a", cas: Some(4) }"#,
-        ),
-        (
-            &["-recurse", "a/"],
-            format!("{tree}a/\n"),
-            r#"KvDeleteTree { prefix: "a/" }"#,
-        ),
-        (
-            &["-recurse"],
-            format!("{tree}\n"),
-            r#"KvDeleteTree { prefix: "" }"#,
-        ),
+    let agent = DevAgent::start().await;
+    for key in ["a", "c/1", "c/2", "d"] {
+        agent.set(key, b"").await;
+    }
+    let index = format!("-modify-index={}", agent.set("b", b"").await);
+    for (args, what, left) in [
+        (&["/a"][..], "key: a", 4),
+        (&["-cas", &index, "b"], "key: b", 3),
+        (&["-recurse", "c/"], "keys with prefix: c/", 1),
+        (&["-recurse"], "keys with prefix: ", 0),
     ] {
         let args = [&["kv", "delete"], args].concat();
-        assert_eq!(run(&served, &args).await, done(&stdout), "{args:?}");
-        assert_eq!(served.node.calls().last().unwrap(), call, "{args:?}");
+        let stdout = format!("Success! Deleted {what}\n");
+        assert_eq!(run(&agent, &args).await, done(&stdout), "{args:?}");
+        assert_eq!(agent.keys().await.len(), left, "{args:?}");
     }
 }
 
 #[tokio::test]
 async fn invalid_or_failed_delete_prints_reason() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
+    agent.set("a", b"kept").await;
     let no_index =
         "Cannot delete a key that does not exist. Provide a -modify-index greater than than 0.\n";
     let both = &["-recurse", "-cas", "-modify-index=1", "a"];
@@ -235,10 +223,10 @@ async fn invalid_or_failed_delete_prints_reason() {
         (both, "Cannot specify both -cas and -recurse!\n"),
     ] {
         let args = [&["kv", "delete"], args].concat();
-        assert_eq!(run(&served, &args).await, failed(stderr), "{args:?}");
+        assert_eq!(run(&agent, &args).await, failed(stderr), "{args:?}");
     }
-    assert!(served.node.calls().is_empty());
-    let args = ["kv", "delete", "-cas", "-modify-index=3", "a"];
+    assert_eq!(agent.keys().await, ["a=kept/7"]);
+    let args = ["kv", "delete", "-cas", "-modify-index=1", "a"];
     let stderr = "Error! Did not delete key a: CAS failed\n";
-    assert_eq!(run(&served, &args).await, failed(stderr));
+    assert_eq!(run(&agent, &args).await, failed(stderr));
 }

@@ -1,4 +1,4 @@
-//! The commands against the API of a simulated agent, with captured output.
+//! The commands against the API of a real or a simulated agent, with captured output.
 
 mod autopilot;
 mod catalog;
@@ -15,10 +15,10 @@ mod why;
 
 use std::ffi::OsString;
 use std::io::{self, Cursor, Write};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use super::{Out, World, run_to_code};
-use crate::http::fake::Served;
 
 /// What a command printed.
 #[derive(Debug, Clone, Default)]
@@ -103,9 +103,9 @@ async fn run_in(mut world: World, captured: Captured, args: &[&str]) -> Ran {
     }
 }
 
-/// Runs a command. It finds the simulated agent through the environment.
-async fn run(served: &Served, args: &[&str]) -> Ran {
-    let addr = served.addr.to_string();
+/// Runs a command. It finds the agent through the environment.
+async fn run(served: &impl AsRef<SocketAddr>, args: &[&str]) -> Ran {
+    let addr = served.as_ref().to_string();
     let (world, captured) = Captured::world([("CONSUL_HTTP_ADDR", addr.as_str())]);
     run_in(world, captured, args).await
 }

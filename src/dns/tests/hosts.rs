@@ -39,7 +39,7 @@ async fn name_server(code: ResponseCode) -> SocketAddr {
 async fn host_name_gives_cname_and_its_addresses() {
     let server = name_server(ResponseCode::NoError).await;
     let fake = Fake::default().instance(1, "www.example.org", Health::Passing);
-    let responder = fake.responder(&format!("recursors = [\"{server}\"]"));
+    let responder = fake.on_agent(&format!("recursors = [\"{server}\"]")).await;
     let answers = responder
         .answers("web.service.consul.", RecordType::A)
         .await;
@@ -67,7 +67,7 @@ async fn host_name_gives_cname_and_its_addresses() {
 async fn local_cname_is_resolved_and_loop_ends() {
     let fake = Fake::default().instance(1, "n2.node.consul", Health::Passing);
     let fake = fake.node("n2", "10.0.0.2").node("a", "b.node.consul");
-    let responder = fake.node("b", "a.node.consul").responder("");
+    let responder = fake.node("b", "a.node.consul").on_agent("").await;
     let answers = responder
         .answers("web.service.consul.", RecordType::A)
         .await;
@@ -85,7 +85,7 @@ async fn local_cname_is_resolved_and_loop_ends() {
 #[tokio::test]
 async fn address_is_preferred_to_a_host_name() {
     let fake = Fake::default().instance(1, "www.example.org", Health::Passing);
-    let responder = fake.web(2, Health::Passing).responder("");
+    let responder = fake.web(2, Health::Passing).on_agent("").await;
     let answers = responder
         .answers("web.service.consul.", RecordType::A)
         .await;
@@ -99,15 +99,17 @@ async fn first_working_recursor_answers() {
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let silent = silent.local_addr().unwrap();
     let list = format!("recursors = [\"{silent}\", \"{unable}\", \"{able}\"]");
-    let responder = Fake::default().responder(&format!(
-        "{list}, dns_config {{ recursor_timeout = \"10ms\" }}"
-    ));
+    let responder = Fake::default()
+        .on_agent(&format!(
+            "{list}, dns_config {{ recursor_timeout = \"10ms\" }}"
+        ))
+        .await;
     for name in ["example.org.", "9.2.0.192.in-addr.arpa."] {
         let answers = responder.answers_over_udp(name).await;
         assert_eq!(answers, [format!("{name} 60 A 192.0.2.9")]);
     }
     let only_unable = format!("recursors = [\"{unable}\"]");
-    let responder = Fake::default().responder(&only_unable);
+    let responder = Fake::default().on_agent(&only_unable).await;
     let answer = responder
         .ask("example.org.", RecordType::A, Transport::Udp)
         .await;
@@ -119,10 +121,12 @@ async fn first_working_recursor_answers() {
 async fn recursor_with_a_closed_port_is_skipped_at_once() {
     let able = name_server(ResponseCode::NoError).await;
     let closed = UdpSocket::bind("127.0.0.1:0").await.unwrap().local_addr();
-    let responder = Fake::default().responder(&format!(
-        r#"recursors = ["{}", "{able}"], dns_config {{ recursor_timeout = "1h" }}"#,
-        closed.unwrap()
-    ));
+    let responder = Fake::default()
+        .on_agent(&format!(
+            r#"recursors = ["{}", "{able}"], dns_config {{ recursor_timeout = "1h" }}"#,
+            closed.unwrap()
+        ))
+        .await;
     let asking = responder.answers_over_udp("example.org.");
     let answers = tokio::time::timeout(Duration::from_secs(30), asking).await;
     assert_eq!(answers.unwrap().len(), 1);
@@ -133,7 +137,7 @@ async fn srv_answer_has_the_addresses_of_twelve_host_names() {
     let fake = (1..=12).fold(Fake::default(), |fake, n| {
         fake.instance(n, &format!("n{n}.node.consul"), Health::Passing)
     });
-    let (responder, name) = (fake.responder(""), "web.service.consul.");
+    let (responder, name) = (fake.on_agent("").await, "web.service.consul.");
     let answer = responder.ask(name, RecordType::SRV, Transport::Tcp).await;
     assert_eq!(answer.additionals.len(), 12);
 }
@@ -174,9 +178,8 @@ async fn tagged_addresses_answer_for_their_family() {
             ..Service::default()
         }),
     });
-    fake.state
-        .apply(1, &Command::Register(registrations.into()));
-    let responder = fake.responder("");
+    fake.apply(Command::Register(registrations.into()));
+    let responder = fake.on_agent("").await;
     for (name, expected) in [
         ("n1.node.consul.", ["10.0.0.1", "fd00::1"]),
         ("plain.service.consul.", ["10.0.0.1", "fd00::1"]),

@@ -1,4 +1,5 @@
-//! DNS queries and responses as a client sees them, with a fake catalog.
+//! DNS queries and responses as a client sees them, from a real agent's catalog. A fake catalog
+//! injects failures, and tests the public trait.
 
 mod hosts;
 mod names;
@@ -15,13 +16,16 @@ use hickory_proto::rr::{Name, Record, RecordType};
 
 use super::responder::Responder;
 use super::zone::Zone;
-use super::{Catalog, Found, Transport};
+use super::{Backend, Catalog, Found, Transport};
+use crate::agent::DevAgent;
 use crate::config::{self, DnsConfig};
 use crate::state::{Command, NodeInfo, Query, Registration, State};
 use crate::types::{Check, Health, Service};
 
 /// A query for the node of this name never completes.
 const SILENT: &str = "silent";
+
+const NOW_MS: u64 = 1_700_000_000_000;
 
 /// The DNS settings of a configuration with this text.
 pub(super) fn settings(hcl: &str) -> DnsConfig {
@@ -40,7 +44,8 @@ pub(super) fn settings(hcl: &str) -> DnsConfig {
 #[derive(Default)]
 pub(super) struct Fake {
     state: State,
-    index: u64,
+    /// What has built `state`.
+    commands: Vec<Command>,
     /// The age of stale answers.
     age: Duration,
     /// There is no leader, and never was.
@@ -71,9 +76,13 @@ impl Fake {
             checks: service.iter().map(check).collect(),
             service,
         };
-        self.index += 1;
-        self.state
-            .apply(self.index, &Command::Register(vec![registration]));
+        self.apply(Command::Register(vec![registration]));
+    }
+
+    fn apply(&mut self, command: Command) {
+        let index = self.state.last_index() + 1;
+        self.state.apply(index, &command);
+        self.commands.push(command);
     }
 
     /// A node without services.
@@ -106,6 +115,20 @@ impl Fake {
         self
     }
 
+    /// A responder that reads these entries from a real agent.
+    async fn on_agent(self, hcl: &str) -> Responder {
+        let agent = DevAgent::start().await;
+        for command in self.commands {
+            agent.apply(command).await;
+        }
+        let backend = Backend {
+            reader: agent.reader(),
+            node: "server".to_owned(),
+            now_ms: Arc::new(|| NOW_MS),
+        };
+        responder(hcl, backend)
+    }
+
     fn responder(self, hcl: &str) -> Responder {
         let (responder, _catalog) = self.shared(hcl);
         responder
@@ -113,18 +136,19 @@ impl Fake {
 
     /// A responder for this catalog, which the test can still inspect.
     fn shared(self, hcl: &str) -> (Responder, Arc<Self>) {
-        let (settings, datacenter) = (settings(hcl), "dc1".parse().unwrap());
-        let domains = [Some(&settings.domain), settings.alt_domain.as_ref()];
-        let domains = domains.into_iter().flatten();
-        let zones = domains.map(|domain| Zone::new(domain, &datacenter).unwrap());
-        let (zones, catalog) = (zones.collect(), Arc::new(self));
-        let shared = Arc::clone(&catalog);
-        let catalog: Arc<dyn Catalog> = catalog;
-        (
-            Responder::new(settings, &datacenter, zones, catalog.into()),
-            shared,
-        )
+        let shared = Arc::new(self);
+        let catalog: Arc<dyn Catalog> = Arc::<Self>::clone(&shared);
+        (responder(hcl, catalog.into()), shared)
     }
+}
+
+fn responder(hcl: &str, backend: Backend) -> Responder {
+    let (settings, datacenter) = (settings(hcl), "dc1".parse().unwrap());
+    let domains = [Some(&settings.domain), settings.alt_domain.as_ref()];
+    let domains = domains.into_iter().flatten();
+    let zones = domains.map(|domain| Zone::new(domain, &datacenter).unwrap());
+    let zones = zones.collect();
+    Responder::new(settings, &datacenter, zones, backend)
 }
 
 impl Catalog for Fake {
@@ -147,7 +171,7 @@ impl Catalog for Fake {
     }
 
     fn now_ms(&self) -> u64 {
-        1_700_000_000_000
+        NOW_MS
     }
 }
 
@@ -199,7 +223,7 @@ fn lines(records: &[Record]) -> Vec<String> {
 #[tokio::test]
 async fn node_metadata_is_added_to_node_and_srv_answers() {
     let on = "dns_config { enable_additional_node_meta_txt = true }";
-    let responder = Fake::default().web(1, Health::Passing).responder(on);
+    let responder = Fake::default().web(1, Health::Passing).on_agent(on).await;
     let (address, text) = (
         "n1.node.dc1.consul. 0 A 10.0.0.1",
         "n1.node.dc1.consul. 0 TXT rack=of-n1",

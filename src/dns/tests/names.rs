@@ -18,7 +18,7 @@ fn three() -> Fake {
 #[tokio::test]
 async fn service_has_the_addresses_of_the_instances_that_are_not_critical() {
     let answers = |hcl: &'static str| async move {
-        let responder = three().responder(hcl);
+        let responder = three().on_agent(hcl).await;
         responder
             .answers("web.service.consul.", RecordType::A)
             .await
@@ -38,7 +38,7 @@ async fn service_has_the_addresses_of_the_instances_that_are_not_critical() {
 
 #[tokio::test]
 async fn tag_match_is_case_insensitive() {
-    let responder = three().responder("");
+    let responder = three().on_agent("").await;
     for name in ["v2.web.service.consul.", "_web._v2.service.dc1.consul."] {
         let answers = responder.answers(name, RecordType::A).await;
         assert_eq!(answers, [format!("{name} 0 A 10.0.0.2")]);
@@ -54,7 +54,8 @@ async fn srv_records_lead_to_nodes_or_to_addresses_of_services() {
     let fake = Fake::default().web(1, Health::Passing);
     let responder = fake
         .instance(2, "127.0.11.71", Health::Passing)
-        .responder("");
+        .on_agent("")
+        .await;
     let answer = responder
         .ask("_web._tcp.consul.", RecordType::SRV, Transport::Udp)
         .await;
@@ -99,7 +100,7 @@ async fn weight_of_an_instance_follows_its_health() {
             health,
         );
     }
-    let responder = fake.responder("");
+    let responder = fake.on_agent("").await;
     let answers = responder.answers("web.service.consul.", RecordType::SRV);
     assert_eq!(
         answers.await,
@@ -114,7 +115,8 @@ async fn weight_of_an_instance_follows_its_health() {
 async fn node_has_an_address_and_its_metadata() {
     let responder = Fake::default()
         .node("S1", "10.0.0.1")
-        .responder("dns_config { node_ttl = \"5s\" }");
+        .on_agent("dns_config { node_ttl = \"5s\" }")
+        .await;
     let address = "s1.node.consul. 5 A 10.0.0.1";
     let text = "s1.node.consul. 5 TXT rack=of-S1";
     let answers = |kind| responder.answers("s1.node.consul.", kind);
@@ -125,7 +127,7 @@ async fn node_has_an_address_and_its_metadata() {
 
 #[tokio::test]
 async fn nodata_differs_from_nxdomain() {
-    let responder = three().responder("");
+    let responder = three().on_agent("").await;
     for (name, kind) in [
         ("web.service.consul.", RecordType::AAAA),
         ("web.service.consul.", RecordType::MX),
@@ -156,7 +158,7 @@ async fn nodata_differs_from_nxdomain() {
 
 #[tokio::test]
 async fn foreign_names_and_zone_transfers_are_rejected() {
-    let responder = three().responder("");
+    let responder = three().on_agent("").await;
     for (name, kind, code) in [
         ("example.org.", RecordType::A, ResponseCode::Refused),
         ("consul.", RecordType::AXFR, ResponseCode::NotImp),
@@ -214,7 +216,8 @@ async fn ptr_resolves_node_and_service_addresses() {
     let fake = Fake::default().instance(1, "10.9.9.9", Health::Critical);
     let responder = fake
         .node("six", "2001:db8::5")
-        .responder("alt_domain = \"example\"");
+        .on_agent("alt_domain = \"example\"")
+        .await;
     let long = format!("5.{}8.b.d.0.1.0.0.2.ip6.arpa.", "0.".repeat(23));
     for (name, owner) in [
         ("1.0.0.10.in-addr.arpa.", "n1.node.dc1.consul."),
@@ -246,8 +249,9 @@ async fn servers_are_the_name_servers_of_the_domain() {
             Health::Passing,
         );
     }
-    let responder =
-        fake.responder("dns_config { soa { refresh = 1 retry = 2 expire = 3 min_ttl = 7 } }");
+    let responder = fake
+        .on_agent("dns_config { soa { refresh = 1 retry = 2 expire = 3 min_ttl = 7 } }")
+        .await;
     let named = responder
         .ask("consul.", RecordType::NS, Transport::Udp)
         .await;
@@ -268,7 +272,7 @@ async fn servers_are_the_name_servers_of_the_domain() {
 
 #[tokio::test]
 async fn response_keeps_query_domain_and_case() {
-    let responder = three().responder("alt_domain = \"test.consul\"");
+    let responder = three().on_agent("alt_domain = \"test.consul\"").await;
     let answer = responder
         .ask(
             "V1.Web.Service.Test.Consul.",
@@ -289,7 +293,9 @@ async fn response_keeps_query_domain_and_case() {
 #[tokio::test]
 async fn answers_are_shuffled_and_limited() {
     let many = || (1..=9).fold(Fake::default(), |fake, n| fake.web(n, Health::Passing));
-    let responder = many().responder("dns_config { enable_truncate = true }");
+    let responder = many()
+        .on_agent("dns_config { enable_truncate = true }")
+        .await;
     let mut first = BTreeSet::new();
     // The chance that 500 random picks all miss one of nine is below 10 to the power of -25.
     for _ask in 0..500 {
@@ -303,7 +309,7 @@ async fn answers_are_shuffled_and_limited() {
         first.extend(lines(&answer.answers[..1]));
     }
     assert_eq!(first.len(), 9);
-    let limited = many().responder("dns_config { a_record_limit = 4 }");
+    let limited = many().on_agent("dns_config { a_record_limit = 4 }").await;
     assert_eq!(
         limited
             .answers("web.service.consul.", RecordType::A)
@@ -328,7 +334,8 @@ async fn edns_client_gets_larger_response() {
     edns.set_max_payload(1_232);
     asked.set_edns(edns);
     let answer = many
-        .responder("")
+        .on_agent("")
+        .await
         .respond(&asked.to_vec().unwrap(), Transport::Udp)
         .await;
     let answer = Message::from_vec(&answer.unwrap()).unwrap();
@@ -366,9 +373,11 @@ async fn prepared_query_answers_with_its_instances_and_its_ttl() {
         });
         let query = PreparedQuery::parse(&mut crate::types::Loose::new(body).unwrap()).unwrap();
         let create = PreparedCommand(PreparedWrite::Create(query.into()));
-        fake.state.apply(50, &Command::Prepared(create));
+        fake.apply(Command::Prepared(create));
     }
-    let responder = fake.responder(r#"dns_config { service_ttl { "*" = "30s" } }"#);
+    let responder = fake
+        .on_agent(r#"dns_config { service_ttl { "*" = "30s" } }"#)
+        .await;
     for (name, kind, record) in [
         ("db.query.consul.", RecordType::A, "7 A 10.0.0.1"),
         ("plain.query.dc1.consul.", RecordType::A, "30 A 10.0.0.1"),

@@ -8,7 +8,6 @@ pub(crate) use served::{Served, serve_fake, serve_fake_with};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
@@ -59,8 +58,6 @@ pub(crate) struct FakeNode {
     pub(crate) reports: watch::Sender<()>,
     /// The HTTP API settings.
     pub(crate) http: HttpConfig,
-    /// Whether write commands are applied to `state`, so that later reads see them.
-    writes_count: AtomicBool,
     /// The fake's state machine, paired with the index of the latest write to it.
     state: watch::Sender<(u64, State)>,
 }
@@ -116,7 +113,6 @@ impl Default for FakeNode {
             services: crate::services::testing::idle("s1"),
             reports: watch::Sender::new(()),
             http: HttpConfig::default(),
-            writes_count: AtomicBool::new(false),
             state: watch::Sender::new((10, state())),
         }
     }
@@ -131,11 +127,6 @@ impl FakeNode {
             flags: 7,
             cas: None,
         });
-    }
-
-    /// Makes the fake apply write commands from now on, so that later reads see them.
-    pub(crate) fn applies_writes(&self) {
-        self.writes_count.store(true, Ordering::Release);
     }
 
     /// Changes the state that reads return.
@@ -281,9 +272,6 @@ impl Node for FakeNode {
     }
 
     fn apply(&self, command: Command) -> BoxFuture<'_, Result<Applied, NodeError>> {
-        if self.writes_count.load(Ordering::Acquire) {
-            return ready(self.check().map(|()| self.change(&command))).boxed();
-        }
         // Check-and-set fails for odd indexes, so that tests can choose the outcome.
         let applied = match &command {
             Command::KvSet { cas: Some(cas), .. }

@@ -58,3 +58,9 @@ impl Served {
         self.stop.cancel();
     }
 }
+
+impl AsRef<SocketAddr> for Served {
+    fn as_ref(&self) -> &SocketAddr {
+        &self.addr
+    }
+}

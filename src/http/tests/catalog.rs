@@ -3,17 +3,15 @@
 use serde_json::{Value, json};
 
 use super::{assert_rows, get, send};
-use crate::http::fake::{Served, serve_fake};
+use crate::agent::DevAgent;
 
-/// Sends a request, and applies the resulting commands to the state that reads return.
-pub(super) async fn write(served: &Served, request: &str, body: &Value) -> (u16, String) {
-    served.node.applies_writes();
-    let seen = send(served, request, &body.to_string()).await;
+pub(super) async fn write(agent: &DevAgent, request: &str, body: &Value) -> (u16, String) {
+    let seen = send(agent, request, &body.to_string()).await;
     (seen.status, seen.body)
 }
 
-pub(super) async fn json_of(served: &Served, target: &str) -> Value {
-    let seen = get(served, target).await;
+pub(super) async fn json_of(agent: &DevAgent, target: &str) -> Value {
+    let seen = get(agent, target).await;
     assert_eq!(seen.status, 200, "{target}: {}", seen.body);
     serde_json::from_str(&seen.body).unwrap()
 }
@@ -33,20 +31,20 @@ pub(super) fn ids(list: &Value, pointer: &str) -> Vec<String> {
     list.iter().map(id).collect()
 }
 
-async fn with_two_instances() -> Served {
-    let served = serve_fake().await;
+async fn with_two_instances() -> DevAgent {
+    let agent = DevAgent::start().await;
     for (id, status) in [("w1", "passing"), ("w2", "critical")] {
-        let answer = write(&served, "PUT /v1/catalog/register", &web("ext", id, status)).await;
+        let answer = write(&agent, "PUT /v1/catalog/register", &web("ext", id, status)).await;
         assert_eq!(answer, (200, "true".to_owned()));
     }
-    served
+    agent
 }
 
 #[tokio::test]
 async fn registered_service_is_found_in_every_list() {
-    let served = with_two_instances().await;
-    let services = json_of(&served, "/v1/catalog/services").await;
-    assert_eq!(services, json!({"web": ["v1", "w1", "w2"]}));
+    let agent = with_two_instances().await;
+    let services = json_of(&agent, "/v1/catalog/services").await;
+    assert_eq!(services, json!({"consul": [], "web": ["v1", "w1", "w2"]}));
     for (target, pointer, wanted) in [
         ("/v1/catalog/service/WEB", "/ServiceID", vec!["w1", "w2"]),
         (
@@ -72,7 +70,11 @@ async fn registered_service_is_found_in_every_list() {
             vec!["w2"],
         ),
         ("/v1/health/state/critical", "/CheckID", vec!["c-w2"]),
-        ("/v1/health/state/any", "/CheckID", vec!["c-w1", "c-w2"]),
+        (
+            "/v1/health/state/any",
+            "/CheckID",
+            vec!["c-w1", "c-w2", "serfHealth"],
+        ),
         ("/v1/health/state/odd", "/CheckID", vec![]),
         ("/v1/health/node/EXT", "/CheckID", vec!["c-w1", "c-w2"]),
         ("/v1/health/checks/web", "/CheckID", vec!["c-w1", "c-w2"]),
@@ -84,11 +86,11 @@ async fn registered_service_is_found_in_every_list() {
         (
             "/v1/catalog/nodes?node-meta=rack:a",
             "/Node",
-            vec!["ext", "s1"],
+            vec!["ext", "server"],
         ),
     ] {
         assert_eq!(
-            ids(&json_of(&served, target).await, pointer),
+            ids(&json_of(&agent, target).await, pointer),
             wanted,
             "{target}"
         );
@@ -97,26 +99,26 @@ async fn registered_service_is_found_in_every_list() {
 
 #[tokio::test]
 async fn deregistering_instance_removes_its_checks() {
-    let served = with_two_instances().await;
-    let instance = &json_of(&served, "/v1/health/service/web").await[0];
+    let agent = with_two_instances().await;
+    let instance = &json_of(&agent, "/v1/health/service/web").await[0];
     assert_eq!(
         instance["Node"]["ID"], "",
         "a node without an agent has no id, and no null"
     );
     assert_eq!(instance["Checks"][0]["Type"], "http");
     assert_eq!(instance["Checks"][0]["ServiceName"], "web");
-    let node = json_of(&served, "/v1/catalog/node/ext").await;
+    let node = json_of(&agent, "/v1/catalog/node/ext").await;
     assert_eq!(node["Services"]["w1"]["Port"], 8080);
-    assert_eq!(json_of(&served, "/v1/catalog/node/none").await, Value::Null);
+    assert_eq!(json_of(&agent, "/v1/catalog/node/none").await, Value::Null);
     let gone = json!({"Node": "ext", "ServiceID": "w1"});
-    write(&served, "PUT /v1/catalog/deregister", &gone).await;
-    let left = json_of(&served, "/v1/health/node/ext").await;
+    write(&agent, "PUT /v1/catalog/deregister", &gone).await;
+    let left = json_of(&agent, "/v1/health/node/ext").await;
     assert_eq!(ids(&left, "/CheckID"), ["c-w2"]);
 }
 
 #[tokio::test]
 async fn invalid_body_error_names_field() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     for (request, body, status, text) in [
         (
             "PUT /v1/catalog/register",
@@ -164,7 +166,7 @@ async fn invalid_body_error_names_field() {
         ),
         ("PUT /v1/txn", "{}", 400, "Failed to parse body"),
     ] {
-        let seen = send(&served, request, body).await;
+        let seen = send(&agent, request, body).await;
         assert_eq!(seen.status, status, "{request} {body}: {}", seen.body);
         assert!(
             seen.body.starts_with(text),
@@ -172,54 +174,55 @@ async fn invalid_body_error_names_field() {
             seen.body
         );
     }
-    assert_eq!(served.node.calls(), Vec::<String>::new());
+    let nodes = json_of(&agent, "/v1/catalog/nodes").await;
+    assert_eq!(ids(&nodes, "/Node"), ["server"]);
 }
 
 #[tokio::test]
 async fn session_locks_key_and_unknown_renewal_is_404() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let body = json!({"name": "job", "checks": [], "lockdelay": "0.001s", "ttl": "10.0s"});
-    let (status, made) = write(&served, "PUT /v1/session/create", &body).await;
+    let (status, made) = write(&agent, "PUT /v1/session/create", &body).await;
     assert_eq!(status, 200, "{made}");
     let made: Value = serde_json::from_str(&made).unwrap();
     let id = made["ID"].as_str().unwrap();
-    let session = &json_of(&served, &format!("/v1/session/info/{id}")).await[0];
+    let session = &json_of(&agent, &format!("/v1/session/info/{id}")).await[0];
     assert_eq!(
         (&session["LockDelay"], &session["TTL"]),
         (&json!(1_000_000), &json!("10.0s"))
     );
     assert_eq!(
         (&session["Node"], &session["NodeChecks"]),
-        (&json!("s1"), &json!([]))
+        (&json!("server"), &json!([]))
     );
     let locked = write(
-        &served,
+        &agent,
         &format!("PUT /v1/kv/leader?acquire={id}"),
         &json!(1),
     )
     .await;
     assert_eq!(locked, (200, "true".to_owned()));
-    let key = &json_of(&served, "/v1/kv/leader").await[0];
+    let key = &json_of(&agent, "/v1/kv/leader").await[0];
     assert_eq!(
         (&key["Session"], &key["LockIndex"]),
         (&json!(id), &json!(1))
     );
-    let renewed = send(&served, &format!("PUT /v1/session/renew/{id}"), "").await;
+    let renewed = send(&agent, &format!("PUT /v1/session/renew/{id}"), "").await;
     assert_eq!(renewed.status, 200);
     write(
-        &served,
+        &agent,
         &format!("PUT /v1/session/destroy/{id}"),
         &Value::Null,
     )
     .await;
     let text = format!("Session id '{id}' not found");
     assert_rows(
-        &served,
+        &agent,
         &[(&format!("PUT /v1/session/renew/{id}"), 404, &text)],
     )
     .await;
     assert_eq!(
-        json_of(&served, "/v1/kv/leader").await[0].get("Session"),
+        json_of(&agent, "/v1/kv/leader").await[0].get("Session"),
         None
     );
     let rows = [
@@ -230,37 +233,37 @@ async fn session_locks_key_and_unknown_renewal_is_404() {
             "Conflicting flags: acquire=x&cas=1",
         ),
     ];
-    assert_rows(&served, &rows).await;
+    assert_rows(&agent, &rows).await;
 }
 
 #[tokio::test]
 async fn failed_transaction_is_409_with_all_errors() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let set = json!({"KV": {"Verb": "set", "Key": "a", "Value": "MQ==", "Flags": 7}});
-    let (status, body) = write(&served, "PUT /v1/txn", &json!([set])).await;
+    let (status, body) = write(&agent, "PUT /v1/txn", &json!([set])).await;
     let body: Value = serde_json::from_str(&body).unwrap();
     assert_eq!((status, &body["Errors"]), (200, &Value::Null));
     assert_eq!(body["Results"][0]["KV"]["Value"], Value::Null);
     let get = |key: &str| json!({"KV": {"Verb": "get", "Key": key}});
-    let (status, body) = write(&served, "PUT /v1/txn", &json!([get("a"), get("x")])).await;
+    let (status, body) = write(&agent, "PUT /v1/txn", &json!([get("a"), get("x")])).await;
     assert_eq!(status, 409);
     assert_eq!(
         body,
         r#"{"Results":null,"Errors":[{"OpIndex":1,"What":"key \"x\" doesn't exist"}]}"#
     );
     let many = vec![get("a"); 129];
-    let (status, text) = write(&served, "PUT /v1/txn", &json!(many)).await;
+    let (status, text) = write(&agent, "PUT /v1/txn", &json!(many)).await;
     let wanted = "Transaction contains too many operations (129 > 128)";
     assert_eq!((status, text.as_str()), (413, wanted));
 }
 
 #[tokio::test]
 async fn event_index_derives_from_id() {
-    let served = serve_fake().await;
-    let (status, fired) = write(&served, "PUT /v1/event/fire/deploy?node=s1", &json!(1)).await;
+    let agent = DevAgent::start().await;
+    let (status, fired) = write(&agent, "PUT /v1/event/fire/deploy?node=server", &json!(1)).await;
     assert_eq!(status, 200, "{fired}");
     let fired: Value = serde_json::from_str(&fired).unwrap();
-    let seen = get(&served, "/v1/event/list?name=deploy").await;
+    let seen = get(&agent, "/v1/event/list?name=deploy").await;
     let listed: Value = serde_json::from_str(&seen.body).unwrap();
     assert_eq!(
         (&listed[0]["ID"], &listed[0]["Payload"]),
@@ -273,22 +276,23 @@ async fn event_index_derives_from_id() {
         seen.header("x-consul-index"),
         (half(high) ^ half(low)).to_string()
     );
-    assert_rows(&served, &[("GET /v1/event/list?name=other", 200, "[]")]).await;
+    assert_rows(&agent, &[("GET /v1/event/list?name=other", 200, "[]")]).await;
 }
 
 #[tokio::test]
 async fn ui_endpoints_summarise_services_and_nodes() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     for (id, status) in [("w1", "passing"), ("w2", "critical"), ("w3", "passing")] {
-        write(&served, "PUT /v1/catalog/register", &web("ext", id, status)).await;
+        write(&agent, "PUT /v1/catalog/register", &web("ext", id, status)).await;
     }
-    let services = json_of(&served, "/v1/internal/ui/services").await;
-    let expected = json!([{
+    let services = json_of(&agent, "/v1/internal/ui/services").await;
+    let expected = json!({
         "Name": "web", "Datacenter": "dc1", "Tags": ["v1", "w1", "w2", "w3"], "Nodes": ["ext"],
         "InstanceCount": 3, "ChecksPassing": 2, "ChecksWarning": 0, "ChecksCritical": 1,
-    }]);
-    assert_eq!(services, expected);
-    let node = json_of(&served, "/v1/internal/ui/node/ext").await;
+    });
+    assert_eq!(ids(&services, "/Name"), ["consul", "web"]);
+    assert_eq!(services[1], expected);
+    let node = json_of(&agent, "/v1/internal/ui/node/ext").await;
     assert_eq!(
         (&node["Node"], &node["Meta"]["rack"]),
         (&"ext".into(), &"a".into())
@@ -302,12 +306,12 @@ async fn ui_endpoints_summarise_services_and_nodes() {
         (checks[1]["Status"].as_str(), checks.len()),
         (Some("critical"), 3)
     );
-    assert_rows(&served, &[("GET /v1/internal/ui/node/none", 404, "")]).await;
+    assert_rows(&agent, &[("GET /v1/internal/ui/node/none", 404, "")]).await;
 }
 
 #[tokio::test]
 async fn filters_reach_into_lists_and_omitted_fields_and_node_meta_selects_checks() {
-    let served = with_two_instances().await;
+    let agent = with_two_instances().await;
     for (target, count) in [
         ("health/service/web?filter=Checks.Status==passing", 1),
         ("health/service/web?filter=Service.Kind==``", 2),
@@ -319,16 +323,16 @@ async fn filters_reach_into_lists_and_omitted_fields_and_node_meta_selects_check
         ("health/checks/web?node-meta=rack:b", 0),
         ("health/state/any?node-meta=rack:b", 0),
     ] {
-        let found = json_of(&served, &format!("/v1/{target}")).await;
+        let found = json_of(&agent, &format!("/v1/{target}")).await;
         assert_eq!(found.as_array().unwrap().len(), count, "{target}");
     }
 }
 
 #[tokio::test]
 async fn event_list_applies_event_filters() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let service = json!({"Name": "web", "Tags": ["v1"]});
-    write(&served, "PUT /v1/agent/service/register", &service).await;
+    write(&agent, "PUT /v1/agent/service/register", &service).await;
     for (target, status) in [
         ("a?node=s.", 200),
         ("b?node=other", 200),
@@ -337,10 +341,10 @@ async fn event_list_applies_event_filters() {
         ("e?service=db", 200),
         ("f?node=(", 500),
     ] {
-        let seen = send(&served, &format!("PUT /v1/event/fire/{target}"), "").await;
+        let seen = send(&agent, &format!("PUT /v1/event/fire/{target}"), "").await;
         assert_eq!(seen.status, status, "{target}");
     }
-    let events = json_of(&served, "/v1/event/list").await;
+    let events = json_of(&agent, "/v1/event/list").await;
     let names: Vec<_> = events
         .as_array()
         .unwrap()
@@ -352,25 +356,25 @@ async fn event_list_applies_event_filters() {
 
 #[tokio::test]
 async fn read_only_transaction_may_be_stale_and_empty_key_is_rejected() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let ops = json!([{"KV": {"Verb": "get-or-empty", "Key": "a"}}]).to_string();
-    let seen = send(&served, "PUT /v1/txn?max_stale=1h", &ops).await;
+    let seen = send(&agent, "PUT /v1/txn?max_stale=1h", &ops).await;
     assert_eq!(
         (seen.status, seen.header("x-consul-effective-consistency")),
         (200, "stale")
     );
-    let refused = write(&served, "PUT /v1/txn", &json!([{"KV": {"Verb": "set"}}])).await;
+    let refused = write(&agent, "PUT /v1/txn", &json!([{"KV": {"Verb": "set"}}])).await;
     assert_eq!(refused, (400, "Must provide key".to_owned()));
 }
 
 #[tokio::test]
 async fn warning_weight_of_zero_is_kept_unless_the_passing_weight_is_zero_too() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     for (passing, stored) in [(5, [5, 0]), (0, [1, 1])] {
         let mut body = web("ext", "w1", "passing");
         body["Service"]["Weights"] = json!({"Passing": passing, "Warning": 0});
-        write(&served, "PUT /v1/catalog/register", &body).await;
-        let node = json_of(&served, "/v1/catalog/node/ext").await;
+        write(&agent, "PUT /v1/catalog/register", &body).await;
+        let node = json_of(&agent, "/v1/catalog/node/ext").await;
         assert_eq!(
             node["Services"]["w1"]["Weights"],
             json!({"Passing": stored[0], "Warning": stored[1]})
@@ -380,10 +384,9 @@ async fn warning_weight_of_zero_is_kept_unless_the_passing_weight_is_zero_too() 
 
 #[tokio::test]
 async fn prepared_query_is_created_run_replaced_and_deleted() {
-    let served = serve_fake().await;
-    served.node.applies_writes();
+    let agent = DevAgent::start().await;
     let call = async |request: &str, body: &str| {
-        let seen = send(&served, request, body).await;
+        let seen = send(&agent, request, body).await;
         let body: Value = serde_json::from_str(&seen.body).unwrap_or_default();
         (seen.status, body)
     };

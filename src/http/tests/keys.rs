@@ -6,18 +6,24 @@ use axum::http::Uri;
 use proptest::prelude::*;
 
 use super::{assert_rows, get, send};
+use crate::agent::DevAgent;
 use crate::http::Consistency;
-use crate::http::fake::serve_fake;
 use crate::http::server::request::{Params, decode_path, is_printable};
-use crate::state::Query;
 
 #[tokio::test]
 async fn key_is_read_in_each_form() {
-    let served = serve_fake().await;
-    served.node.set("app/mode", b"blue");
-    served.node.set("app/none", b"");
-    let mode = r#"{"LockIndex":0,"Key":"app/mode","Flags":7,"Value":"Ymx1ZQ==","CreateIndex":11,"ModifyIndex":11}"#;
-    let none = r#"{"LockIndex":0,"Key":"app/none","Flags":7,"Value":null,"CreateIndex":12,"ModifyIndex":12}"#;
+    let agent = DevAgent::start().await;
+    let entry = |key, value, index| {
+        format!(
+            r#"{{"LockIndex":0,"Key":"{key}","Flags":7,"Value":{value},"CreateIndex":{index},"ModifyIndex":{index}}}"#
+        )
+    };
+    let mode = entry(
+        "app/mode",
+        r#""Ymx1ZQ==""#,
+        agent.set("app/mode", b"blue").await,
+    );
+    let none = entry("app/none", "null", agent.set("app/none", b"").await);
     let both = format!("[{mode},{none}]");
     let (mode, none) = (format!("[{mode}]"), format!("[{none}]"));
     let rows = [
@@ -36,46 +42,42 @@ async fn key_is_read_in_each_form() {
         ("GET /v1/kv/", 400, "Missing key name"),
         ("GET /v1/kv/?raw", 400, "Missing key name"),
     ];
-    assert_rows(&served, &rows).await;
-    let pretty = get(&served, "/v1/kv/app?keys&pretty").await;
+    assert_rows(&agent, &rows).await;
+    let pretty = get(&agent, "/v1/kv/app?keys&pretty").await;
     assert_eq!(pretty.body, "[\n    \"app/mode\",\n    \"app/none\"\n]\n");
 }
 
 #[tokio::test]
 async fn separator_is_taken_in_both_spellings_and_an_empty_one_is_none() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
+    agent.set("a/b//cxdye", b"").await;
     for (params, wanted) in [
-        ("keys", None),
-        ("keys&separator=", None),
-        ("keys&separator=/", Some("/")),
-        ("keys&separator=%2F%2F", Some("//")),
-        ("keys&seperator=x", Some("x")),
-        ("keys&seperator=x&separator=y", Some("y")),
+        ("keys", "a/b//cxdye"),
+        ("keys&separator=", "a/b//cxdye"),
+        ("keys&separator=/", "a/"),
+        ("keys&separator=%2F%2F", "a/b//"),
+        ("keys&seperator=x", "a/b//cx"),
+        ("keys&seperator=x&separator=y", "a/b//cxdy"),
     ] {
-        get(&served, &format!("/v1/kv/a?{params}")).await;
-        let query = served.node.reads.lock().unwrap().pop().unwrap().query;
-        let wanted = Query::KvKeys {
-            prefix: "a".to_owned(),
-            separator: wanted.map(str::to_owned),
-        };
-        assert_eq!(query, wanted, "{params}");
+        let seen = get(&agent, &format!("/v1/kv/a?{params}")).await;
+        assert_eq!(seen.body, format!("[{wanted:?}]"), "{params}");
     }
 }
 
 #[tokio::test]
 async fn keys_of_empty_root_is_empty_list() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let rows = [
         ("GET /v1/kv/?keys", 200, "[]"),
         ("GET /v1/kv/?recurse", 404, ""),
     ];
-    assert_rows(&served, &rows).await;
+    assert_rows(&agent, &rows).await;
 }
 
 #[tokio::test]
 async fn read_has_freshness_headers_even_if_not_found() {
-    let served = serve_fake().await;
-    served.node.set("a", b"1");
+    let agent = DevAgent::start().await;
+    let index = agent.set("a", b"1").await;
     for (target, effective) in [
         ("/v1/kv/a", "leader"),
         ("/v1/kv/a?stale", "stale"),
@@ -83,86 +85,63 @@ async fn read_has_freshness_headers_even_if_not_found() {
         ("/v1/kv/gone", "leader"),
         ("/v1/catalog/nodes", "leader"),
     ] {
-        let seen = get(&served, target).await;
+        let seen = get(&agent, target).await;
         let found = [
-            seen.header("x-consul-index"),
             seen.header("x-consul-knownleader"),
             seen.header("x-consul-lastcontact"),
             seen.header("x-consul-effective-consistency"),
         ];
-        assert_eq!(found, ["11", "true", "3", effective], "{target}");
+        assert_eq!(found, ["true", "0", effective], "{target}");
+        // The nodes were written before the key, and have an index of their own.
+        let found: u64 = seen.header("x-consul-index").parse().unwrap();
+        assert_eq!(found == index, target.starts_with("/v1/kv/"), "{target}");
     }
-    let raw = get(&served, "/v1/kv/a?raw").await;
+    let raw = get(&agent, "/v1/kv/a?raw").await;
     assert_eq!(raw.header("content-type"), "text/plain");
     assert_eq!(raw.header("x-content-type-options"), "nosniff");
     assert_eq!(raw.header("content-security-policy"), "sandbox");
-    let json = get(&served, "/v1/kv/a").await;
+    let json = get(&agent, "/v1/kv/a").await;
     assert_eq!(json.header("content-type"), "application/json");
     let text = "Cannot specify ?stale with ?consistent, conflicting semantics.";
     let rows = [("GET /v1/kv/a?stale&consistent", 400, text)];
-    assert_rows(&served, &rows).await;
+    assert_rows(&agent, &rows).await;
 }
 
 #[tokio::test]
-async fn write_reaches_the_agent_as_it_was_sent() {
-    let served = serve_fake().await;
-    for (request, body, answer, call) in [
+async fn write_is_stored_as_it_was_sent() {
+    let agent = DevAgent::start().await;
+    let index = agent.set("x", b"old").await;
+    let (odd, slashes) = ("a b/é=v/18446744073709551615", "/x//y=v/0");
+    let replace = format!("PUT /v1/kv/x?cas={index}");
+    let stale = format!("DELETE /v1/kv/x?cas={index}");
+    for (request, answer, keys) in [
+        ("PUT /v1/kv/x?cas=0", "false", &["x=old/7"][..]),
+        (replace.as_str(), "true", &["x=v/0"]),
+        (stale.as_str(), "false", &["x=v/0"]),
+        ("DELETE /v1/kv/x", "true", &[]),
+        ("PUT /v1/kv//x//y?cas=0", "true", &[slashes]),
         (
             "PUT /v1/kv/a%20b/%C3%A9?flags=18446744073709551615",
-            "blue",
             "true",
-            r#"KvSet { key: "a b/é", value: b"blue", flags: 18446744073709551615, cas: None }"#,
+            &[slashes, odd],
         ),
-        (
-            "PUT /v1/kv//x//y?cas=0",
-            "",
-            "true",
-            r#"KvSet { key: "/x//y", value: b"", flags: 0, cas: Some(0) }"#,
-        ),
-        (
-            "PUT /v1/kv/x?cas=3",
-            "v",
-            "false",
-            r#"KvSet { key: "x", value: b"v", flags: 0, cas: Some(3) }"#,
-        ),
-        (
-            "DELETE /v1/kv/x",
-            "",
-            "true",
-            r#"KvDelete { key: "x", cas: None }"#,
-        ),
-        (
-            "DELETE /v1/kv/x?cas=3",
-            "",
-            "false",
-            r#"KvDelete { key: "x", cas: Some(3) }"#,
-        ),
-        (
-            "DELETE /v1/kv/?recurse",
-            "",
-            "true",
-            r#"KvDeleteTree { prefix: "" }"#,
-        ),
-        (
-            "DELETE /v1/kv/x/?recurse",
-            "",
-            "true",
-            r#"KvDeleteTree { prefix: "x/" }"#,
-        ),
+        ("DELETE /v1/kv/a%20b/?recurse", "true", &[slashes]),
+        ("DELETE /v1/kv/?recurse", "true", &[]),
     ] {
-        let seen = send(&served, request, body).await;
+        let seen = send(&agent, request, "v").await;
         assert_eq!(
             (seen.status, seen.body.as_str()),
             (200, answer),
             "{request}"
         );
-        assert_eq!(served.node.calls().last().unwrap(), call, "{request}");
+        assert_eq!(agent.keys().await, keys, "{request}");
     }
 }
 
 #[tokio::test]
-async fn invalid_write_is_rejected_before_backend() {
-    let served = serve_fake().await;
+async fn invalid_write_is_rejected_and_changes_nothing() {
+    let agent = DevAgent::start().await;
+    agent.set("a", b"kept").await;
     let rows = [
         ("PUT /v1/kv/", 400, "Missing key name"),
         ("DELETE /v1/kv/", 400, "Missing key name"),
@@ -192,35 +171,40 @@ async fn invalid_write_is_rejected_before_backend() {
         ("GET /v1/kv/a?wait=10", 400, "Invalid wait time"),
         ("GET /v1/kv/a?index=1&wait=soon", 400, "Invalid wait time"),
     ];
-    assert_rows(&served, &rows).await;
-    assert_eq!(served.node.calls(), Vec::<String>::new());
-    assert!(served.node.reads.lock().unwrap().is_empty());
+    assert_rows(&agent, &rows).await;
+    assert_eq!(agent.keys().await, ["a=kept/7"]);
 }
 
 #[tokio::test]
-async fn blocking_read_returns_when_the_key_changes() {
-    let served = serve_fake().await;
-    served.node.set("a", b"1");
-    let waiting = get(&served, "/v1/kv/a?raw&index=11");
-    let change = async {
-        served.node.waits.notified().await;
-        served.node.set("a", b"2");
-    };
-    let (seen, ()) = tokio::join!(waiting, change);
-    assert_eq!(
-        (seen.body.as_str(), seen.header("x-consul-index")),
-        ("2", "12")
-    );
+async fn blocking_read_returns_when_its_own_key_changes() {
+    let agent = DevAgent::start().await;
+    // A doubled slash reads two keys.
+    for (path, key) in [("a", "a"), ("p//a", "p/a"), ("q//a", "q//a")] {
+        let first = get(&agent, &format!("/v1/kv/{path}")).await;
+        let target = format!("/v1/kv/{path}?raw&index={}", first.header("x-consul-index"));
+        let mut waiting = Box::pin(get(&agent, &target));
+        for other in ["b", "c"] {
+            let early = tokio::time::timeout(Duration::from_millis(50), &mut waiting).await;
+            assert!(early.is_err(), "{path}: {early:?}");
+            agent.set(other, path.as_bytes()).await;
+        }
+        let index = agent.set(key, b"new").await.to_string();
+        let seen = waiting.await;
+        assert_eq!(
+            (seen.body.as_str(), seen.header("x-consul-index")),
+            ("new", index.as_str())
+        );
+    }
 }
 
 #[tokio::test]
 async fn blocking_read_times_out_with_unchanged_value() {
-    let served = serve_fake().await;
-    served.node.set("a", b"1");
-    let seen = get(&served, "/v1/kv/a?raw&index=11&wait=1ms").await;
+    let agent = DevAgent::start().await;
+    let index = agent.set("a", b"1").await.to_string();
+    let seen = get(&agent, &format!("/v1/kv/a?raw&index={index}&wait=1ms")).await;
     assert_eq!(
         (seen.body.as_str(), seen.header("x-consul-index")),
-        ("1", "11")
+        ("1", index.as_str())
     );
 }
 

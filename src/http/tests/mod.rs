@@ -1,4 +1,4 @@
-//! The API over real sockets, with a simulated agent.
+//! The API over real sockets, with a real agent or a simulated one.
 
 mod autopilot;
 mod bounds;
@@ -14,10 +14,12 @@ mod shapes;
 mod sharing;
 mod why;
 
+use std::net::SocketAddr;
+
 use reqwest::Method;
 use reqwest::header::HeaderMap;
 
-use super::fake::{Served, serve_fake};
+use super::fake::serve_fake;
 use crate::api::node::NodeError;
 
 /// An HTTP response as the client receives it.
@@ -36,10 +38,10 @@ impl Seen {
     }
 }
 
-async fn send(served: &Served, request: &str, body: &str) -> Seen {
+async fn send(served: &impl AsRef<SocketAddr>, request: &str, body: &str) -> Seen {
     let (method, target) = request.split_once(' ').unwrap();
     let method: Method = method.parse().unwrap();
-    let url = format!("http://{}{target}", served.addr);
+    let url = format!("http://{}{target}", served.as_ref());
     let client = reqwest::Client::builder()
         .tls_backend_preconfigured(crate::http::plain_http().unwrap())
         .no_proxy()
@@ -54,11 +56,11 @@ async fn send(served: &Served, request: &str, body: &str) -> Seen {
     }
 }
 
-async fn get(served: &Served, target: &str) -> Seen {
+async fn get(served: &impl AsRef<SocketAddr>, target: &str) -> Seen {
     send(served, &format!("GET {target}"), "").await
 }
 
-async fn assert_rows(served: &Served, rows: &[(&str, u16, &str)]) {
+async fn assert_rows(served: &impl AsRef<SocketAddr>, rows: &[(&str, u16, &str)]) {
     for (request, status, body) in rows {
         let seen = send(served, request, "").await;
         assert_eq!(

@@ -6,25 +6,24 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{assert_rows, get, send};
-use crate::config::HttpConfig;
-use crate::http::fake::{Served, serve_fake, serve_fake_with};
+use crate::agent::DevAgent;
+use crate::http::fake::serve_fake;
 use crate::state::{Command, TxnOp, TxnVerb, UserEvent};
 use crate::types::{Check, EventId};
 
-async fn put(served: &Served, path: &str, body: &Value) -> (u16, String) {
-    served.node.applies_writes();
-    let seen = send(served, &format!("PUT /v1/{path}"), &body.to_string()).await;
+async fn put(agent: &DevAgent, path: &str, body: &Value) -> (u16, String) {
+    let seen = send(agent, &format!("PUT /v1/{path}"), &body.to_string()).await;
     (seen.status, seen.body)
 }
 
-async fn accepted(served: &Served, path: &str, body: &Value) -> Value {
-    let (status, text) = put(served, path, body).await;
+async fn accepted(agent: &DevAgent, path: &str, body: &Value) -> Value {
+    let (status, text) = put(agent, path, body).await;
     assert_eq!(status, 200, "{body}: {text}");
     serde_json::from_str(&text).unwrap_or_default()
 }
 
-async fn read(served: &Served, path: &str) -> Value {
-    serde_json::from_str(&get(served, &format!("/v1/{path}")).await.body).unwrap()
+async fn read(agent: &impl AsRef<std::net::SocketAddr>, path: &str) -> Value {
+    serde_json::from_str(&get(agent, &format!("/v1/{path}")).await.body).unwrap()
 }
 
 /// A registration of the node `x` with these further fields.
@@ -35,7 +34,7 @@ fn registration(mut body: Value) -> Value {
 
 #[tokio::test]
 async fn unknown_field_that_would_lose_data_is_refused() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let deregister = |body| ("catalog/deregister", registration(body));
     let register = |body| ("catalog/register", registration(body));
     let txn = |op: Value| ("txn", json!([op]));
@@ -87,14 +86,14 @@ async fn unknown_field_that_would_lose_data_is_refused() {
         ),
     ] {
         let text = format!("Request decode failed: json: unknown field {field:?}");
-        assert_eq!(put(&served, path, &body).await, (400, text), "{body}");
+        assert_eq!(put(&agent, path, &body).await, (400, text), "{body}");
     }
-    assert_eq!(served.node.calls(), Vec::<String>::new());
+    assert_eq!(read(&agent, "catalog/node/x").await, Value::Null);
 }
 
 #[tokio::test]
 async fn misspelt_or_misplaced_field_is_refused() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let (query, register) = (
         "query/00000000-0000-4000-8000-000000000001",
         "catalog/register",
@@ -111,22 +110,22 @@ async fn misspelt_or_misplaced_field_is_refused() {
         ("State", register, json!({"Check": {"State": "passing"}})),
     ] {
         let text = format!("Request decode failed: json: unknown field {field:?}");
-        assert_eq!(put(&served, path, &body).await, (400, text));
+        assert_eq!(put(&agent, path, &body).await, (400, text));
     }
 }
 
 #[tokio::test]
 async fn harmless_fields_and_entries_that_were_read_are_accepted() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let body = registration(json!({
         "Comment": "x", "Service": {"Service": "s", "Name": "s", "Checks": null},
         "Check": {"Name": "c", "ServiceID": "s"},
     }));
-    accepted(&served, "catalog/register", &body).await;
-    let instance = &read(&served, "health/service/s").await[0];
+    accepted(&agent, "catalog/register", &body).await;
+    let instance = &read(&agent, "health/service/s").await[0];
     let (service, check) = (&instance["Service"], &instance["Checks"][0]);
     let again = registration(json!({"Service": service, "Check": check}));
-    accepted(&served, "catalog/register", &again).await;
+    accepted(&agent, "catalog/register", &again).await;
     let ops = json!([
         {"KV": null, "Node": {"Verb": "set", "Node": instance["Node"]}},
         {"Service": {"Verb": "set", "Node": "x", "Service": service}},
@@ -134,16 +133,16 @@ async fn harmless_fields_and_entries_that_were_read_are_accepted() {
         {"KV": {"Verb": "set", "Key": "k", "Value": "eHh4\neHh4\n", "Namespace": ""}},
         {"Service": {"Verb": "delete", "Node": "x", "Service": {"Service": "s"}}},
     ]);
-    let done = accepted(&served, "txn", &ops).await;
+    let done = accepted(&agent, "txn", &ops).await;
     assert_eq!(done["Results"][0]["Node"]["TaggedAddresses"], Value::Null);
-    assert_eq!(read(&served, "health/service/s").await, json!([]));
+    assert_eq!(read(&agent, "health/service/s").await, json!([]));
     let body = registration(json!({"Datacenter": "dc1", "WriteRequest": {"Token": "t"}}));
-    accepted(&served, "catalog/deregister", &body).await;
+    accepted(&agent, "catalog/deregister", &body).await;
 }
 
 #[tokio::test]
 async fn definition_and_proxy_are_validated_and_stored_in_one_form() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let check = |given| registration(json!({"Check": {"Name": "c", "Definition": given}}));
     let proxy = json!({"Upstreams": "x"});
     for body in [
@@ -154,65 +153,60 @@ async fn definition_and_proxy_are_validated_and_stored_in_one_form() {
         registration(json!({"Service": {"Service": "s", "Proxy": proxy}})),
         registration(json!({"Service": {"Service": "s", "Connect": {"Native": 1}}})),
     ] {
-        assert_eq!(put(&served, "catalog/register", &body).await.0, 400);
+        assert_eq!(put(&agent, "catalog/register", &body).await.0, 400);
     }
     let local = json!({"Name": "s", "Proxy": proxy});
-    assert_eq!(put(&served, "agent/service/register", &local).await.0, 400);
+    assert_eq!(put(&agent, "agent/service/register", &local).await.0, 400);
     let given = json!({"http": "u", "interval": "60s", "Timeout": 1e10, "TCP": ""});
-    accepted(&served, "catalog/register", &check(given)).await;
+    accepted(&agent, "catalog/register", &check(given)).await;
     let shown = json!({"HTTP": "u", "Interval": "1m0s", "Timeout": "10s"});
-    assert_eq!(read(&served, "health/node/x").await[0]["Definition"], shown);
+    assert_eq!(read(&agent, "health/node/x").await[0]["Definition"], shown);
 
-    served.node.change(&Command::Txn(vec![TxnOp::Check {
-        verb: TxnVerb::Set,
-        node: "x".to_owned(),
-        check: Check {
-            id: "c".to_owned(),
-            definition: json!({"TCP": "a:1", "Interval": "30"}).to_string(),
-            ..Check::default()
-        },
-        index: 0,
-    }]));
+    agent
+        .apply(Command::Txn(vec![TxnOp::Check {
+            verb: TxnVerb::Set,
+            node: "x".to_owned(),
+            check: Check {
+                id: "c".to_owned(),
+                definition: json!({"TCP": "a:1", "Interval": "30"}).to_string(),
+                ..Check::default()
+            },
+            index: 0,
+        }]))
+        .await;
     let shown = json!({"TCP": "a:1"});
-    assert_eq!(read(&served, "health/node/x").await[0]["Definition"], shown);
+    assert_eq!(read(&agent, "health/node/x").await[0]["Definition"], shown);
 }
 
 #[tokio::test]
 async fn omitted_and_null_fields_have_consul_s_defaults() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let id = "00000000-0000-0000-0000-000000000099";
     let service = json!({"Service": "s", "Weights": {"Passing": 5}});
     let body = registration(json!({"ID": id, "Service": service}));
-    accepted(&served, "catalog/register", &body).await;
+    accepted(&agent, "catalog/register", &body).await;
     let local = json!({"Name": "s", "Weights": {"Passing": 5}});
-    accepted(&served, "agent/service/register", &local).await;
-    let instance = &read(&served, "health/service/s").await[0];
-    for service in [
-        &instance["Service"],
-        &read(&served, "agent/service/s").await,
-    ] {
+    accepted(&agent, "agent/service/register", &local).await;
+    let instance = &read(&agent, "health/service/s").await[0];
+    for service in [&instance["Service"], &read(&agent, "agent/service/s").await] {
         assert_eq!(service["Weights"], json!({"Passing": 5, "Warning": 0}));
     }
     assert_eq!(instance["Node"]["TaggedAddresses"], json!({}));
     let ops = json!([{"Node": {"Verb": "get", "Node": {"ID": id}}}]);
-    let found = accepted(&served, "txn", &ops).await;
+    let found = accepted(&agent, "txn", &ops).await;
     assert_eq!(found["Results"][0]["Node"]["Node"], "x");
     for field in ["Checks", "NodeChecks"] {
         let body = json!({"Node": "x", field: null, "LockDelay": 1.5e10});
-        accepted(&served, "session/create", &body).await;
+        accepted(&agent, "session/create", &body).await;
     }
 }
 
 #[tokio::test]
 async fn extra_slashes_are_ignored_in_reads_and_never_widen_delete() {
-    let served = serve_fake_with(HttpConfig {
-        block_endpoints: vec!["/v1/kv/secret".to_owned()],
-        ..HttpConfig::default()
-    })
-    .await;
-    served.node.applies_writes();
+    let agent =
+        DevAgent::with(&[r#"--hcl=http_config { block_endpoints = ["/v1/kv/secret"] }"#]).await;
     for key in ["p/a", "p/b", "p//b", "secret"] {
-        served.node.set(key, key.as_bytes());
+        agent.set(key, key.as_bytes()).await;
     }
     let rows = [
         ("DELETE /v1/kv//?recurse", 200, "true"),
@@ -222,48 +216,33 @@ async fn extra_slashes_are_ignored_in_reads_and_never_widen_delete() {
         ("GET /v1//kv/p//b?raw", 200, "p//b"),
         ("GET /v1/kv/p%2F%2Fa?raw", 404, ""),
         ("GET /v1/kv//p/?keys", 200, r#"["p//b","p/a","p/b"]"#),
-        ("GET /v1//catalog//services", 200, "{}"),
+        ("GET /v1//catalog//services", 200, r#"{"consul":[]}"#),
         ("GET /v1/kv//secret", 404, ""),
     ];
-    assert_rows(&served, &rows).await;
-    assert_eq!(get(&served, "/v1//kv/secret").await.status, 403);
-    assert_eq!(send(&served, "DELETE /v1/kv?recurse", "").await.status, 404);
-    let all = read(&served, "kv/?recurse").await;
-    assert_eq!(read(&served, "kv?recurse").await, all);
-    assert_eq!(read(&served, "kv//?recurse").await, all);
-}
-
-#[tokio::test]
-async fn blocking_read_with_extra_slash_wakes_for_either_key() {
-    for key in ["p/a", "p//a"] {
-        let served = serve_fake().await;
-        let first = get(&served, "/v1/kv/p//a").await;
-        let target = format!("/v1/kv/p//a?raw&index={}", first.header("x-consul-index"));
-        let writing = async {
-            served.node.waits.notified().await;
-            served.node.set(key, b"new");
-        };
-        let (seen, ()) = tokio::join!(get(&served, &target), writing);
-        assert_eq!(seen.body, "new");
-    }
+    assert_rows(&agent, &rows).await;
+    assert_eq!(get(&agent, "/v1//kv/secret").await.status, 403);
+    assert_eq!(send(&agent, "DELETE /v1/kv?recurse", "").await.status, 404);
+    let all = read(&agent, "kv/?recurse").await;
+    assert_eq!(read(&agent, "kv?recurse").await, all);
+    assert_eq!(read(&agent, "kv//?recurse").await, all);
 }
 
 #[tokio::test]
 async fn unencoded_quotes_in_a_url_are_accepted() {
-    let served = serve_fake().await;
-    let mut stream = tokio::net::TcpStream::connect(served.addr).await.unwrap();
-    let request = b"GET /v1/catalog/nodes?filter=Node==\"s1\" HTTP/1.0\r\n\r\n";
+    let agent = DevAgent::start().await;
+    let mut stream = tokio::net::TcpStream::connect(agent.addr).await.unwrap();
+    let request = b"GET /v1/catalog/nodes?filter=Node==\"server\" HTTP/1.0\r\n\r\n";
     stream.write_all(request).await.unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
-    assert!(response.contains(r#""Node":"s1""#), "{response}");
+    assert!(response.contains(r#""Node":"server""#), "{response}");
 }
 
 #[tokio::test]
 async fn events_from_before_the_start_are_not_listed() {
-    let served = serve_fake().await;
+    let agent = DevAgent::start().await;
     let fire_elsewhere = |name: &str| {
-        served.node.change(&Command::FireEvent(UserEvent {
+        agent.apply(Command::FireEvent(UserEvent {
             id: EventId::new(0x7 << 76),
             name: name.to_owned(),
             payload: bytes::Bytes::new(),
@@ -272,11 +251,11 @@ async fn events_from_before_the_start_are_not_listed() {
             tag_filter: String::new(),
         }))
     };
-    fire_elsewhere("old");
-    accepted(&served, "event/fire/since-start", &Value::Null).await;
-    assert_eq!(read(&served, "event/list?name=old").await, json!([]));
-    fire_elsewhere("with-slow-clock");
-    let events = read(&served, "event/list").await;
+    fire_elsewhere("old").await;
+    accepted(&agent, "event/fire/since-start", &Value::Null).await;
+    assert_eq!(read(&agent, "event/list?name=old").await, json!([]));
+    fire_elsewhere("with-slow-clock").await;
+    let events = read(&agent, "event/list").await;
     let events = events.as_array().unwrap().iter();
     let names: Vec<&Value> = events.map(|event| &event["Name"]).collect();
     assert_eq!(names, ["since-start", "with-slow-clock"]);

@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::{Served, assert_rows, get, send, serve_fake};
+use super::{assert_rows, get, send, serve_fake};
+use crate::http::fake::Served;
 
 async fn put(served: &Served, target: &str, body: &Value) {
     let seen = send(served, &format!("PUT {target}"), &body.to_string()).await;
