@@ -1,5 +1,6 @@
-//! Thirty ordinary mistakes of an operator, each with the cause that `info -why` must name.
+//! Ordinary mistakes of an operator, each with the cause that `info -why` must name.
 
+mod secured;
 mod table;
 
 use std::sync::Mutex;
@@ -11,7 +12,7 @@ use crate::support::{Agent, Net, STEADY, World, eventually};
 
 /// How soon the cause must be named, from the fault or from the start of the agents.
 const BOUND: Duration = Duration::from_secs(15);
-/// The required result is 28 of 30. Misses are printed in any case.
+/// The required result on an open cluster is 28 of 30. Misses are printed in any case.
 const MISSES_MAX: usize = 2;
 /// This many mistakes are tried at a time, each on four hosts of its own.
 const LANES: u8 = 6;
@@ -27,6 +28,8 @@ struct Mistake {
     before: fn(&mut Lane<'_>),
     /// Changes the network once all agents are ready. It gets the number of a follower.
     after: Option<Fault>,
+    /// If set, the cluster is secured, and this is done to it once the servers are ready.
+    steps: Option<secured::Steps>,
     /// Texts that the report of an agent must contain, or its output if it does not start. Agent 0
     /// is that follower, and `@n` is the address of the n-th agent.
     expected: &'static [(u8, &'static [&'static str])],
@@ -42,6 +45,8 @@ struct Lane<'a> {
     env: [Vec<(String, String)>; 4],
     /// Whether the leader is asked to write a value of 5 kB after the fault.
     writes_large: bool,
+    /// The command through which the client starts.
+    wrapper: &'static [&'static str],
 }
 
 impl<'a> Lane<'a> {
@@ -53,9 +58,12 @@ impl<'a> Lane<'a> {
             flags: Default::default(),
             env: Default::default(),
             writes_large: false,
+            wrapper: &[],
         };
         for n in ALL {
             net.reset(offset + n);
+            let addr = Net::addr(offset + n);
+            net.ip_on(offset + n, &format!("addr replace {addr}/24 dev eth0"));
             let data = lane.world.path(&format!("data-{n}"));
             lane.add(
                 &[n],
@@ -103,6 +111,9 @@ impl<'a> Lane<'a> {
     fn start(&self, n: u8) -> Agent {
         let at = usize::from(n) - 1;
         let mut through = self.net.through(self.offset + n);
+        if n == 4 {
+            through.extend(self.wrapper.iter().map(|word| (*word).to_owned()));
+        }
         through.push("/usr/bin/env".to_owned());
         through.extend(
             self.env[at]
@@ -115,7 +126,8 @@ impl<'a> Lane<'a> {
 
 /// The agent's report without its join sources, or its output if it has failed to start.
 async fn report(agent: &Agent) -> String {
-    let Some((200, body)) = agent.try_get("/v1/agent/why").await else {
+    let path = format!("/v1/agent/why?token={}", secured::RECOVERY);
+    let Some((200, body)) = agent.try_get(&path).await else {
         return agent.log_text();
     };
     let mut report: serde_json::Value = serde_json::from_str(&body).unwrap();
@@ -123,21 +135,26 @@ async fn report(agent: &Agent) -> String {
     report.to_string()
 }
 
+async fn ready(agent: &Agent, what: &str) {
+    eventually(what, || async {
+        (agent.try_get("/v1/status/ready").await?.0 == 200).then_some(())
+    })
+    .await;
+}
+
 /// Makes a mistake. Returns what is wrong with the reports after the time limit, if anything.
 async fn try_out(mistake: &Mistake, mut lane: Lane<'_>) -> Option<String> {
-    (mistake.before)(&mut lane);
-    let agents = ALL.map(|n| lane.start(n));
+    let (agents, _connections) = if let Some(steps) = mistake.steps {
+        secured::play(&mut lane, mistake, steps).await
+    } else {
+        (mistake.before)(&mut lane);
+        (ALL.map(|n| lane.start(n)).into(), Vec::new())
+    };
     let mut follower = 0;
     let mut writer = None;
     if let Some(after) = mistake.after {
         for agent in &agents {
-            let is_ready = || async {
-                agent
-                    .try_get("/v1/status/ready")
-                    .await
-                    .filter(|it| it.0 == 200)
-            };
-            eventually(mistake.name, is_ready).await;
+            ready(agent, mistake.name).await;
         }
         let leader = agents[0].led().await;
         let leads = |n: &u8| leader == lane.with_addresses(&format!("@{n}:8300"));
@@ -182,7 +199,18 @@ async fn try_out(mistake: &Mistake, mut lane: Lane<'_>) -> Option<String> {
 #[ignore = "needs root and `ip`: just netns"]
 async fn misconfiguration_is_diagnosed_within_15_s() {
     let name = "misconfiguration_is_diagnosed_within_15_s";
-    let Some(net) = Net::enter(module_path!(), name, LANES * 4) else {
+    try_all(name, &table::MISTAKES, MISSES_MAX).await;
+}
+
+#[tokio::test]
+#[ignore = "needs root and `ip`: just netns"]
+async fn mistake_in_a_secured_cluster_is_diagnosed_within_15_s() {
+    let name = "mistake_in_a_secured_cluster_is_diagnosed_within_15_s";
+    try_all(name, secured::MISTAKES, 0).await;
+}
+
+async fn try_all(test: &str, mistakes: &[Mistake], misses_max: usize) {
+    let Some(net) = Net::enter(module_path!(), test, LANES * 4) else {
         return;
     };
     for n in 1..=LANES * 4 {
@@ -191,7 +219,7 @@ async fn misconfiguration_is_diagnosed_within_15_s() {
         // Like Docker's bridge, which has this address on every machine.
         net.ip_on(n, "addr add 172.17.0.1/32 dev lo");
     }
-    let (net, left) = (&net, &Mutex::new(table::MISTAKES.iter()));
+    let (net, left) = (&net, &Mutex::new(mistakes.iter()));
     let lanes = (0..LANES).map(|lane| async move {
         let mut wrong = Vec::new();
         let take = || left.lock().unwrap().next();
@@ -202,5 +230,5 @@ async fn misconfiguration_is_diagnosed_within_15_s() {
     });
     let wrong = join_all(lanes).await.concat();
     println!("{}", wrong.join("\n"));
-    assert!(wrong.len() <= MISSES_MAX, "{} mistakes missed", wrong.len());
+    assert!(wrong.len() <= misses_max, "{} mistakes missed", wrong.len());
 }

@@ -7,19 +7,20 @@ use super::{ALL, Lane, Mistake};
 use crate::formation::tls::{Pki, flag};
 use crate::support::{Clock, Errno, FaultyDisk, Net};
 
-const KEY: &str = "-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";
+pub(super) const KEY: &str = "-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";
 const OTHER_KEY: &str = "-encrypt=ZmVkY2JhOTg3NjU0MzIxMA==";
-const SERVERS: [u8; 3] = [1, 2, 3];
-const READY: &str = "\"Ready\":true";
-const NOT_READY: &str = "\"Ready\":false";
+pub(super) const SERVERS: [u8; 3] = [1, 2, 3];
+pub(super) const READY: &str = "\"Ready\":true";
+pub(super) const NOT_READY: &str = "\"Ready\":false";
 
-type Expected = &'static [(u8, &'static [&'static str])];
+pub(super) type Expected = &'static [(u8, &'static [&'static str])];
 
 const fn at_start(name: &'static str, before: fn(&mut Lane<'_>), expected: Expected) -> Mistake {
     Mistake {
         name,
         before,
         after: None,
+        steps: None,
         expected,
     }
 }
@@ -29,6 +30,7 @@ const fn later(name: &'static str, after: fn(&Lane<'_>, u8), expected: Expected)
         name,
         before: |_| {},
         after: Some(after),
+        steps: None,
         expected,
     }
 }
