@@ -195,6 +195,25 @@ async fn caller_without_write_access_adds_no_log_entry() {
         ),
         ("PUT", "catalog/register", node, 200),
         ("POST", "query", query, 500),
+        ("PUT", "txn", json!([]), 200),
+        (
+            "PUT",
+            "txn",
+            json!([{"KV": {"Verb": "set", "Key": "k"}}]),
+            409,
+        ),
+        ("PUT", "kv/k", Value::Null, 403),
+        ("DELETE", "kv/absent?recurse", Value::Null, 403),
+        ("PUT", "catalog/deregister", json!({"Node": "absent"}), 403),
+        ("PUT", "session/create", json!({}), 403),
+        ("PUT", "event/fire/e", Value::Null, 403),
+        ("PUT", "acl/bootstrap", json!({}), 403),
+        (
+            "POST",
+            "acl/login",
+            json!({"AuthMethod": "m", "BearerToken": "t"}),
+            403,
+        ),
     ];
     let last = async || {
         let own = get(&server, ROOT, "agent/self").await.json();
@@ -260,50 +279,6 @@ async fn restore_of_a_snapshot_without_acls_keeps_the_current_ones() {
     assert!(note.contains("current ACL objects were kept"), "{note}");
     get(&server, root, "kv/old").await.json();
     assert_eq!(bootstrap().await.status, 403);
-}
-
-#[tokio::test]
-async fn every_read_that_deny_would_empty_is_counted() {
-    let world = World::new();
-    let server = server(&world, "allow").await;
-    put(&server, "agent/token/agent", json!({"Token": ROOT})).await;
-    super::register(&server, "ext", "web", "web").await;
-    for key in ["app/x", "other/x"] {
-        put(&server, &format!("kv/{key}"), json!(1)).await;
-    }
-    let query = json!({"Name": "q", "Service": {"Service": "web"}});
-    send(&server, ROOT, "POST", "query", &query).await.json();
-    let rules = "key_prefix other/ read; node n1 write; service_prefix * read";
-    let token = Token::create(&server, rules).await.secret;
-    let counted = async || {
-        let metrics = get(&server, ROOT, "agent/metrics?format=prometheus").await;
-        let mut lines = metrics.text.lines();
-        let count = lines.find_map(|it| it.strip_prefix("consul_acl_would_deny "));
-        count.map_or(0, |it| it.parse::<u64>().unwrap())
-    };
-    let txn = |verb, key| json!([{"KV": {"Verb": verb, "Key": key}}]);
-    for (path, body, is_lost) in [
-        ("kv/app/?recurse", Value::Null, true),
-        ("kv/app/?keys", Value::Null, true),
-        ("health/service/web", Value::Null, true),
-        ("query/q/execute", Value::Null, true),
-        ("txn", txn("get", "app/x"), true),
-        ("txn", txn("get-tree", "app/"), true),
-        (
-            "txn",
-            json!([{"Node": {"Verb": "get", "Node": {"Node": "ext"}}}]),
-            true,
-        ),
-        ("txn", txn("get", "other/x"), false),
-        ("kv/?recurse", Value::Null, false),
-    ] {
-        let (before, method) = (counted().await, if body.is_null() { "GET" } else { "PUT" });
-        // The server's own work may be counted once or twice.
-        for _ in 0..10 {
-            send(&server, &token, method, path, &body).await.json();
-        }
-        assert_eq!(counted().await >= before + 10, is_lost, "{path} {body}");
-    }
 }
 
 #[tokio::test]

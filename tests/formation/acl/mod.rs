@@ -6,6 +6,7 @@ mod gaps;
 mod objects;
 mod queries;
 mod reads;
+mod replay;
 mod upgrade;
 
 use serde_json::{Value, json};
