@@ -70,7 +70,6 @@ async fn cluster_forms_serves_and_elects_with_slow_fsyncs() {
         for agent in servers.iter().chain([&client]).cycle() {
             assert_eq!(agent.get("/v1/catalog/nodes").await.0, 200);
             assert_eq!(agent.get("/v1/status/ready").await.0, 200);
-            tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
     tokio::select! {

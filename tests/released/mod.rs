@@ -108,23 +108,39 @@ async fn assert_session_follows_its_check(agent: &Agent) {
     assert_eq!(agent.get_json(LOCK).await[0]["Session"], Value::Null);
 }
 
+/// Checks that every agent takes a write and gives the recorded responses, and that the fourth gives
+/// those of the client. With `is_restart`, they must first read what they added to the old data.
+async fn assert_cluster(agents: &mut [Agent], recorded: &Value, is_restart: bool) {
+    for agent in agents.iter_mut().filter(|_| is_restart) {
+        agent.kill().await;
+        agent.restart();
+    }
+    for agent in &*agents {
+        agent.write("after-the-upgrade", "x").await;
+        assert_responses(agent, &recorded["cluster"]).await;
+    }
+    assert_responses(&agents[3], &recorded["client"]).await;
+}
+
+/// Inspects the unpacked backup, and restores it over other data.
+async fn restore_backup(world: &World, server: &Agent) {
+    server.write("before", "x").await;
+    let file = world.path("backup.snap");
+    for command in ["inspect", "restore"] {
+        let words = ["snapshot", command, file.to_str().unwrap()];
+        let output = quorate(&words, Some(server.url(""))).await;
+        assert_eq!(output.code, Some(0), "{output:?}");
+    }
+}
+
 #[tokio::test]
 async fn data_directories_of_version_0_2_open_whole() {
     let world = World::new();
     let recorded = unpacked(&world, "286fcc0e", "responses.json").await;
     let mut agents = world.servers(3, &[ANY_AGE]);
     agents.push(world.agent(4, &[&world.list([1])[0]]));
-    // After a restart, the agents must read what they added to the old data.
     for is_restart in [false, true] {
-        for agent in agents.iter_mut().filter(|_| is_restart) {
-            agent.kill().await;
-            agent.restart();
-        }
-        for agent in &agents {
-            agent.write("after-the-upgrade", "x").await;
-            assert_responses(agent, &recorded["cluster"]).await;
-        }
-        assert_responses(&agents[3], &recorded["client"]).await;
+        assert_cluster(&mut agents, &recorded, is_restart).await;
     }
     assert_session_follows_its_check(&agents[3]).await;
 }
@@ -134,13 +150,7 @@ async fn backup_of_version_0_2_restores_whole() {
     let world = World::new();
     let mut recorded = unpacked(&world, "286fcc0e", "responses.json").await;
     let server = world.agent(9, &["-server", "-bootstrap"]);
-    server.write("before", "x").await;
-    let file = world.path("backup.snap");
-    for command in ["inspect", "restore"] {
-        let words = ["snapshot", command, file.to_str().unwrap()];
-        let output = quorate(&words, Some(server.url(""))).await;
-        assert_eq!(output.code, Some(0), "{output:?}");
-    }
+    restore_backup(&world, &server).await;
     // A restore does not fire events again.
     recorded["cluster"]["/v1/event/list"] = Value::Array(Vec::new());
     assert_responses(&server, &recorded["cluster"]).await;

@@ -6,7 +6,9 @@ use std::time::UNIX_EPOCH;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use super::{assert_responses, assert_session_follows_its_check, unpacked};
+use super::{
+    assert_cluster, assert_responses, assert_session_follows_its_check, restore_backup, unpacked,
+};
 use crate::support::{Agent, Clock, World, eventually, quorate};
 
 /// The management token. It is every agent's default token, so that plain requests succeed.
@@ -117,19 +119,12 @@ async fn data_directories_of_version_0_3_open_whole() {
     let client = client_flags(&world, recorded["join_token"].as_str().unwrap());
     let mut agents = [(1, &server), (2, &server), (3, &server), (4, &client)]
         .map(|(n, flags)| world.agent_in(n, &words(flags), env.clone()));
-    // After a restart, the agents must read what they added to the old data.
     for is_restart in [false, true] {
-        for agent in agents.iter_mut().filter(|_| is_restart) {
-            agent.kill().await;
-            agent.restart();
-        }
+        assert_cluster(&mut agents, &recorded, is_restart).await;
         for agent in &agents {
-            agent.write("after-the-upgrade", "x").await;
-            assert_responses(agent, &recorded["cluster"]).await;
             assert_responses(agent, &recorded["enrolment"]).await;
             assert_rights(agent, &recorded["tokens"]).await;
         }
-        assert_responses(&agents[3], &recorded["client"]).await;
         eventually("the client's service is in the catalog", || async {
             let found = agents[0].get_json("/v1/health/service/web?passing").await;
             (found[0]["Node"]["Node"] == "n4").then_some(())
@@ -145,13 +140,7 @@ async fn backup_of_version_0_3_restores_whole() {
     let recorded = unpacked(&world, "b9d64a6a", "responses.json").await;
     let root = format!("-hcl=acl {{ tokens {{ initial_management = {ROOT:?} }} }}");
     let server = world.agent(9, &["-server", "-bootstrap", &acl_flag(), &root]);
-    server.write("before", "x").await;
-    let file = world.path("backup.snap");
-    for command in ["inspect", "restore"] {
-        let words = ["snapshot", command, file.to_str().unwrap()];
-        let output = quorate(&words, Some(server.url(""))).await;
-        assert_eq!(output.code, Some(0), "{output:?}");
-    }
+    restore_backup(&world, &server).await;
     assert_responses(&server, &recorded["cluster"]).await;
     assert_rights(&server, &recorded["tokens"]).await;
     assert_session_follows_its_check(&server).await;

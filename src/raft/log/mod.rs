@@ -25,7 +25,7 @@ mod damage_tests;
 #[cfg(test)]
 mod power_tests;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 #[cfg(test)]
 mod writer_tests;
 

@@ -265,12 +265,26 @@ fn only_file(dir: &Path) -> (std::ffi::OsString, Vec<u8>) {
     (log.file_name(), std::fs::read(log.path()).unwrap())
 }
 
+/// Decides when the syncs of a [`Journal`] complete.
+pub(in crate::raft) trait Syncs: std::fmt::Debug + Send + Sync {
+    fn sync(&self) -> BoxFuture<'static, io::Result<()>>;
+}
+
+#[derive(Debug)]
+struct Never;
+
+impl Syncs for Never {
+    fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
+        Box::pin(std::future::pending())
+    }
+}
+
 /// A store that has only a journal.
 #[derive(Debug, Default)]
-pub(super) struct Journal {
+pub(in crate::raft) struct Journal {
     pub(super) pieces: Mutex<Vec<Vec<u8>>>,
-    /// Whether syncs never complete.
-    hangs: bool,
+    /// Without one, syncs complete at once.
+    disk: Option<Arc<dyn Syncs>>,
 }
 
 impl Journal {
@@ -283,8 +297,12 @@ impl Journal {
     }
 
     pub(super) fn hanging() -> Arc<Self> {
+        Self::on(Arc::new(Never))
+    }
+
+    pub(in crate::raft) fn on(disk: Arc<dyn Syncs>) -> Arc<Self> {
         Arc::new(Self {
-            hangs: true,
+            disk: Some(disk),
             ..Self::default()
         })
     }
@@ -317,8 +335,8 @@ impl Store for Journal {
     }
 
     fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
-        if self.hangs {
-            return Box::pin(std::future::pending());
+        if let Some(disk) = &self.disk {
+            return disk.sync();
         }
         Box::pin(async { Ok(()) })
     }

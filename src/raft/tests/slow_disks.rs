@@ -6,7 +6,8 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::*;
-use crate::host::{Store, SyncTimes};
+use crate::host::SyncTimes;
+use crate::raft::log::tests::{Journal, Syncs};
 use crate::raft::{Freshness, ReadError, TransferError};
 
 /// The time of an fsync on a disk that hangs, in milliseconds. It outlasts every test.
@@ -20,7 +21,7 @@ struct Disk {
     last: Mutex<Option<(Instant, Instant)>>,
 }
 
-impl Store for Disk {
+impl Syncs for Disk {
     fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
         let (mut last, now) = (self.last.lock().unwrap(), Instant::now());
         let takes = Duration::from_millis(self.sync_ms.load(Ordering::Relaxed));
@@ -32,34 +33,6 @@ impl Store for Disk {
         };
         *last = Some((start, end));
         sleep_until(end).map(Ok).boxed()
-    }
-
-    fn read(&self, _file: &str) -> io::Result<Option<Vec<u8>>> {
-        Ok(None)
-    }
-
-    fn write(&self, _file: &str, _bytes: &[u8]) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn remove(&self, _file: &str) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn append(&self, _entry: Vec<u8>) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn journal(&self) -> io::Result<Vec<Vec<u8>>> {
-        Ok(Vec::new())
-    }
-
-    fn clear(&self, _folder: &str) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn delay(&self) -> BoxFuture<'static, ()> {
-        std::future::ready(()).boxed()
     }
 }
 
@@ -82,7 +55,7 @@ impl Servers {
         servers.set(sync_ms);
         let ids: Vec<RaftId> = (1..).take(sync_ms.len()).map(id).collect();
         for (id, disk) in ids.iter().zip(&servers.disks) {
-            let storage = Storage::Store(Arc::<Disk>::clone(disk));
+            let storage = Storage::Store(Journal::on(Arc::<Disk>::clone(disk)));
             let node = servers.cluster.start_on(*id, storage).await;
             servers.nodes.push(node);
         }
