@@ -249,6 +249,15 @@ impl Object {
         }
     }
 
+    /// Whether it belongs to all datacenters: a policy, a role, or a token that is not local.
+    pub(crate) const fn is_global(&self) -> bool {
+        match &self.body {
+            Body::Policy(_) | Body::Role(_) => true,
+            Body::Token(token) => !token.is_local,
+            Body::AuthMethod(_) | Body::BindingRule(_) => false,
+        }
+    }
+
     /// The links of a token or role.
     pub(crate) const fn links(&self) -> Option<&Links> {
         match &self.body {

@@ -15,7 +15,9 @@ use crate::acl::{
     self, ApiCaller, Authorizer, DefaultPolicy, Denial, Grant, Kind, Object, Secret, TokenSetting,
 };
 use crate::host::{LogLimiter, lock};
+use crate::state::acl::Scope;
 use crate::telemetry::series;
+use crate::types::ClusterId;
 
 /// How an agent finds the rights of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +58,32 @@ pub(crate) enum Edit {
     Logout,
 }
 
+/// An operator's request about replication from the primary datacenter. It is sent between agents.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Replication {
+    Status,
+    /// Lets the cluster for which replication is held replace the stored objects.
+    Accept,
+}
+
+/// What the leader knows about replication. It is sent between agents.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct ReplicationStatus {
+    /// `None` unless this is a secondary datacenter.
+    pub(crate) primary: Option<String>,
+    pub(crate) is_running: bool,
+    /// What the settings ask for.
+    pub(crate) scope: Scope,
+    /// The primary's index at the last whole copy.
+    pub(crate) index: u64,
+    /// Milliseconds since 1970.
+    pub(crate) last_success_ms: Option<u64>,
+    pub(crate) last_error_ms: Option<u64>,
+    pub(crate) last_error: String,
+    /// The primary's new cluster, and how many stored objects it would delete or overwrite.
+    pub(crate) held: Option<(ClusterId, usize)>,
+}
+
 type Pending<'a, T> = BoxFuture<'a, Result<T, NodeError>>;
 
 /// The ACLs of an agent. Except in `identify`, a caller has been through `identify`.
@@ -79,6 +107,8 @@ pub(crate) trait AccessControl: Send + Sync {
 
     /// Returns the object that was written or deleted; `None` if there was none to delete.
     fn edit(&self, caller: ApiCaller, edit: Edit) -> Pending<'_, Option<Object>>;
+
+    fn replication(&self, caller: ApiCaller, what: Replication) -> Pending<'_, ReplicationStatus>;
 
     fn set_token(&self, setting: TokenSetting, token: String) -> Pending<'_, ()>;
 }

@@ -27,7 +27,9 @@ mod workers;
 
 pub(crate) use crate::acl::ApiCaller;
 pub(crate) use crate::types::ErrorKind;
-pub(crate) use access::{AccessControl, Edit, Resolution, enforce, rehearse};
+pub(crate) use access::{
+    AccessControl, Edit, Replication, ReplicationStatus, Resolution, enforce, rehearse,
+};
 pub(crate) use node::{Consistency, NodeError};
 pub(crate) use reader::{Options, ReadResult, Reader};
 pub(crate) use selected::Selected;

@@ -20,6 +20,10 @@ pub(crate) struct AclConfig {
     pub(crate) guards_key_lists: bool,
     /// `acl.enable_token_persistence`.
     pub(crate) persists_tokens: bool,
+    /// `primary_datacenter`, in lower case.
+    pub(crate) primary: Option<String>,
+    /// `acl.enable_token_replication`.
+    pub(crate) replicates_tokens: bool,
     pub(crate) initial_management: Option<Secret>,
     pub(crate) tokens: AgentTokens,
 }
@@ -36,6 +40,8 @@ impl Default for AclConfig {
             role_ttl: Duration::ZERO,
             guards_key_lists: false,
             persists_tokens: false,
+            primary: None,
+            replicates_tokens: false,
             initial_management: None,
             tokens: AgentTokens::default(),
         }

@@ -26,6 +26,9 @@ macro_rules! series {
 
 series! {
     ACL_DENIED: Counter "acl.denied" "Requests that lacked a permission";
+    ACL_REPLICATION_FAILED: Counter "acl.replication.failed" "Copies of the primary's ACLs that failed or were incomplete";
+    ACL_REPLICATION_LOOKUP: Counter "acl.replication.lookup" "Requests to the primary about unknown tokens";
+    ACL_REPLICATION_ROUND: Timer "acl.replication.round" "Milliseconds to copy the primary's ACLs";
     ACL_WOULD_DENY: Counter "acl.would_deny" "Requests that only the default policy allowed";
     CATALOG_DEREGISTER: Timer "catalog.deregister" "Milliseconds to remove a catalog entry";
     CATALOG_REGISTER: Timer "catalog.register" "Milliseconds to write catalog entries";

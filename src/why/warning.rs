@@ -52,6 +52,8 @@ codes! {
     AclDnsDenied, "acl-dns-denied";
     AclNotEnforced, "acl-not-enforced";
     AclPoliciesDiffer, "acl-policies-differ";
+    AclReplicationFailing, "acl-replication-failing";
+    AclReplicationHeld, "acl-replication-held";
 }
 
 /// What was observed, and what to do about it.

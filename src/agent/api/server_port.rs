@@ -167,7 +167,10 @@ impl Dispatch for ServerPort {
         let decoded = protocol::decode_request(&payload).map_err(malformed);
         let started = decoded.and_then(|(user, envelope)| {
             let runtime = is_heavy(&envelope.request).then(runtime::for_users);
-            let is_cancellable = matches!(envelope.request, Request::Select(_) | Request::Read(_));
+            let is_cancellable = matches!(
+                envelope.request,
+                Request::Select(_) | Request::Read(_) | Request::PullAcls(_)
+            );
             Ok(Work {
                 reply: self.start(&caller, user, envelope)?,
                 runtime,
@@ -233,7 +236,7 @@ fn forward(
 fn is_heavy(request: &Request) -> bool {
     match request {
         Request::Select(select) => select.min_index.is_some() || !select.selection.is_key(),
-        Request::Read(_) | Request::Write(Command::Txn(_)) => true,
+        Request::Read(_) | Request::PullAcls(_) | Request::Write(Command::Txn(_)) => true,
         _ => false,
     }
 }

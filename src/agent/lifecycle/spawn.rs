@@ -121,6 +121,10 @@ pub(super) fn server(
         "addresses",
         addresses::run(parts.gossip.watch(), raft.clone(), parts.raft_view.clone()),
     );
+    if local.replica().primary().is_some() {
+        let link = Box::new(Arc::downgrade(parts));
+        tasks.spawn("acl-replication", Arc::clone(local.replica()).run(link));
+    }
     tasks.spawn("removed", removal::run(Arc::clone(parts)));
     let clock = Arc::clone(&parts.clock);
     tasks.spawn("age", rejoin_age::run(parts.dir.clone(), clock));

@@ -9,13 +9,14 @@ use super::{
     Payload, RaftAnswer, RaftMessage, Request, Response, Time, WireError, decode, encode_request,
 };
 use crate::acl::{Grant, Object};
-use crate::api::{ApiCaller, Edit, Reading, Select};
+use crate::api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select};
 use crate::bootstrap;
 use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
     SavedSnapshot,
 };
 use crate::rpc::{Pool, RpcError};
+use crate::state::acl::{Offer, Pull};
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{NodeName, RaftId, SessionId};
 use crate::why::Said;
@@ -161,6 +162,12 @@ calls! {
     }
     edit_acl(edit: Edit) -> Option<Object> {
         Request::Acl(edit), Response::Acl(object) => object.map(|it| *it)
+    }
+    pull_acls(pull: Pull) -> Offer {
+        Request::PullAcls(pull), Response::AclOffer(offer) => *offer
+    }
+    replication(what: Replication) -> ReplicationStatus {
+        Request::Replication(what), Response::Replication(status) => *status
     }
     enrolment(operation: crate::api::enrolment::Operation) -> crate::acl::Secret {
         Request::Enrolment(operation), Response::Enrolment(json) => json

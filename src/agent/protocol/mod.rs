@@ -17,12 +17,13 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::acl::{Grant, Object};
-use crate::api::{ApiCaller, Edit, Reading, Select, Selected};
+use crate::api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select, Selected};
 use crate::bootstrap;
 use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
     SavedSnapshot,
 };
+use crate::state::acl::{Offer, Pull};
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{ClusterId, NodeName, RaftId, Reason, SessionId, encode_exact};
 use crate::why::Said;
@@ -96,6 +97,10 @@ pub(crate) enum Request {
     Predecessors,
     /// Asks what time it is. Servers up to version 0.3 refuse it.
     Time,
+    /// Asks the primary datacenter for its policies, roles and global tokens.
+    PullAcls(Pull),
+    /// Asks about the copy of those in a secondary datacenter. Handled only by its leader.
+    Replication(Replication),
 }
 
 /// What time it is at a server, in milliseconds since the Unix epoch.
@@ -165,6 +170,7 @@ impl Request {
             Self::Enrolment(operation) if operation.is_change() => {
                 Some("list the join tokens, nodes or CAs with `quorate secure-join`")
             }
+            Self::Replication(Replication::Accept) => Some("run `quorate acl replication status`"),
             Self::RemovePeer(_) | Self::RemoveServer { .. } | Self::TransferLeader(_) => {
                 Some("check the raft configuration")
             }
@@ -184,6 +190,8 @@ impl Request {
             | Self::Select(_)
             | Self::Chunk { .. }
             | Self::Resolve(_)
+            | Self::PullAcls(_)
+            | Self::Replication(Replication::Status)
             | Self::Enrolment(_)
             | Self::Predecessors
             | Self::Time => None,
@@ -192,7 +200,10 @@ impl Request {
 
     /// Limits the time that a read blocks. A retry uses this to wait only for the time that is left.
     pub(crate) fn limit_wait(&mut self, max: Duration) {
-        if let Self::Read(Read { wait, .. }) | Self::Select(Select { wait, .. }) = self {
+        if let Self::Read(Read { wait, .. })
+        | Self::Select(Select { wait, .. })
+        | Self::PullAcls(Pull { wait, .. }) = self
+        {
             *wait = max.min(*wait);
         }
     }
@@ -207,6 +218,7 @@ impl Request {
         match self {
             Self::Read(read) if read.min_index.is_some() => read.wait,
             Self::Select(select) if select.min_index.is_some() => select.wait,
+            Self::PullAcls(pull) if pull.known.is_some() => pull.wait,
             _ => Duration::ZERO,
         }
     }
@@ -274,6 +286,10 @@ pub(crate) enum Response {
     Predecessors(bootstrap::Offer),
     /// The response to `Time`.
     Time(Time),
+    /// The response to `PullAcls`.
+    AclOffer(Box<Offer>),
+    /// The response to `Replication`.
+    Replication(Box<ReplicationStatus>),
 }
 
 /// The result of a `Select`.

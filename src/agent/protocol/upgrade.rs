@@ -14,6 +14,7 @@ use super::Request;
 use crate::agent::common::members::{alive_servers, has_raft_id};
 use crate::http::NodeError;
 use crate::raft::PeerStatus;
+use crate::state::acl::Change;
 use crate::state::{
     Answer, CatalogNode, Command, LockedEntry, NodeInfo, Query, RestoreStep, TxnOp,
 };
@@ -55,13 +56,14 @@ pub(crate) const fn request_since(request: &Request) -> Version {
         | Request::Acl(_)
         | Request::Enrolment(_)
         | Request::Predecessors => V0_3,
-        Request::Time => V0_4,
+        Request::PullAcls(_) | Request::Replication(_) | Request::Time => V0_4,
     }
 }
 
 /// The first version that can apply a command.
 const fn command_since(command: &Command) -> Version {
     match command {
+        Command::Acl(change) if matches!(*change.0, Change::Replicate(_)) => V0_4,
         Command::Restore {
             step: RestoreStep::Append(_),
             ..

@@ -4,7 +4,7 @@
 //! answers, `acl.down_policy` decides, except about what a server must confirm.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -16,10 +16,13 @@ use crate::acl::{
     ApiCaller, Authorizer, DefaultPolicy, Grant, Holder, Level, Object, Resource, Rule, Secret,
     Source, TokenSetting,
 };
-use crate::agent::protocol::call;
+use crate::agent::protocol::{Request, Response, call};
 use crate::agent::route::Router;
+use crate::agent::route::handlers::acl::Link;
 use crate::agent::route::handlers::local::Local;
-use crate::api::{AccessControl, Edit, ErrorKind, NodeError, Resolution};
+use crate::api::{
+    AccessControl, Edit, ErrorKind, NodeError, Replication, ReplicationStatus, Resolution,
+};
 use crate::config::{AclConfig, AgentConfig, DownPolicy};
 use crate::host::{Host, lock};
 
@@ -125,13 +128,34 @@ pub(crate) async fn guard_aliases(parts: Arc<super::Parts>) {
     parts.services.guard_aliases(resolve).await;
 }
 
+/// Weak, because the agent's parts hold the replica.
+impl Link for Weak<super::Parts> {
+    fn token(&self) -> Option<Secret> {
+        self.upgrade()?.access.tokens.now().replication.clone()
+    }
+
+    fn ask(
+        &self,
+        datacenter: &str,
+        caller: ApiCaller,
+        request: Request,
+    ) -> BoxFuture<'static, Result<Response, NodeError>> {
+        drop((caller, request));
+        let error = NodeError::Failed(format!("No path to datacenter {datacenter}"));
+        std::future::ready(Err(error)).boxed()
+    }
+}
+
 type Resolved = Result<Arc<Authorizer>, NodeError>;
 
 impl Resolver {
     async fn at_server(&self, local: &Local, caller: &ApiCaller, how: Resolution) -> Resolved {
         let own = local.guard().authorizer(caller);
-        // The leader may know a token that has not reached this server yet.
-        if (own.is_ok() && how != Resolution::Confirmed) || !local.guard().follows() {
+        // The leader or the primary datacenter may know a token that has not reached this server yet.
+        let asks_primary = own.is_err() && local.is_leader() && local.replica().primary().is_some();
+        if (own.is_ok() && how != Resolution::Confirmed)
+            || !(local.guard().follows() || asks_primary)
+        {
             return own;
         }
         match self.fetch(caller, patience(how, true)).await {
@@ -287,6 +311,25 @@ impl AccessControl for Access {
             .router
             .ask_for(caller, call::edit_acl(edit))
             .boxed()
+    }
+
+    fn replication(
+        &self,
+        caller: ApiCaller,
+        what: Replication,
+    ) -> BoxFuture<'_, Result<ReplicationStatus, NodeError>> {
+        let asking = self
+            .resolver
+            .router
+            .ask_for(caller, call::replication(what));
+        // Servers of earlier versions replicate nothing.
+        let or_none = move |status: Result<_, NodeError>| match status {
+            Err(error) if what == Replication::Status && error.kind() == ErrorKind::TooOld => {
+                Ok(ReplicationStatus::default())
+            }
+            status => status,
+        };
+        asking.map(or_none).boxed()
     }
 
     fn set_token(

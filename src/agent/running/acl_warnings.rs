@@ -1,5 +1,5 @@
-//! Warns when ACLs keep the agent's own work from succeeding, are not enforced yet, or differ
-//! between servers.
+//! Warns when ACLs keep the agent's own work from succeeding, are not enforced yet, differ
+//! between servers, or are not copied from the primary datacenter.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -60,6 +60,10 @@ pub(crate) async fn run(parts: Arc<Parts>) {
             )
         });
         warnings.set(WarningCode::AclNotEnforced, waiting);
+        let replication = parts.router.local().map(|it| it.replica().warnings());
+        for (code, warning) in replication.into_iter().flatten() {
+            warnings.set(code, warning);
+        }
         compare_policies(&parts).await;
     }
 }

@@ -39,6 +39,9 @@ pub(super) enum Acl {
     /// Show the built-in policy templates
     #[command(subcommand, arg_required_else_help = true)]
     TemplatedPolicy(Templates),
+    /// Manage the copy of the primary datacenter's policies, roles and global tokens
+    #[command(subcommand, arg_required_else_help = true)]
+    Replication(Replication),
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -61,6 +64,7 @@ impl Acl {
             Self::AuthMethod(it) => it.run(world).await,
             Self::BindingRule(it) => it.run(world).await,
             Self::TemplatedPolicy(it) => it.run(world).await,
+            Self::Replication(it) => it.run(world).await,
         };
         done.map(|()| DONE)
     }
@@ -173,7 +177,7 @@ impl Explain {
 /// It lasts until the agent restarts, unless `acl.enable_token_persistence` is set.
 #[derive(Debug, clap::Args)]
 pub(super) struct SetAgentToken {
-    /// default, agent, recovery, dns or `config_file_service_registration`
+    /// default, agent, recovery, dns, replication or `config_file_service_registration`
     #[arg(value_name = "TYPE")]
     kind: String,
 
@@ -255,6 +259,39 @@ impl Templates {
             _ => print::template(&found),
         };
         world.out.lines(lines);
+        Ok(())
+    }
+}
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Replication {
+    /// Show the state of replication
+    Status(Common),
+    /// Let a new primary replace the policies, roles and global tokens of this datacenter
+    ///
+    /// Those that the primary lacks are deleted, maybe also the token of this command. Local tokens
+    /// stay, but lose the rules of deleted policies and roles. Save a snapshot first.
+    Accept(Common),
+}
+
+impl Replication {
+    async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let (Self::Status(common) | Self::Accept(common)) = &self;
+        let api = Api::new(common, "Error in ACL replication", world)?;
+        let status = match self {
+            Self::Status(_) => api.get("replication", &[]).await?,
+            Self::Accept(_) => api.put("replication/accept", &json!({})).await?,
+        };
+        if common.format.is_json() {
+            return print_json(&status, world);
+        }
+        for (name, value) in status.as_object().into_iter().flatten() {
+            let value = value
+                .as_str()
+                .map_or_else(|| value.to_string(), str::to_owned);
+            let line = format!("{:22}{value}", format!("{name}:"));
+            world.out.line(sanitize_line(line.trim_end()));
+        }
         Ok(())
     }
 }

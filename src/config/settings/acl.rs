@@ -33,6 +33,15 @@ settings! {
     /// Keep tokens that are set through the API in the data directory. They win over these settings.
     "acl.enable_token_persistence" => acl.persists_tokens, default("false");
 
+    /// The datacenter that holds the policies, roles and global tokens of all. By default each
+    /// datacenter has its own.
+    "primary_datacenter" => acl.primary = |it| it.text().map(str::to_lowercase),
+        was(&["acl_datacenter"]);
+
+    /// In a secondary datacenter, copy all global tokens, not only those that are used there.
+    "acl.enable_token_replication" => acl.replicates_tokens, default("false"),
+        was(&["enable_acl_replication"]);
+
     /// Former name of acl.tokens.initial_management.
     "acl.tokens.master" => acl.initial_management, secret;
 
@@ -58,6 +67,11 @@ settings! {
 
     /// The token for all DNS queries.
     "acl.tokens.dns" => acl.tokens.dns, secret, reloaded;
+
+    /// The token with which the servers of a secondary datacenter copy all policies and roles. It
+    /// needs acl:write in the primary.
+    "acl.tokens.replication" => acl.tokens.replication, secret, reloaded,
+        was(&["acl_replication_token"]);
 }
 
 fn default_policy(word: &str) -> Result<DefaultPolicy, &'static str> {

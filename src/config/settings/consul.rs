@@ -38,7 +38,6 @@ pub(super) const ROWS: &[Setting] = &[
     row("retry_interval_wan", Duration, Idle(NO_WAN)).flag("retry-interval-wan"),
     row("retry_max_wan", Integer, Idle(NO_WAN)).flag("retry-max-wan"),
     row("reconnect_timeout_wan", Duration, Idle(NO_WAN)),
-    row("primary_datacenter", Text, Missing(NO_WAN)).harmless(&["=datacenter"]).was(&["acl_datacenter"]),
     any("gossip_wan", Idle(NO_WAN)),
     // Identity.
     row("server_name", Text, Idle("certificates of servers are checked for server.<datacenter>.<domain>")),

@@ -4,7 +4,6 @@ use super::setting::Kind::{Integer, Switch, Text};
 use super::setting::Verdict::{Idle, Missing};
 use super::setting::{Setting, any, row};
 
-const ONE_DATACENTER: &str = "there is one datacenter, so no ACLs are replicated";
 const NO_MSP: &str = "there is no managed service";
 const STRONG_CIPHERS: &str = "all supported cipher suites are strong";
 const NO_CALLS: &str = "agents don't connect to each other over HTTPS";
@@ -13,11 +12,6 @@ const NO_GRPC: &str = "there is no gRPC, so no Envoy proxy can be attached";
 /// Consul's settings for ACLs and server-issued certificates. They are recognized in files and
 /// flags, but not stored in the configuration.
 pub(super) const ROWS: &[Setting] = &[
-    row("acl.enable_token_replication", Switch, Idle(ONE_DATACENTER))
-        .was(&["enable_acl_replication"]),
-    row("acl.tokens.replication", Text, Idle(ONE_DATACENTER))
-        .secret()
-        .was(&["acl_replication_token"]),
     row("acl.msp_disable_bootstrap", Switch, Idle(NO_MSP)),
     any("acl.tokens.managed_service_provider", Idle(NO_MSP)).secret(),
     row(

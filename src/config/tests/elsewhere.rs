@@ -56,12 +56,6 @@ fn unsupported_settings_warn_once() {
                 disable_remote_exec = true datacenter = \"Home\" primary_datacenter = \"home\" \
                 license_path = \"/l\" segments = [] segment = \"\" limits { rpc_rate = -1 }";
     assert_eq!(warnings(held), Vec::<String>::new());
-    let other = warnings("primary_datacenter = \"dc2\"");
-    assert_eq!(other.len(), 1);
-    assert!(
-        other[0].starts_with("primary_datacenter has no effect"),
-        "{other:?}"
-    );
 }
 
 #[test]

@@ -13,7 +13,9 @@ use crate::acl::{
     AuthMethod, BindingRule, Body, Identity, Kind, Link, Links, Object, Policy, Role, Token,
     template,
 };
+use crate::api::ReplicationStatus;
 use crate::http::server::reply::Refusal;
+use crate::state::acl::Scope;
 use crate::types::{Loose, LooseError, duration, is_blank, is_same_field};
 
 /// Fields that a client sends back as it got them.
@@ -81,6 +83,43 @@ fn variables(name: &str) -> Value {
 fn time(nanos: u64) -> Option<String> {
     let time = OffsetDateTime::from_unix_timestamp_nanos(nanos.into()).ok()?;
     time.format(&Rfc3339).ok()
+}
+
+/// The response of `/v1/acl/replication`. `Held` is not Consul's.
+pub(in crate::http) fn encode_status(status: &ReplicationStatus) -> Value {
+    let at = |ms: Option<u64>| {
+        let shown = ms.and_then(|ms| time(ms.saturating_mul(1_000_000)));
+        shown.unwrap_or_else(|| "0001-01-01T00:00:00Z".to_owned())
+    };
+    let index = |scope| {
+        if status.scope >= scope {
+            status.index
+        } else {
+            0
+        }
+    };
+    let kind = match (&status.primary, status.scope) {
+        (None, _) => "",
+        (Some(_), Scope::Tokens) => "tokens",
+        (Some(_), Scope::Named | Scope::Policies) => "policies",
+    };
+    let mut shown = json!({
+        "Enabled": status.primary.is_some(),
+        "Running": status.is_running && status.held.is_none(),
+        "SourceDatacenter": status.primary.as_deref().unwrap_or_default(),
+        "ReplicationType": kind,
+        "ReplicatedIndex": index(Scope::Policies),
+        "ReplicatedRoleIndex": index(Scope::Policies),
+        "ReplicatedTokenIndex": index(Scope::Tokens),
+        "LastSuccess": at(status.last_success_ms),
+        "LastError": at(status.last_error_ms),
+        "LastErrorMessage": status.last_error,
+    });
+    if let (Some(fields), Some((cluster, lost))) = (shown.as_object_mut(), status.held) {
+        let held = json!({"Cluster": cluster.to_string(), "Objects": lost});
+        fields.insert("Held".to_owned(), held);
+    }
+    shown
 }
 
 /// An object in JSON. A list shows no policy's rules and no auth method's configuration.

@@ -121,7 +121,7 @@ pub struct SelfJson {
 pub struct SelfConfigJson {
     /// The datacenter.
     pub datacenter: String,
-    /// Equal to `datacenter`, because each datacenter is a cluster of its own.
+    /// The setting `primary_datacenter`, or else the datacenter.
     pub primary_datacenter: String,
     /// Name of the node.
     pub node_name: String,
@@ -143,9 +143,13 @@ impl SelfJson {
     /// list.
     pub(in crate::http) fn new(own: Own, member: &Member) -> Self {
         let datacenter = own.says.datacenter.to_string();
+        let primary = own
+            .settings
+            .get("primary_datacenter")
+            .and_then(Value::as_str);
         Self {
             config: SelfConfigJson {
-                primary_datacenter: datacenter.clone(),
+                primary_datacenter: primary.unwrap_or(&datacenter).to_owned(),
                 datacenter,
                 node_name: own.says.name.to_string(),
                 node_id: own.says.node_id.to_string(),

@@ -240,6 +240,7 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] =
         cluster("/v1/acl/login", POST, Acls, &acl::login),
         cluster("/v1/acl/logout", POST, Acls, &acl::logout),
         cluster("/v1/acl/replication", GET, Acls, &acl::replication),
+        cluster("/v1/acl/replication/accept", PUT, Acls, &acl::accept),
         cluster("/v1/acl/explain", GET, Acls, &acl::explain::explain),
         cluster("/v1/acl/tokens", GET, Acls, &acl::List(Token)),
         cluster("/v1/acl/token", PUT, Acls, &acl::One(Token)),

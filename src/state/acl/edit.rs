@@ -150,6 +150,12 @@ impl Acls {
         })
     }
 
+    /// Whether all linked policies and roles exist.
+    pub(crate) fn has_targets(&self, links: &Links) -> bool {
+        let exist = |kind, list: &[Link]| list.iter().all(|it| self.target(kind, it).is_ok());
+        exist(Kind::Policy, &links.policies) && exist(Kind::Role, &links.roles)
+    }
+
     fn target(&self, kind: Kind, link: &Link) -> Result<Link, String> {
         let (found, field, value) = if link.id.is_empty() {
             (self.by_name(kind, &link.name), "name", &link.name)

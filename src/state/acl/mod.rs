@@ -2,6 +2,7 @@
 
 mod edit;
 mod permission;
+mod replica;
 #[cfg(test)]
 mod tests;
 mod visible;
@@ -17,6 +18,8 @@ use crate::acl::{
     ANONYMOUS_ID, Body, DefaultPolicy, Grant, HIDDEN, Holder, Kind, Link, Links, Object, Secret,
     Source,
 };
+use crate::types::ClusterId;
+pub(crate) use replica::{Batch, Offer, Plan, Pull, Scope};
 pub(crate) use visible::View;
 
 /// A change of ACL objects. Only the leader creates one, after checking it.
@@ -41,6 +44,8 @@ pub(crate) enum Change {
     Bootstrap(Object, u64),
     /// Records the leader's default policy.
     SetDefault(DefaultPolicy),
+    /// Changes the copy of the primary datacenter's objects.
+    Replicate(Batch),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,6 +144,10 @@ pub(crate) struct Acls {
     /// The index of the last change of rights that left no trace in a token's objects: a new default
     /// policy, or the deletion of a policy or role.
     floor: u64,
+    /// The cluster of the primary datacenter whose objects are copied here. It has a section of its
+    /// own in a snapshot.
+    #[serde(skip)]
+    pub(super) source: Option<ClusterId>,
 }
 
 reindex_on_load!(Acls);
@@ -171,7 +180,7 @@ impl Acls {
         self.rights_index
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.objects.len()
     }
 
@@ -297,6 +306,7 @@ impl Acls {
     /// Applies a change. The leader has checked it, but other changes may have come between. So
     /// this checks again what such a race could break.
     pub(crate) fn apply(&mut self, index: u64, change: &Change, changes: &mut Changes) -> Applied {
+        let mut affects_rights = !matches!(change, Change::Create(_));
         let done = match change {
             Change::Create(object) => self.put(index, object, true),
             Change::Update(object) => self.put(index, object, false),
@@ -317,13 +327,17 @@ impl Acls {
                 (self.default, self.floor) = (Some(*policy), index);
                 Ok(())
             }
+            Change::Replicate(batch) => {
+                affects_rights = self.apply_batch(index, batch);
+                Ok(())
+            }
         };
         if let Err(text) = done {
             return Applied::Refused(text);
         }
         self.index = index;
         changes.note(Topic::Acls);
-        if !matches!(change, Change::Create(_)) {
+        if affects_rights {
             self.rights_index = index;
             changes.note(Topic::Rights);
         }
@@ -422,6 +436,7 @@ impl Acls {
     /// enforcement off, and a backup with ACL objects switches it on.
     pub(super) fn prepare_to_replace(&mut self, old: &Self, index: u64) {
         let has_objects = !self.objects.is_empty();
+        self.source = old.source;
         self.default = old
             .default
             .or_else(|| has_objects.then(DefaultPolicy::default));

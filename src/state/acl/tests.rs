@@ -127,3 +127,119 @@ fn backup_keeps_all_objects_and_auth_method_delete_cascades() {
 fn bytes_of_the_table_are_pinned() {
     crate::formats::pin::<Acls>("acls");
 }
+
+/// Copies from a primary with this cluster id. Returns `false` if that needs consent and has none.
+fn replicate(to: &mut State, from: &State, cluster: u128, scope: Scope, consents: bool) -> bool {
+    let pull = Pull {
+        scope,
+        secrets: to.acls.global_secrets().collect(),
+        ..Pull::default()
+    };
+    let offer = from.offer(ClusterId::new(cluster), scope, &pull);
+    let plan = to.acls.plan(offer, true);
+    if plan.needs_consent() && !consents {
+        return false;
+    }
+    for change in plan.into_changes() {
+        assert_eq!(apply(to, change), Applied::Done);
+    }
+    true
+}
+
+fn local_token(number: u8, policy: &str) -> Object {
+    let mut object = token(number, policy);
+    if let Body::Token(token) = &mut object.body {
+        token.is_local = true;
+    }
+    object
+}
+
+/// A primary with the policy 1, the global token 2 and the local token 3, and its full copy.
+fn primary_and_copy() -> (State, State) {
+    let (mut primary, mut copy) = (State::default(), State::default());
+    for object in [policy(1, "a"), token(2, "a"), local_token(3, "a")] {
+        put(&mut primary, object, true);
+    }
+    assert!(replicate(&mut copy, &primary, 1, Scope::Tokens, false));
+    (primary, copy)
+}
+
+#[test]
+fn copy_follows_the_primary_and_keeps_local_tokens() {
+    let (mut primary, mut copy) = primary_and_copy();
+    assert_eq!(copy.acls.by_secret(&id(103)), None);
+    assert_ne!(copy.acls.bootstrap_index(), 0);
+    put(&mut copy, local_token(4, "a"), true);
+    let unchanged = copy.clone();
+    replicate(&mut copy, &primary, 1, Scope::Tokens, false);
+    assert_eq!(copy, unchanged);
+    // A policy with a lower id takes over the name.
+    put(&mut primary, policy(1, "b"), false);
+    put(&mut primary, policy(0, "a"), true);
+    apply(&mut primary, Change::Delete(Kind::Token, vec![id(2)]));
+    assert!(replicate(&mut copy, &primary, 1, Scope::Tokens, false));
+    assert_eq!(copy.acls.by_secret(&id(102)), None);
+    assert!(authorizer(&copy, 4).allows(Resource::Key, Level::Read, "b"));
+    assert_eq!(copy.acls.clone().reindexed(), copy.acls);
+    assert_eq!(copy.acls.by_name(Kind::Policy, "a").unwrap().id, id(0));
+}
+
+#[test]
+fn new_primary_takes_nothing_away_without_consent() {
+    let (primary, copy) = primary_and_copy();
+    let mut edited = primary.clone();
+    put(&mut edited, policy(1, "b"), false);
+    for scope in [Scope::Named, Scope::Policies, Scope::Tokens] {
+        let mut copy = copy.clone();
+        assert!(!replicate(&mut copy, &State::default(), 2, scope, false));
+        assert!(!replicate(&mut copy, &edited, 2, scope, false));
+        assert!(replicate(&mut copy, &primary, 3, scope, false), "restored");
+        assert!(replicate(&mut copy, &State::default(), 2, scope, true));
+        assert_eq!(copy.acls.len(), 0);
+    }
+}
+
+#[test]
+fn narrow_scope_deletes_tokens_but_keeps_the_policies_of_local_tokens() {
+    let (mut primary, mut copy) = primary_and_copy();
+    put(&mut copy, local_token(4, "a"), true);
+    apply(&mut primary, Change::Delete(Kind::Token, vec![id(2)]));
+    assert!(replicate(&mut copy, &primary, 1, Scope::Named, false));
+    assert_eq!(copy.acls.by_secret(&id(102)), None);
+    assert!(authorizer(&copy, 4).allows(Resource::Key, Level::Read, "a"));
+    assert!(!replicate(
+        &mut copy,
+        &State::default(),
+        2,
+        Scope::Named,
+        false
+    ));
+}
+
+#[test]
+fn fingerprint_ignores_local_tokens() {
+    let (mut primary, _) = primary_and_copy();
+    let fingerprint = |state: &State| {
+        let offer = state.offer(ClusterId::new(1), Scope::Tokens, &Pull::default());
+        offer.fingerprint
+    };
+    let before = fingerprint(&primary);
+    put(&mut primary, local_token(4, "a"), true);
+    assert_eq!(fingerprint(&primary), before);
+    put(&mut primary, policy(1, "b"), false);
+    assert_ne!(fingerprint(&primary), before);
+}
+
+#[test]
+fn source_is_kept_in_snapshots_but_not_in_backups() {
+    use crate::state::codec::Layout;
+    let (_, copy) = primary_and_copy();
+    let (mut snapshot, mut backup) = (Vec::new(), Vec::new());
+    Layout::Tagged.write(&copy, &mut snapshot).unwrap();
+    assert_eq!(Layout::Tagged.read(&mut &snapshot[..]).unwrap(), copy);
+    copy.export(&mut backup).unwrap();
+    let mut imported = State::import(&mut &backup[..]).unwrap();
+    assert_eq!(imported.acls.source(), None);
+    imported.acls.prepare_to_replace(&copy.acls, 100);
+    assert_eq!(imported.acls.source(), Some(ClusterId::new(1)));
+}

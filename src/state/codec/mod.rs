@@ -70,6 +70,8 @@ sections! {
     Acls = "acls" => acls,
     Enrolment = "enrolment" => enrolment,
     Prepared = "prepared-queries" => prepared,
+    // After `Acls`, whose section replaces the whole table.
+    AclSource = "acl-source" => acls.source,
 }
 
 /// Why a stored state cannot be read.

@@ -18,6 +18,7 @@ use crate::tls::Channel;
 
 impl Server for Local {
     fn authorize(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError> {
+        self.replica().fetch_soon(caller);
         self.guard().authorizer(caller)
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::acl::{AclAdmin, Guard, Logins};
+use super::acl::{AclAdmin, Guard, Logins, Replica};
 use super::reads::{Reads, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
@@ -27,7 +27,7 @@ use crate::http::{
     SavedSnapshot,
 };
 use crate::raft::{Freshness, Raft, ServerState, Status};
-use crate::state::acl::View;
+use crate::state::acl::{Pull, View};
 use crate::state::{Answer, Applied, Command, Query, Removal, RestoreStep, SessionsOf};
 use crate::types::{NodeName, RaftId, SessionId};
 
@@ -72,6 +72,12 @@ impl Local {
             stopping.clone(),
         );
         let writes = Arc::new(Writes::new(raft.clone(), gossip.clone(), workers.clone()));
+        let replica = Replica::new(
+            Arc::clone(&guard),
+            Arc::clone(&writes),
+            raft.clone(),
+            workers.clone(),
+        );
         Self {
             acls: Arc::new(AclAdmin {
                 guard: Arc::clone(&guard),
@@ -79,6 +85,7 @@ impl Local {
                 raft: raft.clone(),
                 data_dir: config.data_dir.as_ref().map(|dir| dir.as_path().to_owned()),
                 logins: Logins::default(),
+                replica: Arc::new(replica),
             }),
             reads: Arc::new(reads),
             writes,
@@ -104,6 +111,11 @@ impl Local {
     /// The leader's duties for ACLs.
     pub(crate) fn acls(&self) -> Arc<AclAdmin> {
         Arc::clone(&self.acls)
+    }
+
+    /// The copy of the primary datacenter's ACL objects.
+    pub(crate) fn replica(&self) -> &Arc<Replica> {
+        &self.acls.replica
     }
 
     /// The threads for large work.
@@ -163,6 +175,9 @@ impl Local {
 
     /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
     pub(crate) async fn answer(&self, caller: &ApiCaller, request: &Request) -> Response {
+        if let Some(fetching) = self.replica().fetch(caller, request) {
+            fetching.await;
+        }
         let authorizer = match self.guard.admit(caller, request).await {
             Ok(authorizer) => authorizer,
             Err(response) => return response,
@@ -187,6 +202,8 @@ impl Local {
                 let edited = Box::pin(self.acls.edit(caller, edit.clone())).await;
                 edited.map_or_else(|it| it, |object| Response::Acl(object.map(Box::new)))
             }
+            Request::PullAcls(pull) => Box::pin(self.offer_acls(pull)).await,
+            Request::Replication(what) => Box::pin(self.replica().operate(*what)).await,
             Request::Chunk { id, offset } => self.chunk(*id, *offset),
             Request::Leader => Response::Leader(self.leader()),
             Request::Peers => Response::Peers(addresses(&self.raft.status())),
@@ -214,6 +231,15 @@ impl Local {
             | Request::From(_) => {
                 Response::Failed(NodeError::Invalid("unexpected request type".to_owned()))
             }
+        }
+    }
+
+    async fn offer_acls(&self, pull: &Pull) -> Response {
+        let offering = self.replica().offer(self.gossip.own().cluster, pull);
+        match self.stopping.run_until_cancelled(offering).await {
+            Some(Ok(offer)) => Response::AclOffer(Box::new(offer)),
+            Some(Err(response)) => response,
+            None => Response::NotLeader,
         }
     }
 

@@ -7,11 +7,11 @@ pub(in crate::http) mod templates;
 use axum::http::Method;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::acl::{Kind, NOT_FOUND, Object, TokenSetting};
-use crate::api::{Edit, ErrorKind, ReadResult, query};
-use crate::http::json::acl::{decode, encode, id_field};
+use crate::api::{Edit, ErrorKind, ReadResult, Replication, query};
+use crate::http::json::acl::{decode, encode, encode_status, id_field};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::endpoints::Handler;
@@ -253,15 +253,19 @@ pub(in crate::http) async fn logout(context: Context, request: ApiRequest) -> Ha
     Reply::json(&request.params, &true)
 }
 
-/// Reports that nothing is replicated, as Consul does in a primary datacenter.
-pub(in crate::http) async fn replication(_context: Context, request: ApiRequest) -> HandlerResult {
-    const NEVER: &str = "0001-01-01T00:00:00Z";
-    let status = json!({
-        "Enabled": false, "Running": false, "SourceDatacenter": "", "ReplicationType": "",
-        "ReplicatedIndex": 0, "ReplicatedRoleIndex": 0, "ReplicatedTokenIndex": 0,
-        "LastSuccess": NEVER, "LastError": NEVER, "LastErrorMessage": "",
-    });
-    Reply::json(&request.params, &status)
+/// Reports how the primary datacenter's objects are copied.
+pub(in crate::http) async fn replication(context: Context, request: ApiRequest) -> HandlerResult {
+    operate(&context, &request, Replication::Status).await
+}
+
+/// Lets a new primary replace the stored objects.
+pub(in crate::http) async fn accept(context: Context, request: ApiRequest) -> HandlerResult {
+    operate(&context, &request, Replication::Accept).await
+}
+
+async fn operate(context: &Context, request: &ApiRequest, what: Replication) -> HandlerResult {
+    let asking = context.acls()?.replication(context.reader.caller(), what);
+    Reply::json(&request.params, &encode_status(&asking.await?))
 }
 
 /// Sets one of this agent's own tokens.

@@ -10,6 +10,7 @@ use tracing::{info, warn};
 
 use super::guard::{Guard, management_token};
 use super::logins::{Logins, check_binding, uuid, verifier_of};
+use super::replica::Replica;
 use crate::acl::{ApiCaller, Body, DENIED, DefaultPolicy, Kind, NOT_FOUND, Object, Secret};
 use crate::agent::protocol::Response;
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
@@ -18,7 +19,7 @@ use crate::api::{Edit, ErrorKind, NodeError};
 use crate::config::AclRules;
 use crate::raft::{Freshness, Raft};
 use crate::state::Applied;
-use crate::state::acl::{Acls, Change};
+use crate::state::acl::{Acls, Batch, Change};
 
 /// The file in the leader's data directory that allows another bootstrap.
 const RESET_FILE: &str = "acl-bootstrap-reset";
@@ -34,6 +35,7 @@ pub(crate) struct AclAdmin {
     pub(in crate::agent::route) raft: Raft,
     pub(in crate::agent::route) data_dir: Option<PathBuf>,
     pub(in crate::agent::route) logins: Logins,
+    pub(in crate::agent::route) replica: Arc<Replica>,
 }
 
 fn invalid(text: impl Into<String>) -> Rejection {
@@ -62,7 +64,14 @@ impl AclAdmin {
             // In a cluster that has ignored tokens so far, this counts as the bootstrap.
             self.create_initial_management(true).await?;
         }
-        let state = self.raft.shared_state();
+        let mut state = self.raft.shared_state();
+        let is_secondary = self.replica.followed(&state).is_some();
+        if is_secondary && is_global(state.acls(), caller, &edit) {
+            return Box::pin(self.replica.edit_at_primary(caller, edit)).await;
+        } else if is_secondary && lacks_links(state.acls(), &edit) {
+            Box::pin(self.replica.catch_up()).await;
+            state = self.raft.shared_state();
+        }
         let (acls, now) = (state.acls(), self.now());
         let change = match edit {
             Edit::Put {
@@ -84,7 +93,12 @@ impl AclAdmin {
                     .logins
                     .log_in(acls, (&method, &bearer), &meta, place)
                     .await;
-                Ok(Change::Create(token.map_err(failed)?))
+                let mut object = token.map_err(failed)?;
+                if let Body::Token(token) = &mut object.body {
+                    // Logins must work without the primary.
+                    token.is_local |= is_secondary;
+                }
+                Ok(Change::Create(object))
             }
         };
         self.write(change.map_err(invalid)?).await
@@ -94,7 +108,7 @@ impl AclAdmin {
     async fn write(&self, change: Change) -> Result<Option<Object>, Rejection> {
         let written = match &change {
             Change::Create(it) | Change::Update(it) | Change::Bootstrap(it, _) => Some(it.clone()),
-            Change::Delete(..) | Change::SetDefault(_) => None,
+            Change::Delete(..) | Change::SetDefault(_) | Change::Replicate(_) => None,
         };
         match self.writes.write(&change.into()).await {
             Response::Written(Applied::Done) => {}
@@ -138,6 +152,12 @@ impl AclAdmin {
     }
 
     async fn bootstrap(&self, acls: &Acls, secret: Secret) -> Result<Object, Rejection> {
+        if let Some(primary) = self.replica.followed(&self.raft.shared_state()) {
+            return Err(invalid(format!(
+                "ACLs are bootstrapped in the primary datacenter {primary}, not in a secondary; see \
+                 primary_datacenter"
+            )));
+        }
         let last = acls.bootstrap_index();
         let is_enforced = self.guard.enforced(&self.raft.shared_state()).is_some();
         if last == 0 && is_enforced && self.guard.config.initial_management.is_some() {
@@ -178,9 +198,11 @@ impl AclAdmin {
     }
 
     /// Stores `acl.tokens.initial_management` unless it exists. With `only_first`, does so only
-    /// before the bootstrap.
+    /// before the bootstrap. A secondary datacenter gets it from the primary.
     async fn create_initial_management(&self, only_first: bool) -> Result<(), Rejection> {
-        let Some(secret) = &self.guard.config.initial_management else {
+        let is_own = self.replica.followed(&self.raft.shared_state()).is_none();
+        let initial = self.guard.config.initial_management.as_ref();
+        let Some(secret) = initial.filter(|_| is_own) else {
             return Ok(());
         };
         let exists = || {
@@ -234,6 +256,12 @@ impl AclAdmin {
         if state.acls().default_policy() != Some(policy) {
             self.write(Change::SetDefault(policy)).await?;
         }
+        if self.replica.primary().is_none() && state.acls().source().is_some() {
+            // From now on the objects are this datacenter's own, and only consent replaces them.
+            self.write(Change::Replicate(Batch::default())).await?;
+        } else if is_start && self.replica.primary().is_some() {
+            self.replica.catch_up_soon();
+        }
         self.create_initial_management(!is_start).await?;
         let expired = state.acls().expired(self.guard.clock.earliest_ms());
         let expired: Vec<String> = expired.take(EXPIRED_MAX).collect();
@@ -254,6 +282,33 @@ impl AclAdmin {
     pub(crate) fn excludes_older_servers(&self) -> bool {
         self.denies() || self.raft.shared_state().acls().index() > 0
     }
+}
+
+/// Whether an edit concerns an object that belongs to the primary datacenter. A token that is
+/// unknown here may exist there.
+fn is_global(acls: &Acls, caller: &ApiCaller, edit: &Edit) -> bool {
+    match edit {
+        Edit::Put { object, is_new, .. } => {
+            let stored = acls.get(object.kind(), &object.id).filter(|_| !is_new);
+            stored.unwrap_or(object).is_global()
+        }
+        Edit::Clone { id, .. } | Edit::Delete(Kind::Token, id) => {
+            acls.get(Kind::Token, id).is_none_or(Object::is_global)
+        }
+        Edit::Delete(kind, _) => matches!(kind, Kind::Policy | Kind::Role),
+        Edit::Logout => acls
+            .by_secret(caller.secret())
+            .is_some_and(Object::is_global),
+        Edit::Bootstrap(_) | Edit::Login { .. } => false,
+    }
+}
+
+/// Whether an edit names a policy or role that may still be on its way from the primary.
+fn lacks_links(acls: &Acls, edit: &Edit) -> bool {
+    let Edit::Put { object, .. } = edit else {
+        return false;
+    };
+    object.links().is_some_and(|links| !acls.has_targets(links))
 }
 
 /// Completes and checks an object.

@@ -16,7 +16,9 @@ use crate::acl::{
 use crate::agent::protocol::{Request, Response};
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::api::enrolment::Operation;
-use crate::api::{Consistency, Edit, ErrorKind, NodeError, Selection, enforce, rehearse};
+use crate::api::{
+    Consistency, Edit, ErrorKind, NodeError, Replication, Selection, enforce, rehearse,
+};
 use crate::config::{AclConfig, AgentConfig};
 use crate::gossip::Gossip;
 use crate::host::{Clock, lock};
@@ -240,6 +242,14 @@ impl Guard {
         Ok(authorizer)
     }
 
+    /// The caller as another datacenter may see it: a local token counts as none there.
+    pub(crate) fn for_other_datacenter(&self, mut caller: ApiCaller) -> ApiCaller {
+        let state = self.raft.shared_state();
+        let is_local = |secret: &mut Secret| state.acls().is_local_token(secret.expose());
+        caller.token.take_if(is_local);
+        caller
+    }
+
     /// Whether another server is known to lead.
     pub(crate) fn follows(&self) -> bool {
         let contact = self.raft.contact();
@@ -333,10 +343,12 @@ impl Guard {
             // A snapshot holds all secrets, and enrolment decides who gets a token.
             Request::SaveSnapshot(_)
             | Request::Acl(_)
+            | Request::Replication(_)
             | Request::Enrolment(_)
             // These never get here. See `is_open`, and the server port for raft and bootstrap.
             | Request::Leader
             | Request::Peers
+            | Request::PullAcls(_)
             | Request::Removal(_)
             | Request::Chunk { .. }
             | Request::SnapshotChunk(_)
@@ -375,13 +387,16 @@ impl Guard {
 }
 
 /// Whether a request needs no token.
-const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
+pub(super) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
     match request {
         Request::Leader
         | Request::Peers
         | Request::Removal(_)
         | Request::Enrolment(Operation::Roots)
         | Request::Acl(Edit::Bootstrap(_) | Edit::Login { .. })
+        | Request::Replication(Replication::Status)
+        // It carries its own token, which decides how much it gets.
+        | Request::PullAcls(_)
         // Only the caller that was admitted knows the random id.
         | Request::Chunk { .. }
         | Request::SnapshotChunk(_) => true,

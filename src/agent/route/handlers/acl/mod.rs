@@ -1,12 +1,16 @@
-//! ACLs at a server: the guard that checks each request, and the leader's changes of ACL objects.
+//! ACLs at a server: the guard that checks each request, the leader's changes of ACL objects,
+//! and their replication between datacenters.
 
 mod admin;
 pub(crate) mod agreement;
 mod guard;
 mod logins;
+mod primary;
+mod replica;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use admin::AclAdmin;
 pub(crate) use guard::Guard;
 pub(super) use logins::Logins;
+pub(crate) use replica::{Link, Replica};

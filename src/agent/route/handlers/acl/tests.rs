@@ -11,9 +11,9 @@ use crate::agent::Agent;
 use crate::agent::protocol::Request;
 use crate::agent::protocol::call::Call;
 use crate::api::enrolment::Operation;
-use crate::api::{Consistency, Edit, Select, query};
+use crate::api::{Consistency, Edit, Replication, Select, query};
 use crate::http::{PeerName, Read, plain_http, route_of, routes};
-use crate::state::acl::{Change, Lookup};
+use crate::state::acl::{Change, Lookup, Pull, Scope};
 use crate::state::{Command, KvVerb, NodeRecord, Query, Removal, RestoreStep, SessionsOf};
 use crate::types::{NodeId, RaftId};
 
@@ -253,6 +253,17 @@ fn requests(session: &str) -> Vec<Case> {
         (Request::Chunk { id: 1, offset: 0 }, "", None),
         (Request::SnapshotChunk(1), "", None),
         (Request::Resolve(None), "", None),
+        (Request::Replication(Replication::Status), "", None),
+        (
+            Request::Replication(Replication::Accept),
+            "acl - write",
+            None,
+        ),
+        (
+            Request::PullAcls(Pull::default()),
+            "",
+            Some("Anonymous Token"),
+        ),
         (Request::Enrolment(Operation::Roots), "", None),
         (Request::Enrolment(Operation::Tokens), "acl - read", None),
         (Request::Enrolment(Operation::RotateCa), "acl - write", None),
@@ -412,5 +423,27 @@ async fn every_request_of_the_server_port_needs_exactly_its_permission() {
                 .await
                 .contains(DENIED)
         );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pull_gets_only_what_its_token_allows() {
+    let cluster = Cluster::start().await;
+    let reader = cluster.token([rule("acl - read")]).await;
+    let other = cluster.token([rule("operator - write")]).await;
+    for (token, has_policies, has_tokens) in [
+        ("unknown", false, false),
+        (other.as_str(), false, false),
+        (reader.as_str(), true, false),
+        (ROOT, true, true),
+    ] {
+        let pull = Request::PullAcls(Pull {
+            scope: Scope::Tokens,
+            token: Some(token.into()),
+            ..Pull::default()
+        });
+        let text = cluster.call(&ApiCaller::default(), pull).await;
+        assert_eq!(text.contains("global-read-only"), has_policies, "{text}");
+        assert_eq!(text.contains("Initial Management"), has_tokens, "{text}");
     }
 }

@@ -1,0 +1,277 @@
+//! A secondary datacenter's copy of the primary's policies, roles and global tokens: what the
+//! primary offers, and how the copy has to change to match it (ADR 46).
+//!
+//! Local tokens, auth methods and binding rules are never offered, replaced or deleted. Types with
+//! `Serialize` are stored or sent between agents: never change a field.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Acls, Change, Key, Lookup, alias, key};
+use crate::acl::{Kind, Object, Secret};
+use crate::state::State;
+use crate::types::{ClusterId, encode_exact};
+
+/// The size at which a batch ends. Chosen: that of the largest value of a key by default.
+const BATCH_BYTES: usize = 512 << 10;
+
+/// How many objects one batch deletes, at about 40 bytes each.
+const DELETIONS_MAX: usize = 4_096;
+
+/// How much of the primary's objects is copied. Each scope includes the one before it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Scope {
+    /// The anonymous token and the tokens whose secrets are named, with their roles and policies.
+    #[default]
+    Named,
+    /// All policies and roles.
+    Policies,
+    /// All global tokens.
+    Tokens,
+}
+
+/// What a secondary asks of the primary.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Pull {
+    pub(crate) scope: Scope,
+    /// The token that allows the scope.
+    pub(crate) token: Option<Secret>,
+    pub(crate) secrets: Arc<[Secret]>,
+    /// If set, the primary sends no objects, and waits while their fingerprint is this one.
+    pub(crate) known: Option<u64>,
+    pub(crate) wait: Duration,
+}
+
+/// The primary's response to a [`Pull`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Offer {
+    pub(crate) cluster: ClusterId,
+    /// The wanted scope, or as much of it as the token allows.
+    pub(crate) scope: Scope,
+    /// The index of the primary's last change of ACL objects.
+    pub(crate) index: u64,
+    /// Changes with the objects. Unlike the index, it ignores those that are not offered.
+    pub(crate) fingerprint: u64,
+    pub(crate) objects: Vec<Object>,
+}
+
+/// One log entry that changes the copy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Batch {
+    /// The primary's cluster; `None` makes the copy this datacenter's own.
+    source: Option<ClusterId>,
+    delete: Vec<Key>,
+    put: Vec<Object>,
+}
+
+/// The difference between a copy and an offer.
+#[derive(Debug)]
+pub(crate) struct Plan {
+    source: ClusterId,
+    /// Whether the copy is not from this cluster so far.
+    pub(crate) is_new_source: bool,
+    /// How many stored objects would be deleted or overwritten.
+    pub(crate) lost: usize,
+    delete: Vec<Key>,
+    put: Vec<Object>,
+}
+
+impl State {
+    /// What this primary offers. `scope` is what the token of the pull allows.
+    pub(crate) fn offer(&self, cluster: ClusterId, scope: Scope, pull: &Pull) -> Offer {
+        let offered = self.acls.offered(scope, &pull.secrets);
+        let versions: Vec<_> = offered.iter().map(|it| (&it.id, it.modify_index)).collect();
+        // A restore changes objects without raising their indexes.
+        let restored = self.index_floor(&Lookup::Rights.into());
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let sent = offered.iter().filter(|_| pull.known.is_none());
+        Offer {
+            cluster,
+            scope,
+            index: self.acls.index,
+            fingerprint: hasher.hash_one((cluster, scope == pull.scope, restored, versions)),
+            objects: sent.map(|it| self.acls.resolved(it)).collect(),
+        }
+    }
+}
+
+impl Acls {
+    /// The cluster whose objects are copied here.
+    pub(crate) const fn source(&self) -> Option<ClusterId> {
+        self.source
+    }
+
+    /// Whether the global objects are a copy or may become one: there are none of this
+    /// datacenter's own.
+    pub(crate) const fn is_copy(&self) -> bool {
+        self.source.is_some() || self.bootstrap_index == 0
+    }
+
+    /// Whether a secret belongs to a token that counts only in this datacenter.
+    pub(crate) fn is_local_token(&self, secret: &str) -> bool {
+        self.by_secret(secret).is_some_and(|it| !it.is_global())
+    }
+
+    pub(crate) fn global_secrets(&self) -> impl Iterator<Item = Secret> {
+        let tokens = self.all(Kind::Token).filter_map(Object::token);
+        tokens.filter(|it| !it.is_local).map(|it| it.secret.clone())
+    }
+
+    /// Whether a local token gets rules from a policy or role that can change.
+    pub(crate) fn has_linked_local_token(&self) -> bool {
+        let is_stored = |it: &Object| self.objects.contains_key(&key(it.kind(), &it.id));
+        let local = self.all(Kind::Token).filter(|it| !it.is_global());
+        local.filter_map(Object::links).any(|links| {
+            let policies = self.linked(Kind::Policy, &links.policies);
+            let mut all = policies.chain(self.linked(Kind::Role, &links.roles));
+            all.any(is_stored)
+        })
+    }
+
+    fn offered(&self, scope: Scope, secrets: &[Secret]) -> Vec<&Object> {
+        let mut found: Vec<&Object> = if scope == Scope::Tokens {
+            self.all(Kind::Token).collect()
+        } else {
+            let named = secrets.iter().filter_map(|it| self.by_secret(it.expose()));
+            named.chain(self.anonymous()).collect()
+        };
+        found.retain(|it| it.is_global());
+        // Roles come first, because they lead to further policies.
+        for kind in [Kind::Role, Kind::Policy] {
+            let more: Vec<&Object> = if scope == Scope::Named {
+                let links = found.iter().copied().filter_map(Object::links);
+                let lists = links.map(|it| match kind {
+                    Kind::Role => &it.roles,
+                    _ => &it.policies,
+                });
+                lists.flat_map(|list| self.linked(kind, list)).collect()
+            } else {
+                self.all(kind).collect()
+            };
+            found.extend(more);
+        }
+        // Tokens go last, so that no batch stores one before its policies.
+        let by_order = found.into_iter().map(|it| {
+            let kind = it.kind();
+            ((kind == Kind::Token, kind, it.id.as_str()), it)
+        });
+        by_order.collect::<BTreeMap<_, _>>().into_values().collect()
+    }
+
+    /// Compares the copy with an offer. With `is_whole`, the pull has named all tokens of the copy,
+    /// so that a missing one has been deleted.
+    pub(crate) fn plan(&self, offer: Offer, is_whole: bool) -> Plan {
+        let is_new_source = self.source != Some(offer.cluster);
+        // A policy that no named token uses may still exist. A new source has to confirm each one.
+        let lists_policies = offer.scope > Scope::Named || is_new_source;
+        let offered = offer.objects.iter().map(|it| key(it.kind(), &it.id));
+        let offered: BTreeSet<Key> = offered.collect();
+        let mut delete = Vec::new();
+        for (key, object) in self.objects.iter().filter(|_| is_whole) {
+            let is_listed = lists_policies || key.0 == Kind::Token;
+            if is_listed && object.is_global() && !offered.contains(key) {
+                delete.push(key.clone());
+            }
+        }
+        let mut put = offer.objects;
+        put.retain(|it| self.may_copy(it) && self.differs(it));
+        let replaced = put.iter().flat_map(|it| self.replaced_by(it));
+        let replaced = replaced.map(|it| key(it.kind(), &it.id));
+        let stored = replaced.filter(|it| self.objects.contains_key(it));
+        let lost: BTreeSet<Key> = stored.chain(delete.iter().cloned()).collect();
+        Plan {
+            source: offer.cluster,
+            is_new_source,
+            lost: lost.len(),
+            delete,
+            put,
+        }
+    }
+
+    /// The objects that have the id of this one, or its name or secret.
+    fn replaced_by<'a>(&'a self, new: &Object) -> impl Iterator<Item = &'a Object> + use<'a> {
+        let holder = alias(new).and_then(|alias| self.by_alias(&alias));
+        self.get(new.kind(), &new.id).into_iter().chain(holder)
+    }
+
+    fn may_copy(&self, new: &Object) -> bool {
+        new.is_global() && self.replaced_by(new).all(Object::is_global)
+    }
+
+    /// Indexes do not count: each datacenter has its own.
+    fn differs(&self, new: &Object) -> bool {
+        let old = self.get(new.kind(), &new.id).map(|it| self.resolved(it));
+        old.is_none_or(|old| old.description != new.description || old.body != new.body)
+    }
+
+    /// Applies a batch. Returns whether the rights of an existing token may have changed.
+    pub(super) fn apply_batch(&mut self, index: u64, batch: &Batch) -> bool {
+        let mut affects_rights = self.source != batch.source || !batch.delete.is_empty();
+        self.source = batch.source;
+        if self.bootstrap_index == 0 {
+            // Otherwise anyone could bootstrap once this datacenter becomes a primary.
+            self.close_bootstrap(index);
+        }
+        for (kind, id) in &batch.delete {
+            if self.get(*kind, id).is_some_and(Object::is_global) {
+                self.delete(index, *kind, id);
+            }
+        }
+        for new in &batch.put {
+            if !self.may_copy(new) {
+                continue;
+            }
+            let kind = new.kind();
+            let create_index = self.get(kind, &new.id).map_or(index, |it| it.create_index);
+            let replaced: Vec<String> = self.replaced_by(new).map(|it| it.id.clone()).collect();
+            affects_rights |= kind != Kind::Token || !replaced.is_empty();
+            for id in replaced {
+                if !id.eq_ignore_ascii_case(&new.id) {
+                    self.delete(index, kind, &id);
+                }
+            }
+            self.insert(Object {
+                create_index,
+                modify_index: index,
+                ..new.clone()
+            });
+        }
+        affects_rights
+    }
+}
+
+impl Plan {
+    /// Whether only an operator may carry it out: another cluster would take something away.
+    pub(crate) const fn needs_consent(&self) -> bool {
+        self.is_new_source && self.lost > 0
+    }
+
+    /// The log entries, in their order; none if the copy is up to date.
+    pub(crate) fn into_changes(self) -> Vec<Change> {
+        let batch = |delete: &[Key]| Batch {
+            source: Some(self.source),
+            delete: delete.to_vec(),
+            put: Vec::new(),
+        };
+        let mut batches: Vec<Batch> = self.delete.chunks(DELETIONS_MAX).map(batch).collect();
+        if batches.is_empty() && (self.is_new_source || !self.put.is_empty()) {
+            batches.push(batch(&[]));
+        }
+        let mut bytes = 0;
+        for object in self.put {
+            if bytes >= BATCH_BYTES {
+                batches.push(batch(&[]));
+                bytes = 0;
+            }
+            bytes += encode_exact(&object).map_or(0, |it| it.len());
+            if let Some(last) = batches.last_mut() {
+                last.put.push(object);
+            }
+        }
+        batches.into_iter().map(Change::Replicate).collect()
+    }
+}
