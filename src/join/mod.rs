@@ -34,6 +34,8 @@
 //! - A server waiting to bootstrap does not back off after a successful lookup, but repeats the
 //!   lookup within seconds. The number of these repeats is limited ([`Policy::founds`]).
 //! - Sources run concurrently, each with its own attempt count and backoff.
+//! - The agent's clients share a budget: a fleet of any size makes about one lookup a second in an
+//!   outage, and calls no API while it has a leader.
 
 #![warn(
     clippy::wildcard_enum_match_arm,
@@ -45,6 +47,7 @@
 
 mod action;
 mod backoff;
+mod budget;
 mod engine;
 mod event;
 mod evidence;

@@ -4,7 +4,7 @@
 //! This module only stores state. The engine makes all decisions.
 
 use super::evidence::Listing;
-use super::{Action, Reason, Token};
+use super::{Action, Reason, Token, Window};
 
 /// The zero-based index of a source in the list passed to [`Engine::new`](super::Engine::new).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -115,6 +115,10 @@ pub struct Source {
     /// The number of periodic address lookups still to skip, because the last result is within its
     /// TTL.
     fresh: u32,
+    /// How many lookups were throttled since a leader was last found.
+    pub(super) throttled: u32,
+    /// Whether an attempt was put off, so that nobody should wait for its result.
+    was_put_off: bool,
     token: Token,
 }
 
@@ -131,6 +135,8 @@ impl Source {
             last_fast_retry: 0,
             polls: false,
             fresh: 0,
+            throttled: 0,
+            was_put_off: false,
             token: Token {
                 source: Some(id),
                 number: 0,
@@ -155,7 +161,7 @@ impl Source {
             Activity::Sleeping { .. } | Activity::Ended(_) => true,
             Activity::Idle => {
                 let has_listed = self.listing.is_complete() || self.listing.has_own();
-                has_listed || self.last_failure.is_some()
+                has_listed || self.last_failure.is_some() || self.was_put_off
             }
         }
     }
@@ -180,6 +186,16 @@ impl Source {
             source: self.id,
             token,
         }
+    }
+
+    /// Puts off the attempt that follows `attempt`. The new `Token` ends any earlier sleep.
+    #[must_use]
+    pub(super) const fn put_off(&mut self, attempt: u32, window: Window) -> Action {
+        self.token = self.token.next();
+        let token = self.token;
+        self.was_put_off = true;
+        self.activity = Activity::Sleeping { attempt, token };
+        Action::Sleep { token, window }
     }
 
     /// Takes one fast retry from a limited budget, or returns `false` if none is left. A fast retry

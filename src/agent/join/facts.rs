@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::{Entry, JoinDriver};
 use crate::agent::common::members::{alive, is_alone, other_servers};
+use crate::agent::membership::conflicts::ambiguity;
 use crate::join::Event;
 use crate::types::{Member, MemberStatus};
 use crate::why::Told;
@@ -50,7 +51,28 @@ impl JoinDriver {
             .collect()
     }
 
+    /// The number of agents by which a provider's pace is divided. Servers go first, so they count
+    /// only each other.
+    pub(super) fn sharing_quota(&self) -> usize {
+        match self.raft {
+            Some(_) => self.servers_before + 1,
+            None => alive(&self.gossip.members()).count(),
+        }
+    }
+
+    /// Tells the engine of a client how many members would pass on what they find.
+    pub(super) fn check_fleet(&mut self, members: &[Member]) {
+        // An agent that has met two clusters does not gossip, so it is on its own.
+        let is_torn = self.membership.cluster().is_none() && ambiguity(&self.gossip).is_some();
+        let count = if is_torn { 1 } else { alive(members).count() };
+        let actions = self.engine.set_members(count);
+        if !actions.is_empty() {
+            self.perform(actions);
+        }
+    }
+
     pub(super) fn check_members(&mut self, members: &[Member]) {
+        self.check_fleet(members);
         let own = self.gossip.own().node_id;
         let is_alone = is_alone(members, own);
         if is_alone != self.was_alone {

@@ -38,10 +38,10 @@ use crate::datadir::DataDir;
 use crate::enrol::Joiner;
 use crate::gossip::Gossip;
 use crate::host::Host;
-use crate::join::{Action, Engine, Event, Notice, Outcome, Policy, SourceId};
+use crate::join::{Action, Actions, Engine, Event, Notice, Outcome, Policy, SourceId, Token};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
-use crate::types::Member;
+use crate::types::{Address, Member};
 use crate::why::{Listing, Refused};
 use lookup::{HostList, Lookup};
 
@@ -95,6 +95,10 @@ struct Detail {
     silent: Option<Vec<SocketAddr>>,
     /// Addresses that accepted a connection, but did not speak the gossip protocol.
     foreign: Option<Vec<SocketAddr>>,
+    /// Whether the API throttled a call of the lookup.
+    was_throttled: bool,
+    /// Whether a pause ended because a listed address began to accept connections.
+    has_answered: bool,
 }
 
 /// Joins other agents, and looks for them again whenever needed, until the agent stops.
@@ -156,8 +160,13 @@ impl JoinDriver {
             has_no_cluster,
         );
         let is_default = is_interval_unset(&inputs.settings.borrow());
+        let mut engine =
+            Engine::new(policy, sources.manners()).polling(has_no_cluster && is_default);
+        if inputs.raft.is_none() {
+            engine = engine.of_client(!has_no_cluster && sources.is_stored(SourceId(0)));
+        }
         Self {
-            engine: Engine::new(policy, sources.manners()).polling(has_no_cluster && is_default),
+            engine,
             memory: StoredAddresses::default(),
             files: Files::new(&inputs.lookup, sources.of_files()),
             settings: inputs.settings,
@@ -199,6 +208,7 @@ impl JoinDriver {
                 Some(done) = self.work.next() => {
                     self.note(done.detail);
                     self.handle(done.event);
+                    self.check_fleet(&self.gossip.members());
                 }
                 Some(source) = self.files.changed() => self.handle(Event::Changed(source)),
                 // After a configuration reload, query the join sources again, so that the operator
@@ -234,6 +244,16 @@ impl JoinDriver {
             if let Some(hosts) = detail.hosts.take() {
                 self.files.note(source, hosts);
             }
+            if detail.was_throttled {
+                self.engine.note_throttled(source);
+            }
+            // All waiting clients see a server return at the same moment, and know its address.
+            if detail.has_answered
+                && self.raft.is_none()
+                && let Some(Entry::Retry(entry)) = self.sources.entry(source)
+            {
+                self.lookup.reuse(entry);
+            }
             self.tracker.note(source, detail);
         }
     }
@@ -241,13 +261,17 @@ impl JoinDriver {
     fn handle(&mut self, event: Event) {
         let (engine, actions) = self.engine.clone().handle(event);
         self.engine = engine;
+        self.perform(actions);
+    }
+
+    fn perform(&mut self, actions: Actions) {
         publish(&self.evidence, self.sources.evidence(&self.engine));
         for action in actions {
             match action {
                 Action::Resolve { source, token } => {
                     self.tracker.note_start(source);
                     let entry = self.without_left_members(self.sources.entry(source).cloned());
-                    let agents = self.gossip.members().len();
+                    let agents = self.sharing_quota();
                     let lookup = self.lookup.clone();
                     let resolve = work::resolve(entry, lookup, agents, self.own(), token);
                     self.work.push(Box::pin(resolve));
@@ -257,20 +281,13 @@ impl JoinDriver {
                     token,
                     addresses,
                     spare_members,
-                } => {
-                    let skipped = if spare_members {
-                        self.alive()
-                    } else {
-                        BTreeSet::new()
-                    };
-                    let through = (self.gossip.clone(), self.joiner.clone());
-                    let join = work::join(through, source, token, addresses, skipped);
-                    self.work.push(Box::pin(join));
-                }
+                } => self.join(source, token, addresses, spare_members),
                 Action::Sleep { token, window } => {
                     let pause = work::random_delay(window);
                     self.tracker.note_backoff(token.source(), pause);
-                    let silent = self.tracker.silent(token.source());
+                    // In a large fleet, gossip tells of a server's return.
+                    let probed = token.source().filter(|_| !self.engine.shares_lookups());
+                    let silent = self.tracker.silent(probed);
                     let sleep = pause::sleep(token, pause, silent, Arc::clone(&self.host));
                     self.work.push(Box::pin(sleep));
                 }
@@ -280,6 +297,20 @@ impl JoinDriver {
         }
         let statuses = self.tracker.source_statuses(&self.sources, &self.engine);
         publish(&self.source_statuses, statuses);
+    }
+
+    fn join(&self, source: SourceId, token: Token, addresses: Vec<Address>, spare_members: bool) {
+        // One member tells a restarted client of all others. A server contacts all its few stored
+        // addresses at once, because the election waits for it.
+        let needs_one = self.raft.is_none() && self.sources.is_stored(source);
+        let skipped = if spare_members || needs_one {
+            self.alive()
+        } else {
+            BTreeSet::new()
+        };
+        let through = (self.gossip.clone(), self.joiner.clone());
+        let join = work::join(through, source, token, addresses, skipped, needs_one);
+        self.work.push(Box::pin(join));
     }
 
     fn give_up(&self, outcome: Outcome) {

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::Done;
 use super::work::random_delay;
+use super::{Detail, Done};
 use crate::host::Host;
 use crate::join::{Event, Token, Window};
 
@@ -35,13 +35,13 @@ pub(super) async fn sleep(
     silent: Vec<SocketAddr>,
     host: Arc<dyn Host>,
 ) -> Done {
-    tokio::select! {
-        () = tokio::time::sleep(pause) => {}
-        () = answered(silent, &*host) => {}
-    }
+    let detail = Detail {
+        has_answered: timeout(pause, answered(silent, &*host)).await.is_ok(),
+        ..Detail::default()
+    };
     Done {
         event: Event::Woke(token),
-        detail: None,
+        detail: token.source().map(|source| (source, detail)),
     }
 }
 

@@ -8,25 +8,40 @@ use std::net::SocketAddr;
 use crate::datadir::Home;
 use crate::types::{Member, MemberStatus, NodeId};
 
-/// Maximum number of member addresses to save for rejoining after a restart. It is high enough to
-/// include every server of a cluster.
-const KEPT_MAX: usize = 64;
+/// Maximum number of addresses to store: the servers of a large cluster, as many failed ones, and the
+/// clients.
+pub(super) const KEPT_MAX: usize = 16;
+
+/// How many clients are stored. They lead back to the cluster if all servers have moved.
+const CLIENTS: usize = 3;
+
+/// An odd number with mixed bits: 2^128 divided by the golden ratio.
+const MIX: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 
 /// Returns the member addresses to store on disk. Live servers come first, then failed servers,
-/// then live clients. After a restart, the agent tries the addresses in this order.
+/// then a few live clients. After a restart, the agent tries the addresses in this order.
+///
+/// Within each group the order follows from both node ids. So it differs between machines, but does
+/// not change on one, which would cause writes.
 pub(super) fn addresses_to_store(members: &[Member], own: NodeId) -> Vec<Home> {
-    let others = members.iter().filter(|member| member.says.node_id != own);
-    let mut ranked: Vec<(u8, SocketAddr, NodeId)> = others
-        .filter_map(|member| Some((rank(member)?, member.says.gossip_addr, member.says.node_id)))
-        .collect();
-    ranked.sort_unstable();
-    // Several members may have used the same address. The list is sorted by priority, so keep the
-    // first entry for each address.
+    let (mut servers, mut clients) = (Vec::new(), Vec::new());
+    for member in members.iter().filter(|member| member.says.node_id != own) {
+        let (says, Some(rank)) = (&member.says, rank(member)) else {
+            continue;
+        };
+        let place = (says.node_id.bits() ^ own.bits()).wrapping_mul(MIX);
+        let (group, max) = match says.server() {
+            Some(_) => (&mut servers, KEPT_MAX - CLIENTS),
+            None => (&mut clients, CLIENTS),
+        };
+        let entry = (rank, place, (says.node_id, says.gossip_addr));
+        group.insert(group.partition_point(|other| *other < entry), entry);
+        group.truncate(max);
+    }
+    // Several members may have used the same address. Keep the first entry for each address.
     let mut seen = std::collections::BTreeSet::new();
-    ranked.retain(|(_, addr, _)| seen.insert(*addr));
-    ranked.truncate(KEPT_MAX);
-    let homes = ranked.into_iter().map(|(_, addr, node_id)| (node_id, addr));
-    homes.collect()
+    let homes = servers.into_iter().chain(clients).map(|(_, _, home)| home);
+    homes.filter(|(_, addr)| seen.insert(*addr)).collect()
 }
 
 fn rank(member: &Member) -> Option<u8> {
@@ -80,6 +95,24 @@ pub(super) mod tests {
             .collect();
         members.push(member(201, true, MemberStatus::Failed));
         let kept = addresses_to_store(&members, NodeId::new(1));
-        assert_eq!((kept.len(), kept.first()), (KEPT_MAX, Some(&home(201))));
+        assert_eq!((kept.len(), kept.first()), (4, Some(&home(201))));
+    }
+
+    #[test]
+    fn machines_store_different_addresses() {
+        let members: Vec<Member> = (1..=200)
+            .map(|n| member(n, n <= 3, MemberStatus::Alive))
+            .collect();
+        let (mut stored, mut first) = ([0; 201], [0; 4]);
+        let number = |home: &Home| usize::try_from(home.0.bits()).unwrap();
+        for own in 4..=200 {
+            let kept = addresses_to_store(&members, NodeId::new(own));
+            first[number(&kept[0])] += 1;
+            for home in &kept[3..] {
+                stored[number(home)] += 1;
+            }
+        }
+        assert!(first[1..].iter().all(|count| *count > 20), "{first:?}");
+        assert!(stored.iter().all(|count| *count < 20), "{stored:?}");
     }
 }

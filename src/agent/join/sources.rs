@@ -8,6 +8,7 @@ use quorate_providers::Query;
 
 use super::SourceStatus;
 use super::lookup::Source;
+use super::remember::KEPT_MAX;
 use crate::agent::common::AgentError;
 use crate::agent::membership::evidence::Evidence;
 use crate::config::{AgentConfig, Config, JoinSource};
@@ -63,7 +64,8 @@ impl Sources {
     /// `retry_join` entries.
     pub(crate) fn with_remembered(mut self, homes: Vec<Home>) -> Self {
         if !homes.is_empty() {
-            let peers = homes.into_iter().map(|(_, addr)| addr);
+            // Earlier versions stored more.
+            let peers = homes.into_iter().take(KEPT_MAX).map(|(_, addr)| addr);
             self.entries.insert(0, Entry::Remembered(peers.collect()));
         }
         self
@@ -120,6 +122,11 @@ impl Sources {
 
     pub(super) fn entry(&self, id: SourceId) -> Option<&Entry> {
         self.entries.get(usize::from(id.0))
+    }
+
+    /// Whether this source holds the addresses of the last run.
+    pub(super) fn is_stored(&self, id: SourceId) -> bool {
+        matches!(self.entry(id), Some(Entry::Remembered(_)))
     }
 
     pub(super) const fn len(&self) -> usize {

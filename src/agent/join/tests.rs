@@ -200,3 +200,16 @@ async fn stored_addresses_of_left_members_are_skipped() {
         "{left:?}"
     );
 }
+
+#[tokio::test]
+async fn stored_addresses_are_tried_until_one_answers() {
+    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut targets = vec![closed.local_addr().unwrap()];
+    drop(closed);
+    let (own, others): (_, Vec<_>) = (client(), (1..=12).map(client_of).collect());
+    targets.extend(others.iter().map(Gossip::local_addr));
+    let report = work::contact(&own, &targets, true).await;
+    assert_eq!(report.failed.len(), 1);
+    // On a loaded machine, a few more may have begun before the first answer.
+    assert!((1..12).contains(&report.contacted.len()), "{report:?}");
+}

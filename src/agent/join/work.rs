@@ -6,8 +6,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use quorate_providers::{Kind, Retry as LookupRetry};
 use rand::RngExt as _;
+use tokio_util::sync::CancellationToken;
 
 use super::failures;
 use super::lookup::{Listed, Lookup, Unresolved};
@@ -22,6 +24,10 @@ use crate::why::{Listing, Refused};
 
 /// Timeout for one lookup, including all pages of a paginated API.
 const RESOLVE_DEADLINE: Duration = Duration::from_secs(30);
+
+/// If one answer is enough, the next address is tried this much later. Most exchanges of member
+/// lists take less, and RFC 8305 staggers connections similarly.
+const STAGGER: Duration = Duration::from_millis(200);
 
 /// Maximum number of addresses that the status report shows for each `retry_join` entry. An
 /// operator needs only a sample to recognise the hosts. The report also shows the total count.
@@ -63,6 +69,7 @@ pub(super) async fn resolve(
                 error: listed.why_empty.filter(|_| listed.addresses.is_empty()),
                 hosts: Some(listed.hosts),
                 auto_query: listed.auto_query,
+                was_throttled: listed.was_throttled,
                 ..Detail::default()
             };
             (Ok(found), detail)
@@ -73,6 +80,7 @@ pub(super) async fn resolve(
                 refused: Some(Vec::new()),
                 silent: Some(Vec::new()),
                 foreign: Some(Vec::new()),
+                was_throttled: unresolved.kind == Kind::Throttled,
                 ..Detail::default()
             };
             (Err(failure(&unresolved)), detail)
@@ -127,17 +135,18 @@ fn failure(unresolved: &Unresolved) -> Failure {
 }
 
 /// Joins the agents at `addresses`. The addresses in `skipped` belong to existing members, so they
-/// count as reached without being contacted.
+/// count as reached without being contacted. With `needs_one`, the first answer is enough.
 pub(super) async fn join(
     (gossip, joiner): (Gossip, Option<Arc<Joiner>>),
     source: SourceId,
     token: Token,
     addresses: Vec<Address>,
     skipped: BTreeSet<SocketAddr>,
+    needs_one: bool,
 ) -> Done {
     let targets = addresses.iter().filter_map(socket_addr);
     let (skipped, targets): (Vec<_>, Vec<_>) = targets.partition(|addr| skipped.contains(addr));
-    let report = match enrol_and_join(&gossip, joiner.as_deref(), &targets).await {
+    let report = match enrol_and_join(&gossip, joiner.as_deref(), &targets, needs_one).await {
         Ok(report) => report,
         Err(failure) => return not_enrolled(source, token, failure),
     };
@@ -185,18 +194,44 @@ pub(crate) async fn enrol_and_join(
     gossip: &Gossip,
     joiner: Option<&Joiner>,
     targets: &[SocketAddr],
+    needs_one: bool,
 ) -> Result<JoinReport, JoinFailure> {
     let Some(joiner) = joiner.filter(|_| !targets.is_empty()) else {
-        return Ok(gossip.join(targets).await);
+        return Ok(contact(gossip, targets, needs_one).await);
     };
     Box::pin(joiner.before_join(gossip, targets)).await?;
-    let report = gossip.join(targets).await;
+    let report = contact(gossip, targets, needs_one).await;
     if refusal(&report) == Some(Reason::KeyMismatch)
         && Box::pin(joiner.after_key_mismatch(gossip, targets)).await?
     {
-        return Ok(gossip.join(targets).await);
+        return Ok(contact(gossip, targets, needs_one).await);
     }
     Ok(report)
+}
+
+/// Exchanges member lists with `targets`: with all at once, or in turn until one has answered.
+pub(super) async fn contact(gossip: &Gossip, targets: &[SocketAddr], needs_one: bool) -> JoinReport {
+    if !needs_one {
+        return gossip.join(targets).await;
+    }
+    let answered = &CancellationToken::new();
+    let attempts = (0_u32..).zip(targets).map(|(turn, addr)| async move {
+        let waiting = tokio::time::sleep(STAGGER * turn);
+        answered.run_until_cancelled(waiting).await?;
+        let report = gossip.join(&[*addr]).await;
+        if !report.contacted.is_empty() {
+            answered.cancel();
+        }
+        Some(report)
+    });
+    let attempts: Vec<_> = attempts.collect();
+    let mut all = JoinReport::default();
+    for report in join_all(attempts).await.into_iter().flatten() {
+        all.contacted.extend(report.contacted);
+        all.own.extend(report.own);
+        all.failed.extend(report.failed);
+    }
+    all
 }
 
 fn not_enrolled(source: SourceId, token: Token, failure: JoinFailure) -> Done {

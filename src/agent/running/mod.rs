@@ -105,7 +105,7 @@ impl Parts {
         let found = found.addresses;
         let lan_addresses = format!("[{}]", join_with(found.iter(), ", "));
         info!(target: "agent", %lan_addresses, "(LAN) joining");
-        let report = enrol_and_join(&self.gossip, self.joiner.as_deref(), &found).await;
+        let report = enrol_and_join(&self.gossip, self.joiner.as_deref(), &found, false).await;
         let report = report.map_err(|failure| NodeError::Failed(failure.error))?;
         let reached = report.contacted.len();
         if reached == 0 {

@@ -183,7 +183,7 @@ impl Engine {
         // A bootstrapping server normally retries with shortened delays. Avoid that while
         // `retry_max` applies, because the server would use up its attempts too soon.
         let is_limited = self.policy.retry_max.is_some() && !self.was_joined;
-        let mut policy = self.policy.clone();
+        let (mut policy, budget) = (self.policy.clone(), self.budget);
         let Some(source) = self.source_mut(id) else {
             return;
         };
@@ -202,6 +202,7 @@ impl Engine {
             source.activity = Activity::Idle;
             return;
         }
+        let window = budget.map_or(window, |budget| budget.stretch(source, window));
         let token = source.token();
         source.activity = Activity::Sleeping { attempt, token };
         actions.push(Action::Sleep { token, window });

@@ -6,9 +6,10 @@
 mod attempt;
 mod round;
 
+use super::budget::Budget;
 use super::evidence::Contacts;
 use super::{
-    Actions, Cost, Event, Evidence, Manner, Outcome, Policy, Reason, Source, SourceId, Token,
+    Actions, Activity, Cost, Event, Evidence, Manner, Outcome, Policy, Reason, Source, SourceId, Token,
     Waker, backoff,
 };
 
@@ -31,6 +32,8 @@ pub struct Engine {
     /// The index in `sources` from which to search for the next source that calls an API. Such
     /// sources take turns, because the periodic refresh queries only one of them each time.
     turn: usize,
+    /// Set on a client.
+    budget: Option<Budget>,
 }
 
 /// The stage that an agent has reached in its search for a cluster.
@@ -76,6 +79,7 @@ impl Engine {
                 number: 0,
             },
             turn: 0,
+            budget: None,
         }
     }
 
@@ -87,6 +91,46 @@ impl Engine {
             source.polls = polls && source.cost == Cost::Light;
         }
         self
+    }
+
+    /// Makes this the engine of a client, which shares its lookups with the fleet. `has_stored`
+    /// says whether one source holds the addresses of the last run.
+    #[must_use]
+    pub(crate) fn of_client(mut self, has_stored: bool) -> Self {
+        self.budget.get_or_insert_default().has_stored = has_stored;
+        self
+    }
+
+    /// Sets the number of live members, which would all learn what one of them finds.
+    #[must_use]
+    pub(crate) fn set_members(&mut self, members: usize) -> Actions {
+        let calls = self.sources.iter().filter(|it| it.cost == Cost::Call);
+        let mut actions = Actions::new();
+        if let Some(budget) = &mut self.budget
+            && budget.resize(members, calls.count())
+            && self.phase == Phase::Seeking
+        {
+            for source in &mut self.sources {
+                if let Activity::Sleeping { attempt, .. } = source.activity {
+                    let window = budget.before_first(source);
+                    actions.push(source.put_off(attempt, window));
+                }
+            }
+        }
+        actions
+    }
+
+    /// Whether this is a client in a fleet so large that it leaves most attempts to others.
+    pub(crate) fn shares_lookups(&self) -> bool {
+        self.budget.is_some_and(|budget| budget.is_shared())
+    }
+
+    /// Records that the API throttled a lookup, whatever its result. A client then waits longer
+    /// between all its attempts, until it finds a leader.
+    pub(crate) fn note_throttled(&mut self, id: SourceId) {
+        if let Some(source) = self.sources.get_mut(usize::from(id.0)) {
+            source.throttled = source.throttled.saturating_add(1);
+        }
     }
 
     /// Handles an event and returns the actions to perform.
@@ -149,6 +193,9 @@ impl Engine {
             Event::Started => {
                 self.phase = Phase::Seeking;
                 self.begin_all(actions);
+                if let Some(budget) = &mut self.budget {
+                    budget.has_stored = false;
+                }
                 self.update_phase(actions);
             }
             Event::LeaderKnown => self.note_leader(),
@@ -170,6 +217,7 @@ impl Engine {
         self.is_leader_known = true;
         for source in &mut self.sources {
             source.stop_fast_retries();
+            source.throttled = 0;
         }
     }
 

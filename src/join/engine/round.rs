@@ -13,6 +13,10 @@ impl Engine {
     /// running.
     pub(super) fn wake(&mut self, waker: Waker, actions: &mut Actions) {
         self.phase = Phase::Seeking;
+        if waker == Waker::BelowFloor && self.budget.is_some() {
+            // A client's floor is one server.
+            self.is_leader_known = false;
+        }
         actions.push(Action::Notice(Notice::Woken(waker)));
         self.begin_all(actions);
     }
@@ -28,7 +32,7 @@ impl Engine {
     /// Starts the periodic lookups that an agent makes after joining.
     ///
     /// A `retry_join` entry is skipped while its last result is within its TTL. Entries that call
-    /// an API are queried round-robin, only one per call of this method.
+    /// an API are queried round-robin, only one per call of this method, and not by clients.
     pub(super) fn refresh(&mut self, actions: &mut Actions) {
         self.phase = Phase::Seeking;
         actions.push(Action::Notice(Notice::Woken(Waker::Refresh)));
@@ -42,7 +46,7 @@ impl Engine {
                 continue;
             }
             if source.cost == Cost::Call {
-                if is_called {
+                if is_called || self.budget.is_some() {
                     continue;
                 }
                 is_called = true;
@@ -130,11 +134,17 @@ impl Engine {
     }
 
     fn begin(&mut self, index: usize, actions: &mut Actions) {
+        let (is_served, is_shared) = (self.is_joined_with_leader(), self.shares_lookups());
         let Some(source) = self.sources.get_mut(index) else {
             return;
         };
-        if source.is_startable() {
-            actions.push(source.resolve(1));
+        if !source.is_startable() || (is_served && is_shared && source.cost == Cost::Call) {
+            return;
+        }
+        let delay = self.budget.map(|budget| budget.before_first(source));
+        match delay.filter(|window| !is_served && !window.to.is_zero()) {
+            Some(window) => actions.push(source.put_off(0, window)),
+            None => actions.push(source.resolve(1)),
         }
     }
 }

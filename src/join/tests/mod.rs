@@ -5,6 +5,7 @@
 mod attempts;
 mod evidence;
 mod fast_retries;
+mod fleet;
 mod phases;
 mod refresh_rate;
 

@@ -72,6 +72,8 @@ pub(crate) struct Listed {
     pub(crate) why_empty: Option<String>,
     /// The query that `provider=auto` ran, without secrets.
     pub(crate) auto_query: Option<String>,
+    /// Whether the API throttled a call, although the lookup has a result.
+    pub(crate) was_throttled: bool,
 }
 
 /// A failed lookup.
@@ -165,6 +167,13 @@ impl Lookup {
                 let answer = outcome.map_err(|error| explain(&error))?;
                 Ok(self.contacts(answer, &notes).await)
             }
+        }
+    }
+
+    /// Lets the next lookup of a source that calls an API return the last answer, if that was one.
+    pub(crate) fn reuse(&self, source: &Source) {
+        if let (Source::Query(query), Cost::Call) = (source, source.cost()) {
+            self.rate_limiter.reuse(query);
         }
     }
 
@@ -263,6 +272,7 @@ impl Lookup {
             fresh_for,
             hosts,
             why_empty,
+            was_throttled: notes.was_throttled(),
             auto_query: notes
                 .steps()
                 .iter()
@@ -388,5 +398,40 @@ mod tests {
         tokio::time::advance(Duration::from_mins(15)).await;
         drop(lookup.source(&source, 3).await);
         assert_eq!(calls(), 3);
+    }
+
+    /// An API that throttles its first call, and counts the calls.
+    #[derive(Debug, Clone, Default)]
+    struct Busy(Arc<Mutex<usize>>);
+
+    impl Http for Busy {
+        fn send(
+            &self,
+            _request: Request,
+        ) -> quorate_providers::BoxFuture<'_, Result<Reply, HttpError>> {
+            let mut calls = self.0.lock().unwrap();
+            *calls += 1;
+            let reply = Reply {
+                status: if *calls == 1 { 429 } else { 200 },
+                headers: reqwest::header::HeaderMap::new(),
+                body: br#"{"servers":[],"meta":{"pagination":{"next_page":null}}}"#.to_vec(),
+            };
+            Box::pin(std::future::ready(Ok(reply)))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn throttling_is_reported_after_a_successful_retry_and_the_answer_can_be_reused() {
+        let api = Busy::default();
+        let io = Io::new(Environment::fixed([]), FakeDns::default()).with_http(api.clone());
+        let lookup = Lookup::new(io, 8301);
+        let query = Query::parse("provider=hetzner api_token=t").unwrap();
+        let source = Source::Query(Box::new(query));
+        assert!(lookup.source(&source, 1).await.unwrap().was_throttled);
+        assert!(!lookup.source(&source, 1).await.unwrap().was_throttled);
+        let calls = *api.0.lock().unwrap();
+        lookup.reuse(&source);
+        lookup.source(&source, 1).await.unwrap();
+        assert_eq!(*api.0.lock().unwrap(), calls);
     }
 }

@@ -18,6 +18,12 @@ use crate::host::lock;
 /// With twice as many agents, the interval doubles.
 const AGENTS: usize = 3;
 
+/// How long an answer is kept for [`RateLimiter::reuse`]: longer than the longest backoff.
+const KEPT_FOR: Duration = Duration::from_mins(10);
+
+/// How long a reused answer is valid. The lookup follows at once.
+const REUSED_FOR: Duration = Duration::from_millis(100);
+
 /// The result of a lookup.
 type Outcome = Result<Answer, ResolveError>;
 
@@ -40,8 +46,9 @@ impl RateLimiter {
     pub(crate) fn cached(&self, query: &Query) -> Option<Outcome> {
         let now = Instant::now();
         let mut cache = lock(&self.cache);
-        cache.retain(|one| one.until > now);
-        let one = cache.iter().find(|one| one.query == *query)?;
+        cache.retain(|one| one.until + KEPT_FOR > now);
+        let mut valid = cache.iter().filter(|one| one.until > now);
+        let one = valid.find(|one| one.query == *query)?;
         let left = one.until.saturating_duration_since(now);
         Some(one.outcome.clone().map_err(|error| error.with_pause(left)))
     }
@@ -50,10 +57,10 @@ impl RateLimiter {
     /// result, but adds the time to wait if the result is an error.
     pub(crate) fn keep(&self, query: &Query, agents: usize, outcome: Outcome) -> Outcome {
         let pause = pause(query, agents, &outcome);
-        if pause.is_zero() {
-            return outcome;
-        }
-        let outcome = outcome.map_err(|error| error.with_pause(pause));
+        let outcome = match outcome {
+            Err(error) if !pause.is_zero() => Err(error.with_pause(pause)),
+            outcome => outcome,
+        };
         let one = Cached {
             query: query.clone(),
             outcome: outcome.clone(),
@@ -63,6 +70,15 @@ impl RateLimiter {
         cache.retain(|known| known.query != *query);
         cache.push(one);
         outcome
+    }
+
+    /// Makes the last result of `query` valid again for a moment, unless it was an error.
+    pub(crate) fn reuse(&self, query: &Query) {
+        let mut cache = lock(&self.cache);
+        let found = cache.iter_mut().find(|one| one.query == *query);
+        if let Some(one) = found.filter(|one| one.outcome.is_ok()) {
+            one.until = one.until.max(Instant::now() + REUSED_FOR);
+        }
     }
 
     /// Drops cached authentication and permission errors, because an operator may have corrected
@@ -129,6 +145,15 @@ mod tests {
             (ROBOT, 4, 120),
             (ROBOT, 20, 420),
             (CLOUD, 20, 0),
+            ("provider=k8s", 3, 1),
+            ("provider=k8s", 300, 100),
+            ("provider=auto", 3, 1),
+            #[cfg(feature = "aws")]
+            ("provider=aws tag_key=a tag_value=b", 3, 1),
+            #[cfg(feature = "azure")]
+            ("provider=azure tag_name=a tag_value=b", 3, 3),
+            #[cfg(feature = "gce")]
+            ("provider=gce tag_value=b", 3, 1),
         ] {
             let found = counts_for(text, agents, Ok(Answer::default())).await;
             assert_eq!(found, seconds, "{text} {agents}");
