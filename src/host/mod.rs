@@ -69,6 +69,11 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Returns the simulated disk to use in place of the data directory, or `None` on a real
     /// machine.
     fn store(&self) -> Option<Arc<dyn Store>>;
+
+    /// How many connections the server port may hold; by default [`descriptor_share`].
+    fn connections_max(&self) -> usize {
+        descriptor_share()
+    }
 }
 
 /// A TCP listener, real or simulated.

@@ -27,6 +27,10 @@ const BODY_BYTES_MAX: u16 = 1_024;
 /// release ignores the bytes after those that it knows.
 const TAKES_CANCEL: u8 = 1;
 
+/// The whole body of the hello by which a full port turns a client away. Earlier releases take it
+/// for a malformed hello, so they too know that no request has run.
+const FULL: [u8; 1] = [0];
+
 /// A received hello.
 #[derive(Debug)]
 pub(super) struct Hello {
@@ -63,6 +67,9 @@ pub enum HelloError {
     /// The TLS handshake failed, or only one side uses TLS.
     #[error("{0}")]
     Tls(Fault),
+    /// The server has no connection left for a client.
+    #[error("its server port is full; raise that server's limit of open files, or add servers")]
+    Full,
 }
 
 /// Sends this agent's hello, the handshake message that carries its identity.
@@ -115,6 +122,15 @@ async fn send_with(
 /// `Ended` if the connection breaks.
 pub(super) async fn send_prelude(to: &mut (impl AsyncWrite + Unpin)) -> Result<(), HelloError> {
     write(to, 0, &[]).await
+}
+
+/// Tells a client that the port is full.
+///
+/// # Errors
+///
+/// `Ended` if the connection breaks.
+pub(super) async fn send_full(to: &mut (impl AsyncWrite + Unpin)) -> Result<(), HelloError> {
+    write(to, 1, &FULL).await
 }
 
 /// Writes a handshake message. Flushes, because a TLS stream buffers its output.
@@ -183,6 +199,9 @@ pub(super) async fn receive(
     if theirs != VERSION {
         return Err(HelloError::Version { theirs });
     }
+    if body == FULL {
+        return Err(HelloError::Full);
+    }
     let (party, features) =
         postcard::take_from_bytes(&body).map_err(|_unreadable| HelloError::Malformed {
             why: "its fields cannot be decoded",
@@ -214,6 +233,14 @@ mod tests {
         let cluster = tokio::sync::watch::channel(party.cluster).1;
         Identity::new(party.node_id, party.name, party.datacenter, cluster)
             .in_life(party.generation)
+    }
+
+    #[test]
+    fn bytes_of_a_full_port_are_pinned() {
+        let mut bytes = Vec::new();
+        send_full(&mut bytes).now_or_never().unwrap().unwrap();
+        assert_eq!(bytes, b"qrte\x00\x01\x00\x01\x00");
+        postcard::from_bytes::<Party>(&FULL).unwrap_err();
     }
 
     #[test]

@@ -183,13 +183,12 @@ impl<S: Dispatch> Inbound<S> {
             return;
         }
         let permit = Arc::clone(&self.shared.running_total).try_acquire_owned();
-        let Some(permit) = permit
-            .ok()
-            .filter(|_permit| self.running.len() < self.shared.limits.running)
-        else {
+        let permit = permit.ok();
+        let has_room = permit.is_some() || self.shared.is_server(&self.remote, self.may_be_server);
+        if !has_room || self.running.len() >= self.shared.limits.running {
             self.send(Kind::Busy, id, Bytes::new());
             return;
-        };
+        }
         let bytes = payload.len();
         self.running_bytes = self.running_bytes.saturating_add(bytes);
         let caller = Caller {

@@ -12,17 +12,18 @@ pub struct Limits {
     /// Maximum payload size of a frame, in bytes. Default 64 MiB, to leave room for the largest
     /// payloads, which are snapshots of the in-memory state. Both sides must use the same limit.
     pub payload_bytes: usize,
-    /// Maximum number of inbound connections. Further connections are closed at once.
+    /// Maximum number of inbound connections. The default is a third of the process's file
+    /// descriptor limit.
     ///
-    /// The default is 4,096, four times what a cluster of a thousand agents needs. It is capped at
-    /// a third of the process's file descriptor limit. A connection that sends nothing loses its
-    /// slot when the handshake times out.
+    /// A quarter of them, but at most 512, is kept for servers and handshakes. A connection that
+    /// sends nothing loses its slot when the handshake times out, or when a new one needs it.
     pub connections: usize,
     /// Maximum number of concurrent requests per connection; further requests get a "busy"
     /// response. Default 65,536, since a client agent forwards all its blocking queries over one
     /// connection.
     pub running: usize,
-    /// Maximum number of concurrent requests across all connections. Default 262,144.
+    /// Maximum number of concurrent requests across all connections. Default 262,144. Requests
+    /// of servers are taken beyond it, so that raft goes on.
     pub running_total: usize,
     /// Maximum total payload size of a connection's running requests. At the limit, reading pauses
     /// until a request completes. Default 128 MiB, which is two frames of maximum size.
@@ -58,7 +59,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             payload_bytes: 64 << 20,
-            connections: descriptor_share().min(4_096),
+            connections: descriptor_share(),
             running: 65_536,
             running_total: 262_144,
             running_bytes: 128 << 20,

@@ -8,12 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::inbound::Inbound;
+use super::slots::Slots;
 use super::{Dispatch, HelloError, Identity, Limits, Remote, RpcError, Service, hello};
 use crate::host::{self, Host, Refused, Stream, propagate_panic};
 use crate::tls::{self, Accepted, Channel, Fault, Incoming, TLS_FIRST_BYTE};
@@ -129,20 +130,25 @@ impl Listener {
             limits,
             enrolments,
             running_total: Arc::new(Semaphore::new(limits.running_total)),
+            slots: Slots::new(limits.connections),
             stop: CancellationToken::new(),
         });
         let mut serving = JoinSet::new();
         let mut refused = Refused::default();
         tokio::pin!(shutdown);
-        loop {
+        for number in 0..=u64::MAX {
             tokio::select! {
+                biased;
                 () = &mut shutdown => break,
                 Some(ended) = serving.join_next() => propagate_panic(ended).unwrap_or_default(),
-                (stream, from) = accept(&*socket, &mut refused) => {
-                    if serving.len() < limits.connections {
-                        serving.spawn(Arc::clone(&shared).serve(stream, from));
-                    } else {
-                        tracing::debug!(addr = %from, "connection refused: limit reached");
+                // Above the limit, a handshake that has to give way still has its descriptor.
+                (stream, from) = accept(&*socket, &mut refused),
+                    if serving.len() <= limits.connections =>
+                {
+                    if serving.len() < limits.connections || shared.make_room(from) {
+                        let end = shared.stop.child_token();
+                        shared.slots.begin_handshake(number, from.ip(), end.clone());
+                        serving.spawn(Arc::clone(&shared).serve(stream, from, number, end));
                     }
                 }
             }
@@ -188,32 +194,56 @@ pub(super) struct Shared<S> {
     enrolments: Option<Arc<dyn Enrolments>>,
     /// Limits concurrent requests across all connections. Each running request holds one permit.
     pub(super) running_total: Arc<Semaphore>,
+    slots: Slots,
     /// Cancelled when the listener starts to shut down.
     pub(super) stop: CancellationToken,
 }
 
 impl<S: Dispatch> Shared<S> {
-    /// Performs the handshake and serves the connection until it ends.
-    async fn serve(self: Arc<Self>, stream: Stream, from: SocketAddr) {
-        let handshake = tokio::select! {
-            handshake = timeout(self.limits.hello, self.handshake(stream, from)) => handshake,
-            () = self.stop.cancelled() => return,
+    /// Whether a caller is one of the servers.
+    pub(super) fn is_server(&self, remote: &Remote, may_be_server: bool) -> bool {
+        let is_it = |(name, _): &(String, _)| name == remote.party.name.as_str();
+        may_be_server && self.service.servers().iter().any(is_it)
+    }
+
+    /// At a full port, ends a handshake for a new connection. Returns whether there was one.
+    fn make_room(&self, from: SocketAddr) -> bool {
+        self.slots.warn_full(from);
+        let servers = self.service.servers().into_iter().map(|(_, ip)| ip);
+        let servers: Vec<_> = servers.collect();
+        self.slots.make_room(from.ip(), &servers)
+    }
+
+    /// Performs the handshake `number`, unless `end` comes first, and serves the connection until it
+    /// ends.
+    async fn serve(
+        self: Arc<Self>,
+        stream: Stream,
+        from: SocketAddr,
+        number: u64,
+        end: CancellationToken,
+    ) {
+        let handshake = timeout(self.limits.hello, self.handshake(stream, from));
+        let handshake = end.run_until_cancelled(Box::pin(handshake)).await;
+        let (true, Some(handshake)) = (self.slots.end_handshake(number), handshake) else {
+            return;
         };
         match handshake.unwrap_or(Err(HelloError::Slow)) {
-            Ok(Opened::Agent(accepted, node, remote, is_plain)) => {
-                let inbound = Inbound::new(self, remote, accepted.may_be_server, node);
+            Ok((Opened::Agent(accepted, node, remote, is_plain), _slot)) => {
+                let inbound = Inbound::new(Arc::clone(&self), remote, accepted.may_be_server, node);
                 let result = inbound.run(accepted.stream, is_plain).await;
                 let error = result.err().map(tracing::field::display);
                 tracing::debug!(addr = %from, error, "connection ended");
             }
-            Ok(Opened::Enrolment(channel)) => {
+            Ok((Opened::Enrolment(channel), _slot)) => {
                 if let Some(enrolments) = &self.enrolments {
                     self.stop
                         .run_until_cancelled(enrolments.serve(channel, from))
                         .await;
                 }
             }
-            Ok(Opened::Foreign) => {}
+            Ok((Opened::Foreign, _)) => {}
+            Err(HelloError::Full) => self.slots.warn_full(from),
             Err(error) => {
                 if let HelloError::Tls(fault) = &error {
                     self.identity.tls().note(from, true, fault);
@@ -226,13 +256,16 @@ impl<S: Dispatch> Shared<S> {
     /// Reads the peer's handshake message and sends ours.
     ///
     /// We reply even if the cluster id or protocol version differs, so that the peer can report why
-    /// the connection failed.
-    async fn handshake(&self, mut stream: Stream, addr: SocketAddr) -> Result<Opened, HelloError> {
+    /// the connection failed. Only a server may come without a slot.
+    async fn handshake(&self, mut stream: Stream, addr: SocketAddr) -> Result<(Opened, Option<SemaphorePermit<'_>>), HelloError> {
         let opening = hello::first(&mut stream).await?;
         let is_plain = opening != TLS_FIRST_BYTE;
         let (mut accepted, node) = match self.open(stream, opening).await? {
             Incoming::Agent(accepted, node) => (accepted, node),
-            Incoming::Enrolment(channel) => return Ok(Opened::Enrolment(channel)),
+            Incoming::Enrolment(channel) => {
+                let slot = self.slots.take().ok_or(HelloError::Full)?;
+                return Ok((Opened::Enrolment(channel), Some(slot)));
+            }
         };
         let stream = &mut accepted.stream;
         let first = match opening {
@@ -250,10 +283,16 @@ impl<S: Dispatch> Shared<S> {
         };
         let remote = Remote { party, addr };
         let admitted = self.identity.admit(&remote, remote.party.cluster);
+        let slot = self.slots.take();
+        if admitted.is_ok() && slot.is_none() && !self.is_server(&remote, accepted.may_be_server) {
+            hello::send_full(stream).await?;
+            return Err(HelloError::Full);
+        }
         hello::answer(stream, &self.identity).await?;
-        Ok(admitted.map_or(Opened::Foreign, |()| {
+        let opened = admitted.map_or(Opened::Foreign, |()| {
             Opened::Agent(accepted, node, Arc::new(remote), is_plain)
-        }))
+        });
+        Ok((opened, slot))
     }
 
     /// Starts TLS if the peer uses it. `first` is the byte that was already read.

@@ -31,6 +31,7 @@ mod listener;
 mod outbound;
 mod outbox;
 mod pool;
+mod slots;
 #[cfg(test)]
 mod tests;
 
@@ -42,6 +43,7 @@ pub(crate) use listener::Enrolments;
 pub use listener::Listener;
 pub use pool::Pool;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -109,6 +111,12 @@ pub(crate) trait Dispatch: Send + Sync + 'static {
     /// Returns the work for a request. The connection waits meanwhile, so this should do little
     /// more than decode the request.
     fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work;
+
+    /// The names and addresses of the servers, for which the port keeps room. Asked only when a
+    /// limit is reached.
+    fn servers(&self) -> Vec<(String, IpAddr)> {
+        Vec::new()
+    }
 }
 
 impl<S: Service> Dispatch for S {

@@ -109,6 +109,11 @@ impl Connection {
         self.requests.is_closed()
     }
 
+    /// Whether a request holds another handle.
+    pub(super) fn is_in_use(&self) -> bool {
+        self.requests.strong_count() > 1
+    }
+
     /// Whether both handles belong to the same connection task.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         self.requests.same_channel(&other.requests)

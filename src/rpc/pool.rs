@@ -74,6 +74,12 @@ impl Pool {
         Self::on(Arc::clone(&shared.host), identity, shared.limits)
     }
 
+    /// Closes the connections on which no request waits, except that to `addr`.
+    pub(crate) fn close_others(&self, addr: SocketAddr) {
+        let mut connections = self.shared.connections();
+        connections.retain(|to, connection| *to == addr || connection.is_in_use());
+    }
+
     /// Sends a request to the agent at `addr` and waits for the response. `deadline` limits the
     /// total time, including connecting. A request that may have run is never retried.
     ///

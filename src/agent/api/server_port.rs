@@ -1,11 +1,13 @@
 //! Handles RPC requests from other agents on the server port.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::ready;
 
+use crate::agent::common::members::alive_servers;
 use crate::agent::common::{chain, runtime};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::peers::Peers;
@@ -178,6 +180,17 @@ impl Dispatch for ServerPort {
             })
         });
         started.unwrap_or_else(|refusal| ready(Err(refusal)).boxed().into())
+    }
+
+    fn servers(&self) -> Vec<(String, IpAddr)> {
+        // A new server is only in gossip, and after a restart raft knows the others first.
+        let (members, peers) = (self.gossip.members(), self.raft.status().peers);
+        let in_gossip =
+            alive_servers(&members).map(|(it, role)| (it.says.name.to_string(), role.rpc_addr.ip()));
+        let in_raft = peers
+            .iter()
+            .map(|it| (it.peer.name.clone(), it.peer.rpc_addr.ip()));
+        in_gossip.chain(in_raft).collect()
     }
 }
 

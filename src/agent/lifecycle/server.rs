@@ -39,6 +39,7 @@ pub(crate) struct Server {
 pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, AgentError> {
     let bind = SocketAddr::new(config.bind_addr, config.ports.server);
     let limits = Limits {
+        connections: base.host.connections_max(),
         drain: config.leave_drain_time,
         ..Limits::default()
     };

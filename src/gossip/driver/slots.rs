@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::AbortHandle;
 
-use crate::host::lock;
+use crate::host::{descriptor_share, lock};
 
 /// Maximum number of connections served concurrently.
 const SERVED_MAX: usize = 64;
@@ -20,14 +20,18 @@ const SERVED_MAX: usize = 64;
 /// times the number of connections served at once, but still uses few file descriptors.
 const SILENT_MAX: usize = 256;
 
-/// The limit on all accepted connections.
-pub(super) const STREAMS_MAX: usize = SILENT_MAX + 2 * SERVED_MAX;
+/// The limit on all accepted connections. With few file descriptors it is a twelfth of them, which
+/// leaves raft its share.
+pub(super) fn streams_max() -> usize {
+    (SILENT_MAX + 2 * SERVED_MAX).min(descriptor_share() / 4)
+}
 
 /// The connections of one listener.
 #[derive(Debug)]
 pub(super) struct Slots {
     permits: Arc<Semaphore>,
     next: AtomicU64,
+    silent_max: usize,
     /// The connections that have not sent their header yet. The key is a sequence number, so the
     /// first entry is the oldest connection.
     silent: Mutex<BTreeMap<u64, Option<AbortHandle>>>,
@@ -42,20 +46,21 @@ pub(crate) struct Slot {
 }
 
 impl Slots {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(streams_max: usize) -> Self {
         Self {
+            silent_max: SILENT_MAX.min(streams_max * 2 / 3),
             permits: Arc::new(Semaphore::new(SERVED_MAX)),
             next: AtomicU64::new(0),
             silent: Mutex::default(),
         }
     }
 
-    /// Registers a newly accepted connection. If `SILENT_MAX` connections have yet to send a
+    /// Registers a newly accepted connection. If too many connections have yet to send a
     /// message header, first closes the oldest of them.
     pub(super) fn slot(self: &Arc<Self>) -> Slot {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let mut silent = self.silent();
-        if silent.len() >= SILENT_MAX
+        if silent.len() >= self.silent_max
             && let Some((_, Some(oldest))) = silent.pop_first()
         {
             oldest.abort();
@@ -109,7 +114,7 @@ mod tests {
 
     #[tokio::test]
     async fn oldest_silent_connection_is_closed_when_there_are_too_many() {
-        let slots = Arc::new(Slots::new());
+        let slots = Arc::new(Slots::new(2 * SILENT_MAX));
         let mut tasks = Vec::new();
         for _ in 0..SILENT_MAX + 2 {
             let slot = slots.slot();
@@ -131,7 +136,7 @@ mod tests {
 
     #[tokio::test]
     async fn connection_with_a_header_releases_its_slot_and_waits_for_its_turn() {
-        let slots = Arc::new(Slots::new());
+        let slots = Arc::new(Slots::new(2 * SILENT_MAX));
         let mut permits = Vec::new();
         for _ in 0..SERVED_MAX {
             permits.push(slots.slot().acquire_permit().await.unwrap());

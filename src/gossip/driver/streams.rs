@@ -11,7 +11,7 @@ use tracing::warn;
 use super::Driver;
 use super::exchange::{exchange, ping};
 use super::serve::serve;
-use super::slots::{STREAMS_MAX, Slots};
+use super::slots::{Slots, streams_max};
 use crate::gossip::call::Call;
 use crate::gossip::detector::Check;
 use crate::host::{Listener, Refused};
@@ -29,12 +29,13 @@ pub(crate) async fn run_listener(
     mut stop: watch::Receiver<bool>,
 ) {
     let mut streams = JoinSet::new();
-    let slots = Arc::new(Slots::new());
+    let streams_max = streams_max();
+    let slots = Arc::new(Slots::new(streams_max));
     let mut refused = Refused::default();
     loop {
         tokio::select! {
             _ = stop.changed() => return,
-            accepted = listener.accept(), if streams.len() < STREAMS_MAX => match accepted {
+            accepted = listener.accept(), if streams.len() < streams_max => match accepted {
                 Ok((stream, addr)) => {
                     let (driver, slot) = (Arc::clone(&driver), slots.slot());
                     let number = slot.number();

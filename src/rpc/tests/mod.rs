@@ -39,6 +39,7 @@ mod encrypted;
 mod exchange;
 mod faults;
 mod handshake;
+mod reserve;
 
 /// A service that does what the request says, and by default echoes it.
 #[derive(Default)]
