@@ -18,7 +18,7 @@ use super::table::Table;
 use super::{CatalogFor, Services};
 use crate::acl::{ApiCaller, TokenSetting};
 use crate::state::{Applied, Command, NodeInfo, NodeItems, SERF_HEALTH};
-use crate::types::{ErrorKind, Health, NodeId};
+use crate::types::{ErrorKind, FleetInterval, Health, NodeId};
 
 /// The base interval between anti-entropy runs. Each run compares all local services and checks
 /// with the catalog. Random jitter can make the actual wait up to twice as long.
@@ -28,9 +28,15 @@ const COMPARE_EVERY: Duration = Duration::from_mins(1);
 /// than this, the interval between comparisons grows, as in Consul.
 const SCALE_THRESHOLD: usize = 128;
 
-/// How long to wait before retrying a failed sync with the catalog. A short delay is enough.
-/// Servers wait a while before they fail a request, so the retries are already spaced out.
+/// The least time between a failed sync and the next, even if a caller waits.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
+
+/// The longest time from the start of one failed sync to that of the next. Without a leader, a
+/// server holds a request for longer, so a small cluster loses no time by it.
+const RETRY_EVERY: FleetInterval = FleetInterval {
+    least: Duration::from_secs(2),
+    per_second: 100,
+};
 
 /// Backoff after the catalog rejected a write. The backoff is long because a retry can only
 /// succeed after the catalog changes or an operator intervenes.
@@ -97,6 +103,8 @@ impl Progress {
 struct SyncState {
     is_compared: bool,
     compare_at: Option<Instant>,
+    /// How many syncs in a row have failed.
+    failures: u32,
     last_error: Option<String>,
     /// The error from the latest sync, if the catalog rejected a write. It is remembered to avoid
     /// logging the same error twice.
@@ -104,6 +112,15 @@ struct SyncState {
     /// Whether syncing is on hold because a server runs an old Quorate release that cannot store
     /// services.
     waits_for_upgrade: bool,
+}
+
+impl SyncState {
+    /// Counts a failed sync, and returns the backoff.
+    fn backoff(&mut self, agents: usize) -> Duration {
+        let most = RETRY_EVERY.backoff(agents, self.failures);
+        self.failures = self.failures.saturating_add(1);
+        most.mul_f64(rand::rng().random_range(0.5..=1.0))
+    }
 }
 
 impl Services {
@@ -161,7 +178,7 @@ impl Services {
                 compare_requests.mark_unchanged();
                 state.is_compared = false;
             }
-            let request = *sync_requests.borrow_and_update();
+            let (request, began) = (*sync_requests.borrow_and_update(), Instant::now());
             let outcome = self.round(catalog_for, &mut state).await;
             Self::log_outcome(&outcome, &mut state);
             if outcome.is_err() {
@@ -169,9 +186,16 @@ impl Services {
                 // Otherwise they would wait for another attempt, which would probably also fail.
                 let request = *sync_requests.borrow_and_update();
                 self.complete(request, outcome);
+                let retry_at = began + state.backoff(catalog.agents());
                 sleep(RETRY_AFTER).await;
+                tokio::select! {
+                    Ok(()) = sync_requests.changed() => {}
+                    Ok(()) = compare_requests.changed() => compare_requests.mark_changed(),
+                    () = sleep_until(retry_at) => {}
+                }
                 continue;
             }
+            state.failures = 0;
             self.complete(request, outcome);
             let compare_at = state.compare_at.unwrap_or_else(Instant::now);
             let has_work = async {

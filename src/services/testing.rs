@@ -93,6 +93,8 @@ pub(super) struct FakeCatalog {
     pub(super) failure: Mutex<Option<String>>,
     /// Every command that was written.
     pub(super) written: Mutex<Vec<Command>>,
+    /// How often a node was read.
+    pub(super) looks: Mutex<usize>,
 }
 
 impl Default for FakeCatalog {
@@ -101,6 +103,7 @@ impl Default for FakeCatalog {
             state: watch::Sender::new((1, State::default())),
             failure: Mutex::default(),
             written: Mutex::default(),
+            looks: Mutex::default(),
         }
     }
 }
@@ -152,6 +155,7 @@ impl Catalogue for FakeCatalog {
     ) -> BoxFuture<'_, Result<(u64, Option<NodeItems>), String>> {
         async move {
             self.check()?;
+            *self.looks.lock().unwrap() += 1;
             let mut state = self.state.subscribe();
             if let Some(index) = newer_than {
                 drop(state.wait_for(|(now, _)| *now > index).await.map(drop));

@@ -308,8 +308,10 @@ async fn node_is_not_listed_while_a_live_node_has_its_name() {
     };
     catalog.apply(&holder(Health::Passing));
     let mut starting = Box::pin(World::on(Arc::clone(&catalog), Arc::default(), &[]));
-    let listed = tokio::time::timeout(Duration::from_secs(5), &mut starting).await;
+    let listed = tokio::time::timeout(Duration::from_mins(1), &mut starting).await;
     assert!(listed.is_err());
+    let looks = *catalog.looks.lock().unwrap();
+    assert!((30..=64).contains(&looks), "{looks}");
     assert_eq!(catalog.items("n1").unwrap().services.len(), 1);
     catalog.apply(&holder(Health::Critical));
     assert_eq!(starting.await.items().node.info.id, node("n1").id);

@@ -11,6 +11,7 @@ use rand::RngExt as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use crate::agent::common::members::alive;
 use crate::gossip::Gossip;
 use crate::host::lock;
 use crate::peers::{Probe, Question, Table, WriteTimeouts};
@@ -73,6 +74,11 @@ impl Peers {
     /// The time since startup. The peer table uses this clock for its timestamps.
     pub(crate) fn now(&self) -> Duration {
         self.started.elapsed()
+    }
+
+    /// The number of live members, by which intervals grow.
+    pub(crate) fn fleet(&self) -> usize {
+        alive(&self.gossip.members()).count()
     }
 
     /// Locks the table of probe results and passes it to `work`, along with the time since startup.

@@ -22,7 +22,7 @@ use crate::http::{NodeError, RaftPeer};
 use crate::peers::{Answer, Failure, Leader, Position, Probe, Question, Round, UNPROBED_ROUNDS};
 use crate::raft::{Raft, Status};
 use crate::rpc::{HelloError, Pool, RpcError};
-use crate::types::{ClusterId, RaftId};
+use crate::types::{ClusterId, FleetInterval, RaftId};
 use crate::why::Said;
 
 /// Timeout for one probe. This is enough for a hundred round trips within a datacenter, and for a
@@ -39,20 +39,34 @@ const SERVER_EVERY: Duration = Duration::from_secs(1);
 /// connection that is blocked by a lost packet is replaced.
 const ANSWERING: Duration = Duration::from_secs(3);
 /// Interval at which a client asks a server whether the cluster is still ready. A client thus
-/// notices a lost leader within seconds, yet a hundred clients do not burden a server.
-const CLIENT_EVERY: Duration = Duration::from_secs(2);
-/// A client's probe interval while the cluster is not ready.
-const CLIENT_RETRY: Duration = Duration::from_millis(250);
+/// notices a lost leader within seconds, yet the clients do not burden a server.
+const CLIENT_EVERY: FleetInterval = FleetInterval {
+    least: Duration::from_secs(2),
+    per_second: 1_000,
+};
+/// A client's probe interval while the cluster is not ready. It then asks up to three servers, so
+/// the fleet's limit on probes is the same.
+const CLIENT_RETRY: FleetInterval = FleetInterval {
+    least: Duration::from_millis(250),
+    per_second: 333,
+};
 /// Maximum number of servers that a client asks each time it checks whether the cluster is ready.
 /// The client tries further servers only if the first is unresponsive or has no leader. Three tries
 /// reach a live server even if two of five are down.
 const CLIENT_TRIES: usize = 3;
 /// Interval at which a client probes all servers and picks the server to send its requests to. Up
 /// to 50% jitter is added, as in Consul.
-const RANK_EVERY: Duration = Duration::from_mins(2);
+/// The rate is low because each ranking opens connections.
+const RANK_EVERY: FleetInterval = FleetInterval {
+    least: Duration::from_mins(2),
+    per_second: 20,
+};
 /// Maximum random delay before a client reconsiders which server to use, after a server was added
 /// or removed. A new server thus gets its share of clients soon, but not all at once.
-const RANK_WITHIN: Duration = Duration::from_secs(5);
+const RANK_WITHIN: FleetInterval = FleetInterval {
+    least: Duration::from_secs(5),
+    per_second: 100,
+};
 
 /// Sends probes to other servers and records the results in the peer table.
 #[derive(Debug)]
@@ -91,8 +105,8 @@ impl Prober {
     /// Runs on a client agent until the agent stops. Probes the servers, both periodically and when
     /// another task asks.
     pub(crate) async fn run_client(self, registered: watch::Receiver<bool>) {
-        let peers = Arc::clone(&self.peers);
-        tokio::join!(client_rounds(&peers, registered), self.send_batches());
+        let (peers, pool) = (Arc::clone(&self.peers), self.pool.clone());
+        tokio::join!(client_rounds(&peers, &pool, registered), self.send_batches());
     }
 
     /// Sends the queued probes and records their results.
@@ -168,24 +182,37 @@ async fn hand_over(raft: &Raft, status: &Status) {
     }
 }
 
-async fn client_rounds(peers: &Peers, mut registered: watch::Receiver<bool>) {
+async fn client_rounds(peers: &Peers, pool: &Pool, mut registered: watch::Receiver<bool>) {
     let mut members = peers.gossip.watch();
     let (mut known, mut rank_at) = (BTreeSet::new(), Instant::now());
+    let mut failures = 0_u32;
     loop {
         let servers: Vec<Probe> = peers.table(|table, _| table.servers().collect());
         let is_ready = ask_reason(peers, &servers).await;
-        let now = Instant::now();
+        let (now, fleet) = (Instant::now(), peers.fleet());
         let addresses: BTreeSet<_> = servers.iter().map(|server| server.addr).collect();
         if addresses != known {
             known = addresses;
-            rank_at = rank_at.min(now + RANK_WITHIN.mul_f64(rand::random()));
+            rank_at = rank_at.min(now + RANK_WITHIN.at(fleet).mul_f64(rand::random()));
         }
         if now >= rank_at && !known.is_empty() {
+            // The first probes open the connections, so that the second ones compare fairly.
+            peers.probe(servers.clone()).await;
             peers.probe(servers).await;
             peers.table(|table, _| table.rank(rand::random));
-            rank_at = now + RANK_EVERY + RANK_EVERY.mul_f64(rand::random()) / 2;
+            rank_at = now + RANK_EVERY.at(fleet).mul_f64(rand::random_range(1.0..1.5));
         }
-        let pause = if is_ready { CLIENT_EVERY } else { CLIENT_RETRY };
+        let pause = if is_ready {
+            // With one connection for each client, more servers hold more clients.
+            if let Some(server) = peers.table(|table, _| table.servers().next()) {
+                pool.close_others(server.addr);
+            }
+            CLIENT_EVERY.at(fleet)
+        } else {
+            CLIENT_RETRY.backoff(fleet, failures)
+        };
+        failures = if is_ready { 0 } else { failures.saturating_add(1) };
+        let pause = pause.mul_f64(rand::random_range(0.75..=1.0));
         tokio::select! {
             () = sleep_until(now + pause), if !known.is_empty() => {}
             Ok(()) = members.changed(), if known.is_empty() => {}

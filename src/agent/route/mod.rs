@@ -30,12 +30,18 @@ use crate::http::NodeError;
 use crate::peers::Probe;
 use crate::rpc::{Outcome, Pool, RpcError};
 use crate::telemetry::series;
+use crate::types::FleetInterval;
 use handlers::local::Local;
 
 /// Initial retry backoff. It doubles up to [`PAUSE_MAX`], and is cut short when the leader changes.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// Maximum backoff between two attempts.
+/// Maximum backoff between two attempts in a small cluster, and during an election.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// In a longer outage, a client's backoff grows to this, by a quarter each time.
+const PAUSE_OUTAGE: FleetInterval = FleetInterval {
+    least: Duration::from_millis(100),
+    per_second: 1_000,
+};
 /// How long a client waits for the response to a read before probing whether the server hangs. The
 /// wait doubles after each probe.
 ///
@@ -152,10 +158,19 @@ impl Router {
                     return Err(last);
                 }
                 Box::pin(self.wait(pause, leader)).await;
-                pause = (pause * 2).min(PAUSE_MAX);
+                pause = self.next_pause(pause);
                 request.limit_wait(deadline.saturating_duration_since(Instant::now() + self.hold));
             }
         }
+    }
+
+    fn next_pause(&self, pause: Duration) -> Duration {
+        if pause < PAUSE_MAX || self.local.is_some() {
+            return (pause * 2).min(PAUSE_MAX);
+        }
+        let most = PAUSE_OUTAGE.at(self.peers.fleet());
+        let next = (pause + pause / 4).min(most);
+        next.mul_f64(rand::random_range(0.9..=1.0)).max(PAUSE_MAX)
     }
 
     /// Tells readiness about a write that has failed after a long wait.

@@ -13,7 +13,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use rand::RngExt as _;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
 
 use super::Parts;
 use crate::agent::protocol::{call, upgrade};
@@ -27,14 +27,17 @@ use crate::services::Catalogue;
 use crate::state::{
     Answer, Applied, CatalogNode, Command, NodeEntry, NodeInfo, NodeItems, NodeRecord, Query,
 };
-use crate::types::{Announcement, CONSUL_VERSION, MemberStatus};
+use crate::types::{Announcement, CONSUL_VERSION, FleetInterval, MemberStatus};
 
 /// How long a blocking read of another node's catalog entry waits for a change.
 const BLOCKING_WAIT: Duration = Duration::from_mins(5);
 /// When the leader or the set of servers changes, every agent syncs its services with the
 /// catalog. Each agent first waits a random time up to this limit, to spread the load (as in
 /// Consul).
-const SYNC_JITTER: Duration = Duration::from_secs(3);
+const SYNC_JITTER: FleetInterval = FleetInterval {
+    least: Duration::from_secs(3),
+    per_second: 250,
+};
 
 /// Reads and writes the service catalog by sending requests to the servers.
 #[derive(Debug, Clone)]
@@ -202,6 +205,7 @@ pub(crate) async fn sync_on_changes(
     };
     let mut members = parts.gossip.watch();
     let mut known = (servers(), view.borrow().leader);
+    let mut due = None;
     loop {
         tokio::select! {
             Ok(()) = settings.changed() => {
@@ -213,6 +217,10 @@ pub(crate) async fn sync_on_changes(
                 services.look_again();
                 continue;
             }
+            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
+                due = None;
+                services.look_again();
+            }
             Ok(()) = members.changed() => {}
             Ok(()) = view.changed() => {}
             else => return,
@@ -220,9 +228,8 @@ pub(crate) async fn sync_on_changes(
         let now = (servers(), view.borrow().leader);
         if now != known {
             known = now;
-            let pause = SYNC_JITTER.mul_f64(rand::rng().random());
-            sleep(pause).await;
-            services.look_again();
+            let pause = SYNC_JITTER.at(parts.peers.fleet());
+            due.get_or_insert_with(|| Instant::now() + pause.mul_f64(rand::rng().random()));
         }
     }
 }

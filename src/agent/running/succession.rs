@@ -24,10 +24,13 @@ use crate::bootstrap::{Follower, Offer, Predecessors, Succession, consider};
 use crate::datadir::{DataDirError, Home};
 use crate::gossip::ConflictKind;
 use crate::http::NodeError;
-use crate::types::{ClusterId, Reason, short_list};
+use crate::types::{ClusterId, FleetInterval, Reason, short_list};
 
 /// How often an agent that does not serve looks for a successor.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: FleetInterval = FleetInterval {
+    least: Duration::from_secs(1),
+    per_second: 500,
+};
 /// How often a server that serves compares its record with those of the other servers.
 const SHARE_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -44,7 +47,8 @@ pub(crate) async fn run(parts: Arc<Parts>, evidence: watch::Receiver<Evidence>) 
         sleep(if is_ready() {
             SHARE_INTERVAL
         } else {
-            POLL_INTERVAL
+            let fleet = parts.raft.as_ref().map_or_else(|| parts.peers.fleet(), |_| 0);
+            POLL_INTERVAL.at(fleet).mul_f64(rand::random_range(0.75..=1.0))
         })
         .await;
         let mut done = Ok(());
@@ -169,7 +173,7 @@ impl Parts {
         let predecessors = offer.predecessors.clone();
         self.membership.add_predecessors(predecessors).await?;
         let stored = self.dir.work(move |dir| {
-            // Keep the other clients: a join that they refuse tells them of the new cluster.
+            // Keep the other clients, in case these servers move before the restart.
             let mut others = dir.peers()?;
             others.retain(|(_, addr)| homes.iter().all(|(_, server)| server != addr));
             homes.extend(others);
