@@ -257,7 +257,11 @@ impl<S: Dispatch> Shared<S> {
     ///
     /// We reply even if the cluster id or protocol version differs, so that the peer can report why
     /// the connection failed. Only a server may come without a slot.
-    async fn handshake(&self, mut stream: Stream, addr: SocketAddr) -> Result<(Opened, Option<SemaphorePermit<'_>>), HelloError> {
+    async fn handshake(
+        &self,
+        mut stream: Stream,
+        addr: SocketAddr,
+    ) -> Result<(Opened, Option<SemaphorePermit<'_>>), HelloError> {
         let opening = hello::first(&mut stream).await?;
         let is_plain = opening != TLS_FIRST_BYTE;
         let (mut accepted, node) = match self.open(stream, opening).await? {

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use super::key::Key;
+use crate::acl::Secret;
 use crate::types::SessionId;
 
 /// A part of the state that a blocking query can watch.
@@ -35,8 +36,10 @@ pub(crate) enum Topic {
     Autopilot,
     /// Any ACL object.
     Acls,
-    /// The rights of any existing token.
+    /// The rights of many tokens, or of callers without one.
     Rights,
+    /// The token with this secret.
+    Token(Secret),
     /// Any prepared query.
     PreparedQueries,
 }

@@ -52,7 +52,7 @@ pub use txn::{KvVerb, TxnDone, TxnOp, TxnResult, TxnVerb};
 use serde::{Deserialize, Serialize};
 
 use crate::types::RaftId;
-use acl::{Acls, Lookup, View};
+use acl::{Acls, View};
 use catalog::lower;
 use catalog::nodes::Nodes;
 use kv::Kv;
@@ -395,8 +395,7 @@ impl State {
             Query::Txn(_) => Interest::Topics(Vec::new()),
             Query::Prepared(read) => Interest::Topics(read.0.topics()),
             Query::Events => one(Topic::Events),
-            Query::Acl(query) if *query.0 == Lookup::Rights => one(Topic::Rights),
-            Query::Acl(_) => one(Topic::Acls),
+            Query::Acl(query) => Interest::Topics(query.0.topics()),
         }
     }
 }

@@ -210,7 +210,11 @@ pub(crate) async fn enrol_and_join(
 }
 
 /// Exchanges member lists with `targets`: with all at once, or in turn until one has answered.
-pub(super) async fn contact(gossip: &Gossip, targets: &[SocketAddr], needs_one: bool) -> JoinReport {
+pub(super) async fn contact(
+    gossip: &Gossip,
+    targets: &[SocketAddr],
+    needs_one: bool,
+) -> JoinReport {
     if !needs_one {
         return gossip.join(targets).await;
     }

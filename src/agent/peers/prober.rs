@@ -106,7 +106,10 @@ impl Prober {
     /// another task asks.
     pub(crate) async fn run_client(self, registered: watch::Receiver<bool>) {
         let (peers, pool) = (Arc::clone(&self.peers), self.pool.clone());
-        tokio::join!(client_rounds(&peers, &pool, registered), self.send_batches());
+        tokio::join!(
+            client_rounds(&peers, &pool, registered),
+            self.send_batches()
+        );
     }
 
     /// Sends the queued probes and records their results.
@@ -211,7 +214,11 @@ async fn client_rounds(peers: &Peers, pool: &Pool, mut registered: watch::Receiv
         } else {
             CLIENT_RETRY.backoff(fleet, failures)
         };
-        failures = if is_ready { 0 } else { failures.saturating_add(1) };
+        failures = if is_ready {
+            0
+        } else {
+            failures.saturating_add(1)
+        };
         let pause = pause.mul_f64(rand::random_range(0.75..=1.0));
         tokio::select! {
             () = sleep_until(now + pause), if !known.is_empty() => {}

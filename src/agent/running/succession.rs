@@ -47,8 +47,13 @@ pub(crate) async fn run(parts: Arc<Parts>, evidence: watch::Receiver<Evidence>) 
         sleep(if is_ready() {
             SHARE_INTERVAL
         } else {
-            let fleet = parts.raft.as_ref().map_or_else(|| parts.peers.fleet(), |_| 0);
-            POLL_INTERVAL.at(fleet).mul_f64(rand::random_range(0.75..=1.0))
+            let fleet = parts
+                .raft
+                .as_ref()
+                .map_or_else(|| parts.peers.fleet(), |_| 0);
+            POLL_INTERVAL
+                .at(fleet)
+                .mul_f64(rand::random_range(0.75..=1.0))
         })
         .await;
         let mut done = Ok(());

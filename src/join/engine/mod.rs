@@ -9,8 +9,8 @@ mod round;
 use super::budget::Budget;
 use super::evidence::Contacts;
 use super::{
-    Actions, Activity, Cost, Event, Evidence, Manner, Outcome, Policy, Reason, Source, SourceId, Token,
-    Waker, backoff,
+    Actions, Activity, Cost, Event, Evidence, Manner, Outcome, Policy, Reason, Source, SourceId,
+    Token, Waker, backoff,
 };
 
 /// The retry-join state machine. See the [module documentation](crate::join) for how to drive it.

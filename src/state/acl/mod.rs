@@ -58,8 +58,18 @@ pub(crate) enum Lookup {
     /// The token with this accessor, followed by its roles and policies.
     Expanded(String),
     List(Kind, ListFilter),
-    /// Has no result. Watching it tells that the rights of a token may have changed.
+    /// Has no result. Watching it tells that the rights of a caller without a token may have changed.
     Rights,
+}
+
+impl Lookup {
+    pub(super) fn topics(&self) -> Vec<Topic> {
+        match self {
+            Self::Rights => vec![Topic::Rights],
+            Self::Secret(secret) => vec![Topic::Rights, Topic::Token(secret.clone())],
+            _ => vec![Topic::Acls],
+        }
+    }
 }
 
 impl From<Change> for Command {
@@ -307,6 +317,7 @@ impl Acls {
     /// this checks again what such a race could break.
     pub(crate) fn apply(&mut self, index: u64, change: &Change, changes: &mut Changes) -> Applied {
         let mut affects_rights = !matches!(change, Change::Create(_));
+        let concerned = self.concerned(change);
         let done = match change {
             Change::Create(object) => self.put(index, object, true),
             Change::Update(object) => self.put(index, object, false),
@@ -339,9 +350,33 @@ impl Acls {
         changes.note(Topic::Acls);
         if affects_rights {
             self.rights_index = index;
-            changes.note(Topic::Rights);
         }
+        changes.topics.extend(concerned);
         Applied::Done
+    }
+
+    /// Whose rights a change concerns. Vault and Nomad create and delete tokens all the time, which
+    /// must not wake the callers of other tokens.
+    fn concerned(&self, change: &Change) -> Vec<Topic> {
+        let topic = |object: &Object| match object.token() {
+            Some(token) if object.id != ANONYMOUS_ID => Topic::Token(token.secret.clone()),
+            _ => Topic::Rights,
+        };
+        match change {
+            Change::Create(new) => new.token().map(|_| topic(new)).into_iter().collect(),
+            Change::Update(new) => {
+                let old = self.get(new.kind(), &new.id);
+                old.into_iter().chain([new]).map(topic).collect()
+            }
+            Change::Delete(Kind::Token, ids) => {
+                let old = ids.iter().filter_map(|id| self.get(Kind::Token, id));
+                old.map(topic).collect()
+            }
+            Change::Replicate(batch) if self.keeps_source(batch) => {
+                self.touched_by(batch).into_iter().map(topic).collect()
+            }
+            _ => vec![Topic::Rights],
+        }
     }
 
     /// The error for a second bootstrap.

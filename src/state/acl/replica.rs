@@ -208,6 +208,18 @@ impl Acls {
         old.is_none_or(|old| old.description != new.description || old.body != new.body)
     }
 
+    pub(super) fn keeps_source(&self, batch: &Batch) -> bool {
+        self.source == batch.source
+    }
+
+    /// The objects that a batch deletes, replaces or adds.
+    pub(super) fn touched_by<'a>(&'a self, batch: &'a Batch) -> Vec<&'a Object> {
+        let deleted = batch.delete.iter();
+        let deleted = deleted.filter_map(|(kind, id)| self.get(*kind, id));
+        let replaced = batch.put.iter().flat_map(|new| self.replaced_by(new));
+        deleted.chain(replaced).chain(&batch.put).collect()
+    }
+
     /// Applies a batch. Returns whether the rights of an existing token may have changed.
     pub(super) fn apply_batch(&mut self, index: u64, batch: &Batch) -> bool {
         let mut affects_rights = self.source != batch.source || !batch.delete.is_empty();

@@ -243,3 +243,29 @@ fn source_is_kept_in_snapshots_but_not_in_backups() {
     imported.acls.prepare_to_replace(&copy.acls, 100);
     assert_eq!(imported.acls.source(), Some(ClusterId::new(1)));
 }
+
+#[test]
+fn change_of_a_token_wakes_only_its_callers() {
+    let mut state = State::default();
+    put(&mut state, policy(1, "a"), true);
+    put(&mut state, token(2, "a"), true);
+    put(&mut state, token(3, "a"), true);
+    let of_token = |number: u8| Lookup::Secret(id(number + 100).as_str().into());
+    let watched = [of_token(2), of_token(3), Lookup::Rights].map(|it| it.topics());
+    let anonymous = state.acls.anonymous().unwrap().clone();
+    let update = state.acls.check_put(token(3, "a"), false, 0).unwrap();
+    for (change, woken) in [
+        (update, [false, true, false]),
+        (
+            Change::Delete(Kind::Token, vec![id(2)]),
+            [true, false, false],
+        ),
+        (Change::Update(anonymous), [true; 3]),
+        (Change::Delete(Kind::Policy, vec![id(1)]), [true; 3]),
+    ] {
+        let mut changes = Changes::default();
+        state.acls.apply(9, &change, &mut changes);
+        let wakes = |topics: &Vec<Topic>| topics.iter().any(|it| changes.topics.contains(it));
+        assert_eq!(watched.each_ref().map(wakes), woken, "{change:?}");
+    }
+}

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::acl::Guard;
-use crate::acl::{ApiCaller, Authorizer, Level, Resource, Rule};
+use crate::acl::{ApiCaller, Authorizer, Kind, Level, Resource, Rule};
 use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Response};
 use crate::api::{
@@ -22,8 +22,8 @@ use crate::api::{
 use crate::host::lock;
 use crate::http::{Consistency, Found, NodeError, Read};
 use crate::raft::{Freshness, Raft, ReadError, ServerState};
-use crate::state::State;
-use crate::state::acl::Lookup;
+use crate::state::acl::{ListFilter, Lookup};
+use crate::state::{Query, State};
 
 /// A read of up to this many rows runs on the caller's task.
 const INLINE_ROWS_MAX: usize = INLINE_BYTES_MAX / ROW_BYTES;
@@ -248,7 +248,7 @@ impl Reads {
         let (selection, deadline) = (&select.selection, Instant::now() + select.wait);
         let (caller, mut authorizer) = admitted;
         let mut slot = self.slot(selection, &authorizer);
-        let rights = self.guard.config.enabled.then(|| Lookup::Rights.into());
+        let rights = self.guard.config.enabled.then(|| rights(caller, selection));
         let watch = self.raft.watch(selection.dependencies().chain(rights));
         let (mut seen, mut is_over) = (None, false);
         loop {
@@ -352,6 +352,17 @@ impl Reads {
             last_contact_ms: millis(age.unwrap_or_default()),
         }
     }
+}
+
+/// What a read watches to learn that its rights have changed.
+fn rights(caller: &ApiCaller, selection: &Selection) -> Query {
+    match &caller.token {
+        // A prepared query may have any token of its own, and be given another while the read waits.
+        _ if selection.executes().is_some() => Lookup::List(Kind::Token, ListFilter::default()),
+        Some(secret) => Lookup::Secret(secret.clone()),
+        None => Lookup::Rights,
+    }
+    .into()
 }
 
 /// The index of a list also covers the caller's rights, because they decide what it shows. A key

@@ -28,32 +28,45 @@ use crate::state::{Command, State};
 use crate::types::NodeId;
 
 /// How many rules the cached authorizers may hold together, at 24 bytes each, plus long names.
-/// A token counts as ten rules more.
+/// A token counts as thirty rules more.
 const CACHED_RULES_MAX: usize = 500_000;
 
-/// Authorizers by secret, all of one version of the rights.
+/// Authorizers by secret.
 #[derive(Debug, Default)]
 struct Cache {
-    rights_index: u64,
     rules: usize,
-    by_secret: HashMap<Option<Secret>, Arc<Authorizer>>,
+    by_secret: HashMap<Option<Secret>, Cached>,
+}
+
+#[derive(Debug)]
+struct Cached {
+    /// The version of all rights at which the token last had `grant`.
+    rights_index: u64,
+    grant: Grant,
+    authorizer: Arc<Authorizer>,
 }
 
 impl Cache {
-    fn insert(
+    /// Returns the authorizer of a token that still has the same grant, and notes the new version.
+    fn renew(
         &mut self,
-        (secret, authorizer): (Option<Secret>, Arc<Authorizer>),
-        rules: usize,
+        caller: &ApiCaller,
+        grant: &Grant,
         rights_index: u64,
-    ) {
-        if self.rights_index != rights_index || self.rules > CACHED_RULES_MAX {
-            *self = Self {
-                rights_index,
-                ..Self::default()
-            };
+    ) -> Option<Arc<Authorizer>> {
+        let cached = self.by_secret.get_mut(&caller.token);
+        let cached = cached.filter(|it| it.grant == *grant)?;
+        cached.rights_index = rights_index;
+        Some(Arc::clone(&cached.authorizer))
+    }
+
+    fn insert(&mut self, caller: &ApiCaller, cached: Cached) {
+        if self.rules > CACHED_RULES_MAX {
+            *self = Self::default();
         }
-        self.rules += 10 + rules;
-        self.by_secret.insert(secret, authorizer);
+        let rules = cached.grant.sources.iter().map(|it| it.rules.len());
+        self.rules += 30 + rules.sum::<usize>();
+        self.by_secret.insert(caller.token.clone(), cached);
     }
 }
 
@@ -191,12 +204,13 @@ impl Guard {
         let rights_index = state.acls().rights_index();
         let cached = {
             let cache = lock(&self.cache);
-            let cached = cache.by_secret.get(&caller.token).cloned();
-            cached.filter(|_| cache.rights_index == rights_index)
+            let cached = cache.by_secret.get(&caller.token);
+            let current = cached.filter(|it| it.rights_index == rights_index);
+            current.map(|it| Arc::clone(&it.authorizer))
         };
         let authorizer = match cached {
             Some(cached) => cached,
-            None => self.remember(caller, &self.grant(caller, &state)?, rights_index),
+            None => self.remember(caller, self.grant(caller, &state)?, rights_index),
         };
         if authorizer.is_expired(|| self.now_ms()) {
             return Err(not_found());
@@ -204,16 +218,22 @@ impl Guard {
         Ok(authorizer)
     }
 
-    fn remember(&self, caller: &ApiCaller, grant: &Grant, rights_index: u64) -> Arc<Authorizer> {
+    fn remember(&self, caller: &ApiCaller, grant: Grant, rights_index: u64) -> Arc<Authorizer> {
         if grant.default.is_none() {
             return Authorizer::unrestricted();
         }
-        let authorizer = Arc::new(Authorizer::new(grant));
+        if let Some(same) = lock(&self.cache).renew(caller, &grant, rights_index) {
+            return same;
+        }
+        let authorizer = Arc::new(Authorizer::new(&grant));
         // At index 0 it is still open whether ACLs will be enforced.
         if rights_index > 0 {
-            let rules = grant.sources.iter().map(|it| it.rules.len()).sum();
-            let entry = (caller.token.clone(), Arc::clone(&authorizer));
-            lock(&self.cache).insert(entry, rules, rights_index);
+            let cached = Cached {
+                rights_index,
+                grant,
+                authorizer: Arc::clone(&authorizer),
+            };
+            lock(&self.cache).insert(caller, cached);
         }
         authorizer
     }
@@ -433,20 +453,40 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cache_is_bounded_by_rule_count_and_cleared_on_acl_change() {
-        let entry = |n: usize| {
-            (
-                ApiCaller::with_token(&n.to_string()).token,
-                Authorizer::unrestricted(),
-            )
-        };
+    fn cache_is_bounded_by_rule_count() {
+        let rule = crate::acl::Rule::new(Acl, "", Read);
+        let mut grant = Grant::new(Holder::Unresolved, None);
+        grant.sources.push(crate::acl::Source {
+            origin: String::new(),
+            rules: vec![rule; CACHED_RULES_MAX / 10].into(),
+        });
         let mut cache = Cache::default();
         for n in 0..100 {
-            cache.insert(entry(n), CACHED_RULES_MAX / 10, 1);
+            let cached = Cached {
+                rights_index: 1,
+                grant: grant.clone(),
+                authorizer: Authorizer::unrestricted(),
+            };
+            cache.insert(&ApiCaller::with_token(&n.to_string()), cached);
             assert_eq!(cache.by_secret.len(), n % 10 + 1);
         }
-        cache.insert(entry(0), 0, 1);
-        cache.insert(entry(1), 0, 2);
-        assert_eq!(cache.by_secret.len(), 1);
+    }
+
+    #[test]
+    fn cached_rights_outlive_changes_of_other_tokens_only() {
+        let (mut cache, caller) = (Cache::default(), ApiCaller::with_token("secret"));
+        let mut grant = Grant::new(Holder::Unresolved, Some(DefaultPolicy::Deny));
+        let authorizer = Arc::new(Authorizer::new(&grant));
+        let cached = Cached {
+            rights_index: 1,
+            grant: grant.clone(),
+            authorizer: Arc::clone(&authorizer),
+        };
+        cache.insert(&caller, cached);
+        let renewed = cache.renew(&caller, &grant, 2).unwrap();
+        assert!(Arc::ptr_eq(&renewed, &authorizer));
+        grant.index = 3;
+        assert!(cache.renew(&caller, &grant, 3).is_none());
+        assert_eq!(cache.by_secret[&caller.token].rights_index, 2);
     }
 }
