@@ -93,6 +93,10 @@ simulate-cold SEED:
 simulate-succession SEED:
     cargo run --release -p quorate-simulation -- --succession {{SEED}}
 
+# Count the lookups of a simulated fleet, and replace all its servers; an odd seed names a successor: just simulate-fleet 500 1
+simulate-fleet CLIENTS SEED:
+    cargo run --release -p quorate-simulation -- --quiet --fleet {{CLIENTS}} {{SEED}}
+
 # Run many simulations of all kinds, each in its own process, and print what failed: just simulate-many 2000 [FIRST]
 simulate-many N="200" FIRST="0":
     cargo run --release -p quorate-simulation -- --many {{N}} {{FIRST}}

@@ -17,6 +17,35 @@ pub const JOIN: &str = "provider=hetzner api_token=simulated";
 /// The API's latency, in milliseconds.
 const THINKS_MS: std::ops::RangeInclusive<u64> = 50..=500;
 
+/// The quota of EC2: one call in this many milliseconds, and a hundred at once.
+const CALL_MS: u64 = 50;
+const BURST: u64 = 100;
+
+/// The calls of all computers, and their shared quota.
+#[derive(Debug, Default)]
+pub struct Quota {
+    /// Whether the quota is that of EC2. Otherwise there is none.
+    pub is_limited: bool,
+    /// The caller of each call, including those that were refused.
+    pub calls: Vec<IpAddr>,
+    /// When the calls so far will have been paid for.
+    paid_at: u64,
+}
+
+impl Quota {
+    /// Whether the next call would be refused.
+    pub const fn is_spent(&self, now: u64) -> bool {
+        self.is_limited && self.paid_at >= now + BURST * CALL_MS
+    }
+
+    fn count(&mut self, from: IpAddr, now: u64) {
+        self.calls.push(from);
+        if !self.is_spent(now) {
+            self.paid_at = self.paid_at.max(now) + CALL_MS;
+        }
+    }
+}
+
 /// The API, asked from one address.
 #[derive(Debug)]
 pub struct Cloud {
@@ -36,7 +65,9 @@ impl Http for Cloud {
         Box::pin(async move {
             let thinks = rand::rng().random_range(THINKS_MS);
             sleep(Duration::from_millis(thinks)).await;
-            let (status, body) = if self.net.is_throttled() {
+            let (is_throttled, now) = (self.net.is_throttled(), self.net.now());
+            self.net.quota(|quota| quota.count(self.ip, now));
+            let (status, body) = if is_throttled {
                 let error = r#"{"error":{"code":"rate_limit_exceeded","message":"limit reached"}}"#;
                 (429, error.to_owned())
             } else if request.url.path() == "/v1/servers" {

@@ -72,6 +72,10 @@ impl Host for SimHost {
     fn store(&self) -> Option<Arc<dyn Store>> {
         Some(Arc::new(self.disk.clone()))
     }
+
+    fn connections_max(&self) -> usize {
+        self.net.connections_max()
+    }
 }
 
 /// What names resolve to, seen from one address.

@@ -1,7 +1,8 @@
 //! Simulates whole agents. `simulate SEED` runs one *season* (a run with random faults) and prints
 //! its trace. `simulate --cold SEED` runs one cold start without faults, and `--succession SEED`
 //! replaces a cluster. A leading `--quiet` prints only the result.
-//! `simulate --many N [FIRST]` runs all three for many seeds, each in its own process,
+//! `simulate --fleet CLIENTS SEED` counts the lookups of many clients.
+//! `simulate --many N [FIRST]` runs the first three for many seeds, each in its own process,
 //! because the seed is global to the process.
 //!
 //! Exits with 0 if all checks pass. Otherwise prints a command that reproduces the failure and
@@ -14,6 +15,7 @@ mod cold;
 mod computer;
 mod disk;
 mod entropy;
+mod fleet;
 mod history;
 mod host;
 mod isolation;
@@ -74,36 +76,41 @@ fn main() -> ExitCode {
         ["--succession", seed] if number(seed).is_some() => {
             one(Run::Succession, number(seed).unwrap_or(0), is_told)
         }
+        ["--fleet", clients, seed] => match (clients.parse(), number(seed)) {
+            (Ok(clients), Some(seed)) => checked(seed, is_told, || fleet::run(clients, seed)),
+            _ => usage(),
+        },
         [seed] if number(seed).is_some() => one(Run::Season, number(seed).unwrap_or(0), is_told),
-        _ => {
-            println!(
-                "usage: simulate [--quiet] [--cold | --succession] SEED | --many COUNT [FIRST]"
-            );
-            ExitCode::from(2)
-        }
+        _ => usage(),
     }
+}
+
+fn usage() -> ExitCode {
+    println!(
+        "usage: simulate [--quiet] [--cold | --succession | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
+    );
+    ExitCode::from(2)
 }
 
 /// Runs one simulation: random faults or a cold start.
 fn one(run: Run, seed: u64, is_told: bool) -> ExitCode {
+    checked(seed, is_told, || match run {
+        Run::Season => println!("{HEALED} {} ms after the faults", Season::new(seed).run()),
+        Run::Cold => {
+            if let Some(Figures { led_ms, joined_ms }) = Cold::new(seed).run() {
+                println!("{LED} {led_ms} ms after enough, {JOINED} {joined_ms} ms after all");
+            }
+        }
+        Run::Succession => succession::run(seed),
+    })
+}
+
+/// Runs a simulation with a seed, and prints what failed.
+fn checked(seed: u64, is_told: bool, run: impl FnOnce()) -> ExitCode {
     entropy::seed(seed);
     story::begin(is_told);
-    let figures = match run {
-        Run::Season => {
-            println!("{HEALED} {} ms after the faults", Season::new(seed).run());
-            None
-        }
-        Run::Cold => Cold::new(seed).run(),
-        Run::Succession => {
-            succession::run(seed);
-            None
-        }
-    };
-    let failures = story::failures();
-    let sum = story::sum();
-    if let Some(Figures { led_ms, joined_ms }) = figures {
-        println!("{LED} {led_ms} ms after enough, {JOINED} {joined_ms} ms after all");
-    }
+    run();
+    let (failures, sum) = (story::failures(), story::sum());
     if failures.is_empty() {
         println!("seed {seed}: everything held; sum {sum:016x}");
         return ExitCode::SUCCESS;

@@ -16,6 +16,7 @@ use std::task::Waker;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
+use crate::cloud::Quota;
 use dial::Dialling;
 use stream::Pipe;
 pub use stream::SimStream;
@@ -70,6 +71,9 @@ struct Inner {
     suspended: BTreeSet<IpAddr>,
     /// Until when the cloud's API refuses all calls.
     throttled_until: u64,
+    quota: Quota,
+    /// How many connections a server port may hold.
+    connections_max: usize,
     events: BTreeMap<(u64, u64), Event>,
     ports: BTreeMap<SocketAddr, Port>,
     listeners: BTreeMap<SocketAddr, Listening>,
@@ -127,6 +131,8 @@ impl Net {
             cuts: BTreeSet::new(),
             suspended: BTreeSet::new(),
             throttled_until: 0,
+            quota: Quota::default(),
+            connections_max: usize::MAX,
             events: BTreeMap::new(),
             ports: BTreeMap::new(),
             listeners: BTreeMap::new(),
@@ -206,7 +212,22 @@ impl Net {
     /// Whether the cloud's API refuses calls.
     pub fn is_throttled(&self) -> bool {
         let inner = self.inner();
-        inner.now < inner.throttled_until
+        inner.now < inner.throttled_until || inner.quota.is_spent(inner.now)
+    }
+
+    /// Reads or changes the quota of the cloud's API.
+    pub fn quota<T>(&self, work: impl FnOnce(&mut Quota) -> T) -> T {
+        work(&mut self.inner().quota)
+    }
+
+    /// Limits the server ports that are opened from now on.
+    pub fn set_connections_max(&self, count: usize) {
+        self.inner().connections_max = count;
+    }
+
+    /// How many connections a server port may hold.
+    pub fn connections_max(&self) -> usize {
+        self.inner().connections_max
     }
 
     /// Powers an address on. Its earlier connections are no longer valid.

@@ -40,7 +40,8 @@ const fn causes(reason: Reason) -> &'static [Fault] {
         Reason::OnlySelf | Reason::DiscoveryEmpty | Reason::DiscoveryFailed => &[PartialList],
         Reason::Throttled => &[Throttling],
         Reason::PeersUnreachable | Reason::NoServers => &[Network, ServerDown, PartialList],
-        Reason::Looking | Reason::PortUnreached | Reason::ServersSilent => &[Network, ServerDown],
+        Reason::Looking => &[Network, ServerDown, Throttling],
+        Reason::PortUnreached | Reason::ServersSilent => &[Network, ServerDown],
         Reason::WaitingForServers | Reason::WaitingUnknownPeers | Reason::WaitingForProposer => {
             &[Network, ServerDown, PartialList, Throttling]
         }
