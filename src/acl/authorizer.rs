@@ -66,6 +66,21 @@ pub(crate) struct Grant {
 }
 
 impl Grant {
+    /// The rights of the servers' token in the secret file. It is stored nowhere, so it needs no
+    /// leader and outlasts a restore.
+    pub(crate) fn of_server(default: DefaultPolicy) -> Self {
+        let rules = [
+            Rule::new(Resource::Node, "", Level::Write),
+            Rule::new(Resource::Service, "", Level::Write),
+            Rule::new(Resource::Query, "", Level::Read),
+        ];
+        let (origin, rules) = ("the secret file".to_owned(), rules.into());
+        Self {
+            sources: vec![Source { origin, rules }],
+            ..Self::new(Holder::Token("server".into()), Some(default))
+        }
+    }
+
     /// A grant without rules.
     pub(crate) const fn new(holder: Holder, default: Option<DefaultPolicy>) -> Self {
         Self {

@@ -130,7 +130,8 @@ fn banner(config: &AgentConfig, world: &mut World) {
         "Cluster Addr",
         format!("{} (LAN: {})", config.advertise_addr, config.ports.serf_lan),
     );
-    line("Gossip Encryption", config.encrypt.is_some().to_string());
+    let encrypts = config.encrypt.is_some() || config.secret.is_set();
+    line("Gossip Encryption", encrypts.to_string());
     if config.enrolment.proof_kind().is_some() {
         line(
             "Enrolment",

@@ -36,6 +36,7 @@ mod process;
 mod reload;
 mod rtt;
 mod screen;
+mod secret_file;
 mod secure_join;
 mod services;
 mod snapshot;
@@ -198,7 +199,7 @@ enum Command {
     Keyring(keyring::Keyring),
     Login(login::Login),
     Logout(login::Logout),
-    /// Manage join tokens, enrolled nodes and the node CA
+    /// Manage the secret file, join tokens, enrolled nodes and the node CA
     #[command(subcommand, arg_required_else_help = true)]
     SecureJoin(secure_join::SecureJoin),
     Rtt(rtt::Rtt),

@@ -1,9 +1,10 @@
-//! `secure-join`: join tokens, enrolled nodes and the node CA.
+//! `secure-join`: the secret file, join tokens, enrolled nodes and the node CA.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::connect::AgentOptions;
+use super::secret_file::SecretFile;
 use super::{Failure, World, table};
 use crate::http::{Client, ClientError};
 
@@ -11,6 +12,15 @@ const TOKENS: &str = "/v1/secure-join/tokens";
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum SecureJoin {
+    #[command(flatten)]
+    File(SecretFile),
+    #[command(flatten)]
+    Cluster(Cluster),
+}
+
+/// The commands that an agent carries out.
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Cluster {
     /// Create, list and delete join tokens
     #[command(subcommand, arg_required_else_help = true)]
     Token(Token),
@@ -80,6 +90,15 @@ pub(super) struct Create {
 
 impl SecureJoin {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        match self {
+            Self::File(command) => command.run(world),
+            Self::Cluster(command) => command.run(world).await,
+        }
+    }
+}
+
+impl Cluster {
+    async fn run(self, world: &mut World) -> Result<(), Failure> {
         let (Self::List(agent)
         | Self::RotateCa(agent)
         | Self::Revoke(Node { agent, .. })

@@ -25,6 +25,10 @@ pub(crate) struct AclConfig {
     /// `acl.enable_token_replication`.
     pub(crate) replicates_tokens: bool,
     pub(crate) initial_management: Option<Secret>,
+    /// From the secret file: the tokens that servers accept from each other, this server's first.
+    pub(crate) server_tokens: Vec<Secret>,
+    /// From the secret file: former management tokens, which the leader deletes.
+    pub(crate) retired_tokens: Vec<Secret>,
     pub(crate) tokens: AgentTokens,
 }
 
@@ -43,6 +47,8 @@ impl Default for AclConfig {
             primary: None,
             replicates_tokens: false,
             initial_management: None,
+            server_tokens: Vec::new(),
+            retired_tokens: Vec::new(),
             tokens: AgentTokens::default(),
         }
     }

@@ -22,6 +22,7 @@ pub struct AgentConfig {
     pub(crate) gossip_lan: GossipLan,
     pub(crate) enrolment: super::EnrolmentConfig,
     pub(crate) acl: AclConfig,
+    pub(crate) secret: super::secret::SecretConfig,
 }
 
 /// The cache for DNS lookups.
@@ -67,6 +68,7 @@ impl From<Config> for AgentConfig {
             gossip_lan: GossipLan::default(),
             enrolment: super::EnrolmentConfig::default(),
             acl: AclConfig::default(),
+            secret: super::secret::SecretConfig::default(),
         }
     }
 }
@@ -100,7 +102,8 @@ impl AgentConfig {
 
     /// Whether the HTTPS port is served with a certificate that the cluster issues.
     pub(crate) fn awaits_https_certificate(&self) -> bool {
-        self.enrolment.proof_kind().is_some() && self.tls_of_https().cert_file.is_none()
+        let is_issued = self.enrolment.proof_kind().is_some() || self.secret.is_set();
+        is_issued && self.tls_of_https().cert_file.is_none()
     }
 
     /// Loads the certificates of the HTTPS port.

@@ -1,10 +1,37 @@
-//! Wraps the gossip encryption key so that it is not printed.
+//! The gossip encryption key, wrapped so that it is not printed, and the servers' secret file.
 
 use std::fmt;
+use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
+
+use crate::tls::ClusterSecret;
+
+/// Where a server finds its secret file.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct SecretConfig {
+    pub(crate) file: Option<PathBuf>,
+    pub(crate) command: Vec<String>,
+    /// `secure_join.secret`. A starting agent fills it in from the other two.
+    pub(crate) content: Option<ClusterSecret>,
+}
+
+impl SecretConfig {
+    pub(crate) fn is_set(&self) -> bool {
+        self.sources() > 0
+    }
+
+    pub(super) fn sources(&self) -> usize {
+        let given = [
+            self.file.is_some(),
+            !self.command.is_empty(),
+            self.content.is_some(),
+        ];
+        given.into_iter().filter(|is_given| *is_given).count()
+    }
+}
 
 /// A base64 decoder that ignores nonzero trailing bits, as Go's decoder does.
 const BASE64: GeneralPurpose = GeneralPurpose::new(

@@ -52,6 +52,8 @@ pub(crate) struct Issued {
 pub(super) struct Inputs {
     pub(super) files: Arc<Files>,
     pub(super) issued: Option<Issued>,
+    /// What a server has made from the secret file. Its CAs count beside those of the settings.
+    pub(super) signed: Option<Issued>,
     /// Set on a server that admits nodes.
     pub(super) registry: Option<Arc<dyn Registry>>,
 }
@@ -113,7 +115,7 @@ impl Inputs {
         configured.or_else(|| {
             let Issued {
                 certificate, key, ..
-            } = self.issued.clone()?;
+            } = self.issued.as_ref().or(self.signed.as_ref())?.clone();
             Some((
                 vec![certificate.into()],
                 PrivatePkcs8KeyDer::from(key).into(),
@@ -136,7 +138,14 @@ impl Material {
     pub(super) fn build(inputs: &Inputs) -> Result<Self, TlsError> {
         let mut settings = inputs.files.settings.clone();
         // An enrolled node has verified the servers once, and goes on doing so.
-        let cas = inputs.cas();
+        let mut cas = inputs.cas();
+        if let Some(signed) = &inputs.signed {
+            cas.extend(signed.server_cas.iter().cloned().map(Into::into));
+            // Also after a reload of settings that no longer name the secret file.
+            settings.verify_incoming = true;
+            settings.verify_outgoing = true;
+            settings.verify_server_hostname = true;
+        }
         let is_enrolled = inputs.issued.is_some() && !cas.is_empty();
         settings.verify_outgoing |= is_enrolled;
         settings.verify_server_hostname |= is_enrolled;

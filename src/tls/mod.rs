@@ -20,6 +20,7 @@ mod files;
 pub mod make;
 mod material;
 mod node;
+mod secret;
 mod settings;
 mod stream;
 mod verify;
@@ -32,6 +33,7 @@ pub use failures::Trouble;
 pub use fault::Fault;
 pub(crate) use material::Issued;
 pub(crate) use node::{CA_LIFETIME, NodeCertificate, NodePeer, Registry, create_ca};
+pub(crate) use secret::{ClusterSecret, Rotation, SECRET_BYTES_MAX};
 pub use settings::{MinVersion, Settings, server_name};
 pub(crate) use stream::Incoming;
 pub use stream::{Accepted, TLS_FIRST_BYTE, alert, is_alert, linger};
@@ -83,6 +85,28 @@ impl Tls {
             ..Inputs::default()
         };
         Ok(Self::of(Material::build(&inputs)?, inputs))
+    }
+
+    /// Like [`Tls::load`], on a server that may have signed its own certificate.
+    pub(crate) fn load_signed(
+        settings: &Settings,
+        signed: Option<Issued>,
+    ) -> Result<Self, TlsError> {
+        let inputs = Inputs {
+            files: Arc::new(Files::read(settings, false)?),
+            signed,
+            ..Inputs::default()
+        };
+        Ok(Self::of(Material::build(&inputs)?, inputs))
+    }
+
+    /// The certificate that this server has signed itself.
+    pub(crate) fn signed(&self) -> Option<Issued> {
+        lock(&self.inputs).signed.clone()
+    }
+
+    pub(crate) fn set_signed(&self, signed: Issued) -> Result<(), TlsError> {
+        self.update(|inputs| inputs.signed = Some(signed))
     }
 
     /// Changes the inputs, unless the result is invalid.

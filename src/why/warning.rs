@@ -54,6 +54,7 @@ codes! {
     AclPoliciesDiffer, "acl-policies-differ";
     AclReplicationFailing, "acl-replication-failing";
     AclReplicationHeld, "acl-replication-held";
+    AclApiOpen, "acl-api-open";
 }
 
 /// What was observed, and what to do about it.

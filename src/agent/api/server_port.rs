@@ -10,6 +10,7 @@ use futures_util::future::ready;
 use crate::agent::common::members::alive_servers;
 use crate::agent::common::{chain, runtime};
 use crate::agent::membership::cluster_id::Membership;
+use crate::agent::membership::gossip_keys;
 use crate::agent::peers::Peers;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response, Time};
@@ -103,6 +104,7 @@ impl ServerPort {
                 predecessors: self.membership.predecessors(),
             })))),
             Request::Time => reply(ready(Ok(self.time()))),
+            Request::GossipKeys => reply(ready(self.gossip_keys(caller))),
             request => {
                 if envelope.is_last_hop {
                     self.peers.table(|table, _| table.note_request());
@@ -111,6 +113,15 @@ impl ServerPort {
                 reply(serve(router, user, envelope.is_last_hop, request))
             }
         })
+    }
+
+    fn gossip_keys(&self, caller: &Caller) -> Result<Response, Refusal> {
+        if self.tls.lets_plain_be_server() {
+            return Err(Refusal::new("this server does not verify other servers"));
+        }
+        self.admit_server(caller)?;
+        let offer = gossip_keys::offer(&self.gossip, self.membership.cluster());
+        Ok(Response::GossipKeys(offer))
     }
 
     fn time(&self) -> Response {

@@ -4,7 +4,9 @@ mod auto_reload;
 #[cfg(test)]
 pub(super) mod dev;
 mod gossip;
+mod inherit;
 pub(super) mod run;
+mod secret;
 mod server;
 mod spawn;
 mod start;

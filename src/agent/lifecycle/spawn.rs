@@ -69,7 +69,7 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
 fn services(parts: &Arc<Parts>, tasks: &Tasks) {
     let sync = register::sync_on_changes(Arc::clone(parts), parts.settings.watch());
     tasks.spawn("services-sync", sync);
-    if parts.config.acl.enabled {
+    if parts.config.acl.enabled || parts.joiner.is_some() {
         tasks.spawn("alias-rights", access::guard_aliases(Arc::clone(parts)));
     }
     let catalog = AgentCatalog::new(parts);

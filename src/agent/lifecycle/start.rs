@@ -8,7 +8,7 @@ use quorate_providers::Io;
 use tokio::sync::{mpsc, watch};
 use tracing::warn;
 
-use super::{Agent, gossip, server, spawn, write_pid};
+use super::{Agent, gossip, inherit, secret, server, spawn, write_pid};
 use crate::agent::api::node::AgentNode;
 use crate::agent::api::{dns, http};
 use crate::agent::common::tasks::Tasks;
@@ -67,7 +67,10 @@ pub(crate) async fn start(
     config: AgentConfig,
 ) -> Result<Agent, AgentError> {
     let sources = Sources::parse(&config)?.with_servers(&config)?;
-    let (tls, https) = (Tls::load(&config.tls_of_rpc())?, config.load_https()?);
+    // A reload compares the settings as they are written, without the content of the secret file.
+    let written = Box::new(config.clone());
+    let config = Box::pin(secret::load(config)).await?;
+    let (tls, https) = secret::load_tls(&config, host.now_ms())?;
     let rules = Rules::new(&config.enrolment).map_err(AgentError::Enrolment)?;
     let api = http::open(&config, &https).await?;
     let dns = dns::open(&config).await?;
@@ -83,12 +86,13 @@ pub(crate) async fn start(
     unless_disk_full(write_pid(&config), config.mode)?;
     let (tasks, panics) = Tasks::new();
     let (end, ends) = mpsc::channel(4);
-    let (evidence, seen) = watch::channel(sources.initial_evidence());
+    let (evidence, mut seen) = watch::channel(sources.initial_evidence());
+    let upkeep = secret::Upkeep::new(&config, &mut seen);
     let (source_statuses, seen_sources) = watch::channel(sources.initial_status());
     let (why, publisher) = Why::new(seen_sources, base.host.now_ms());
     let (peers, prober) = Peers::new(gossip.clone(), base.pool.clone());
     let (settings, reload_requests) = Settings::new(
-        config.clone(),
+        *written,
         (tls.clone(), https),
         gossip.clone(),
         why.warnings.clone(),
@@ -131,7 +135,8 @@ pub(crate) async fn start(
     });
     let (bootstrap, listener) = server_parts.unzip();
     let services = services(&config, &base, &gossip).await;
-    let tokens = Tokens::load(&config.acl, base.dir.clone(), services.clone()).await;
+    let inherited = inherit::load(&config, &base.dir, base.former.is_none()).await;
+    let tokens = Tokens::load(&config.acl, inherited, base.dir.clone(), services.clone()).await;
     let access = Access::new(&config, tokens, Arc::clone(&router), Arc::clone(&base.host));
     let parts = Arc::new(Parts {
         access,
@@ -157,6 +162,12 @@ pub(crate) async fn start(
         config,
     });
     spawn::renewal(&parts, &tasks);
+    if let Some(upkeep) = upkeep {
+        tasks.spawn("secret", upkeep.run(Arc::clone(&parts)));
+    }
+    if let Some(inherited) = inherited {
+        tasks.spawn("inherit", inherit::run(Arc::clone(&parts), inherited));
+    }
     let reader = Reader::new(Arc::new(AgentNode::new(Arc::clone(&parts))));
     let (api, http_addr) = http::serve(api, &parts, reader.clone(), &tasks);
     let dns_addr = dns::serve(dns, &parts, &reader, &tasks);

@@ -1,12 +1,16 @@
 //! Loads the gossip encryption keys from the configuration and from the keyring file in the data
 //! directory.
 
+use data_encoding::BASE64;
 use tracing::{info, warn};
 
+use crate::agent::common::members::alive;
 use crate::agent::common::{AgentError, chain};
-use crate::config::{Config, GossipKey, Mode};
+use crate::agent::protocol::KeyOffer;
+use crate::config::{AgentConfig, Config, GossipKey, Mode};
 use crate::datadir::DataDir;
-use crate::gossip::{Key, KeyChange, KeyError, Keyring, KeyringFile, Keys, StoredKeyring};
+use crate::gossip::{Gossip, Key, KeyChange, KeyError, Keyring, KeyringFile, Keys, StoredKeyring};
+use crate::types::ClusterId;
 
 /// The name of the keyring in the data directory.
 const RECORD: &str = "keyring";
@@ -33,12 +37,16 @@ pub(crate) const fn toggles_encryption(before: &Config, next: &Config) -> bool {
 /// Loads the gossip keyring. Also returns the encryption keys that gossip should use at startup.
 /// An agent that has never been in a cluster (`is_new`) adopts the keyring that Consul left.
 pub(crate) async fn open(
-    config: &Config,
+    config: &AgentConfig,
     dir: &DataDir,
     is_new: bool,
 ) -> Result<(Keyring, Option<Keys>), AgentError> {
     let (configured, has_file) = (of(config)?, !config.disable_keyring_file);
     let is_client = config.mode == Mode::Client;
+    let secret = config.secret.content.as_ref();
+    let first = secret.filter(|_| configured.is_none());
+    let first = first.map(|it| Key::new(&it.active.gossip_key_bytes()));
+    let first = first.transpose()?;
     let opening = dir.work(move |dir| {
         let mut keyring = if has_file {
             Keyring::with_file(Box::new(dir.clone()), dir.load(RECORD)?)
@@ -57,9 +65,45 @@ pub(crate) async fn open(
         if has_file && is_new {
             keys = adopt(dir, &mut keyring)?.or(keys);
         }
+        // The secret file has only the key to begin with. Later the keyring counts.
+        if let Some(first) = first.filter(|_| is_new || keys.is_none()) {
+            let first = keys.insert(Keys::new(first, Vec::new()));
+            keyring.store(first).map_err(AgentError::Keyring)?;
+        }
         Ok((keyring, keys))
     });
     opening.await
+}
+
+/// What this server answers to another that asks for its keys.
+pub(crate) fn offer(gossip: &Gossip, cluster: Option<ClusterId>) -> KeyOffer {
+    let keys = gossip.keys();
+    let keys = keys.iter().flat_map(Keys::all);
+    KeyOffer {
+        cluster,
+        alive: alive(&gossip.members()).count(),
+        keys: keys
+            .map(|key| BASE64.encode(key.secret()).as_str().into())
+            .collect(),
+    }
+}
+
+/// The keys of an offer; `None` if it has none, or an invalid one.
+pub(crate) fn of_offer(offer: &KeyOffer) -> Option<Keys> {
+    let mut keys = offer.keys.iter().map(|text| {
+        let bytes = BASE64.decode(text.expose().as_bytes()).ok()?;
+        Key::new(&bytes).ok()
+    });
+    let primary = Keys::new(keys.next()??, Vec::new());
+    keys.try_fold(primary, |all, key| {
+        all.changed(&KeyChange::Install(key?)).ok()
+    })
+}
+
+/// Whether a server that is new, or alone in its cluster `own`, takes the keys of an offer. Two
+/// servers that are both alone cannot tell whose keys are newer.
+pub(crate) fn outranks(offer: &KeyOffer, own: Option<ClusterId>) -> bool {
+    offer.cluster.is_some() && (own.is_none() || own == offer.cluster && offer.alive > 1)
 }
 
 /// Copies Consul's keys into the keyring, once. As in Consul, they take precedence over `encrypt`,

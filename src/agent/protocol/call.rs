@@ -148,6 +148,9 @@ calls! {
     time() -> Time {
         Request::Time, Response::Time(time) => time
     }
+    gossip_keys() -> super::KeyOffer {
+        Request::GossipKeys, Response::GossipKeys(offer) => offer
+    }
     autopilot() -> AutopilotReport {
         Request::Autopilot, Response::Autopilot(report) => report
     }

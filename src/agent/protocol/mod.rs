@@ -101,6 +101,18 @@ pub(crate) enum Request {
     PullAcls(Pull),
     /// Asks about the copy of those in a secondary datacenter. Handled only by its leader.
     Replication(Replication),
+    /// Asks for the gossip keys. Only a server with a certificate gets them.
+    GossipKeys,
+}
+
+/// A server's gossip keys, and what tells how current they are.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct KeyOffer {
+    pub(crate) cluster: Option<ClusterId>,
+    /// How many members the server sees alive, including itself.
+    pub(crate) alive: usize,
+    /// In base64, the primary key first.
+    pub(crate) keys: Vec<crate::acl::Secret>,
 }
 
 /// What time it is at a server, in milliseconds since the Unix epoch.
@@ -194,7 +206,8 @@ impl Request {
             | Self::Replication(Replication::Status)
             | Self::Enrolment(_)
             | Self::Predecessors
-            | Self::Time => None,
+            | Self::Time
+            | Self::GossipKeys => None,
         }
     }
 
@@ -290,6 +303,8 @@ pub(crate) enum Response {
     AclOffer(Box<Offer>),
     /// The response to `Replication`.
     Replication(Box<ReplicationStatus>),
+    /// The response to `GossipKeys`.
+    GossipKeys(KeyOffer),
 }
 
 /// The result of a `Select`.

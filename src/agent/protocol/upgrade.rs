@@ -56,7 +56,9 @@ pub(crate) const fn request_since(request: &Request) -> Version {
         | Request::Acl(_)
         | Request::Enrolment(_)
         | Request::Predecessors => V0_3,
-        Request::PullAcls(_) | Request::Replication(_) | Request::Time => V0_4,
+        Request::PullAcls(_) | Request::Replication(_) | Request::Time | Request::GossipKeys => {
+            V0_4
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use arc_swap::ArcSwapOption;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
@@ -48,6 +49,7 @@ struct Cached {
 #[derive(Debug)]
 struct Resolver {
     config: AclConfig,
+    inherited_policy: Arc<ArcSwapOption<DefaultPolicy>>,
     router: Arc<Router>,
     cache: Mutex<HashMap<Option<Secret>, Cached>>,
 }
@@ -76,10 +78,12 @@ impl Access {
         let (origin, rules) = (String::new(), rules.into());
         recovery.sources.push(Source { origin, rules });
         let (config, cache) = (config.acl.clone(), Mutex::default());
+        let inherited_policy = Arc::clone(&tokens.inherited_policy);
         Self {
             tokens,
             resolver: Arc::new(Resolver {
                 config,
+                inherited_policy,
                 router,
                 cache,
             }),
@@ -93,7 +97,7 @@ impl Access {
         caller: ApiCaller,
         how: Resolution,
     ) -> Result<Arc<Authorizer>, NodeError> {
-        let is_enabled = self.resolver.config.enabled;
+        let is_enabled = self.resolver.policy().is_some();
         if !is_enabled && how != Resolution::Confirmed {
             return Ok(Authorizer::unrestricted());
         }
@@ -149,6 +153,13 @@ impl Link for Weak<super::Parts> {
 type Resolved = Result<Arc<Authorizer>, NodeError>;
 
 impl Resolver {
+    /// The default policy of this agent's own API; `None` if that is open.
+    fn policy(&self) -> Option<DefaultPolicy> {
+        let inherited = self.inherited_policy.load().as_deref().copied();
+        let inherited = inherited.filter(|_| !self.config.is_stated);
+        inherited.or_else(|| self.config.default_policy())
+    }
+
     async fn at_server(&self, local: &Local, caller: &ApiCaller, how: Resolution) -> Resolved {
         let own = local.guard().authorizer(caller);
         // The leader or the primary datacenter may know a token that has not reached this server yet.
@@ -193,14 +204,11 @@ impl Resolver {
             self.extend(&caller);
             return Ok(authorizer);
         }
-        let default = self
-            .config
-            .default_policy()
-            .map(|default| match down_policy {
-                DownPolicy::Allow => DefaultPolicy::Allow,
-                DownPolicy::Deny => DefaultPolicy::Deny,
-                DownPolicy::ExtendCache | DownPolicy::AsyncCache => default,
-            });
+        let default = self.policy().map(|default| match down_policy {
+            DownPolicy::Allow => DefaultPolicy::Allow,
+            DownPolicy::Deny => DefaultPolicy::Deny,
+            DownPolicy::ExtendCache | DownPolicy::AsyncCache => default,
+        });
         Ok(Arc::new(Authorizer::new(&Grant::new(
             Holder::Unresolved,
             default,
@@ -235,7 +243,7 @@ impl Resolver {
             ttl = ttl.min(self.config.role_ttl);
         }
         let authorizer = Arc::new(Authorizer::new(&grant));
-        if self.config.enabled && self.router.local().is_none() {
+        if self.policy().is_some() && self.router.local().is_none() {
             let cached = Cached {
                 authorizer: Arc::clone(&authorizer),
                 fresh_until: Instant::now() + ttl,
@@ -267,7 +275,7 @@ const fn patience(how: Resolution, has_fallback: bool) -> Duration {
 
 impl AccessControl for Access {
     fn default_policy(&self) -> Option<DefaultPolicy> {
-        self.resolver.config.default_policy()
+        self.resolver.policy()
     }
 
     fn is_enforced_at(&self, server: crate::types::NodeId) -> Option<bool> {

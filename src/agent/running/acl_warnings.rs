@@ -24,6 +24,11 @@ const DNS_TTL: Duration = Duration::from_mins(1);
 pub(crate) struct DeniedLookup(Mutex<Option<(Instant, Selection)>>);
 
 impl DeniedLookup {
+    /// Whether there was such a lookup since `then`.
+    pub(crate) fn is_after(&self, then: Instant) -> bool {
+        lock(&self.0).as_ref().is_some_and(|(at, _)| *at > then)
+    }
+
     /// Remembers a read, if it was such a lookup.
     pub(crate) fn note(&self, caller: &ApiCaller, selection: Selection, outcome: &Outcome) {
         let is_denied = match outcome {
@@ -126,7 +131,12 @@ async fn dns(parts: &Parts) -> Option<Warning> {
     };
     Some(Warning::new(
         format!("a DNS lookup found nothing because of ACLs: {why}"),
-        "Create a token with `quorate acl token create -templated-policy=builtin/dns`, and set it \
-         with `quorate acl set-agent-token dns`.",
+        if parts.joiner.is_some() && parts.access.tokens.issued().is_some() {
+            "Add `dns = true` to the servers' rule for this machine, or enrol it with a join token \
+             that has -dns."
+        } else {
+            "Create a token with `quorate acl token create -templated-policy=builtin/dns`, and set \
+             it with `quorate acl set-agent-token dns`."
+        },
     ))
 }

@@ -148,7 +148,7 @@ impl Settings {
             keys,
             rpc,
             https,
-        } = Self::read(reload).inspect_err(|problems| {
+        } = self.read(reload).inspect_err(|problems| {
             error!(target: "agent", error = problems, "settings not reloaded, keeping the previous settings");
         })?;
         let before = self.now();
@@ -184,12 +184,13 @@ impl Settings {
     }
 
     /// Reads and validates everything, without applying it.
-    fn read(reload: &Reloader) -> Result<Loaded, String> {
+    fn read(&self, reload: &Reloader) -> Result<Loaded, String> {
         let next = (reload.load)()?;
         let keys = gossip_keys::of(&next).map_err(|error| error.to_string())?;
         let https = next.load_https();
         let https = https.map_err(|error| error.to_string())?;
-        let rpc = Tls::load(&next.tls_of_rpc()).map_err(|error| error.to_string())?;
+        let rpc = Tls::load_signed(&next.tls_of_rpc(), self.tls.signed());
+        let rpc = rpc.map_err(|error| error.to_string())?;
         Ok(Loaded {
             next,
             keys,
@@ -236,6 +237,7 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
         dns_cache,
         gossip_lan: before.gossip_lan,
         acl,
+        secret: before.secret.clone(),
         enrolment: before.enrolment.clone(),
     }
 }

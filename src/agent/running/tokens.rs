@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
-use arc_swap::{ArcSwap, Guard};
+use arc_swap::{ArcSwap, ArcSwapOption, Guard};
+use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
 use super::Parts;
-use crate::acl::{AgentTokens, ApiCaller, Secret, TokenSetting};
+use crate::acl::{AgentTokens, ApiCaller, DefaultPolicy, Secret, TokenSetting};
 use crate::agent::common::chain;
 use crate::config::AclConfig;
 use crate::datadir::{DataDir, DataDirError};
@@ -25,13 +26,26 @@ pub(crate) const RECOVERY_FILE: &str = "agent-recovery-token";
 /// Tokens by the name of their setting.
 type Overrides = BTreeMap<String, Secret>;
 
+/// What an enrolled client takes over from the servers. It is stored in the data directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Inherited {
+    /// Their default policy; `None` if the client keeps its own API open.
+    pub(crate) policy: Option<DefaultPolicy>,
+    /// Whether the issued token stands in for `acl.tokens.dns`.
+    pub(crate) serves_dns: bool,
+    /// Whether it stands in for `acl.tokens.config_file_service_registration`.
+    pub(crate) serves_files: bool,
+}
+
 #[derive(Debug)]
 struct Layers {
     configured: AgentTokens,
     /// Set through the API. They win over the settings.
     overrides: Overrides,
-    /// The agent token from an enrolment. It counts if no other is set.
+    /// The agent token from an enrolment, or from the secret file. It counts if no other is set.
     issued: Option<Secret>,
+    /// `None` on a server, which uses that token for everything.
+    inherited: Option<Inherited>,
 }
 
 /// The tokens of one agent.
@@ -39,6 +53,8 @@ struct Layers {
 pub(crate) struct Tokens {
     now: ArcSwap<AgentTokens>,
     layers: Mutex<Layers>,
+    /// The servers' default policy, once they have issued a token.
+    pub(super) inherited_policy: Arc<ArcSwapOption<DefaultPolicy>>,
     /// Held while a token is set, so that disk and memory get changes in the same order.
     setting: tokio::sync::Mutex<()>,
     generated_recovery: Option<Secret>,
@@ -49,9 +65,16 @@ pub(crate) struct Tokens {
 
 impl Tokens {
     /// Reads the stored tokens. A file that cannot be used is logged, and the agent starts without.
-    pub(crate) async fn load(config: &AclConfig, dir: DataDir, services: Services) -> Self {
-        let is_persistent = config.enabled && config.persists_tokens;
-        let needs_recovery = config.enabled && config.tokens.agent_recovery.is_none();
+    pub(crate) async fn load(
+        config: &AclConfig,
+        inherited: Option<Inherited>,
+        dir: DataDir,
+        services: Services,
+    ) -> Self {
+        let inherits = !config.is_stated && inherited.is_some_and(|it| it.policy.is_some());
+        let is_enabled = config.enabled || inherits;
+        let is_persistent = is_enabled && config.persists_tokens;
+        let needs_recovery = is_enabled && config.tokens.agent_recovery.is_none();
         let (mut overrides, mut generated_recovery) = (Overrides::new(), None);
         if is_persistent {
             overrides = or_warn(dir.work(read_overrides).await);
@@ -66,8 +89,10 @@ impl Tokens {
             layers: Mutex::new(Layers {
                 configured,
                 overrides,
-                issued: None,
+                issued: config.server_tokens.first().cloned(),
+                inherited,
             }),
+            inherited_policy: Arc::default(),
             setting: tokio::sync::Mutex::default(),
             generated_recovery,
             is_persistent,
@@ -80,6 +105,15 @@ impl Tokens {
 
     pub(crate) fn now(&self) -> Guard<Arc<AgentTokens>> {
         self.now.load()
+    }
+
+    /// The token that the servers have issued.
+    pub(crate) fn issued(&self) -> Option<Secret> {
+        lock(&self.layers).issued.clone()
+    }
+
+    pub(crate) fn inherit(&self, inherited: Inherited) {
+        self.change(|layers| layers.inherited = Some(inherited));
     }
 
     /// Takes the tokens of reloaded settings. If they have changed, they replace those that were set
@@ -118,8 +152,22 @@ impl Tokens {
                 tokens.set(setting, token.expose());
             }
         }
-        if tokens.agent.is_none() {
-            tokens.agent.clone_from(&layers.issued);
+        let inherited = layers.inherited;
+        for (token, takes_issued) in [
+            (&mut tokens.agent, true),
+            (&mut tokens.dns, inherited.is_none_or(|it| it.serves_dns)),
+            (
+                &mut tokens.config_file,
+                inherited.is_none_or(|it| it.serves_files),
+            ),
+        ] {
+            if token.is_none() && takes_issued {
+                token.clone_from(&layers.issued);
+            }
+        }
+        // Losing the token does not open the API again.
+        if let (Some(inherited), Some(_)) = (inherited, &layers.issued) {
+            self.inherited_policy.store(inherited.policy.map(Arc::new));
         }
         if tokens.agent_recovery.is_none() {
             tokens.agent_recovery.clone_from(&self.generated_recovery);

@@ -87,7 +87,8 @@ fn down_policy(word: &str) -> Result<DownPolicy, &'static str> {
 
 /// Makes sure that a configuration that asks for access control gets it, or says what is missing.
 pub(super) fn check(it: &mut Reader<'_>) {
-    if it.config.acl.default == DefaultPolicy::Deny && it.merged.find("acl.enabled").is_none() {
+    let is_unset = !it.config.acl.enabled && it.merged.find("acl.enabled").is_none();
+    if it.config.acl.default == DefaultPolicy::Deny && is_unset {
         it.config.acl.enabled = true;
         it.report
             .warn("acl.default_policy = \"deny\" switches ACLs on; set acl.enabled to say so");

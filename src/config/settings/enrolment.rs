@@ -206,7 +206,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
             is_server && kind.is_some(),
             "only a client can enrol: auto_config.enabled, secure_join.enabled and join tokens \
              are not for servers",
-            "give servers cert_file, key_file and encrypt",
+            "give servers secure_join.secret_file",
         ),
         (
             kind.is_some_and(|it| it != ProofKind::JoinToken) && tls.ca_file.is_none(),
@@ -235,7 +235,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
 pub(super) fn ignore_unusable(it: &mut Reader<'_>) {
     let (tls, is_server) = (it.config.tls_of_rpc(), it.config.mode == Mode::Server);
     let can_enrol = !is_server && tls.ca_file.is_some();
-    let can_admit = is_server && tls.ca_file.is_some() && tls.cert_file.is_some();
+    let has_files = tls.ca_file.is_some() && tls.cert_file.is_some();
+    let can_admit = is_server && (has_files || it.config.secret.is_set());
     let (settings, report) = (&mut it.config.enrolment, &mut *it.report);
     let needs = "has no effect: it needs a server with ca_file, cert_file and key_file";
     if !can_enrol && std::mem::take(&mut settings.auto_encrypt.tls) {

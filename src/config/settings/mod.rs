@@ -63,6 +63,7 @@ mod joining;
 mod leaving;
 mod logging;
 mod reader;
+mod secret;
 mod services;
 mod setting;
 mod telemetry;
@@ -91,6 +92,7 @@ const PARTS: &[Part] = &[
     (gossip::ROWS, Group::Joining, Some("Timing of gossip")),
     (tls::ROWS, Group::Trust, None),
     (acl::ROWS, Group::Trust, Some("Access control")),
+    (secret::ROWS, Group::Trust, Some("Secure join")),
     (enrolment::ROWS, Group::Trust, Some("Secure join")),
     (addresses::ROWS, Group::Addresses, None),
     (http::ROWS, Group::Addresses, Some("HTTP API and web page")),
@@ -177,6 +179,7 @@ pub(super) fn read(
         (setting.store)(&mut reader);
     }
     tls::check(&mut reader);
+    secret::check(&mut reader);
     enrolment::check(&mut reader);
     acl::check(&mut reader);
     addresses::check(&mut reader);

@@ -93,7 +93,12 @@ settings! {
 /// Reports conflicting TLS settings for the server port and the HTTPS port. A conflict that affects
 /// both ports is reported once. Certificate and key files are not checked until the agent starts.
 pub(super) fn check(it: &mut Reader<'_>) {
-    let ports = [it.config.tls_of_rpc(), it.config.tls_of_https()];
+    let mut ports = [it.config.tls_of_rpc(), it.config.tls_of_https()];
+    if it.config.secret.is_set() {
+        // The secret file supplies the CA and the certificate.
+        let [rpc, _] = &mut ports;
+        (rpc.verify_incoming, rpc.verify_outgoing) = (false, false);
+    }
     for (is_wrong, text, hint) in ports.iter().flat_map(contradictions) {
         let (text, from) = (text.to_owned(), hint.to_owned());
         let error = ConfigError::Conflict { text, from };

@@ -90,6 +90,10 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("acl.tokens.agent_recovery", "\"t\"", ""),
     ("acl.tokens.config_file_service_registration", "\"t\"", ""),
     ("acl.tokens.dns", "\"t\"", ""),
+    ("secure_join.secret_file", "\"s\"", "s"),
+    ("secure_join.secret_command", "[\"s\"]", ""),
+    // `sample` generates its value.
+    ("secure_join.secret", "", ""),
     ("secure_join.enabled", "true", "true"),
     ("secure_join.platform", "\"gce\"", ""),
     ("secure_join.audience", "\"api://a\"", ""),
@@ -245,10 +249,19 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("telemetry.filter_default", "false", ""),
 ];
 
+/// The value of a sample in a file. A secret file is generated, so that no key is in the sources.
+pub(super) fn sample(key: &str, in_file: &str) -> String {
+    match key {
+        "secure_join.secret" => format!("{:?}", crate::tls::make::cluster_secret().unwrap()),
+        _ => in_file.to_owned(),
+    }
+}
+
 /// Other flags that a sample needs to be valid.
 pub(super) fn company(key: &str) -> &'static [&'static str] {
     match key {
         "bootstrap" | "bootstrap_expect" => &["--server"],
+        _ if key.starts_with("secure_join.secret") => &["--server"],
         "encrypt_accept" => &["--encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="],
         "secure_join.enabled" | "auto_encrypt.tls" | "auto_config.enabled" => {
             &["--hcl=tls { defaults { ca_file = \"a\" } }"]
@@ -276,7 +289,7 @@ fn every_setting_has_effect_and_matches_its_flag() {
     assert_eq!(sampled, table);
     for (setting, (key, in_file, in_flag)) in used().zip(SAMPLES) {
         let with = |word: &str| config(&[company(key), &[word]].concat());
-        let by_file = with(&format!("--hcl={key} = {in_file}"));
+        let by_file = with(&format!("--hcl={key} = {}", sample(key, in_file)));
         assert_ne!(by_file, config(company(key)), "{key}");
         if let Some(flag) = setting.flag {
             assert_eq!(with(&format!("--{flag}={in_flag}")), by_file, "{key}");

@@ -228,6 +228,7 @@ impl Local {
             | Request::Why
             | Request::Predecessors
             | Request::Time
+            | Request::GossipKeys
             | Request::From(_) => {
                 Response::Failed(NodeError::Invalid("unexpected request type".to_owned()))
             }

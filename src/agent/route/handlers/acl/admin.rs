@@ -263,6 +263,14 @@ impl AclAdmin {
             self.replica.catch_up_soon();
         }
         self.create_initial_management(!is_start).await?;
+        let retired = self.guard.config.retired_tokens.iter();
+        let retired =
+            retired.filter_map(|it| Some(state.acls().by_secret(it.expose())?.id.clone()));
+        let retired: Vec<String> = retired.collect();
+        if !retired.is_empty() {
+            self.write(Change::Delete(Kind::Token, retired)).await?;
+            info!(target: "agent.acl", "deleted the management token of an earlier secret file");
+        }
         let expired = state.acls().expired(self.guard.clock.earliest_ms());
         let expired: Vec<String> = expired.take(EXPIRED_MAX).collect();
         if !expired.is_empty() {

@@ -160,6 +160,10 @@ impl Guard {
                 self.node
             )));
         };
+        let mut of_servers = self.config.server_tokens.iter();
+        if caller.token.is_some() && of_servers.any(|it| *it == *caller.secret()) {
+            return Ok(Grant::of_server(default));
+        }
         let acls = state.acls();
         let stored = match &caller.token {
             Some(secret) => acls.by_secret(secret.expose()),
@@ -376,6 +380,7 @@ impl Guard {
             | Request::Founding(_)
             | Request::Predecessors
             | Request::Time
+            | Request::GossipKeys
             | Request::From(_) => it.require(Acl, Write, ""),
         }
     }

@@ -1,0 +1,107 @@
+//! Lets an enrolled client follow the servers: it guards its own API by their default policy, and
+//! uses its token for DNS and for the services of its files if they have granted that.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use crate::acl::{ApiCaller, Authorizer, DefaultPolicy, Grant, Level, Resource};
+use crate::agent::common::chain;
+use crate::agent::protocol::call;
+use crate::agent::running::Parts;
+use crate::agent::running::tokens::Inherited;
+use crate::config::{AgentConfig, ProofKind};
+use crate::datadir::DataDir;
+use crate::why::{Warning, WarningCode};
+
+/// The name of the record in the data directory.
+const RECORD: &str = "inherited";
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest pause between two questions while ACLs keep the agent from its work, and the pause
+/// otherwise. 10,000 clients then send at most 170 and 17 requests a second.
+const PAUSE_DENIED: Duration = Duration::from_mins(1);
+const PAUSE: Duration = Duration::from_mins(10);
+
+/// What the last run had learnt; `None` unless this agent gets a token from the servers.
+///
+/// Programs may rely on the open API of a client that was in a cluster before (not `is_new`), so
+/// only a new one closes it.
+pub(super) async fn load(config: &AgentConfig, dir: &DataDir, is_new: bool) -> Option<Inherited> {
+    let kind = config.enrolment.proof_kind();
+    kind.filter(|kind| *kind != ProofKind::AclToken)?;
+    if let Ok(Some(stored)) = dir.work(|dir| dir.load::<Inherited>(RECORD)).await {
+        return Some(stored);
+    }
+    let first = Inherited {
+        policy: is_new.then_some(DefaultPolicy::Deny),
+        serves_dns: is_new,
+        serves_files: is_new,
+    };
+    store(dir, first).await;
+    Some(first)
+}
+
+async fn store(dir: &DataDir, inherited: Inherited) {
+    if let Err(error) = dir.work(move |dir| dir.store(RECORD, &inherited)).await {
+        warn!(target: "agent", error = %chain(&error), "cannot store the servers' ACL policy");
+    }
+}
+
+/// Asks the servers what the issued token may do. Runs until the agent stops.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(super) async fn run(parts: Arc<Parts>, mut known: Inherited) {
+    let (tokens, acl) = (&parts.access.tokens, &parts.config.acl);
+    let (mut asked_with, mut asked_at, mut pause) = (None, Instant::now(), POLL_INTERVAL);
+    let mut is_answered = false;
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let Some(token) = tokens.issued() else {
+            continue;
+        };
+        let is_denied = parts.services.denied().is_some() || parts.denied_lookup.is_after(asked_at);
+        let is_urgent = is_denied || !is_answered;
+        if asked_with.as_ref() != Some(&token) {
+            pause = POLL_INTERVAL;
+        } else if asked_at.elapsed() < if is_urgent { pause } else { PAUSE } {
+            continue;
+        }
+        let caller = ApiCaller::with_token(token.expose());
+        let answer = Box::pin(parts.router.ask_for(caller, call::resolve(None))).await;
+        (asked_with, asked_at, is_answered) = (Some(token), Instant::now(), answer.is_ok());
+        pause = (pause * 2).min(PAUSE_DENIED);
+        let Ok(grant) = answer else { continue };
+        let has_services = !parts.settings.now().definitions.services.is_empty();
+        let next = derive(known, &grant, has_services);
+        if next != known {
+            known = next;
+            tokens.inherit(next);
+            store(&parts.dir, next).await;
+        }
+        let is_open = known.policy.is_none() && !acl.enabled && !acl.is_stated;
+        let warning = (is_open && grant.default == Some(DefaultPolicy::Deny)).then(|| {
+            Warning::new(
+                "the servers deny by default, but this client's own API needs no token",
+                "Set `acl.default_policy` to deny on this client once its programs have tokens, \
+                 or `acl.enabled` to false to keep the API open.",
+            )
+        });
+        parts.why.warnings.set(WarningCode::AclApiOpen, warning);
+    }
+}
+
+/// A token that was granted nothing is not used, because the anonymous or the default token may
+/// have more rights.
+fn derive(known: Inherited, grant: &Grant, has_services: bool) -> Inherited {
+    let rights = Authorizer::new(grant);
+    let mut rules = grant.sources.iter().flat_map(|it| it.rules.iter());
+    let writes = rules.any(|it| it.resource == Resource::Service && it.level == Level::Write);
+    let default = grant.default.unwrap_or(DefaultPolicy::Allow);
+    Inherited {
+        policy: known.policy.and(Some(default)),
+        serves_dns: rights.reads_all(Resource::Node) && rights.reads_all(Resource::Query),
+        // The node's own checks need no grant.
+        serves_files: writes || !has_services,
+    }
+}

@@ -1,0 +1,186 @@
+//! Reads a server's secret file, and keeps its certificate and gossip keys current (ADR 41).
+//!
+//! Nothing here needs a leader: a replacement server is needed most when there is none.
+
+use std::net::SocketAddr;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use rand::seq::SliceRandom as _;
+use tokio::io::AsyncReadExt as _;
+use tokio::process::Command;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tracing::{error, info};
+
+use crate::agent::common::AgentError;
+use crate::agent::common::members::{alive, is_alone};
+use crate::agent::membership::evidence::Evidence;
+use crate::agent::membership::gossip_keys;
+use crate::agent::protocol::call;
+use crate::agent::running::Parts;
+use crate::config::AgentConfig;
+use crate::host::open_regular;
+use crate::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls};
+
+/// How long `secret_command` may run. Chosen: a cloud's command line tool with a few retries.
+const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
+/// How often a server signs a new certificate. It costs a millisecond, and leaves nearly the whole
+/// validity for clocks that differ.
+const RENEWAL_MS: u64 = 3_600_000;
+/// How often the clock is compared with the certificate, and the gossip keys with other servers'.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a server waits for the gossip keys of another. It allows one lost packet.
+const KEYS_TIMEOUT: Duration = Duration::from_secs(2);
+/// How many addresses are asked at once. A join source may list many clients, too.
+const ASKED_MAX: usize = 16;
+
+/// Returns the settings with the secret and its tokens filled in.
+pub(super) async fn load(mut config: AgentConfig) -> Result<AgentConfig, AgentError> {
+    if let Some(path) = &config.secret.file {
+        let file = open_regular(path).map_err(|error| format!("cannot be read: {error}"));
+        let failed = |why: String| format!("the secret file {} {why}", path.display());
+        let secret = file.and_then(ClusterSecret::read).map_err(failed);
+        config.secret.content = Some(secret.map_err(AgentError::Enrolment)?);
+    } else if let [program, arguments @ ..] = &config.secret.command[..] {
+        let output = timeout(COMMAND_TIMEOUT, Box::pin(output_of(program, arguments))).await;
+        let secret = output.unwrap_or_else(|_| Err("it did not end within a minute".to_owned()));
+        let failed = |why: String| format!("run secure_join.secret_command {program}: {why}");
+        config.secret.content = Some(secret.map_err(failed).map_err(AgentError::Enrolment)?);
+    }
+    if let Some(secret) = &config.secret.content {
+        let (acl, management) = (&mut config.acl, &secret.active.management_token);
+        acl.initial_management
+            .get_or_insert_with(|| management.clone());
+        acl.server_tokens = secret.server_tokens();
+        acl.retired_tokens.clone_from(&secret.retired_tokens);
+    }
+    Ok(config)
+}
+
+/// The program's own errors go to this process's standard error.
+async fn output_of(program: &str, arguments: &[String]) -> Result<ClusterSecret, String> {
+    let mut command = Command::new(program);
+    command.args(arguments).kill_on_drop(true);
+    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
+    let mut child = child.map_err(|error| error.to_string())?;
+    let mut bytes = Vec::new();
+    if let Some(output) = child.stdout.take() {
+        let mut output = output.take(SECRET_BYTES_MAX + 1);
+        let read = output.read_to_end(&mut bytes).await;
+        read.map_err(|error| error.to_string())?;
+    }
+    let status = child.wait().await.map_err(|error| error.to_string())?;
+    if !status.success() {
+        return Err(format!("it ended with {status}"));
+    }
+    ClusterSecret::parse(&bytes).map_err(|why| format!("its output {why}"))
+}
+
+/// Loads the certificates of the server port and of the API.
+pub(super) fn load_tls(config: &AgentConfig, now_ms: u64) -> Result<(Tls, Tls), AgentError> {
+    let (settings, https) = (config.tls_of_rpc(), config.load_https()?);
+    let secret = config.secret.content.as_ref();
+    let signed = secret.map(|it| it.sign_server(&settings.server_name, now_ms));
+    let signed = signed.transpose()?;
+    if let Some(signed) = &signed {
+        https.set_issued(signed.clone())?;
+    }
+    Ok((Tls::load_signed(&settings, signed)?, https))
+}
+
+/// Signs a new certificate every hour, and after the clock has jumped. Runs until the agent stops.
+async fn renew(parts: &Parts, secret: &ClusterSecret) {
+    let (name, mut signed_ms) = (parts.config.tls_of_rpc().server_name, parts.host.now_ms());
+    while !parts.end.is_closed() {
+        sleep(POLL_INTERVAL).await;
+        let now_ms = parts.host.now_ms();
+        if now_ms.abs_diff(signed_ms) < RENEWAL_MS {
+            continue;
+        }
+        signed_ms = now_ms;
+        let renewed = secret.sign_server(&name, now_ms).and_then(|signed| {
+            parts.settings.https().set_issued(signed.clone())?;
+            parts.tls.set_signed(signed)
+        });
+        if let Err(error) = renewed {
+            error!(target: "agent", %error, "cannot renew this server's certificate");
+        }
+    }
+}
+
+/// The background work of a server with a secret file.
+///
+/// It stands between the join sources and the bootstrap, which learns of an address only after that
+/// was asked for its gossip keys. Otherwise new servers with a retired key would take the old ones
+/// for unreachable, and could outvote them.
+pub(super) struct Upkeep {
+    secret: ClusterSecret,
+    found: watch::Receiver<Evidence>,
+    asked: watch::Sender<Evidence>,
+}
+
+impl Upkeep {
+    /// Replaces `evidence` with a receiver of what was asked. `None` without a secret file.
+    pub(super) fn new(
+        config: &AgentConfig,
+        evidence: &mut watch::Receiver<Evidence>,
+    ) -> Option<Self> {
+        let secret = config.secret.content.clone()?;
+        let (asked, delayed) = watch::channel(evidence.borrow().clone());
+        let found = std::mem::replace(evidence, delayed);
+        Some(Self {
+            secret,
+            found,
+            asked,
+        })
+    }
+
+    /// Runs until the agent stops.
+    pub(super) async fn run(self, parts: Arc<Parts>) {
+        let (mut found, asked) = (self.found, self.asked);
+        let relay = async {
+            while !matches!(timeout(POLL_INTERVAL, found.changed()).await, Ok(Err(_))) {
+                let evidence = found.borrow_and_update().clone();
+                Box::pin(fetch_keys(&parts, &evidence)).await;
+                if *asked.borrow() != evidence {
+                    asked.send_replace(evidence);
+                }
+            }
+        };
+        tokio::join!(relay, renew(&parts, &self.secret));
+    }
+}
+
+/// Asks the listed hosts that gossip does not reach for their keys, if this server may lack them.
+async fn fetch_keys(parts: &Parts, evidence: &Evidence) {
+    let (members, own) = (parts.gossip.members(), parts.gossip.own());
+    let cluster = parts.membership.cluster();
+    if cluster.is_some() && !is_alone(&members, own.node_id) {
+        return;
+    }
+    let is_alive = |addr: &SocketAddr| alive(&members).any(|it| it.says.gossip_addr == *addr);
+    let listed = evidence.listed.iter().copied();
+    let mut targets: Vec<SocketAddr> = listed.filter(|addr| !is_alive(addr)).collect();
+    targets.shuffle(&mut rand::rng());
+    let pool = &parts.router.pool().without_cluster();
+    let asked = targets.into_iter().take(ASKED_MAX).map(|addr| async move {
+        let to = SocketAddr::new(addr.ip(), parts.config.ports.server);
+        let offer = call::gossip_keys().send(pool, to, KEYS_TIMEOUT).await;
+        Some((addr, offer.ok()?))
+    });
+    let offers = join_all(asked).await.into_iter().flatten();
+    let offers = offers.filter(|(_, offer)| gossip_keys::outranks(offer, cluster));
+    let Some((addr, offer)) = offers.max_by_key(|(_, offer)| offer.alive) else {
+        return;
+    };
+    let keys = gossip_keys::of_offer(&offer);
+    if keys.is_some() && keys != parts.gossip.keys() {
+        let gossip = parts.gossip.clone();
+        parts.dir.work(move |_| gossip.adopt_keys(keys)).await;
+        info!(target: "agent", %addr, "took the gossip keys from another server");
+    }
+    parts.gossip.join(&[addr]).await;
+}

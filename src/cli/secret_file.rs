@@ -1,0 +1,157 @@
+//! `secure-join init`, `show` and `rotate`: the commands that work on the servers' secret file.
+//! They need no agent.
+
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use tempfile::NamedTempFile;
+
+use super::{Failure, World};
+use crate::tls::{ClusterSecret, Rotation};
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum SecretFile {
+    /// Create the secret file, from which servers take all their credentials
+    ///
+    /// Prints the digest of its CA, which is public: it is the secure_join.ca_digest of clients.
+    Init(Place),
+    /// Print a part of the secret file, such as the management token
+    Show {
+        /// What to print
+        #[arg(value_name = "PART")]
+        part: Part,
+        #[command(flatten)]
+        place: Place,
+    },
+    /// Replace the credentials in the secret file, in three steps
+    ///
+    /// Restart all servers with the file after each step. Prints the secure_join.ca_digest for new
+    /// clients.
+    Rotate {
+        /// The step to take
+        #[arg(value_name = "STEP")]
+        step: Step,
+        #[command(flatten)]
+        place: Place,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Place {
+    /// The secret file; - is standard input and output
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(super) enum Part {
+    /// The ACL token that may do everything
+    ManagementToken,
+    /// The secure_join.ca_digest of clients
+    CaDigest,
+    /// The certificate of the CA that signs the servers, in PEM
+    Ca,
+    /// The gossip key that a new cluster starts with
+    GossipKey,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(super) enum Step {
+    /// Create new credentials, which servers and clients begin to trust
+    Add,
+    /// Let the servers use them
+    Switch,
+    /// Drop the old ones
+    Finish,
+}
+
+impl SecretFile {
+    pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
+        match self {
+            Self::Init(place) => {
+                let secret = ClusterSecret::new().map_err(Failure::context("Error"))?;
+                place.write(&secret, false, world)
+            }
+            Self::Show { part, place } => {
+                let secret = place.read(world)?;
+                let text = match part {
+                    Part::ManagementToken => secret.active.management_token.expose().to_owned(),
+                    Part::CaDigest => secret.ca_digest(),
+                    Part::Ca => secret.active.ca,
+                    Part::GossipKey => secret.active.gossip_key.expose().to_owned(),
+                };
+                world.out.lines(text.lines().map(str::to_owned).collect());
+                Ok(())
+            }
+            Self::Rotate { step, place } => {
+                let mut secret = place.read(world)?;
+                let rotated = secret.rotate(match step {
+                    Step::Add => Rotation::Add,
+                    Step::Switch => Rotation::Switch,
+                    Step::Finish => Rotation::Finish,
+                });
+                rotated.map_err(|why| Failure::new(format!("Error: {why}")))?;
+                place.write(&secret, true, world)
+            }
+        }
+    }
+}
+
+impl Place {
+    fn is_stream(&self) -> bool {
+        self.file == Path::new("-")
+    }
+
+    fn read(&self, world: &mut World) -> Result<ClusterSecret, Failure> {
+        let read = if self.is_stream() {
+            ClusterSecret::read(&mut world.stdin)
+        } else {
+            let file = File::open(&self.file).map_err(|error| format!("cannot be read: {error}"));
+            file.and_then(ClusterSecret::read)
+        };
+        read.map_err(|why| Failure::new(format!("Error: {} {why}", self.file.display())))
+    }
+
+    /// Writes the secret, and prints the digest.
+    fn write(
+        &self,
+        secret: &ClusterSecret,
+        replaces: bool,
+        world: &mut World,
+    ) -> Result<(), Failure> {
+        if self.is_stream() {
+            world.out.raw(secret.reveal());
+            world.out.problem(secret.ca_digest());
+            return Ok(());
+        }
+        save(&self.file, &secret.reveal(), replaces).map_err(|error| {
+            Failure::new(format!("Error writing {}: {error}", self.file.display()))
+        })?;
+        world.out.line(secret.ca_digest());
+        Ok(())
+    }
+}
+
+/// Writes the whole file or nothing. A new file has mode 0600; a replaced one keeps mode and owner.
+fn save(path: &Path, text: &str, replaces: bool) -> io::Result<()> {
+    use std::os::unix::fs::{MetadataExt as _, fchown};
+    let path = if replaces {
+        path.canonicalize()?
+    } else {
+        std::path::absolute(path)?
+    };
+    let dir = path.parent().unwrap_or(&path);
+    let mut file = NamedTempFile::new_in(dir)?;
+    file.write_all(text.as_bytes())?;
+    file.as_file().sync_all()?;
+    if replaces {
+        let old = path.metadata()?;
+        fchown(file.as_file(), Some(old.uid()), Some(old.gid()))?;
+        file.as_file().set_permissions(old.permissions())?;
+        file.persist(&path)?;
+    } else {
+        file.persist_noclobber(&path)?;
+    }
+    File::open(dir)?.sync_all()
+}

@@ -1,0 +1,88 @@
+//! Settings with which servers take their credentials from one secret.
+
+use serde_json::Value;
+
+use super::Kind;
+use super::field::Field;
+use super::reader::Reader;
+use crate::acl::DefaultPolicy;
+use crate::config::{ConfigError, Mode, mask};
+use crate::tls::ClusterSecret;
+
+settings! {
+    /// On servers: the file from `quorate secure-join init`. It turns on mutual TLS, gossip
+    /// encryption, default deny and join tokens. It is read at the start.
+    "secure_join.secret_file" => secret.file, flag("secret-file");
+
+    /// Instead of secret_file: a program and its arguments. It prints that file, such as from a
+    /// secret store.
+    "secure_join.secret_command" => secret.command;
+
+    /// Instead of secret_file: the text of that file.
+    "secure_join.secret" => secret.content = |it| it.parse(|text| ClusterSecret::parse(text.as_bytes())),
+        secret;
+}
+
+impl Field for ClusterSecret {
+    const KIND: Kind = Kind::Text;
+
+    fn show(&self) -> Value {
+        mask::HIDDEN.into()
+    }
+}
+
+/// Turns on what the secret implies. An ACL setting that the operator has stated stays.
+pub(super) fn check(it: &mut Reader<'_>) {
+    let (config, merged) = (&mut it.config, it.merged);
+    if !config.secret.is_set() {
+        return;
+    }
+    let is_given = |key| {
+        merged
+            .find(key)
+            .is_some_and(|it| merged.place(it) != "default")
+    };
+    let rpc = &mut config.base.tls.internal_rpc;
+    let switches = [
+        &mut rpc.verify_incoming,
+        &mut rpc.verify_outgoing,
+        &mut rpc.verify_server_hostname,
+    ];
+    let was = switches.map(|switch| switch.replace(true));
+    if !is_given("acl.enabled") {
+        config.acl.enabled = true;
+    }
+    if !is_given("acl.default_policy") {
+        config.acl.default = DefaultPolicy::Deny;
+    }
+    if !is_given("secure_join.allow_tokens") {
+        config.enrolment.secure_join.allow_tokens = config.base.mode == Mode::Server;
+    }
+    let conflicts = [
+        (
+            config.mode != Mode::Server,
+            "the secret file is only for servers",
+            "give a client secure_join.ca_digest or a join token",
+        ),
+        (
+            config.secret.sources() > 1,
+            "secure_join.secret_file, secret_command and secret exclude each other",
+            "set one of them",
+        ),
+        (
+            was.contains(&Some(false)),
+            "the secret file turns on mutual TLS, which tls.internal_rpc turns off",
+            "remove its verify settings",
+        ),
+    ];
+    for (_, text, hint) in conflicts.into_iter().filter(|(is_wrong, ..)| *is_wrong) {
+        let (text, from) = (text.to_owned(), hint.to_owned());
+        it.report.error(ConfigError::Conflict { text, from });
+    }
+    if config.tls_of_rpc().cert_file.is_some() {
+        it.report.warn(
+            "the server port shows cert_file, and no certificate from the secret file; a \
+             certificate that is meant for the API belongs into tls.https",
+        );
+    }
+}
