@@ -78,7 +78,7 @@ pub(crate) struct Token {
     pub(crate) is_local: bool,
     /// The method of the login that created it; empty for other tokens.
     pub(crate) auth_method: String,
-    /// Nanoseconds since 1970.
+    /// Nanoseconds since 1970. See [`Token::offset_minutes`] for the digits below a millisecond.
     pub(crate) created: u64,
     /// Nanoseconds since 1970.
     pub(crate) expires: Option<u64>,
@@ -164,6 +164,43 @@ impl Identity {
             self.template
         );
         Some(Object::new(id, &description, Body::Policy(policy)))
+    }
+}
+
+/// Nanoseconds in a millisecond.
+const MILLISECOND: u64 = 1_000_000;
+/// The last digits of `created` that stand for an offset of zero.
+const OFFSET_ZERO: i32 = 500_000;
+/// An offset is less than a day.
+const OFFSET_MINUTES_MAX: i32 = 24 * 60 - 1;
+
+impl Token {
+    /// The offset from UTC with which `expires` was given. Terraform compares the text, and would
+    /// replace a token that comes back with another offset.
+    ///
+    /// The stored type cannot grow while earlier versions read it. So the offset is kept in the
+    /// digits of `created` below a millisecond, which the clock leaves zero.
+    pub(crate) fn offset_minutes(&self) -> i32 {
+        let minutes = i32::try_from(self.created % MILLISECOND).unwrap_or(0) - OFFSET_ZERO;
+        if minutes.abs() > OFFSET_MINUTES_MAX {
+            return 0;
+        }
+        minutes
+    }
+
+    /// Sets the time of creation, to the millisecond, and the offset of `expires`.
+    pub(crate) fn set_created(&mut self, nanos: u64, offset_minutes: i32) {
+        let digits = u64::try_from(OFFSET_ZERO + offset_minutes).ok();
+        let digits = digits.filter(|_| offset_minutes != 0).unwrap_or(0);
+        self.created = (nanos - nanos % MILLISECOND).saturating_add(digits);
+    }
+
+    /// The time of creation in nanoseconds, without the digits of an offset.
+    pub(crate) fn created_at(&self) -> u64 {
+        match self.offset_minutes() {
+            0 => self.created,
+            _ => self.created - self.created % MILLISECOND,
+        }
     }
 }
 

@@ -67,6 +67,8 @@ fn object(kind: Kind, record: &Value) -> Outcome<Object> {
         }
         Body::Token(token) => {
             token.created = time(record, "CreateTime")?.unwrap_or_default();
+            // Its last digits must not pass for an offset.
+            token.created = token.created_at();
             token.expires = time(record, "ExpirationTime")?;
         }
         Body::Role(_) | Body::AuthMethod(_) | Body::BindingRule(_) => {}

@@ -6,8 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::digest::{SHA256, digest};
 use serde_json::{Map, Value, json};
-use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+use time::{OffsetDateTime, UtcOffset};
 
 use crate::acl::{
     AuthMethod, BindingRule, Body, Identity, Kind, Link, Links, Object, Policy, Role, Token,
@@ -80,15 +80,16 @@ fn variables(name: &str) -> Value {
 }
 
 /// Formats nanoseconds since 1970.
-fn time(nanos: u64) -> Option<String> {
+fn time(nanos: u64, offset_minutes: i32) -> Option<String> {
     let time = OffsetDateTime::from_unix_timestamp_nanos(nanos.into()).ok()?;
-    time.format(&Rfc3339).ok()
+    let offset = UtcOffset::from_whole_seconds(offset_minutes * 60).ok()?;
+    time.checked_to_offset(offset)?.format(&Rfc3339).ok()
 }
 
 /// The response of `/v1/acl/replication`. `Held` is not Consul's.
 pub(in crate::http) fn encode_status(status: &ReplicationStatus) -> Value {
     let at = |ms: Option<u64>| {
-        let shown = ms.and_then(|ms| time(ms.saturating_mul(1_000_000)));
+        let shown = ms.and_then(|ms| time(ms.saturating_mul(1_000_000), 0));
         shown.unwrap_or_else(|| "0001-01-01T00:00:00Z".to_owned())
     };
     let index = |scope| {
@@ -151,8 +152,11 @@ pub(in crate::http) fn encode(object: &Object, is_in_list: bool) -> Map<String, 
             .put("AccessorID", id)
             .put("SecretID", it.secret.expose())
             .put("Local", it.is_local)
-            .put("CreateTime", time(it.created))
-            .optional("ExpirationTime", it.expires.and_then(time))
+            .put("CreateTime", time(it.created_at(), 0))
+            .optional(
+                "ExpirationTime",
+                it.expires.and_then(|at| time(at, it.offset_minutes())),
+            )
             .optional("AuthMethod", &*it.auth_method)
             .links(&it.links),
         Body::AuthMethod(it) => {
@@ -272,7 +276,7 @@ fn token(from: &mut Loose, has_ttl: bool) -> Result<Token, Refusal> {
             .unwrap_or(u64::MAX)
     };
     let roles = link_list(from, "Roles")?;
-    Ok(Token {
+    let mut token = Token {
         secret: from.text("SecretID")?.as_str().into(),
         links: Links {
             roles,
@@ -282,7 +286,12 @@ fn token(from: &mut Loose, has_ttl: bool) -> Result<Token, Refusal> {
         auth_method: from.text("AuthMethod")?,
         created: 0,
         expires: expires.map(nanos),
-    })
+    };
+    token.set_created(
+        0,
+        expires.map_or(0, |it| it.offset().whole_minutes().into()),
+    );
+    Ok(token)
 }
 
 fn variable(from: &mut Loose, field: &str) -> Result<String, LooseError> {

@@ -217,7 +217,7 @@ fn check_new_token(token: &mut Token, accessor: &str, now: u64) -> Result<(), St
     ensure(token.auth_method.is_empty(), || {
         "AuthMethod field is disallowed outside of login".to_owned()
     })?;
-    token.created = now;
+    token.set_created(now, token.offset_minutes());
     let ttl = token.expires.map(|at| at.saturating_sub(now));
     let ttl = ttl.map_or(TTL_MIN, Duration::from_nanos);
     ensure(ttl >= TTL_MIN, || {
