@@ -17,9 +17,9 @@ pub(super) struct ThisMachine {
     pub(super) id: Option<String>,
     /// The machine's name. Identifies the machine in a lookup's results if its id is unknown.
     pub(super) name: Option<String>,
-    /// The machine's address. Identifies the machine in results that have no ids, such as DNS
-    /// records.
-    pub(super) ip: Option<IpAddr>,
+    /// The machine's addresses. Each identifies the machine in results that have no ids, such as
+    /// DNS records.
+    pub(super) ips: Vec<IpAddr>,
     /// The `key=value` pairs that restrict a query to this machine's region, project or the like.
     pub(super) location: Pairs,
     pub(super) group: Group,
@@ -47,11 +47,10 @@ impl ThisMachine {
             let local = self.id.as_deref();
             local.is_some_and(|local| local.eq_ignore_ascii_case(id))
         };
-        let ip = self.ip.map(Host::Ip);
         let mut hosts = instance.addresses.iter().map(|address| &address.host);
         instance.id.as_ref().is_some_and(same)
             || (self.name.is_some() && self.name == instance.name)
-            || hosts.any(|host| ip.as_ref() == Some(host))
+            || hosts.any(|host| matches!(host, Host::Ip(ip) if self.ips.contains(ip)))
     }
 
     /// Whether this machine is among the instances.
@@ -61,7 +60,7 @@ impl ThisMachine {
 
     /// Identifies the machine in messages: its id, else its name, else its address.
     pub(super) fn label(&self) -> String {
-        let ip = self.ip.map(|ip| ip.to_string());
+        let ip = self.ips.first().map(ToString::to_string);
         self.id
             .clone()
             .or_else(|| self.name.clone())

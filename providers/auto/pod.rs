@@ -12,12 +12,17 @@ pub(super) async fn read(lookup: Lookup<'_>, is_tagged: bool) -> Result<ThisMach
     let hosts = file(lookup, "/etc/hosts").await.unwrap_or_default();
     let variables = lookup.io.environment();
     let host = variables.value("HOSTNAME");
-    if !is_tagged && let Some((ip, name)) = host.as_deref().and_then(|host| service(&hosts, host)) {
+    if !is_tagged
+        && let Some(host) = host.as_deref()
+        && let Some((_, name)) = service(&hosts, host)
+    {
+        // A pod with two address families has a line for each. Its Service may have only one.
+        let own = hosts.lines().filter_map(|line| service(line, host));
         // Append a dot to make the name fully qualified. Otherwise the resolver could try the
         // search domains that the pod inherits from its Kubernetes node.
         let pairs = vec![("provider", "dns".to_owned()), ("name", format!("{name}."))];
         return Ok(ThisMachine {
-            ip: Some(ip),
+            ips: own.map(|(ip, _)| ip).collect(),
             group: Group::Of(pairs),
             ..ThisMachine::default()
         });

@@ -227,18 +227,27 @@ impl Config {
         matches!(self.mode, Mode::Server) && (self.bootstrap || self.dev)
     }
 
+    /// The address to bind for a configured one. If the agent advertises an IPv6 address, `0.0.0.0`
+    /// stands for both families, as it always does in Consul.
+    pub(crate) const fn listen_ip(&self, configured: IpAddr) -> IpAddr {
+        if configured.is_unspecified() && self.advertise_addr.is_ipv6() {
+            return IpAddr::V6(std::net::Ipv6Addr::UNSPECIFIED);
+        }
+        configured
+    }
+
     /// The gossip address, for TCP and UDP.
     pub const fn gossip_bind(&self) -> SocketAddr {
         let addr = match self.serf_lan_addr {
             Some(addr) => addr,
             None => self.bind_addr,
         };
-        SocketAddr::new(addr, self.ports.serf_lan)
+        SocketAddr::new(self.listen_ip(addr), self.ports.serf_lan)
     }
 
     /// Returns the address on which a server listens for RPCs and raft messages.
     pub const fn server_bind(&self) -> SocketAddr {
-        SocketAddr::new(self.bind_addr, self.ports.server)
+        SocketAddr::new(self.listen_ip(self.bind_addr), self.ports.server)
     }
 
     /// Returns the addresses that the API listens on: for HTTPS if `is_tls`, otherwise for plain
@@ -266,7 +275,7 @@ impl Config {
             let Some(port) = port else { continue };
             for addr in self.api_addrs(is_tls) {
                 let place = match addr {
-                    ApiAddress::Ip(addr) => ApiPlace::Tcp(SocketAddr::new(addr, port)),
+                    ApiAddress::Ip(addr) => ApiPlace::Tcp((self.listen_ip(addr), port).into()),
                     ApiAddress::Socket(path) => ApiPlace::Socket(path),
                 };
                 ports.push(ApiPort { place, is_tls });

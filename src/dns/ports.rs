@@ -14,7 +14,7 @@ use super::responder::Responder;
 use super::zone::Zone;
 use super::{Backend, Catalog, tcp, udp};
 use crate::config::{DnsCache, DnsConfig};
-use crate::host::{propagate_panic, why_not_bound};
+use crate::host::{ipv6_loopback_for, propagate_panic, why_not_bound};
 use crate::types::Datacenter;
 
 /// Maximum number of retries when the configured port is 0. TCP and UDP need the same port number,
@@ -92,6 +92,12 @@ impl Ports {
             })?;
             ports.sockets.push((udp, tcp));
             ports.addrs.push(addr);
+            if let Some(loopback) = ipv6_loopback_for(addr)
+                && let Ok((udp, tcp, addr)) = bind(loopback).await
+            {
+                ports.sockets.push((udp, tcp));
+                ports.addrs.push(addr);
+            }
         }
         Ok(ports)
     }

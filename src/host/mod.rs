@@ -36,7 +36,7 @@ pub(crate) use log_limit::{LogLimiter, Refusal};
 pub(crate) use panics::{lock, propagate_panic};
 pub(crate) use private::{create_private, create_private_dir};
 pub use real::Real;
-pub(crate) use real::host_name;
+pub(crate) use real::{host_name, ipv6_loopback_for};
 pub use regular::open_regular;
 pub use store::{Storage, Store};
 pub(crate) use stream::{Counter, Hashed, chunked};

@@ -1,7 +1,7 @@
 //! The host implementation that uses the operating system.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -72,6 +72,19 @@ fn bind_udp(addr: SocketAddr) -> io::Result<std::net::UdpSocket> {
     Ok(socket)
 }
 
+/// A socket for both families shows an IPv4 peer as `::ffff:a.b.c.d`, which no member advertises.
+fn canonical(addr: SocketAddr) -> SocketAddr {
+    match addr.ip().to_canonical() {
+        IpAddr::V4(ip) => (ip, addr.port()).into(),
+        IpAddr::V6(_) => addr,
+    }
+}
+
+/// Where a listener on `0.0.0.0` also listens if it can, because `localhost` may mean `::1`.
+pub(crate) fn ipv6_loopback_for(addr: SocketAddr) -> Option<SocketAddr> {
+    (addr.ip() == Ipv4Addr::UNSPECIFIED).then(|| (Ipv6Addr::LOCALHOST, addr.port()).into())
+}
+
 /// Disables Nagle's algorithm. If left on, it would add 40 ms to small request-response exchanges.
 fn without_nagle(stream: TcpStream) -> io::Result<Stream> {
     stream.set_nodelay(true)?;
@@ -92,7 +105,7 @@ impl Listener for RealListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
         async {
             let (stream, from) = self.socket.accept().await?;
-            Ok((without_nagle(stream)?, from))
+            Ok((without_nagle(stream)?, canonical(from)))
         }
         .boxed()
     }
@@ -120,7 +133,10 @@ impl Datagrams for RealDatagrams {
         &'a self,
         buffer: &'a mut [u8],
     ) -> BoxFuture<'a, io::Result<(usize, SocketAddr)>> {
-        self.receiving.recv_from(buffer).boxed()
+        let received = self.receiving.recv_from(buffer);
+        received
+            .map(|it| it.map(|(length, from)| (length, canonical(from))))
+            .boxed()
     }
 }
 

@@ -207,6 +207,21 @@ async fn stateful_set_pod_finds_its_service_name() {
     assert_eq!(service("10.1.2.3 web-0\n", "web-0"), None);
 }
 
+#[tokio::test]
+async fn dual_stack_pod_finds_itself_by_its_second_address() {
+    let name = "web-0.web.default.svc.cluster.local web-0";
+    let hosts = format!("10.1.2.3 {name}\nfd00::3 {name}\n");
+    let files = FakeFiles::default().with("/etc/hosts", hosts.as_str());
+    let siblings = ["fd00::3", "fd00::4"].map(|ip| ip.parse().unwrap());
+    let dns = FakeDns::default().with("web.default.svc.cluster.local.", siblings);
+    let variables = [("KUBERNETES_SERVICE_HOST", "a"), ("HOSTNAME", "web-0")];
+    let io = Io::new(Environment::fixed(variables), dns)
+        .with_files(files)
+        .with_clock(FakeClock::default());
+    let answer = resolve(&Query::parse("provider=auto").unwrap(), &io).await;
+    assert_eq!(answer.unwrap().contacts.len(), 2);
+}
+
 /// What the metadata say about a machine.
 async fn read_metadata(
     cloud: Cloud,

@@ -19,7 +19,11 @@ use crate::dns::{Backend, DnsError, Ports};
 /// threads that will serve it.
 pub(crate) async fn open(config: &Config) -> Result<Ports, DnsError> {
     let users = runtime::for_users();
-    let mut binding = pin!(Ports::bind(&config.dns, &config.datacenter));
+    let mut settings = config.dns.clone();
+    for addr in &mut settings.addrs {
+        *addr = config.listen_ip(*addr);
+    }
+    let mut binding = pin!(Ports::bind(&settings, &config.datacenter));
     poll_fn(|context| {
         let _registers_there = users.enter();
         binding.as_mut().poll(context)

@@ -24,7 +24,7 @@ use crate::agent::common::warnings::Warnings;
 use crate::agent::running::Parts;
 use crate::api::Reader;
 use crate::config::{AgentConfig, ApiPlace, UnixSockets};
-use crate::host::why_not_bound;
+use crate::host::{ipv6_loopback_for, why_not_bound};
 use crate::http::{Api, Listener};
 use crate::tls::Tls;
 use crate::why::{Warning, WarningCode};
@@ -54,7 +54,15 @@ impl Drop for SocketFile {
 pub(crate) async fn open(config: &AgentConfig, tls: &Tls) -> Result<Vec<ApiListener>, AgentError> {
     let mut opened = Vec::new();
     for port in config.api_ports() {
-        let mut one = match port.place {
+        let tcp = |listener: TcpListener, addr: SocketAddr| ApiListener {
+            listener: listener.into(),
+            shown: addr.to_string(),
+            is_tls: port.is_tls,
+            plain: (!port.is_tls).then_some(addr),
+            socket: None,
+        };
+        let mut loopback = None;
+        let one = match port.place {
             ApiPlace::Tcp(addr) => {
                 let listener = TcpListener::bind(addr).await;
                 let listener = listener.map_err(|error| {
@@ -66,13 +74,10 @@ pub(crate) async fn open(config: &AgentConfig, tls: &Tls) -> Result<Vec<ApiListe
                     }
                 })?;
                 let addr = listener.local_addr().unwrap_or(addr);
-                ApiListener {
-                    listener: listener.into(),
-                    shown: addr.to_string(),
-                    is_tls: port.is_tls,
-                    plain: (!port.is_tls).then_some(addr),
-                    socket: None,
+                if let Some(addr) = ipv6_loopback_for(addr) {
+                    loopback = TcpListener::bind(addr).await.ok().map(|it| tcp(it, addr));
                 }
+                tcp(listener, addr)
             }
             ApiPlace::Socket(path) => {
                 let listener = listen_at(&path, &config.unix_sockets).await;
@@ -89,10 +94,12 @@ pub(crate) async fn open(config: &AgentConfig, tls: &Tls) -> Result<Vec<ApiListe
                 }
             }
         };
-        if port.is_tls {
-            one.listener = one.listener.with_tls(tls.clone());
+        for mut one in [Some(one), loopback].into_iter().flatten() {
+            if port.is_tls {
+                one.listener = one.listener.with_tls(tls.clone());
+            }
+            opened.push(one);
         }
-        opened.push(one);
     }
     Ok(opened)
 }
@@ -211,6 +218,34 @@ mod tests {
     /// The settings of an in-memory server without DNS, extended by the HCL in `text`.
     fn settings(text: &str) -> crate::config::Config {
         dev_config(&["--dns-port=-1", &format!("--hcl={text}")])
+    }
+
+    #[tokio::test]
+    async fn ipv4_wildcard_serves_ipv6_loopback_and_all_of_ipv6_only_if_that_is_advertised() {
+        if TcpListener::bind("[::1]:0").await.is_err() {
+            return;
+        }
+        for (advertised, first) in [("127.0.0.1", "0.0.0.0"), ("::1", "::")] {
+            let advertise = format!("--advertise={advertised}");
+            let flags = [
+                "--bind=0.0.0.0",
+                "--client=0.0.0.0",
+                "--dns-port=0",
+                "--http-port=0",
+            ];
+            let config = dev_config(&[&flags[..], &[advertise.as_str()]].concat());
+            assert_eq!(config.gossip_bind().ip().to_string(), first);
+            assert_eq!(config.server_bind().ip().to_string(), first);
+            let agent = Agent::start(config).await.unwrap();
+            for addr in [agent.http_addr().unwrap(), agent.dns_addr().unwrap()] {
+                assert_eq!(addr.ip().to_string(), first);
+                for host in ["127.0.0.1", "::1"] {
+                    let stream = tokio::net::TcpStream::connect((host, addr.port())).await;
+                    stream.unwrap();
+                }
+            }
+            agent.stop().await;
+        }
     }
 
     /// Creates a CA, and a certificate for this machine signed by it.

@@ -37,7 +37,7 @@ pub(crate) struct Server {
 /// # Errors
 /// If one of them cannot be opened, or the raft log is gone.
 pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, AgentError> {
-    let bind = SocketAddr::new(config.bind_addr, config.ports.server);
+    let bind = config.server_bind();
     let limits = Limits {
         connections: base.host.connections_max(),
         drain: config.leave_drain_time,
