@@ -15,7 +15,8 @@ use crate::types::ErrorKind;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate join 10.0.0.5 10.0.0.6:8301")]
 pub(super) struct Join {
-    /// Gossip addresses of the agents to join; the port defaults to 8301
+    /// Gossip addresses of the agents to join; the port defaults to 8301. A "provider=..." string
+    /// is looked up by this command, with its own credentials
     #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
 
@@ -42,8 +43,10 @@ impl Join {
         let mut own = Vec::new();
         let mut params = vec![("others", "")];
         params.extend(self.wan.then_some(("wan", "1")));
-        let count = self.addresses.len();
-        for (place, address) in (1..).zip(&self.addresses) {
+        // The API takes no such string, because `provider=exec` runs programs.
+        let addresses = super::discover::expand(&self.addresses, world).await;
+        let count = addresses.len();
+        for (place, address) in (1..).zip(&addresses) {
             let what = format!("Joining {address} ({place} of {count})");
             let request = client.put("/v1/agent/join/", address, &params, Bytes::new());
             let response = wait_for(world, &what, request).await;

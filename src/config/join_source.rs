@@ -15,7 +15,7 @@ pub(crate) enum JoinSource<'a> {
 impl<'a> JoinSource<'a> {
     /// Whether `entry` is a cloud discovery query. Like Consul, this only checks whether the entry
     /// contains `provider=`.
-    pub(super) fn is_query(entry: &str) -> bool {
+    pub(crate) fn is_query(entry: &str) -> bool {
         entry.contains("provider=")
     }
 

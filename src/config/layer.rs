@@ -30,6 +30,9 @@ const SINGULAR: [(&str, &str); 2] = [("service", "services"), ("check", "checks"
 /// A deprecated setting. As in Consul, using it implies `acl.enabled = true`.
 const ACL_DATACENTER: &str = "acl_datacenter";
 
+/// A setting that deployment scripts still write. It is in no table, because its name has a dot.
+const REMOVED: &str = "telemetry.disable_compat_1.9";
+
 /// One configuration value, wrapped so that the `figment` crate can merge it. The value is a
 /// scalar, a list element or a map entry.
 pub(super) struct Layer {
@@ -170,6 +173,9 @@ impl<'r> Layers<'r> {
                 self.add_value(setting, entry.value, &place);
             } else if settings::is_block(&key) {
                 self.add_nested(&key, entry.value, &place);
+            } else if key == REMOVED {
+                self.report
+                    .warn(format!("{key} has no effect: Consul has removed it"));
             } else {
                 self.report.error(unknown(key, &place));
             }

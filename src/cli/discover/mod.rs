@@ -21,7 +21,7 @@ use quorate_providers::{Io, Limits, QueryError};
 
 use self::lookups::{Lookups, Outcome};
 use super::{DONE, FAILED, Failure, NOTHING, PARTIAL, World};
-use crate::config::parse_duration;
+use crate::config::{JoinSource, parse_duration};
 
 /// Why a timeout of zero is refused.
 const ZERO_TIMEOUT: &str = "must be greater than zero; use a number and a unit, such as 10s";
@@ -249,6 +249,22 @@ fn chain(what: &str, error: &dyn Error) -> String {
         cause = error.source();
     }
     lines.join("\n")
+}
+
+/// Replaces each `provider=...` string by the addresses that it finds, and prints its problems.
+pub(super) async fn expand(entries: &[String], world: &mut World) -> Vec<String> {
+    let entries = entries.iter().cloned();
+    let (texts, mut addresses): (Vec<_>, Vec<_>) = entries.partition(|it| JoinSource::is_query(it));
+    if texts.is_empty() {
+        return addresses;
+    }
+    let lookups = Lookups::new(&texts, Io::real(), Limits::default());
+    let lookup = lookups.run(|finished| {
+        lookups.print_problems(&finished, world);
+        addresses.extend(finished.addresses());
+    });
+    Box::pin(lookup).await;
+    addresses
 }
 
 #[cfg(test)]

@@ -26,6 +26,15 @@ async fn join_counts_successful_addresses() {
 }
 
 #[tokio::test]
+async fn join_looks_up_a_provider_string_itself() {
+    let served = serve_fake().await;
+    let text = "provider=static addrs=10.0.0.6,10.0.0.7:8301";
+    run(&served, &["join", "10.0.0.5", text]).await;
+    let calls = ["join 10.0.0.5", "join 10.0.0.6", "join 10.0.0.7:8301"];
+    assert_eq!(served.node.calls(), calls);
+}
+
+#[tokio::test]
 async fn missing_argument_shows_usage() {
     let served = serve_fake().await;
     let one_name = "A single node name must be specified to force leave.\n\n";

@@ -12,7 +12,7 @@ use super::interface::{
 use crate::config::nearest::nearest;
 
 /// The names of the functions, for suggestions after a spelling mistake.
-const NAMES: [&str; 19] = [
+const NAMES: [&str; 24] = [
     "GetAllInterfaces",
     "GetDefaultInterfaces",
     "GetInterfaceIP",
@@ -32,6 +32,11 @@ const NAMES: [&str; 19] = [
     "offset",
     "sort",
     "unique",
+    "and",
+    "or",
+    "not",
+    "eq",
+    "ne",
 ];
 
 /// Calls the template function `name`. In a pipeline such as `a | b`, the result of `a` is passed
@@ -65,8 +70,19 @@ pub(super) fn call(name: &str, args: &[Value], all: &[Interface]) -> Result<Valu
         }
         ("GetInterfaceIP", [Text(pattern)]) => Text(first(&forwarded(of_name(pattern)?))),
         ("GetInterfaceIPs", [Text(pattern)]) => Text(join(&of_name(pattern)?, "address", " ")?),
+        ("and" | "or", [.., last]) => {
+            let decisive = args.iter().find(|it| it.is_true() == (name == "or"));
+            decisive.unwrap_or(last).clone()
+        }
+        ("not", [value]) => truth(!value.is_true()),
+        ("eq", [value, others @ ..]) if !others.is_empty() => truth(others.contains(value)),
+        ("ne", [one, other]) => truth(one != other),
         _ => return stage(name, args),
     })
+}
+
+fn truth(is_true: bool) -> Value {
+    Value::Text(if is_true { "true" } else { "" }.to_owned())
 }
 
 /// Calls a function that takes a list of interfaces from the pipeline.

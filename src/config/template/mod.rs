@@ -1,7 +1,7 @@
 //! Expands address templates, such as `{{ GetPrivateIP }}`, to the machine's IP addresses.
 //! Templates use the syntax of Go's `text/template` and the functions of go-sockaddr.
 //!
-//! Pipelines and `range` are supported. Variables, `if` and `with` are not.
+//! Pipelines, `range`, `if`, `with` and `else` are supported. Variables are not.
 //!
 //! This module does no I/O: the caller passes in the network interfaces. Each error message is
 //! worded to complete a sentence that starts with "KEY = VALUE ".
@@ -15,13 +15,23 @@ mod tests;
 pub(super) use interface::{Flags, Interface, is_in};
 
 use functions::call;
-use parse::{Node, Pipeline, Term};
+use parse::{Keyword, Node, Pipeline, Term};
 
 /// The result of a pipeline.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Value {
     Text(String),
     Interfaces(Vec<Interface>),
+}
+
+impl Value {
+    /// As in Go, whatever is empty is false.
+    const fn is_true(&self) -> bool {
+        match self {
+            Self::Text(text) => !text.is_empty(),
+            Self::Interfaces(list) => !list.is_empty(),
+        }
+    }
 }
 
 /// Expands all templates in a string.
@@ -33,6 +43,22 @@ pub(super) fn expand(text: &str, interfaces: &[Interface]) -> Result<String, Str
     let mut expanded = String::new();
     Expander { interfaces }.nodes(&parse::parse(text)?, None, &mut expanded)?;
     Ok(expanded)
+}
+
+/// What `.` refers to in each run of a block's body.
+fn dots(keyword: Keyword, value: Value, dot: Option<&Value>) -> Result<Vec<Option<Value>>, String> {
+    Ok(match (keyword, value) {
+        (Keyword::Range, Value::Interfaces(all)) => {
+            let each = all.into_iter().map(|one| Value::Interfaces(vec![one]));
+            each.map(Some).collect()
+        }
+        (Keyword::Range, Value::Text(_)) => {
+            return Err("has a template whose range is not a list of interfaces".to_owned());
+        }
+        (_, value) if !value.is_true() => Vec::new(),
+        (Keyword::If, _) => vec![dot.cloned()],
+        (Keyword::With, value) => vec![Some(value)],
+    })
 }
 
 struct Expander<'a> {
@@ -59,15 +85,13 @@ impl Expander<'_> {
                         return Err(reason.to_owned());
                     }
                 },
-                Node::Each(pipeline, inner) => {
-                    let Value::Interfaces(all) = self.pipeline(pipeline, dot)? else {
-                        return Err(
-                            "has a template whose range is not a list of interfaces".to_owned()
-                        );
-                    };
-                    for one in all {
-                        let dot = Value::Interfaces(vec![one]);
-                        self.nodes(inner, Some(&dot), expanded)?;
+                Node::Block(keyword, pipeline, body, otherwise) => {
+                    let dots = dots(*keyword, self.pipeline(pipeline, dot)?, dot)?;
+                    if dots.is_empty() {
+                        self.nodes(otherwise, dot, expanded)?;
+                    }
+                    for dot in dots {
+                        self.nodes(body, dot.as_ref(), expanded)?;
                     }
                 }
             }

@@ -1,9 +1,10 @@
 //! Parses templates.
 
 use std::iter::Peekable;
+use std::mem::take;
 use std::str::Chars;
 
-/// Maximum nesting of `range` and parentheses. Real templates use one level.
+/// Maximum nesting of blocks and parentheses. Real templates use one level.
 const DEPTH_MAX: usize = 8;
 
 /// A part of a template.
@@ -13,8 +14,28 @@ pub(super) enum Node {
     Text(String),
     /// The result of a pipeline.
     Show(Pipeline),
-    /// A `range` loop, whose body is repeated for each interface.
-    Each(Pipeline, Vec<Self>),
+    /// A block, with what comes before and after its `else`.
+    Block(Keyword, Pipeline, Vec<Self>, Vec<Self>),
+}
+
+/// The word that opens a block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Keyword {
+    Range,
+    If,
+    With,
+}
+
+/// A block whose `end` has not come yet.
+struct Open {
+    keyword: Keyword,
+    pipeline: Pipeline,
+    /// The nodes before the block.
+    outer: Vec<Node>,
+    /// The nodes before its `else`, once that has come.
+    body: Option<Vec<Node>>,
+    /// It was opened by `else if` or `else with`, and so its `end` closes the outer block too.
+    is_chained: bool,
 }
 
 /// A template pipeline, such as `a | b`. Each command receives the result of the previous command.
@@ -35,7 +56,7 @@ pub(super) enum Term {
 
 /// Parses a string with templates.
 pub(super) fn parse(text: &str) -> Result<Vec<Node>, String> {
-    let mut open: Vec<(Pipeline, Vec<Node>)> = Vec::new();
+    let mut open: Vec<Open> = Vec::new();
     let mut nodes = Vec::new();
     let mut rest = text;
     let mut is_trimmed = false;
@@ -51,26 +72,66 @@ pub(super) fn parse(text: &str) -> Result<Vec<Node>, String> {
             None => (inside, false),
         };
         (rest, is_trimmed) = (after, trims_after);
-        let inside = inside.trim();
-        if inside == "end" {
-            let (pipeline, outer) = open.pop().ok_or("has a template with an unmatched `end`")?;
-            let inner = std::mem::replace(&mut nodes, outer);
-            nodes.push(Node::Each(pipeline, inner));
-        } else if let Some(over) = inside.strip_prefix("range ") {
-            if open.len() == DEPTH_MAX {
-                return Err("has a template that nests too deep".to_owned());
-            }
-            open.push((pipeline(over)?, std::mem::take(&mut nodes)));
-        } else if !inside.starts_with("/*") {
-            nodes.push(Node::Show(pipeline(inside)?));
-        }
+        action(inside.trim(), false, &mut open, &mut nodes)?;
     }
     push_text(&mut nodes, rest, is_trimmed, false);
     if open.is_empty() {
         Ok(nodes)
     } else {
-        Err("has a template whose `range` has no `{{ end }}`".to_owned())
+        Err("has a template whose `range`, `if` or `with` has no `{{ end }}`".to_owned())
     }
+}
+
+/// Parses the text between `{{` and `}}`. `nodes` are those of the innermost open block.
+fn action(
+    text: &str,
+    is_chained: bool,
+    open: &mut Vec<Open>,
+    nodes: &mut Vec<Node>,
+) -> Result<(), String> {
+    let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
+    let keyword = match word {
+        "range" => Keyword::Range,
+        "if" => Keyword::If,
+        "with" => Keyword::With,
+        _ if is_chained => return Err("has a template with words after `else`".to_owned()),
+        "else" => {
+            let block = open.last_mut().filter(|block| block.body.is_none());
+            block.ok_or("has a template with an unmatched `else`")?.body = Some(take(nodes));
+            return match rest.trim() {
+                "" => Ok(()),
+                rest => action(rest, true, open, nodes),
+            };
+        }
+        "end" if rest.is_empty() => return close(open, nodes),
+        _ if text.starts_with("/*") => return Ok(()),
+        _ => return pipeline(text).map(|it| nodes.push(Node::Show(it))),
+    };
+    if open.len() == DEPTH_MAX {
+        return Err("has a template that nests too deep".to_owned());
+    }
+    open.push(Open {
+        keyword,
+        pipeline: pipeline(rest)?,
+        outer: take(nodes),
+        body: None,
+        is_chained,
+    });
+    Ok(())
+}
+
+fn close(open: &mut Vec<Open>, nodes: &mut Vec<Node>) -> Result<(), String> {
+    let block = open.pop().ok_or("has a template with an unmatched `end`")?;
+    let last = std::mem::replace(nodes, block.outer);
+    let (body, otherwise) = match block.body {
+        Some(body) => (body, last),
+        None => (last, Vec::new()),
+    };
+    nodes.push(Node::Block(block.keyword, block.pipeline, body, otherwise));
+    if block.is_chained {
+        return close(open, nodes);
+    }
+    Ok(())
 }
 
 fn push_text(nodes: &mut Vec<Node>, text: &str, trim_start: bool, trim_end: bool) {
@@ -169,6 +230,9 @@ fn word(chars: &mut Peekable<Chars<'_>>) -> Result<Term, String> {
         word.push(c);
     }
     match word.chars().next() {
+        None if chars.peek() == Some(&'$') => {
+            Err("has a template with a variable, which is not supported; use `with`".to_owned())
+        }
         None => Err("has a template with an unexpected character".to_owned()),
         Some('.') if word == "." => Ok(Term::Dot),
         Some(c) if c.is_ascii_alphabetic() => Ok(Term::Word(word)),

@@ -137,3 +137,43 @@ fn invalid_template_is_explained() {
             .contains("too deep")
     );
 }
+
+#[test]
+fn conditions_choose_an_address() {
+    let (none, own) = ("(GetInterfaceIP `eth9`)", "(GetInterfaceIP `ens5`)");
+    for (text, wanted) in [
+        ("{{ if NONE }}a{{ else }}b{{ end }}", "b"),
+        ("{{ if OWN }}a{{ else }}b{{ end }}c", "ac"),
+        (
+            "{{ if NONE }}a{{ else if not NONE }}b{{ else }}c{{ end }}d",
+            "bd",
+        ),
+        (
+            "{{ with NONE }}a{{ else with OWN }}{{ . }}{{ end }}",
+            "10.0.2.15",
+        ),
+        ("{{ or NONE OWN `b` }}", "10.0.2.15"),
+        ("{{ and OWN NONE `b` }}", ""),
+        ("{{ if ne OWN `` }}a{{ end }}", "a"),
+        (
+            "{{ range GetAllInterfaces }}{{ if eq (attr `name` .) `ens7` }}\
+             {{ attr `address` . }}{{ end }}{{ end }}",
+            "8.8.4.4",
+        ),
+    ] {
+        let text = text.replace("NONE", none).replace("OWN", own);
+        assert_eq!(expand(&text, &interfaces()).unwrap(), wanted, "{text}");
+    }
+    for (text, words) in [
+        ("{{ else }}", "unmatched `else`"),
+        (
+            "{{ if . }}{{ else }}{{ else }}{{ end }}",
+            "unmatched `else`",
+        ),
+        ("{{ if . }}{{ else end }}", "after `else`"),
+        ("{{ $a := GetPrivateIP }}", "a variable"),
+    ] {
+        let error = expand(text, &interfaces()).unwrap_err();
+        assert!(error.contains(words), "{error}");
+    }
+}

@@ -131,6 +131,13 @@ fn every_key_and_flag_of_consul_is_known() {
 }
 
 #[test]
+fn removed_setting_of_deployment_scripts_only_warns() {
+    let word = r#"--hcl={"telemetry": {"disable_compat_1.9": true}}"#;
+    let warnings = load(&["--data-dir=/d", word]).unwrap().warnings;
+    assert!(warnings.concat().contains("has no effect"), "{warnings:?}");
+}
+
+#[test]
 fn unused_settings_warn_or_fail_as_declared() {
     for setting in settings::all().filter(|setting| !setting.is_used()) {
         let value = match setting.kind {

@@ -395,6 +395,12 @@ async fn prepared_query_is_created_run_replaced_and_deleted() {
         call("PUT /v1/catalog/register", &body).await;
     }
     assert_eq!(call("POST /v1/query", r#"{"Name":"q"}"#).await.0, 500);
+    for misplaced in [
+        r#"{"Name":"q","Near":"_agent","Service":{"Service":"db"}}"#,
+        r#"{"Name":"q","Service":{"Service":"db","NearestN":2}}"#,
+    ] {
+        assert_eq!(call("POST /v1/query", misplaced).await.0, 400);
+    }
     let (_, made) = call(
         "POST /v1/query",
         r#"{"name":"q","service":{"service":"db"}}"#,

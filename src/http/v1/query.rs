@@ -98,8 +98,15 @@ async fn definition(request: ApiRequest) -> Result<PreparedQuery, Refusal> {
     let mut service = body.object("Service")?.unwrap_or_default();
     let query = PreparedQuery::parse_parts(&mut body, &mut service)?;
     // An ignored filter would send traffic to instances that it was meant to leave out.
-    refuse_mistakes(&body, "Tags OnlyPassing NodeMeta ServiceMeta")?;
-    refuse_mistakes(&service, "Meta Passing Filter")?;
+    refuse_mistakes(
+        &body,
+        "Tags OnlyPassing NodeMeta ServiceMeta Near Failover \
+         IgnoreCheckIDs Connect Peer TTL Type Regexp RemoveEmptyTags",
+    )?;
+    refuse_mistakes(
+        &service,
+        "Meta Passing Filter NearestN Datacenters Targets DNS TTL Template Session Token",
+    )?;
     let invalid = |why| Refusal::failed(format!("Invalid prepared query: {why}"));
     query.validate().map_err(invalid)?;
     Ok(query)
