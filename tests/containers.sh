@@ -54,6 +54,15 @@ has_no_zombie() { ! grep -qs '^State:.Z' /proc/[0-9]*/status; }
 passes "orphans are reaped" has_no_zombie
 quorate leave >/dev/null && wait $!
 
+# probe N: runs the n-th probe of the manifest.
+probe() { sh -c "$(grep -oP 'sh, -c, "\K[^"]+' "$files/kubernetes.yaml" | sed -n "$1p")" "$(grep -oE '/v1/status/[a-z]+' "$files/kubernetes.yaml" | sed -n "$1p")"; }
+chown -R 7:7 one/data && rm one/config/local.json
+quorate tls ca create >/dev/null && quorate tls cert create -server >/dev/null 2>&1 && chmod a+r ./*.pem
+container one docker-entrypoint.sh agent -server -bootstrap -node=local -bind=127.0.0.1 -http-port=-1 -https-port=8501 \
+    -hcl='tls { https { cert_file = "dc1-server-consul-0.pem", key_file = "dc1-server-consul-0-key.pem" } }' >one.log 2>&1 &
+for n in 1 2 3; do passes "with another user's data and without plain HTTP, probe $n passes" probe $n; done
+curl -fsk -X PUT https://127.0.0.1:8501/v1/agent/leave && wait $!
+
 service=quorate-servers.default.svc.cluster.local
 for n in 0 1 2; do
     mkdir -p "quorate-$n/data" && chown 100 "quorate-$n/data"

@@ -1,6 +1,7 @@
 # Three servers on one machine, each with a volume of its own:
 #   docker compose -f config/container/compose.yaml up --build --wait
 # The API and the web page are at http://127.0.0.1:8500, and DNS is at 127.0.0.1:8600.
+# While server-1 is down, use 8510 and 8610 of server-2, or 8520 and 8620 of server-3.
 
 name: quorate
 
@@ -33,10 +34,12 @@ services:
     <<: *server
     hostname: server-2
     volumes: ["server-2:/consul/data"]
+    ports: ["127.0.0.1:8510:8500", "127.0.0.1:8610:8600", "127.0.0.1:8610:8600/udp"]
   server-3:
     <<: *server
     hostname: server-3
     volumes: ["server-3:/consul/data"]
+    ports: ["127.0.0.1:8520:8500", "127.0.0.1:8620:8600", "127.0.0.1:8620:8600/udp"]
 
 volumes:
   server-1:

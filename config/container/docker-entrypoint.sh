@@ -40,6 +40,8 @@ if [ "$(id -u)" = 0 ] && [ -z "${CONSUL_DISABLE_PERM_MGMT+set}" ]; then
             # A read-only mount cannot be changed, and need not be.
             [ "$(stat -c %u "$path")" = "$uid" ] || chown "$uid:$gid" "$path" || true
         done
+        # The data may be from a run as another user. Links are not followed.
+        find "$data/" ! -user "$uid" -exec chown -h "$uid:$gid" {} + || true
         ports=${CONSUL_ALLOW_PRIVILEGED_PORTS+,+net_bind_service}
         set -- setpriv --reuid="$uid" --regid="$gid" --clear-groups --inh-caps="-all$ports" --ambient-caps="-all$ports" -- "$@"
         ;;

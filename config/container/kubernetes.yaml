@@ -1,6 +1,6 @@
-# Three servers on three nodes. Set the image to where you pushed it, then:
+# Three servers on three nodes. Set the image to where you pushed it, and create the Secret
+# `quorate-config` as src/docs/containers.md shows: no pod starts without it. Then:
 #   kubectl apply -n NAMESPACE -f config/container/kubernetes.yaml
-# The files of the Secret `quorate-config`, if it exists, are the agents' further configuration.
 
 # The servers find each other through this Service, so it lists pods that are not ready yet.
 apiVersion: v1
@@ -25,6 +25,19 @@ spec:
   selector: {app.kubernetes.io/name: quorate}
   ports:
     - {name: http, port: 8500}
+    - {name: https, port: 8501}
+    - {name: dns, port: 53, targetPort: 8600}
+    - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP}
+---
+# For resolvers. Without a quorum no pod is ready, but each still answers DNS from its own data.
+apiVersion: v1
+kind: Service
+metadata:
+  name: quorate-dns
+spec:
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: quorate}
+  ports:
     - {name: dns, port: 53, targetPort: 8600}
     - {name: dns-udp, port: 53, targetPort: 8600, protocol: UDP}
 ---
@@ -86,17 +99,19 @@ spec:
             - name: POD_IP
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}
+          # The probes run inside the pod, so plain HTTP may be off or only on loopback.
           # A server that replays a long log opens its port late.
           startupProbe:
-            httpGet: {path: /v1/status/live, port: 8500}
+            exec: {command: [sh, -c, "curl -fs http://127.0.0.1:8500$0 || curl -fsk https://127.0.0.1:8501$0", /v1/status/live]}
             periodSeconds: 2
+            timeoutSeconds: 2
             failureThreshold: 300
           # This one passes without a quorum, because a restart would not bring it back.
           livenessProbe:
-            httpGet: {path: /v1/status/live, port: 8500}
+            exec: {command: [sh, -c, "curl -fs http://127.0.0.1:8500$0 || curl -fsk https://127.0.0.1:8501$0", /v1/status/live]}
             timeoutSeconds: 5
           readinessProbe:
-            httpGet: {path: /v1/status/ready, port: 8500}
+            exec: {command: [sh, -c, "curl -fs http://127.0.0.1:8500$0 || curl -fsk https://127.0.0.1:8501$0", /v1/status/ready]}
             periodSeconds: 3
             timeoutSeconds: 2
           resources:
@@ -110,7 +125,7 @@ spec:
             - {name: config, mountPath: /consul/config, readOnly: true}
       volumes:
         - name: config
-          secret: {secretName: quorate-config, optional: true}
+          secret: {secretName: quorate-config}
   volumeClaimTemplates:
     - metadata:
         name: data
