@@ -73,6 +73,11 @@ programs:
     tests/programs.sh "${CARGO_TARGET_DIR:-target}/debug/quorate"
     tests/programs.sh "${CARGO_TARGET_DIR:-target}/debug/quorate" deny
 
+# Run `nomad setup consul` and a job under default deny. Nomad has to be on the path.
+nomad:
+    cargo build {{small}} --bin quorate
+    tests/nomad.sh "${CARGO_TARGET_DIR:-target}/debug/quorate"
+
 # Test the web page in a real browser: `chromium` on the path, or the one in CHROMIUM: just browser [links]
 browser *ARGS:
     cargo test -p quorate-browser -- --test-threads=1 --nocapture {{ARGS}}
