@@ -137,6 +137,7 @@ impl Responder {
         if !reverse::is_reverse(name) {
             return None;
         }
+        let _timing = crate::telemetry::series::DNS_PTR_QUERY.time();
         let found = match reverse::address(name) {
             Some(address) => self.name_of(address).await,
             None => Ok(None),

@@ -172,6 +172,7 @@ impl Issuer {
             Ok(grant) => return Response::Granted(Box::new(grant)),
             Err(denial) => denial,
         };
+        crate::telemetry::series::ENROLMENT_REFUSED.count();
         let key = format!("{failure}{detail}");
         if lock(&self.refusals).allow(key, Instant::now()).is_some() {
             let (member, error) = (request.name.as_str(), failure.to_string());

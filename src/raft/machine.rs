@@ -128,6 +128,7 @@ impl Machine {
         is_awaited: bool,
         changes: &mut Changes,
     ) -> Applied {
+        let _timing = crate::telemetry::series::RAFT_FSM_APPLY.time();
         let index = entry.log_id.index();
         self.applied = Some(entry.log_id);
         self.published.log_sizes.record(&entry);

@@ -13,6 +13,7 @@ pub(super) fn write(command: &Command) -> impl FnOnce() + use<> {
         | Command::KvDelete { .. }
         | Command::KvDeleteTree { .. }
         | Command::KvLock { .. } => Some(&series::KVS_APPLY),
+        Command::Acl(_) => Some(&series::ACL_APPLY),
         Command::Txn(_) => Some(&series::TXN_APPLY),
         Command::Register(_) => Some(&series::CATALOG_REGISTER),
         Command::Deregister(_) => Some(&series::CATALOG_DEREGISTER),

@@ -25,6 +25,8 @@ macro_rules! series {
 }
 
 series! {
+    ACL_APPLY: Timer "acl.apply" "Milliseconds to write an ACL object";
+    ACL_RESOLVE_TOKEN: Timer "acl.ResolveToken" "Milliseconds to find the rights of a token";
     ACL_DENIED: Counter "acl.denied" "Requests that lacked a permission";
     ACL_REPLICATION_FAILED: Counter "acl.replication.failed" "Copies of the primary's ACLs that failed or were incomplete";
     ACL_REPLICATION_LOOKUP: Counter "acl.replication.lookup" "Requests to the primary about unknown tokens";
@@ -36,12 +38,18 @@ series! {
     CLIENT_RPC_FAILED: Counter "client.rpc.failed" "Requests to the servers that failed";
     DISK_SLOWEST_SYNC: Timer "disk.slowestSync" "Milliseconds of the slowest recent fsync, finished or not";
     DNS_DOMAIN_QUERY: Timer "dns.domain_query" "Milliseconds to look up a name in the domain";
+    DNS_PTR_QUERY: Timer "dns.ptr_query" "Milliseconds to look up an address";
+    ENROLMENT_REFUSED: Counter "secure_join.refused" "Enrolments that this server refused";
     KVS_APPLY: Timer "kvs.apply" "Milliseconds to write a key";
+    LEADER_RECONCILE: Timer "leader.reconcile" "Milliseconds to match the voters with the members";
+    RAFT_APPEND_ENTRIES: Timer "raft.rpc.appendEntries" "Milliseconds until a follower has stored entries";
+    RAFT_FSM_APPLY: Timer "raft.fsm.apply" "Milliseconds to apply a log entry to the state";
     RAFT_APPLY: Counter "raft.apply" "Log entries that this server wrote as the leader";
     RAFT_COMMIT_TIME: Timer "raft.commitTime" "Milliseconds to commit and apply a log entry";
     RAFT_LAST_CONTACT: Timer "raft.leader.lastContact" "Milliseconds since a follower answered";
     RAFT_CANDIDATE: Counter "raft.state.candidate" "Elections that this server started";
     RAFT_LEADER: Counter "raft.state.leader" "Elections that this server won";
+    RPC_REQUEST: Counter "rpc.request" "Requests of other agents that this server received";
     SESSION_APPLY: Timer "session.apply" "Milliseconds to create or destroy a session";
     TXN_APPLY: Timer "txn.apply" "Milliseconds to apply a transaction";
 }
@@ -109,6 +117,11 @@ impl Series {
         self.lock().add(took.as_secs_f64() * 1_000.0);
     }
 
+    /// Records the time until the result is dropped.
+    pub(crate) fn time(&self) -> Timing<'_> {
+        Timing(self, Instant::now())
+    }
+
     /// The values as of now.
     pub(crate) fn read(&self) -> Values {
         self.lock().clone()
@@ -119,6 +132,17 @@ impl Series {
         let mut values = lock(&self.values);
         values.advance(interval);
         values
+    }
+}
+
+/// A running measurement.
+#[derive(Debug)]
+#[must_use]
+pub(crate) struct Timing<'a>(&'a Series, Instant);
+
+impl Drop for Timing<'_> {
+    fn drop(&mut self) {
+        self.0.record(self.1.elapsed());
     }
 }
 

@@ -177,6 +177,7 @@ impl ServerPort {
 
 impl Dispatch for ServerPort {
     fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work {
+        crate::telemetry::series::RPC_REQUEST.count();
         let decoded = protocol::decode_request(&payload).map_err(malformed);
         let started = decoded.and_then(|(user, envelope)| {
             let runtime = is_heavy(&envelope.request).then(runtime::for_users);

@@ -283,6 +283,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         if rpc.entries.is_empty() {
             self.send_append(rpc, option.hard_ttl()).await
         } else {
+            let _timing = crate::telemetry::series::RAFT_APPEND_ENTRIES.time();
             self.send_entries(rpc).await
         }
     }

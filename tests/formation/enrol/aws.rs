@@ -89,4 +89,17 @@ async fn client_proves_the_role_of_its_pod_or_instance_and_never_a_user() {
     ] {
         says(&client, "credentials", words).await;
     }
+    let path = format!("/v1/agent/metrics?format=prometheus&token={ROOT}");
+    let (_, metrics) = cluster.servers[0].try_get(&path).await.unwrap();
+    for name in [
+        "secure_join_refused",
+        "acl_ResolveToken_count",
+        "acl_apply_count",
+        "raft_fsm_apply_count",
+        "leader_reconcile_count",
+    ] {
+        let prefix = format!("consul_{name} ");
+        let count = metrics.lines().find_map(|it| it.strip_prefix(&prefix));
+        assert!(count.is_some_and(|it| it != "0"), "{name}");
+    }
 }

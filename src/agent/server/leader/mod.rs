@@ -128,6 +128,7 @@ impl Reconciler {
 
     /// Applies every raft configuration change that autopilot currently calls for.
     async fn reconcile(&self, cluster: ClusterId, stability: &mut Stability, checks: &mut Checks) {
+        let _timing = crate::telemetry::series::LEADER_RECONCILE.time();
         let config = self.config().await;
         // Each iteration changes one peer. Two iterations per member (add, then promote) cover all
         // pending changes.

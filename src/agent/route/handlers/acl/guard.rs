@@ -204,6 +204,7 @@ impl Guard {
         if !self.config.enabled && !caller.needs_acls {
             return Ok(Authorizer::unrestricted());
         }
+        let _timing = crate::telemetry::series::ACL_RESOLVE_TOKEN.time();
         let state = self.raft.shared_state();
         let rights_index = state.acls().rights_index();
         let cached = {
