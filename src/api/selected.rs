@@ -80,13 +80,17 @@ impl Selected {
         self.size <= 3
     }
 
-    /// Whether `stricter`, the same read with fewer rights, is emptied, or lacks a result of a
-    /// transaction. A list that only gets shorter does not count.
+    /// Whether `stricter`, the same read with fewer rights, is emptied or refused, or lacks all
+    /// services of a node or a result of a transaction. A list that only gets shorter does not count.
     pub(crate) fn is_lost_in(&self, stricter: &Self) -> bool {
         let count = |it: &Self| match &it.data {
             Data::Answer(Answer::Txn(Applied::Txn(done))) => done.results.len(),
             Data::Answer(Answer::Prepared(PreparedAnswer(Ok(found)))) => {
                 usize::from(!found.queries.is_empty()) + usize::from(!found.instances.is_empty())
+            }
+            Data::Answer(Answer::Prepared(PreparedAnswer(Err(_)))) => 0,
+            Data::Answer(Answer::NodeItems(Some(node))) => {
+                1 + usize::from(!node.services.is_empty())
             }
             _ => usize::from(!it.is_empty()),
         };

@@ -156,6 +156,18 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Checks that [`Self::filter_results`] would drop nothing for `authorizer`.
+    pub(crate) fn check_results(authorizer: &Authorizer, applied: &Applied) -> Result<(), Denial> {
+        let view = View::new(Some(authorizer));
+        if let Applied::Txn(done) = applied
+            && !done.results.iter().all(|result| view.shows_result(result))
+            && let Some(missing) = view.missing()
+        {
+            return Err(authorizer.denial(missing));
+        }
+        Ok(())
+    }
+
     fn filter_node(&self, items: &mut Option<NodeItems>) {
         items.take_if(|it| !self.shows(Node, it.node.info.name.as_str()));
         if let Some(it) = items {

@@ -37,7 +37,6 @@ GET health/node/ext
 GET health/checks/web
 GET health/state/passing
 GET internal/ui/services
-GET internal/ui/nodes
 GET internal/ui/node/ext
 GET session/list
 GET session/node/ext

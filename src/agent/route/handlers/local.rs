@@ -17,7 +17,7 @@ use crate::acl::{ApiCaller, Authorizer};
 use crate::agent::common::millis;
 use crate::agent::protocol::{Payload, Request, Response};
 use crate::agent::route::transfers::Transfers;
-use crate::api::{Workers, overloaded};
+use crate::api::{Workers, overloaded, rehearse};
 use crate::config::AgentConfig;
 use crate::enrol::Issuer;
 use crate::gossip::Gossip;
@@ -303,6 +303,9 @@ impl Local {
         let mut response = self.writes.write(command).await;
         if let Response::Written(applied) = &mut response {
             View::new(Some(authorizer)).filter_results(applied);
+            if matches!(applied, Applied::Txn(_)) {
+                rehearse(authorizer, |strict| View::check_results(strict, applied));
+            }
         }
         if is_restore {
             Box::pin(self.acls.maintain(true)).await;
