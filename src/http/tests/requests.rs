@@ -187,7 +187,7 @@ async fn omitted_and_null_fields_have_consul_s_defaults() {
     accepted(&agent, "catalog/register", &body).await;
     let local = json!({"Name": "s", "Weights": {"Passing": 5}});
     accepted(&agent, "agent/service/register", &local).await;
-    let instance = &read(&agent, "health/service/s").await[0];
+    let instance = &read(&agent, "health/service/s?filter=Node.Node==x").await[0];
     for service in [&instance["Service"], &read(&agent, "agent/service/s").await] {
         assert_eq!(service["Weights"], json!({"Passing": 5, "Warning": 0}));
     }

@@ -266,7 +266,7 @@ fn only_file(dir: &Path) -> (std::ffi::OsString, Vec<u8>) {
 }
 
 /// Decides when the syncs of a [`Journal`] complete.
-pub(in crate::raft) trait Syncs: std::fmt::Debug + Send + Sync {
+pub(in crate::raft) trait Syncs: Debug + Send + Sync {
     fn sync(&self) -> BoxFuture<'static, io::Result<()>>;
 }
 

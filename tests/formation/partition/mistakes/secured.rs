@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use super::table::{Expected, KEY, NOT_READY, READY, SERVERS};
 use super::{ALL, Lane, Mistake, ready};
 use crate::formation::tls::{Pki, flag};
-use crate::support::{Agent, Net, quorate};
+use crate::support::{Agent, Net, eventually, quorate};
 
 const ROOT: &str = "0f0e0d0c-0b0a-4908-8706-050403020100";
 /// The token that reads an agent's report without a server.
@@ -61,7 +61,7 @@ pub(super) async fn play(
     for server in &scene.agents {
         ready(server, mistake.name).await;
     }
-    scene.new_join_token(&[]).await;
+    scene.new_join_token().await;
     steps(&mut scene).await;
     (scene.agents, scene.connections)
 }
@@ -71,9 +71,9 @@ impl Scene<'_, '_> {
         &mut self.agents[usize::from(n) - 1]
     }
 
-    async fn new_join_token(&mut self, flags: &[&str]) {
+    async fn new_join_token(&mut self) {
         let root = format!("-token={ROOT}");
-        let words = [&["secure-join", "token", "create", root.as_str()], flags].concat();
+        let words = ["secure-join", "token", "create", root.as_str()];
         let created = quorate(&words, Some(self.agents[0].url(""))).await;
         assert_eq!(created.code, Some(0), "{}: {created:?}", self.name);
         let token = format!("-join-token={}", created.stdout.trim());
@@ -106,15 +106,16 @@ impl Scene<'_, '_> {
     }
 }
 
-fn add_expired_ca(lane: &mut Lane<'_>) {
+/// Adds a CA that ends in `year` to the servers' `ca_file`.
+fn add_ca(lane: &Lane<'_>, year: i32) {
     let mut params = rcgen::CertificateParams::default();
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    params.not_after = rcgen::date_time_ymd(2001, 1, 1);
-    let expired = params
+    params.not_after = rcgen::date_time_ymd(year, 1, 1);
+    let added = params
         .self_signed(&rcgen::KeyPair::generate().unwrap())
         .unwrap();
     let file = lane.world.path("pki/consul-agent-ca.pem");
-    let both = [std::fs::read_to_string(&file).unwrap(), expired.pem()].concat();
+    let both = [std::fs::read_to_string(&file).unwrap(), added.pem()].concat();
     std::fs::write(file, both).unwrap();
 }
 
@@ -135,6 +136,58 @@ pub(super) const MISTAKES: &[Mistake] = &[
             for n in [2, 3] { scene.agent(n).kill().await; }
         }),
         &[(1, &["quorum-lost"]), (4, &["quorum-lost"])]),
+    row("all servers lost", |scene| Box::pin(async move {
+            scene.enrol().await;
+            for n in SERVERS {
+                scene.agent(n).kill().await;
+                std::fs::remove_dir_all(scene.lane.world.path(&format!("data-{n}"))).unwrap();
+            }
+            scene.agent(4).logged("no-servers").await;
+            for n in SERVERS { *scene.agent(n) = scene.lane.start(n); }
+        }),
+        &[(1, &["cluster-gone", "replace-cluster"])]),
+    row("new CA while a client is off", |scene| Box::pin(async move {
+            scene.enrol().await;
+            scene.agent(4).kill().await;
+            add_ca(scene.lane, 2999);
+            for n in SERVERS { scene.agent(n).signal("HUP").await; }
+        }),
+        &[(1, &[READY, "nodes-lack-ca", "n4"])]),
+    row("client under another name", |scene| Box::pin(async move {
+            scene.enrol().await;
+            scene.lane.set(&[4], "-node", "-node=localhost");
+            scene.restart(4).await;
+        }),
+        &[(4, &[NOT_READY, "enrolled as n4, but now named localhost", "set `node_name`"])]),
+    row("8300 closed to a new client", |scene| Box::pin(async move {
+            scene.lane.drop_port(&[4], &SERVERS, "tcp", 8300);
+            scene.agents.push(scene.lane.start(4));
+        }),
+        &[(4, &[NOT_READY, "Enrolment uses the server port", "port 8300"])]),
+    row("join flag removed", |scene| Box::pin(async move {
+            scene.enrol().await;
+            scene.lane.set(&[4], "-join-token", "");
+            scene.restart(4).await;
+        }),
+        &[(4, &[NOT_READY, "this agent has enrolled", "Put `-join-token`"])]),
+    row("spent join token", |scene| Box::pin(async move {
+            scene.enrol().await;
+            let data = format!("-data-dir={}", scene.lane.world.path("data-5").display());
+            scene.lane.set(&[4], "-data-dir", &data);
+            scene.lane.set(&[4], "-node", "-node=n5");
+            scene.restart(4).await;
+        }),
+        &[(4, &[NOT_READY, "expired or spent", "secure-join token create"])]),
+    // This one mends itself: the client takes over the servers' policy.
+    row("client without an acl block", |scene| Box::pin(async move {
+            scene.lane.world.write("4.hcl", "");
+            scene.enrol().await;
+            let client = &scene.agents[3];
+            eventually("the client's API needs a token", || async {
+                (client.get("/v1/agent/self").await.0 == 403).then_some(())
+            }).await;
+        }),
+        &[(4, &[READY])]),
     row("client's address changes", |scene| Box::pin(async move {
             scene.enrol().await;
             let (net, host) = (scene.lane.net, scene.lane.offset + 4);
@@ -187,7 +240,7 @@ pub(super) const MISTAKES: &[Mistake] = &[
         }),
         &[(4, &["enrolment.record", "must belong to the user", "Permission denied"])]),
     Mistake {
-        before: add_expired_ca,
+        before: |lane| add_ca(lane, 2001),
         ..row("expired CA", |_| Box::pin(async {}),
             &[(1, &[READY, "ca-expiring", "consul-agent-ca.pem expired at 2001"])])
     },
