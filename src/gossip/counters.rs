@@ -50,11 +50,11 @@ pub struct Counters {
 impl Counters {
     /// Returns these counters with the member counts filled in from `list`.
     pub(super) fn with_members(self, list: &List) -> Self {
-        let count = |status| list.visible().filter(|it| it.status() == status).count();
+        let roster = list.roster();
         Self {
-            members: list.visible().count(),
-            failed: count(MemberStatus::Failed),
-            left: count(MemberStatus::Left),
+            members: roster.len(),
+            failed: roster.count(MemberStatus::Failed),
+            left: roster.count(MemberStatus::Left),
             ..self
         }
     }

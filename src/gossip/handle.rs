@@ -28,7 +28,7 @@ use super::error::GossipError;
 use super::keyring::Keyring;
 use super::keys::{KeyChange, Keys, ShownKeys};
 use super::machine::{LeavePlan, Machine};
-use super::table::Entry;
+use super::table::{Entry, Roster};
 use super::wire::{Encryption, Lineage, is_reachable};
 use crate::bootstrap::Predecessors;
 use crate::host::{Host, lock};
@@ -176,14 +176,53 @@ impl Gossip {
     }
 
     /// All known members sorted by name, including this agent and members that failed or left.
+    ///
+    /// The first call after a change sorts the whole list.
     pub fn members(&self) -> Arc<[Member]> {
-        self.driver.members()
+        self.driver.published.members()
     }
 
     /// Subscribes to the member list. When a peer's list is merged, subscribers see all the
     /// resulting changes at once.
+    ///
+    /// While there is a subscriber, every change sorts the whole list.
     pub fn watch(&self) -> watch::Receiver<Arc<[Member]>> {
-        self.driver.watch_members()
+        self.driver.published.watch_members()
+    }
+
+    /// The members by node id, and their numbers. Unlike [`Self::members`], this costs the same at
+    /// any size, and so does everything below.
+    pub(crate) fn roster(&self) -> Roster {
+        self.driver.published.roster.borrow().clone()
+    }
+
+    /// Subscribes to every change of a member; see [`Roster::changes_since`].
+    pub(crate) fn watch_roster(&self) -> watch::Receiver<Roster> {
+        self.driver.published.roster.subscribe()
+    }
+
+    /// The servers of any status, sorted by name.
+    pub(crate) fn servers(&self) -> Arc<[Member]> {
+        Arc::clone(self.driver.published.roster.borrow().servers())
+    }
+
+    /// Subscribes to [`Self::servers`]. Clients wake the subscriber only if this agent's own status
+    /// or [`Self::is_alone`] changes.
+    pub(crate) fn watch_servers(&self) -> watch::Receiver<Arc<[Member]>> {
+        self.driver.published.servers.subscribe()
+    }
+
+    /// Whether no other member is alive.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.roster().is_alone(self.driver.published.own)
+    }
+
+    /// The members with this name, in any case.
+    pub(crate) fn named(&self, name: &str) -> Vec<Member> {
+        self.driver.with_table(|table| {
+            let named = table.list.named(name).filter(|it| table.list.is_visible(it));
+            named.map(Entry::member).collect()
+        })
     }
 
     /// Subscribes to recent conflicts between agents, such as duplicate node names, newest first. A
@@ -292,10 +331,8 @@ impl Gossip {
     /// has missed. Takes at most as long as two pings.
     pub(crate) async fn catch_up(&self) {
         let servers: Vec<_> = self.driver.with_table(|table| {
-            let servers = table
-                .list
-                .alive_others()
-                .filter(|it| it.says.server().is_some());
+            let own = table.list.own().node_id;
+            let servers = table.list.servers().filter(|it| it.says.node_id != own && !it.is_down());
             servers.map(Entry::identity).collect()
         });
         let limit = self.driver.tuning.confirmation.saturating_mul(2);

@@ -44,40 +44,20 @@ impl Identity {
             },
         }
     }
-}
 
-impl foca::Identity for Identity {
-    type Addr = NodeId;
-
-    /// Returns the identity under which this agent rejoins. foca calls this as soon as it learns
-    /// that this agent was declared down.
-    fn renew(&self) -> Option<Self> {
+    /// The identity under which the member rejoins after being declared down.
+    pub(crate) fn renewed(self) -> Option<Self> {
         let renewal = self.life.renewal.checked_add(1)?;
         let life = Life {
             renewal,
             ..self.life
         };
-        Some(Self { life, ..*self })
-    }
-
-    fn addr(&self) -> NodeId {
-        self.node_id
-    }
-
-    /// Decides between two identities with the same node id. The winner is the process that started
-    /// or rejoined more recently.
-    ///
-    /// If a data directory is copied, two processes can share both the node id and the counters in
-    /// `life`. The higher address breaks that tie, so that all members pick the same process.
-    fn win_addr_conflict(&self, adversary: &Self) -> bool {
-        (self.life, self.addr) > (adversary.life, adversary.addr)
+        Some(Self { life, ..self })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use foca::Identity as _;
-
     use super::*;
 
     fn identity(generation: u64, renewal: u32, port: u16) -> Identity {
@@ -95,19 +75,19 @@ mod tests {
     fn newer_generation_beats_any_renewal() {
         let old = identity(10, 400, 9);
         let new = identity(11, 0, 1);
-        assert!(new.win_addr_conflict(&old) && !old.win_addr_conflict(&new));
+        assert!(new.life > old.life);
     }
 
     #[test]
     fn renewed_identity_wins_over_the_one_that_was_declared_down() {
         let old = identity(10, 0, 1);
-        let renewed = old.renew().unwrap();
-        assert!(renewed.win_addr_conflict(&old));
+        let renewed = old.renewed().unwrap();
+        assert!(renewed.life > old.life);
         assert_eq!((renewed.node_id, renewed.addr), (old.node_id, old.addr));
     }
 
     #[test]
     fn renewal_overflow_is_none() {
-        assert_eq!(identity(10, u32::MAX, 1).renew(), None);
+        assert_eq!(identity(10, u32::MAX, 1).renewed(), None);
     }
 }

@@ -10,7 +10,7 @@
 //! | `driver` | sockets and tasks on port 8301 |
 //! | `machine` | connects the parts below in atomic steps, without I/O |
 //! | `admission` | merges, defers or refuses what other agents send |
-//! | `detector` | detects failures (SWIM, with foca), sends broadcasts, measures coordinates |
+//! | `detector` | detects failures (SWIM), sends broadcasts, measures coordinates |
 //! | `keyring` | chooses between configured and stored keys |
 //! | `table` | the member list and its rules |
 //! | `wire` | bytes and encryption |
@@ -53,3 +53,4 @@ pub use handle::{Gossip, JoinReport};
 pub use key::{Fingerprint, Key, KeyError};
 pub(crate) use keyring::{Keyring, KeyringFile, StoredKeyring};
 pub use keys::{KeyChange, KeyUse, Keys, ShownKeys};
+pub(crate) use table::Roster;

@@ -14,18 +14,38 @@ mod deferred;
 
 use std::collections::BTreeSet;
 
+use foca::State;
 use tokio::time::Instant;
 
 use self::clusters::MetClusters;
 use self::deferred::Deferred;
 use super::conflict::{Conflict, ConflictKind, Party, RefusedBy};
 use super::table::{List, Table, Update, rules};
-use super::wire::{MemberList, News, Record};
+use super::wire::{MemberList, News, RECORDS_MAX, Record};
 use crate::types::{Announcement, ClusterId, NodeId, Role};
 
 /// Maximum number of clusters that an agent remembers while it has no cluster of its own. A small
 /// limit is enough: as soon as an agent has met two clusters, it refuses to join either.
 const CLUSTERS_MAX: usize = 4;
+
+/// If a member list teaches more than this, which is one datagram's worth, this agent was behind
+/// and the others know it all already. So it gossips none of it.
+const TAUGHT_MAX: usize = 16;
+
+/// For how many seconds a client that is down stays in the lists that are sent. Every agent has
+/// exchanged lists ten times by then.
+const DOWN_SENT_FOR_S: u32 = 3_600;
+
+/// Which other members a list that is sent holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// Only this one.
+    Only(NodeId),
+    /// All but the clients that have been down for long.
+    Recent,
+    /// All. For a server, which would remove unknown nodes from the catalog if it leads.
+    All,
+}
 
 /// Keeps a new agent from joining the wrong cluster. Records which clusters the agent has met. If a
 /// member list arrives before the agent has tried its own join addresses, the list is set aside.
@@ -125,19 +145,26 @@ impl Admission {
         }
     }
 
-    /// Builds the member list to send to a peer. With `only`, it has no other member than that one.
+    /// Builds the member list to send to a peer.
     ///
     /// If a new agent has found two clusters, it must not join either. Its list then holds just one
     /// member of each cluster, so that both clusters see a foreign member and refuse the agent.
-    pub(crate) fn outgoing(&self, table: &Table, only: Option<NodeId>) -> Option<MemberList> {
+    pub(crate) fn outgoing(&self, table: &Table, scope: Scope) -> Option<MemberList> {
         let own = table.list.own().node_id;
         let from = table.record(own)?;
         let is_other = |record: &Record| record.says.node_id != own;
-        let others = match only {
+        let is_dead_client = |it: &Record| it.state == State::Down && it.says.server().is_none();
+        let is_recent = |it: &Record| !is_dead_client(it) || it.down_for_s < DOWN_SENT_FOR_S;
+        let mut others: Vec<Record> = match scope {
             _ if self.was_ambiguous => self.met.members().cloned().collect(),
-            Some(only) => Vec::from_iter(table.record(only).filter(is_other)),
-            None => table.records().filter(is_other).collect(),
+            Scope::Only(only) => Vec::from_iter(table.record(only).filter(is_other)),
+            Scope::Recent => table.records().filter(is_other).filter(is_recent).collect(),
+            Scope::All => table.records().filter(is_other).collect(),
         };
+        if others.len() > RECORDS_MAX {
+            others.sort_by_key(|it| (is_dead_client(it), it.down_for_s));
+            others.truncate(RECORDS_MAX);
+        }
         Some(MemberList { from, others })
     }
 
@@ -181,8 +208,8 @@ impl Admission {
         {
             return Err(Box::new(Conflict {
                 kind: ConflictKind::AmbiguousCluster,
-                ours: Party::from(&other.says),
-                theirs: Party::from(&from.says),
+                ours: Party::from(&*other.says),
+                theirs: Party::from(&*from.says),
                 own: false,
                 refused_by: None,
             }));
@@ -195,15 +222,19 @@ impl Admission {
             return Err(conflict);
         }
         rules::admit_list(&table.list, &from.says, &others)?;
-        let partner = from.says.node_id;
+        let (partner, mut taught) = (from.says.node_id, Vec::new());
         for record in std::iter::once(from).chain(others) {
             let node_id = record.says.node_id;
             match table.apply_record(record) {
-                Ok(Update::New) => table.pending.spread.push(node_id),
+                Ok(Update::New) => taught.push(node_id),
                 Ok(Update::Old) => {}
                 Err(conflict) => table.pending.conflicts.push(*conflict),
             }
         }
+        if taught.len() > TAUGHT_MAX {
+            taught.retain(|it| *it == partner);
+        }
+        table.pending.spread.extend(taught);
         if table.pending.spread.contains(&partner) {
             // The peer is new to us, so the members that it knows may not have heard of us either.
             // Gossip our own announcement too.

@@ -9,12 +9,15 @@ use std::time::Duration;
 use foca::{Header, Message};
 use tokio::time::Instant;
 
-use super::adapter;
+use super::payload::{add_item, items, take_header};
 use super::vivaldi::Vivaldi;
 use crate::gossip::identity::Identity;
-use crate::gossip::table::List;
 use crate::gossip::wire::Position;
 use crate::types::{Coordinate, NodeId, Real};
+
+/// For how many members round-trip times are kept. In a larger cluster, earlier times are minutes
+/// old when a member is probed again.
+const RECENT_MAX: usize = 256;
 
 /// The target and sequence number of a probe.
 type Probe = (NodeId, u8);
@@ -57,10 +60,10 @@ impl Coordinates {
     /// Pings and acks with sequence number 0 are ignored. Many pings share that number, so an ack
     /// cannot be matched to its ping.
     pub(super) fn sending(&mut self, now: Instant, payload: &mut Vec<u8>) {
-        let header = adapter::take_header(&mut payload.as_slice());
+        let header = take_header(&mut payload.as_slice());
         match header.map(|it| (it.dst.node_id, it.message)) {
             Some((to, Message::Ping(number @ 1..))) => self.probe = Some(((to, number), now)),
-            Some((_, Message::Ack(1..))) => adapter::add_item(payload, &self.vivaldi.own.encode()),
+            Some((_, Message::Ack(1..))) => add_item(payload, &self.vivaldi.own.encode()),
             _ => {}
         }
     }
@@ -71,10 +74,12 @@ impl Coordinates {
         let from = header.src.node_id;
         if let Message::Ack(number) = header.message
             && let Some((_, sent)) = self.probe.take_if(|(it, _)| *it == (from, number))
-            && let mut items = adapter::items(payload, header.dst.node_id)
-            && let Some(position) = items.find_map(Position::parse)
+            && let Some(position) = items(payload, header.dst.node_id).find_map(Position::parse)
         {
             let rtt = now.saturating_duration_since(sent);
+            if self.recent.len() >= RECENT_MAX && !self.recent.contains_key(&from) {
+                self.recent.pop_first();
+            }
             let recent = self.recent.entry(from).or_insert([rtt; 3]);
             let [a, b, _] = *recent;
             *recent = [rtt, a, b];
@@ -83,10 +88,5 @@ impl Coordinates {
             self.vivaldi
                 .update(&position, rtt.min(a).min(b).as_secs_f64());
         }
-    }
-
-    /// Forgets the round-trip times of members that are no longer in `list`.
-    pub(super) fn retain(&mut self, list: &List) {
-        self.recent.retain(|id, _| list.get(*id).is_some());
     }
 }

@@ -1,4 +1,4 @@
-//! Detects failed members, using the `foca` crate's implementation of SWIM.
+//! Detects failed members, with the SWIM protocol.
 //!
 //! Three submodules extend SWIM. `ring` makes each agent also probe its successor in node id order.
 //! `suspicion` checks suspected members over TCP. `health` extends timeouts while the fault
@@ -7,10 +7,11 @@
 //! SWIM's datagrams also carry the messages in which members describe themselves or say that they
 //! are leaving.
 
-mod adapter;
 mod coordinates;
 mod health;
 mod pace;
+mod payload;
+mod queue;
 mod ring;
 mod suspicion;
 mod swim;
@@ -21,7 +22,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use foca::{Member, State, Timer};
+use foca::{Member, State};
 use rand::rngs::StdRng;
 use tokio::time::Instant;
 
@@ -36,9 +37,9 @@ use super::config::{TICK, Tuning};
 use super::identity::Identity;
 use super::table::{Entry, SharedTable};
 use crate::types::{MemberStatus, NodeId};
-pub(crate) use adapter::{CodecError, read_news};
+pub(crate) use payload::read_news;
 pub(crate) use suspicion::Check;
-pub(crate) use swim::Phase;
+pub(crate) use swim::{Phase, Rejected};
 
 /// How many failed servers an agent contacts when it rejoins: all voters of a usual cluster, and
 /// some that were replaced.
@@ -53,9 +54,13 @@ pub(crate) struct Detector {
     table: SharedTable,
     tuning: Tuning,
     timers: Timers,
+    /// Whether the timer of the next random probe is set. An agent that is alone sets none.
+    is_probing: bool,
     ring: RingProbe,
     ring_started: Instant,
     health: Health,
+    /// When this agent last rejoined after being declared down.
+    pub(crate) rejoined_at: Option<Instant>,
     /// The suspects that this agent is checking.
     suspicions: BTreeMap<NodeId, Suspicion>,
     /// Recent suspicions, raised here or heard of, and since when this agent knows each.
@@ -67,13 +72,15 @@ impl Detector {
         let own = table.lock().list.own().node_id;
         Self {
             coordinates: Some(Coordinates::new(own)),
-            swim: Swim::new(now, table.clone(), tuning, rng),
+            swim: Swim::new(now, table.clone(), rng),
             table,
             tuning,
             timers: Timers::default(),
+            is_probing: false,
             ring: RingProbe::default(),
             ring_started: now,
             health: Health::default(),
+            rejoined_at: None,
             suspicions: BTreeMap::new(),
             suspected: BTreeMap::new(),
         }
@@ -88,15 +95,16 @@ impl Detector {
         times.into_iter().flatten().min()
     }
 
-    pub(crate) fn receive(&mut self, now: Instant, payload: &[u8]) -> Result<(), foca::Error> {
-        if let Some(header) = adapter::take_header(&mut &*payload) {
-            self.health.note_contact();
-            self.ring.received_from(header.src.node_id);
-            if let Some(coordinates) = &mut self.coordinates {
-                coordinates.received(now, &header, payload);
-            }
+    pub(crate) fn receive(&mut self, now: Instant, bytes: &[u8]) -> Result<(), Rejected> {
+        let mut rest = bytes;
+        let header = payload::take_header(&mut rest).ok_or(Rejected::Malformed)?;
+        let states = payload::take_states(&header, &mut rest).ok_or(Rejected::Malformed)?;
+        self.health.note_contact();
+        self.ring.received_from(header.src.node_id);
+        if let Some(coordinates) = &mut self.coordinates {
+            coordinates.received(now, &header, bytes);
         }
-        self.swim.receive(payload)
+        self.swim.receive(&header, &states)
     }
 
     /// Runs all expired timers.
@@ -109,18 +117,38 @@ impl Detector {
         while let Some((at, due)) = self.timers.pop(now) {
             let delay = now.saturating_duration_since(at);
             self.health.note_delay(delay);
-            has_probed |= matches!(due, Due::Timer(Timer::ProbeRandomMember(_)));
+            has_probed |= due == Due::Probe;
             match due {
                 Due::Suspicion(suspect) => {
                     calls.extend(self.advance_suspicion(now, delay, suspect));
                 }
-                Due::Timer(timer) => self.swim.run_timer(timer),
+                Due::Probe | Due::IndirectProbe if self.swim.phase() == Phase::Left => {}
+                Due::Probe => self.probe(now),
+                Due::IndirectProbe => self.swim.probe_indirectly(),
             }
         }
         if let Some(member) = self.ring.take_retry(now) {
             self.swim.ping(member, None);
         }
         has_probed && self.tuning.probe_period == TICK && self.ring.awaited().is_none()
+    }
+
+    /// Probes a random member, and suspects the previous one if it has not answered.
+    fn probe(&mut self, now: Instant) {
+        if let Some(silent) = self.swim.probe() {
+            self.suspect(now, &silent);
+        }
+        self.timers.set(now + self.tuning.probe_timeout, Due::IndirectProbe);
+        self.is_probing = false;
+    }
+
+    /// Suspects a member, unless it has refuted a suspicion since it had the state `silent`.
+    fn suspect(&mut self, now: Instant, silent: &Member<Identity>) {
+        let suspect = Member::new(*silent.id(), silent.incarnation(), State::Suspect);
+        self.swim.apply(&suspect);
+        if self.swim.member(silent.id().node_id).as_ref() == Some(&suspect) {
+            self.raise(now, suspect);
+        }
     }
 
     /// Does the periodic work. Called once a second.
@@ -150,9 +178,7 @@ impl Detector {
             return;
         }
         if let Some(member) = silent.and_then(|silent| self.swim.member(silent.node_id)) {
-            let suspect = Member::new(*member.id(), member.incarnation(), State::Suspect);
-            self.feed(vec![suspect.clone()]);
-            self.raise(now, suspect);
+            self.suspect(now, &member);
         }
         let is_suspect = |node_id| self.suspicions.contains_key(&node_id);
         let retry = now + self.tuning.probe_timeout;
@@ -162,32 +188,26 @@ impl Detector {
         }
     }
 
-    /// Passes membership updates to foca. Returns `true` if there were any updates, or if this
-    /// agent has just rejoined the cluster.
-    pub(crate) fn feed(&mut self, updates: Vec<Member<Identity>>) -> bool {
-        // After this agent rejoins, foca does not resume probing until `apply` is called. So in
-        // that case, call `apply` even if `updates` is empty.
-        if let Some(own) = self.swim.output.rejoined.take() {
+    /// Applies states from a member list. If this agent has had to rejoin, for these or for a
+    /// datagram, it forgets whom it suspected.
+    pub(crate) fn feed(&mut self, now: Instant, updates: &[Member<Identity>]) {
+        for update in updates {
+            self.swim.apply(update);
+        }
+        if std::mem::take(&mut self.swim.has_rejoined) {
+            self.rejoined_at = Some(now);
             self.suspicions.clear();
             self.suspected.clear();
-            self.table
-                .lock()
-                .observe_own(own.life.renewal, State::Alive);
             self.reconnect_servers();
-        } else if updates.is_empty() {
-            return false;
         }
-        self.swim.apply(updates);
-        true
     }
 
     /// An agent that has to rejoin was probably cut off, and may have declared healthy servers
     /// failed. It cannot serve without them, so they do not wait for their turn.
     fn reconnect_servers(&mut self) {
-        let is_lost =
-            |it: &&Entry| it.says.server().is_some() && it.status() == MemberStatus::Failed;
         let table = self.table.lock();
-        let lost = table.list.iter().filter(is_lost).map(Entry::identity);
+        let lost = table.list.servers().filter(|it| it.status() == MemberStatus::Failed);
+        let lost = lost.map(Entry::identity);
         let lost: Vec<Identity> = lost.take(SERVERS_CONTACTED).collect();
         drop(table);
         for server in lost {
@@ -216,10 +236,10 @@ impl Detector {
             return;
         }
         if known == suspect && now >= since + self.timeouts().refutation() {
-            self.feed(vec![report.clone()]);
+            self.swim.apply(report);
             return;
         }
-        self.swim.apply_locally(suspect.clone());
+        self.table.lock().merge_state(&suspect);
         self.raise(now, suspect);
         if let Some(suspicion) = self.suspicions.get_mut(&node_id) {
             suspicion.is_seconded = true;
@@ -236,7 +256,7 @@ impl Detector {
     }
 
     /// Returns the datagram payloads that are ready to send. Also starts a gossip round if a round
-    /// is due, and sets the timers requested by foca, the SWIM library. Call this after each event.
+    /// is due, and sets the timer of the next probe. Call this after each event.
     pub(crate) fn flush(
         &mut self,
         now: Instant,
@@ -246,25 +266,14 @@ impl Detector {
             self.swim.pace.start_quick_rounds();
         }
         self.swim.gossip_if_due(now);
-        for (after, timer) in std::mem::take(&mut self.swim.output.timers) {
-            match timer {
-                // foca would declare the suspect down after a fixed timeout. Instead, start a
-                // `Suspicion`, so that the suspect is also checked over TCP.
-                Timer::ChangeSuspectToDown {
-                    member_id,
-                    incarnation,
-                    ..
-                } => self.raise(now, Member::new(member_id, incarnation, State::Suspect)),
-                timer => self.timers.set(now + after, Due::Timer(timer)),
-            }
+        if !self.is_probing && self.swim.size() > 1 {
+            self.is_probing = true;
+            self.timers.set(now + self.tuning.probe_period, Due::Probe);
         }
-        let mut payloads = std::mem::take(&mut self.swim.output.payloads);
+        let mut payloads = std::mem::take(&mut self.swim.payloads);
         if let Some(coordinates) = &mut self.coordinates {
             for (_, payload) in &mut payloads {
                 coordinates.sending(now, payload);
-            }
-            if is_list_changed {
-                coordinates.retain(&self.table.lock().list);
             }
         }
         payloads
@@ -326,7 +335,7 @@ impl Detector {
             return None;
         }
         let is_due = suspicion.take_check(now, &timeouts);
-        self.swim.ping(suspect, current.as_ref());
+        self.swim.ping(suspect, current);
         self.timers
             .set(now + PING_INTERVAL, Due::Suspicion(suspect));
         is_due.then_some(Call::CheckSuspect(suspect))
@@ -338,13 +347,12 @@ impl Detector {
             && self.swim.member(node_id).as_ref() == Some(&member)
         {
             let down = Member::new(*member.id(), member.incarnation(), State::Down);
-            self.feed(vec![down]);
+            self.swim.apply(&down);
         }
     }
 
     fn timeouts(&self) -> Timeouts {
-        let unreachable = adapter::suspicion(&self.tuning, self.swim.size());
-        Timeouts::new(&self.tuning, unreachable, self.health.score())
+        Timeouts::new(&self.tuning, self.swim.size(), self.health.score())
     }
 }
 

@@ -16,11 +16,46 @@ const SHORT: Duration = Duration::from_millis(20);
 /// immediately.
 const QUICK_ROUNDS: u8 = 4;
 
+/// The quick rounds are `SHORT` apart for each so many members. Joins come in larger bursts there,
+/// and a full datagram costs little more than an empty one.
+const MEMBERS_PER_SHORT: usize = 128;
+
+/// The most times `SHORT` that quick rounds are apart: half the usual interval.
+const SHORTS_MAX: usize = 5;
+
+/// Minimum number of times an update is gossiped. In a cluster of three, SWIM's formula alone would
+/// give only two transmissions, so one lost datagram could make a member miss the update.
+const TRANSMISSIONS_MIN: u32 = 10;
+
+/// What it costs if a member misses an update. If every agent sends it `t` times, that happens to
+/// one member in `e^t`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Urgency {
+    /// A client's announcement. These are most of all gossip, and the next exchange of lists
+    /// supplies one that was missed.
+    Low,
+    /// Everything else. Two transmissions per doubling proved too few: in a cluster of fifty, one
+    /// agent never heard of a member's failure.
+    High,
+}
+
+/// How often an update is gossiped in a cluster of this size.
+pub(super) fn transmissions(spread: &Spread, members: usize, urgency: Urgency) -> u32 {
+    let doublings = members.checked_ilog2().unwrap_or(0);
+    let usual = match urgency {
+        Urgency::Low => doublings + 2,
+        Urgency::High => doublings * 3,
+    };
+    let scaled = usual.max(TRANSMISSIONS_MIN).saturating_mul(spread.retransmit_mult);
+    (scaled / Spread::default().retransmit_mult).clamp(1, u8::MAX.into())
+}
+
 /// Decides when the next gossip round is due.
 #[derive(Debug)]
 pub(super) struct Pace {
     /// The interval after the quick rounds.
     pub(super) interval: Duration,
+    quick: Duration,
     last: Instant,
     quick_left: u8,
     next: Option<Instant>,
@@ -31,10 +66,16 @@ impl Pace {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             interval: Spread::default().interval,
+            quick: SHORT,
             last: now.checked_sub(SHORT).unwrap_or(now),
             quick_left: 0,
             next: None,
         }
+    }
+
+    pub(super) fn set_size(&mut self, members: usize) {
+        let shorts = (members / MEMBERS_PER_SHORT).clamp(1, SHORTS_MAX);
+        self.quick = SHORT * u32::try_from(shorts).unwrap_or(1);
     }
 
     /// Uses the short interval for the next few gossip rounds, to spread a new update quickly.
@@ -65,7 +106,7 @@ impl Pace {
 
     fn due(&self) -> Instant {
         if self.quick_left > 0 {
-            return self.last + SHORT.min(self.interval);
+            return self.last + self.quick.min(self.interval);
         }
         self.last + self.interval
     }
@@ -88,6 +129,14 @@ mod tests {
             })
             .collect();
         assert_eq!(rounds, [0, 20, 40, 60, 260, 460, 660]);
+    }
+
+    #[test]
+    fn transmissions_grow_slowly_with_the_cluster() {
+        for (members, expected) in [(1, [10, 10]), (64, [10, 18]), (10_000, [15, 39])] {
+            let times = |urgency| transmissions(&Spread::default(), members, urgency);
+            assert_eq!([Urgency::Low, Urgency::High].map(times), expected);
+        }
     }
 
     #[test]

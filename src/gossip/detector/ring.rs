@@ -26,13 +26,8 @@ impl RingProbe {
     ///
     /// Suspects are skipped, so that neighbours that fail together are found one second apart.
     pub(super) fn start(list: &List, retry: Instant, is_suspect: impl Fn(NodeId) -> bool) -> Self {
-        let own = list.own().node_id;
-        let after = list.alive_others().filter(|it| it.says.node_id > own);
-        let is_large = list.alive_others().nth(OTHERS_MIN - 1).is_some();
-        let mut ring = after.chain(list.alive_others());
-        let next = ring
-            .find(|it| !is_suspect(it.says.node_id))
-            .filter(|_| is_large);
+        let next = list.successors().find(|it| !is_suspect(it.says.node_id));
+        let next = next.filter(|_| list.size() > OTHERS_MIN);
         next.map_or_else(Self::default, |next| Self {
             awaited: Some(next.identity()),
             retry: Some(retry),

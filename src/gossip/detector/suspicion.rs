@@ -22,6 +22,10 @@ use crate::gossip::identity::Identity;
 /// unanswered is only 1 in 4,000.
 pub(super) const PING_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Suspects get more time once `floor(log2(members))` exceeds this, that is, from 128 members on.
+/// A refutation takes longer to spread there. With up to 64 members, it took under 0.5 s.
+const DOUBLINGS: u32 = 6;
+
 /// How long a suspect gets to show that it is alive, by the result of its TCP check.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Timeouts {
@@ -32,9 +36,10 @@ pub(super) struct Timeouts {
 }
 
 impl Timeouts {
-    /// `unreachable` is the suspicion timeout for the cluster's size. All timeouts grow with
-    /// `health_score`.
-    pub(super) fn new(tuning: &Tuning, unreachable: Duration, health_score: u8) -> Self {
+    /// The timeouts in a cluster of this size. All of them grow with `health_score`.
+    pub(super) fn new(tuning: &Tuning, members: usize, health_score: u8) -> Self {
+        let doublings = members.checked_ilog2().unwrap_or(0).max(DOUBLINGS);
+        let unreachable = tuning.suspicion.saturating_mul(doublings) / DOUBLINGS;
         let scaled = |time: Duration| time.saturating_mul(u32::from(health_score) + 1);
         Self {
             // The suspect may be alive with only its TCP port blocked. By default this leaves time
@@ -191,6 +196,14 @@ mod tests {
         GossipError::Connect {
             addr: SocketAddr::from(([127, 0, 0, 1], 1)),
             source: io::Error::from(kind),
+        }
+    }
+
+    #[test]
+    fn suspicion_grows_slowly_with_the_cluster() {
+        for (members, millis) in [(1, 2_000), (64, 2_000), (128, 2_333), (1_024, 3_333)] {
+            let timeouts = Timeouts::new(&Tuning::default(), members, 0);
+            assert_eq!(timeouts.unreachable.as_millis(), millis, "{members}");
         }
     }
 

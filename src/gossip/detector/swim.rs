@@ -1,18 +1,29 @@
-//! Wraps foca's SWIM implementation. It takes membership updates and broadcasts, and produces
-//! payloads to send and timers to set.
+//! The SWIM protocol: probes, their answers, and gossip of members' states and announcements.
+//!
+//! The member table is the only store of states, and no step here walks it (ADR 44). Only agents
+//! in the table are probed or believed, so members of another cluster never are.
 
-use foca::{Header, Identity as _, Member, State, Timer};
+use std::net::SocketAddr;
+
+use foca::{Header, Member, Message, State};
 use rand::rngs::StdRng;
 use tokio::time::Instant;
-use tracing::debug;
 
-use super::adapter::{self, Foca, Output};
-use super::pace::Pace;
-use crate::gossip::config::{Spread, Tuning};
+use super::pace::{Pace, Urgency, transmissions};
+use super::payload::{PREFIX_BYTES, add_item, add_states, encode};
+use super::queue::Queue;
+use crate::gossip::config::Spread;
 use crate::gossip::identity::Identity;
-use crate::gossip::table::SharedTable;
-use crate::gossip::wire::{Intent, IntentKind, News, encode_news};
+use crate::gossip::table::{Entry, SharedTable};
+use crate::gossip::wire::{Intent, IntentKind, News, PAYLOAD_BYTES_MAX, encode_news};
 use crate::types::{Announcement, NodeId};
+
+/// How many members are drawn at a time to be probed in turn. In a cluster up to this size, each
+/// member is thus probed once per round.
+const ROUND: usize = 64;
+
+/// How many states the answer to a reconnection holds. So many fit a datagram with IPv6 addresses.
+const FEED: usize = 16;
 
 /// This agent's progress in leaving the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,129 +35,283 @@ pub(crate) enum Phase {
     Left,
 }
 
-/// A foca instance that is kept in sync with the member table.
+/// Why a datagram was not accepted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Rejected {
+    #[error("malformed datagram")]
+    Malformed,
+    #[error("the sender is not in the member list")]
+    UnknownSender,
+}
+
+/// One agent's part in SWIM.
+#[derive(Debug)]
 pub(crate) struct Swim {
-    foca: Foca,
-    pub(super) output: Output,
+    /// Payloads to send.
+    pub(super) payloads: Vec<(SocketAddr, Vec<u8>)>,
+    /// Whether this agent has just rejoined after being declared down.
+    pub(super) has_rejoined: bool,
     pub(super) pace: Pace,
     table: SharedTable,
-    tuning: Tuning,
+    rng: StdRng,
     spread: Spread,
     phase: Phase,
-    /// The cluster size that foca is configured for.
-    configured_for: usize,
+    /// This agent, with the incarnation that its last refutation gave it.
+    own: Member<Identity>,
+    states: Queue<NodeId>,
+    /// Keyed by the member, and by whether the news is a leave intent.
+    news: Queue<(NodeId, bool)>,
+    /// The members that this round has yet to probe.
+    round: Vec<Identity>,
+    /// The member that has not answered the current probe.
+    probed: Option<Member<Identity>>,
+    /// The number of the current probe. Pings outside this cycle have the number 0.
+    number: u8,
 }
 
 impl Swim {
-    pub(super) fn new(now: Instant, table: SharedTable, tuning: Tuning, rng: StdRng) -> Self {
-        let identity = Identity::of(table.lock().list.own(), 0);
+    pub(super) fn new(now: Instant, table: SharedTable, rng: StdRng) -> Self {
+        let own = Member::alive(Identity::of(table.lock().list.own(), 0));
         Self {
-            foca: adapter::new(identity, &tuning, rng, &table),
-            output: Output::default(),
+            payloads: Vec::new(),
+            has_rejoined: false,
             pace: Pace::new(now),
             table,
-            tuning,
+            rng,
             spread: Spread::default(),
             phase: Phase::Member,
-            configured_for: 1,
+            own,
+            states: Queue::default(),
+            news: Queue::default(),
+            round: Vec::new(),
+            probed: None,
+            number: 0,
         }
     }
 
-    pub(crate) fn set_spread(&mut self, spread: Spread) {
-        (self.spread, self.pace.interval) = (spread, spread.interval);
-        self.configure();
-    }
-
-    fn configure(&mut self) {
-        self.configured_for = self.size();
-        let config = adapter::config(&self.tuning, &self.spread, self.configured_for);
-        log(self.foca.set_config(config));
-    }
-
-    pub(super) fn receive(&mut self, payload: &[u8]) -> Result<(), foca::Error> {
-        self.foca.handle_data(payload, &mut self.output)
-    }
-
-    pub(super) fn run_timer(&mut self, timer: Timer<Identity>) {
-        if self.phase != Phase::Left {
-            log(self.foca.handle_timer(timer, &mut self.output));
-        }
-    }
-
-    pub(super) fn apply(&mut self, updates: Vec<Member<Identity>>) {
-        let updates = updates.into_iter();
-        log(self.foca.apply_many(updates, true, &mut self.output));
-    }
-
-    /// Applies an update without gossiping it.
-    pub(super) fn apply_locally(&mut self, update: Member<Identity>) {
-        let update = std::iter::once(update);
-        log(self.foca.apply_many(update, false, &mut self.output));
-    }
-
-    pub(super) fn gossip_if_due(&mut self, now: Instant) {
-        if self.backlog() > 0 && self.size() > 1 && self.pace.take_round(now) {
-            self.gossip();
-        }
-        self.pace.plan(self.backlog() > 0 && self.size() > 1);
+    pub(crate) const fn set_spread(&mut self, spread: Spread) {
+        self.spread = spread;
+        self.pace.interval = spread.interval;
     }
 
     pub(crate) const fn phase(&self) -> Phase {
         self.phase
     }
 
-    /// The number of live members, including this agent.
-    pub(crate) fn size(&self) -> usize {
-        self.foca.num_members().saturating_add(1)
+    pub(crate) const fn identity(&self) -> Identity {
+        *self.own.id()
     }
 
-    /// The number of membership updates and broadcasts that are still being retransmitted.
+    /// The number of live members, including this agent.
+    pub(crate) fn size(&self) -> usize {
+        self.table.lock().list.size()
+    }
+
+    /// The number of states and broadcasts that are still being retransmitted.
     pub(crate) fn backlog(&self) -> usize {
-        self.foca.updates_backlog() + self.foca.custom_broadcast_backlog()
+        self.states.len() + self.news.len()
+    }
+
+    /// The state of another member. Returns `None` if the member is unknown or down.
+    pub(super) fn member(&self, node_id: NodeId) -> Option<Member<Identity>> {
+        let table = self.table.lock();
+        let entry = table.list.get(node_id).filter(|it| !it.is_down())?;
+        (node_id != self.identity().node_id).then(|| entry.swim_state())
+    }
+
+    /// Handles a datagram's header and states.
+    pub(super) fn receive(
+        &mut self,
+        header: &Header<Identity>,
+        states: &[Member<Identity>],
+    ) -> Result<(), Rejected> {
+        let (own, src, dst) = (self.identity(), header.src, header.dst);
+        let is_for_node = dst.node_id == own.node_id;
+        let is_for_process = is_for_node && self.table.lock().list.contains(&dst);
+        if !self.table.lock().list.contains(&src) {
+            // Any other datagram may be meant for an agent that used to have this address, and
+            // responding could pull this one into the wrong cluster.
+            if is_for_node {
+                self.table.lock().pending.unknown_sender = Some(src.addr);
+            }
+            // A new member probes before all have heard of it, and would suspect those.
+            if let (Message::Ping(number), true) = (&header.message, is_for_process) {
+                self.send_with(src, Message::Ack(*number), &[]);
+            }
+            return Err(Rejected::UnknownSender);
+        }
+        if src.node_id == own.node_id {
+            return Err(Rejected::Malformed);
+        }
+        let is_for_us = match header.message {
+            Message::Announce => is_for_node,
+            Message::TurnUndead => dst == own,
+            _ => is_for_process,
+        };
+        if is_for_us {
+            self.accept(header, states);
+        }
+        Ok(())
+    }
+
+    fn accept(&mut self, header: &Header<Identity>, states: &[Member<Identity>]) {
+        let src = header.src;
+        self.apply(&Member::new(src, header.src_incarnation, State::Alive));
+        if header.message == Message::TurnUndead {
+            self.rejoin();
+        }
+        // What an agent that was declared down believes is probably stale.
+        if self.member(src.node_id).is_none_or(|it| *it.id() != src) {
+            let payload = self.header(src, Message::TurnUndead);
+            return self.payloads.push((src.addr, payload));
+        }
+        for state in states {
+            let is_credible = self.table.lock().screen(state);
+            if is_credible {
+                self.apply(state);
+            }
+        }
+        self.respond(src, &header.message);
+    }
+
+    /// Answers a probe, or passes an indirect one on by one step.
+    fn respond(&mut self, src: Identity, message: &Message<Identity>) {
+        match *message {
+            Message::Ping(number) => self.send(src, Message::Ack(number)),
+            Message::Ack(number) => self.answered(src, number),
+            Message::PingReq { target, probe_number } => {
+                self.send(target, Message::IndirectPing { origin: src, probe_number });
+            }
+            Message::IndirectPing { origin, probe_number } => {
+                self.send(src, Message::IndirectAck { target: origin, probe_number });
+            }
+            Message::IndirectAck { target, probe_number } => {
+                self.send(target, Message::ForwardedAck { origin: src, probe_number });
+            }
+            Message::ForwardedAck { origin, probe_number } => self.answered(origin, probe_number),
+            Message::Announce => {
+                let some = self.sample(FEED).into_iter();
+                let states: Vec<_> = some.filter_map(|it| self.member(it.node_id)).collect();
+                self.send_with(src, Message::Feed, &states);
+            }
+            Message::Feed | Message::Gossip | Message::Broadcast | Message::TurnUndead => {}
+        }
+    }
+
+    fn answered(&mut self, by: Identity, number: u8) {
+        if number == self.number {
+            self.probed.take_if(|it| it.id().node_id == by.node_id);
+        }
+    }
+
+    /// Pings the next member of the round. Returns the previous one if it has not answered.
+    pub(super) fn probe(&mut self) -> Option<Member<Identity>> {
+        let mut next = self.next_of_round();
+        if next.is_none() {
+            self.round = self.sample(ROUND);
+            next = self.next_of_round();
+        }
+        self.number = self.number.checked_add(1).unwrap_or(1);
+        if let Some(next) = &next {
+            self.send(*next.id(), Message::Ping(self.number));
+        }
+        std::mem::replace(&mut self.probed, next)
+    }
+
+    fn next_of_round(&mut self) -> Option<Member<Identity>> {
+        loop {
+            let next = self.round.pop()?;
+            if let Some(member) = self.member(next.node_id) {
+                return Some(member);
+            }
+        }
+    }
+
+    /// Asks other members to ping the probed one, unless it has answered.
+    pub(super) fn probe_indirectly(&mut self) {
+        let probed = self.probed.as_ref();
+        let Some(member) = probed.and_then(|it| self.member(it.id().node_id)) else {
+            return;
+        };
+        let (target, probe_number, count) = (*member.id(), self.number, self.spread.nodes.max(1));
+        let others = self.sample(count.saturating_add(1)).into_iter();
+        for other in others.filter(|it| *it != target).take(count) {
+            self.send(other, Message::PingReq { target, probe_number });
+        }
+    }
+
+    /// Sends a ping outside the cycle of probes. It can carry one state.
+    pub(super) fn ping(&mut self, dst: Identity, state: Option<Member<Identity>>) {
+        self.send_with(dst, Message::Ping(0), state.as_slice());
     }
 
     /// Contacts a member that was declared failed. If the member is still running, it learns that
     /// it was declared failed, and rejoins.
     pub(crate) fn reconnect(&mut self, member: Identity) {
-        log(self.foca.announce(member, &mut self.output));
+        let payload = self.header(member, Message::Announce);
+        self.payloads.push((member.addr, payload));
     }
 
-    /// Rejoins the cluster under a new SWIM identity. Earlier gossip about this agent's departure
-    /// refers to the old identity, so that gossip no longer has any effect.
-    pub(crate) fn rejoin(&mut self) {
-        if let Some(identity) = self.foca.identity().renew() {
-            self.output.rejoined = Some(identity);
-            log(self.foca.change_identity(identity, &mut self.output));
-        }
-    }
-
-    /// Copies member states from foca, the SWIM library, to the member table. Also reconfigures
-    /// foca if the cluster has grown or shrunk by at least 20% since foca was last configured.
-    pub(crate) fn update_table(&mut self) {
-        if !std::mem::take(&mut self.output.changed) {
+    /// Stores and gossips a member's state if it is new. Refutes an accusation of this agent.
+    pub(super) fn apply(&mut self, update: &Member<Identity>) {
+        if *update.id() != self.identity() {
+            let is_new = self.table.lock().merge_state(update);
+            if is_new {
+                self.broadcast_state(update);
+            }
             return;
         }
-        let size = self.size();
-        if size.abs_diff(self.configured_for).saturating_mul(5) >= self.configured_for {
-            self.configure();
+        match (update.state(), update.incarnation().checked_add(1)) {
+            (State::Alive, _) => {}
+            // Every header carries the incarnation that has refuted this already.
+            (State::Suspect, Some(next)) if next <= self.own.incarnation() => self.gossip(),
+            (State::Suspect, Some(next)) => self.refute(self.identity(), next),
+            (State::Suspect | State::Down, _) => self.rejoin(),
         }
-        self.copy_states();
     }
 
-    /// Copies the state of every member from foca to the member table. Copying also picks up the
-    /// `Suspect` state, for which foca sends no notification.
-    pub(crate) fn copy_states(&self) {
+    /// Rejoins the cluster under a new identity, to which no earlier verdict or intent applies.
+    pub(crate) fn rejoin(&mut self) {
+        if let Some(identity) = self.identity().renewed() {
+            (self.has_rejoined, self.probed) = (true, None);
+            self.refute(identity, 0);
+        }
+    }
+
+    fn refute(&mut self, identity: Identity, incarnation: u16) {
+        if self.phase != Phase::Left {
+            self.set_own(Member::new(identity, incarnation, State::Alive));
+        }
+    }
+
+    fn set_own(&mut self, own: Member<Identity>) {
         let mut table = self.table.lock();
-        for member in self.foca.iter_membership_state() {
-            table.observe(member.id(), member.incarnation(), member.state());
-        }
+        table.observe_own(own.id().life.renewal, own.state());
+        table.update_own(|it| it.incarnation = own.incarnation());
+        drop(table);
+        self.broadcast_state(&own);
+        self.own = own;
+        self.gossip();
     }
 
-    /// Queues `news` to be gossiped. News is a member's description of itself, or a notice that a
-    /// member is leaving.
+    /// Queues a member's state to be gossiped.
+    pub(crate) fn broadcast_state(&mut self, state: &Member<Identity>) {
+        let times = transmissions(&self.spread, self.size(), Urgency::High);
+        self.states.add(state.id().node_id, encode(state), times);
+    }
+
+    /// Queues `news` to be gossiped.
     pub(crate) fn broadcast(&mut self, news: &News) {
+        let (key, urgency) = match news {
+            News::Says { says, .. } if says.server().is_none() => {
+                ((says.node_id, false), Urgency::Low)
+            }
+            News::Says { says, .. } => ((says.node_id, false), Urgency::High),
+            News::Intent(intent) => ((intent.node_id, true), Urgency::High),
+        };
         if let Some(bytes) = encode_news(news) {
-            log(self.foca.add_broadcast(&bytes).map(drop));
+            let times = transmissions(&self.spread, self.size(), urgency);
+            self.news.add(key, bytes, times);
             self.pace.start_quick_rounds();
         }
     }
@@ -169,17 +334,26 @@ impl Swim {
         }
     }
 
+    pub(super) fn gossip_if_due(&mut self, now: Instant) {
+        let size = self.size();
+        self.pace.set_size(size);
+        if self.backlog() > 0 && size > 1 && self.pace.take_round(now) {
+            self.gossip();
+        }
+        self.pace.plan(self.backlog() > 0 && size > 1);
+    }
+
     /// Sends the queued broadcasts to a few random members.
     pub(crate) fn gossip(&mut self) {
-        log(self.foca.gossip(&mut self.output));
+        for member in self.sample(self.spread.nodes.max(1)) {
+            self.send(member, Message::Gossip);
+        }
     }
 
     /// Announces that this agent is leaving.
     pub(crate) fn begin_leave(&mut self) {
-        let intent = Intent::about(*self.foca.identity(), IntentKind::Leave);
-        self.table
-            .lock()
-            .update_own(|own| own.intent = Some(intent));
+        let intent = Intent::about(self.identity(), IntentKind::Leave);
+        self.table.lock().update_own(|own| own.intent = Some(intent));
         self.broadcast(&News::Intent(intent));
         self.phase = Phase::Leaving;
     }
@@ -188,54 +362,44 @@ impl Swim {
     /// also repeat that the agent chose to leave, so that no member mistakes this for a failure.
     pub(crate) fn finish_leave(&mut self) {
         self.begin_leave();
-        log(self.foca.leave_cluster(&mut self.output));
+        self.set_own(Member::new(self.identity(), self.own.incarnation(), State::Down));
         self.gossip();
-        let renewal = self.foca.identity().life.renewal;
-        self.table.lock().observe_own(renewal, State::Down);
         self.phase = Phase::Left;
     }
 
-    /// Returns foca's state for a member. Returns `None` if the member is unknown or down.
-    pub(super) fn member(&self, node_id: NodeId) -> Option<Member<Identity>> {
-        let mut members = self.foca.iter_members();
-        members.find(|it| it.id().node_id == node_id).cloned()
+    fn sample(&mut self, count: usize) -> Vec<Identity> {
+        let table = self.table.lock();
+        let some = table.list.sample(&mut self.rng, count);
+        some.into_iter().map(Entry::identity).collect()
     }
 
-    /// Sends an extra ping that foca did not schedule. All such pings use sequence number 0.
-    pub(super) fn ping(&mut self, dst: Identity, update: Option<&Member<Identity>>) {
-        let (src, table) = (*self.foca.identity(), self.table.lock());
-        let header = Header {
-            src,
-            src_incarnation: table.list.get(src.node_id).map_or(0, |own| own.incarnation),
+    fn header(&self, dst: Identity, message: Message<Identity>) -> Vec<u8> {
+        encode(&Header {
+            src: self.identity(),
+            src_incarnation: self.own.incarnation(),
             dst,
-            message: foca::Message::Ping(0),
-        };
-        let payload = adapter::encode_ping(&header, update);
-        self.output.payloads.extend(Some(dst.addr).zip(payload));
-    }
-}
-
-/// Logs a foca error. No recovery is needed: foca remains usable, and the protocol retransmits lost
-/// updates.
-fn log(result: Result<(), foca::Error>) {
-    if let Err(error) = result {
-        debug!(%error, "failure detector reported an error");
-    }
-}
-
-impl std::fmt::Debug for Swim {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Swim").finish_non_exhaustive()
-    }
-}
-
-#[cfg(test)]
-impl Swim {
-    pub(crate) const fn foca(&self) -> &Foca {
-        &self.foca
+            message,
+        })
     }
 
-    pub(crate) const fn configured_for(&self) -> usize {
-        self.configured_for
+    /// Sends a message with these states, and nothing from the queues.
+    fn send_with(&mut self, to: Identity, message: Message<Identity>, states: &[Member<Identity>]) {
+        let mut payload = self.header(to, message);
+        add_states(&mut payload, &states.iter().map(encode).collect::<Vec<_>>());
+        self.payloads.push((to.addr, payload));
+    }
+
+    /// Sends a message, and fills its datagram from the queues. States leave half of it to news:
+    /// nobody can use the state of a member before its announcement has arrived.
+    fn send(&mut self, to: Identity, message: Message<Identity>) {
+        let mut payload = self.header(to, message);
+        let room = PAYLOAD_BYTES_MAX.saturating_sub(payload.len() + PREFIX_BYTES);
+        let room = if self.news.len() > 0 { room / 2 } else { room };
+        add_states(&mut payload, &self.states.take(room, 0));
+        let room = PAYLOAD_BYTES_MAX.saturating_sub(payload.len());
+        for item in self.news.take(room, PREFIX_BYTES) {
+            add_item(&mut payload, &item);
+        }
+        self.payloads.push((to.addr, payload));
     }
 }

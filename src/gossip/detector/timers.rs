@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use foca::Timer;
 use tokio::time::Instant;
 
 use crate::gossip::identity::Identity;
@@ -11,8 +10,10 @@ use crate::gossip::identity::Identity;
 /// The event that a timer fires.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Due {
-    /// A timer that foca requested.
-    Timer(Timer<Identity>),
+    /// The next probe of a random member.
+    Probe,
+    /// The probed member has had its time to answer directly.
+    IndirectProbe,
     /// The next ping of a suspect.
     Suspicion(Identity),
 }
@@ -48,9 +49,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::gossip::testing::says;
 
     fn probe(token: u8) -> Due {
-        Due::Timer(Timer::ProbeRandomMember(token))
+        Due::Suspicion(Identity::of(&says("s", token.into()), 0))
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub struct MemberKeys {
 
 /// Reads the keyrings of all live members, and applies the change if there is one.
 pub(crate) async fn operate(driver: &Arc<Driver>, change: Option<KeyChange>) -> Vec<MemberKeys> {
-    let members = driver.members();
+    let members = driver.published.members();
     let alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
     let reads = alive.map(|it| (Arc::clone(&it.says), None)).collect();
     let mut answers = ask_all(driver, reads).await;

@@ -8,6 +8,7 @@ mod bind;
 mod datagrams;
 mod exchange;
 pub(super) mod keyring;
+mod published;
 mod serve;
 mod slots;
 mod streams;
@@ -16,19 +17,19 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
-use tracing::{debug, info};
+use tracing::debug;
 
 use super::call::Call;
 use super::config::Tuning;
 use super::conflict_log::SeenConflict;
 use super::keyring::Keyring;
 use super::machine::{Effects, Machine};
-use super::table::{Table, by_name};
+use super::table::Table;
 use crate::host::{Datagrams, Host, lock};
-use crate::types::Member;
 pub(crate) use bind::{Sockets, bind};
 pub(crate) use datagrams::run_datagrams;
 pub(crate) use exchange::{exchange, join, lineage, ping};
+use published::Published;
 pub(crate) use streams::{run_calls, run_listener};
 
 /// Maximum number of outgoing member list exchanges that can be queued. If the queue is full, a
@@ -46,7 +47,7 @@ pub(crate) struct Driver {
     pub(super) tuning: Tuning,
     host: Arc<dyn Host>,
     socket: Arc<dyn Datagrams>,
-    members: watch::Sender<Arc<[Member]>>,
+    pub(super) published: Published,
     conflicts: watch::Sender<Arc<[SeenConflict]>>,
     calls: mpsc::Sender<Call>,
     timer_changed: Notify,
@@ -62,14 +63,15 @@ impl Driver {
         calls: mpsc::Sender<Call>,
     ) -> Self {
         machine.wake(Instant::now());
-        let first = machine.take_effects().members;
+        let first = machine.take_effects().roster.unwrap_or_default();
+        let published = Published::new(machine.own().node_id, first);
         Self {
             machine: Mutex::new(machine),
             keyring: Mutex::new(keyring),
             tuning,
             host,
             socket,
-            members: watch::Sender::new(first.unwrap_or_default()),
+            published,
             conflicts: watch::Sender::new(Arc::default()),
             calls,
             timer_changed: Notify::new(),
@@ -95,25 +97,14 @@ impl Driver {
         self.step(|machine, now| machine.with_table(now, work))
     }
 
-    /// The current member list.
-    pub(crate) fn members(&self) -> Arc<[Member]> {
-        Arc::clone(&self.members.borrow())
-    }
-
-    /// Subscribes to changes of the member list.
-    pub(crate) fn watch_members(&self) -> watch::Receiver<Arc<[Member]>> {
-        self.members.subscribe()
-    }
-
     /// Subscribes to the list of recent conflicts.
     pub(crate) fn watch_conflicts(&self) -> watch::Receiver<Arc<[SeenConflict]>> {
         self.conflicts.subscribe()
     }
 
     fn apply_effects(&self, machine: &mut Machine, effects: Effects) {
-        if let Some(members) = effects.members {
-            let before = self.members.send_replace(Arc::clone(&members));
-            log_removed(&before, &members);
+        if let Some(roster) = effects.roster {
+            self.published.replace(&roster);
         }
         if let Some(conflicts) = effects.conflicts {
             self.conflicts.send_replace(conflicts);
@@ -132,22 +123,6 @@ impl Driver {
                     machine.report.counters.datagrams_unsent += 1;
                 }
             }
-        }
-    }
-}
-
-/// Logs each member that was removed from the list. Other membership changes are logged by the
-/// `agent` module.
-fn log_removed(before: &[Member], after: &[Member]) {
-    let has_it = |member: &Member| {
-        let found = after.binary_search_by_key(&by_name(member), by_name);
-        // The search by name misses a renamed member, so fall back to a scan by node id.
-        found.is_ok() || after.iter().any(|m| m.says.node_id == member.says.node_id)
-    };
-    for member in before {
-        if !has_it(member) {
-            let (name, addr) = (&member.says.name, member.says.gossip_addr);
-            info!(member = %name, %addr, "member removed from the member list");
         }
     }
 }

@@ -106,7 +106,7 @@ async fn answer(
 }
 
 fn lineage(table: &mut Table) -> Lineage {
-    let alive = table.list.iter().filter(|entry| !entry.is_down());
+    let alive = table.list.servers().filter(|entry| !entry.is_down());
     let servers = alive.filter_map(|entry| {
         let says = &entry.says;
         Some((says.node_id, says.gossip_addr, says.server()?.rpc_addr))

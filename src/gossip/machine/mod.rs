@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use self::push_pull::PushPull;
 use self::report::Report;
 use self::schedule::Schedule;
-use super::admission::Admission;
+use super::admission::{Admission, Scope};
 use super::call::Call;
 use super::config::Tuning;
 use super::conflict_log::SeenConflict;
@@ -36,11 +36,11 @@ use super::detector::{Check, Detector, Phase, read_news};
 use super::error::GossipError;
 use super::identity::Identity;
 use super::keys::{Keys, ShownKeys};
-use super::table::{SharedTable, Table};
+use super::table::{Roster, SharedTable, Table};
 use super::wire::{
     Dropped, Encryption, MemberList, Message, Mismatch, check_size, has_cluster_tag,
 };
-use crate::types::{Announcement, ClusterId, Member, NodeId};
+use crate::types::{Announcement, ClusterId, NodeId};
 
 /// How long an agent waits between announcing that it will leave and declaring itself down. This
 /// allows four gossip rounds of 20 ms. The agent waits longer if the cluster has more than two
@@ -67,7 +67,7 @@ pub(crate) struct Effects {
     pub(crate) datagrams: Vec<(SocketAddr, Vec<u8>)>,
     pub(crate) calls: Vec<Call>,
     /// The member list, if it has changed.
-    pub(crate) members: Option<Arc<[Member]>>,
+    pub(crate) roster: Option<Roster>,
     /// The recent conflicts, if they have changed.
     pub(crate) conflicts: Option<Arc<[SeenConflict]>>,
 }
@@ -113,13 +113,16 @@ impl Machine {
         self.table.lock().set_now(now);
         let result = change(self);
         while self.run_pending(now) {}
-        self.detector.swim.update_table();
         let is_changed = self.table.lock().list.take_changed();
         if is_changed {
-            self.effects.members = Some(Arc::from(self.table.lock().list.members()));
+            self.effects.roster = Some(self.table.lock().list.roster().clone());
         }
         let payloads = self.detector.flush(now, is_changed);
         if !self.is_ambiguous(now) {
+            if self.detector.swim.backlog() == 0 && self.detector.swim.phase() == Phase::Member {
+                let call = self.schedule.after_burst(&self.table.lock().list);
+                self.effects.calls.extend(call);
+            }
             for (to, payload) in payloads {
                 match self.encryption.wrap(self.own().cluster, &payload) {
                     Some(datagram) => self.effects.datagrams.push((to, datagram)),
@@ -146,14 +149,17 @@ impl Machine {
         for node_id in pending.spread {
             self.detector.swim.broadcast_member(node_id);
         }
+        for verdict in &pending.verdicts {
+            self.detector.swim.broadcast_state(verdict);
+        }
         if pending.refute {
             self.detector.swim.rejoin();
         }
-        let has_fed = self.detector.feed(pending.feed);
+        self.detector.feed(now, &pending.feed);
         for accusation in &pending.accusations {
             self.detector.judge(now, accusation);
         }
-        has_fed
+        !pending.feed.is_empty() || !pending.accusations.is_empty()
     }
 
     /// Reads or modifies the member table in one atomic step.
@@ -196,11 +202,12 @@ impl Machine {
                 .for_each(|it| self.admission.defer_news(it));
         }
         let changed = self.admission.apply_news(&mut self.table.lock(), news);
+        self.schedule.heard += changed.len();
         for node_id in changed {
             self.detector.swim.broadcast_member(node_id);
         }
         if let Err(error) = self.detector.receive(now, payload) {
-            self.report.datagram_rejected(from, &error);
+            self.report.datagram_rejected(from, error);
         }
     }
 
@@ -227,15 +234,14 @@ impl Machine {
         if !is_active {
             return;
         }
-        let failed = self.schedule.random_failed(now, &self.table.lock().list);
+        let rejoined_at = self.detector.rejoined_at;
+        let failed = self.schedule.random_failed(now, &self.table.lock().list, rejoined_at);
         if let Some(member) = failed {
             self.detector.swim.reconnect(member);
         }
         let (mut table, calls) = (self.table.lock(), &mut self.effects.calls);
-        let (wanted, size) = (
-            std::mem::take(&mut table.follow_ups),
-            self.detector.swim.size(),
-        );
+        let size = table.list.size();
+        let wanted = self.schedule.take_due(now, &mut table.follow_ups, size);
         calls.extend(self.schedule.follow_up(now, &wanted));
         calls.extend(self.schedule.push_pull(now, &table.list, size));
     }
@@ -243,18 +249,17 @@ impl Machine {
     /// Builds the message that sends this agent's member list to a peer. Returns `None` once this
     /// agent has left the cluster.
     pub(crate) fn list(&self) -> Option<Message> {
-        self.list_of(None)
+        self.list_of(Scope::Recent)
     }
 
     /// Builds a ping for TCP: a list that is addressed to `member` and holds only this agent and
     /// that member. If the member is listed as suspect or down, its response refutes that.
     pub(crate) fn ping(&self, member: NodeId) -> Option<Message> {
-        Some(self.list_of(Some(member))?.to(Some(member)))
+        Some(self.list_of(Scope::Only(member))?.to(Some(member)))
     }
 
-    fn list_of(&self, only: Option<NodeId>) -> Option<Message> {
-        self.detector.swim.copy_states();
-        let list = self.admission.outgoing(&self.table.lock(), only)?;
+    fn list_of(&self, scope: Scope) -> Option<Message> {
+        let list = self.admission.outgoing(&self.table.lock(), scope)?;
         (self.detector.swim.phase() != Phase::Left).then(|| Message::List(Box::new(list)))
     }
 
@@ -275,8 +280,13 @@ impl Machine {
     }
 
     fn answer_with(&mut self, now: Instant, theirs: MemberList, only: Option<NodeId>) -> Message {
+        let scope = match only {
+            Some(only) => Scope::Only(only),
+            None if theirs.from.says.server().is_some() => Scope::All,
+            None => Scope::Recent,
+        };
         let declined = self.push_pull(now, |it| it.accept(theirs)).err();
-        let answer = declined.or_else(|| self.list_of(only));
+        let answer = declined.or_else(|| self.list_of(scope));
         answer.unwrap_or(Message::Leaving)
     }
 

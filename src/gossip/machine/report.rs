@@ -11,7 +11,7 @@ use tracing::{debug, warn};
 use crate::gossip::conflict::{Conflict, ConflictKind, Party};
 use crate::gossip::conflict_log::{ConflictLog, SeenConflict};
 use crate::gossip::counters::Counters;
-use crate::gossip::detector::CodecError;
+use crate::gossip::detector::Rejected;
 use crate::gossip::error::GossipError;
 use crate::gossip::key::Fingerprint;
 use crate::gossip::keys::{KeyUse, KeyUses};
@@ -125,13 +125,10 @@ impl Report {
     }
 
     /// Counts a datagram that the failure detector did not accept.
-    pub(super) fn datagram_rejected(&mut self, addr: SocketAddr, error: &foca::Error) {
-        if let foca::Error::Decode(inner) = error
-            && let Some(CodecError::UnknownSender) = inner.downcast_ref()
-        {
-            self.counters.turned_stranger += 1;
-        } else {
-            self.counters.turned_malformed += 1;
+    pub(super) fn datagram_rejected(&mut self, addr: SocketAddr, error: Rejected) {
+        match error {
+            Rejected::UnknownSender => self.counters.turned_stranger += 1,
+            Rejected::Malformed => self.counters.turned_malformed += 1,
         }
         debug!(%addr, %error, "gossip datagram ignored");
     }
@@ -183,7 +180,7 @@ impl Report {
 /// Returns the name of the member at `addr`. If only one member has that IP address, the port is
 /// ignored, because TCP connections come from ephemeral ports.
 fn name_at(list: &List, addr: SocketAddr) -> Option<&str> {
-    let all = list.visible().map(|entry| &entry.says);
+    let all = list.roster().iter().map(|entry| &entry.says);
     let at_ip: Vec<_> = all.filter(|it| it.gossip_addr.ip() == addr.ip()).collect();
     let mut others = at_ip.iter().filter(|it| it.node_id != list.own().node_id);
     let found = others.find(|it| it.gossip_addr == addr || at_ip.len() == 1);

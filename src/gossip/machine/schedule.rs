@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::rngs::StdRng;
-use rand::seq::IteratorRandom;
+use rand::seq::IndexedRandom as _;
 use tokio::time::Instant;
 
 use crate::gossip::call::{Call, FollowUps};
@@ -22,6 +22,20 @@ const RECENT_FAILURE: Duration = Duration::from_mins(5);
 /// Seconds between attempts to reconnect to members that have been down for longer than
 /// `RECENT_FAILURE`. The schedule ticks once a second.
 const SLOW_TICKS: u64 = 10;
+
+/// How many agents try to reach one failed member in a second, on average, at any size.
+const RECONNECTING: usize = 3;
+
+/// An agent that was declared down has probably misjudged others too, and may be the only one that
+/// lists them as failed. So for this long after it has rejoined, it does not leave them to others.
+const REJOINED_FOR: Duration = Duration::from_mins(1);
+
+/// A burst is this many broadcasts, and one more for each so many members.
+const BURST: usize = 8;
+
+/// An agent waits a second for each so many members between two exchanges with unknown senders.
+/// These are common while many agents join, and the cost of an exchange grows with the list.
+const MEMBERS_PER_TICK: usize = 32;
 
 /// The cluster size above which member lists are exchanged less often. The configured interval is
 /// doubled for 33 to 64 members, tripled for 65 to 128, and so on. This is memberlist's
@@ -45,6 +59,9 @@ pub(super) struct Schedule {
     push_pull: Duration,
     next_push_pull: Instant,
     followed_up: Vec<(SocketAddr, Instant)>,
+    next_unknown: Instant,
+    /// How many new broadcasts have arrived since this agent last began an exchange.
+    pub(super) heard: usize,
 }
 
 impl Schedule {
@@ -57,6 +74,8 @@ impl Schedule {
             push_pull,
             next_push_pull: now + push_pull.mul_f64(rng.random_range(0.5..1.0)),
             followed_up: Vec::new(),
+            next_unknown: now,
+            heard: 0,
             rng,
         }
     }
@@ -71,19 +90,47 @@ impl Schedule {
     }
 
     pub(super) fn random_alive(&mut self, list: &List) -> Option<SocketAddr> {
-        let others = list.alive_others().map(|entry| entry.says.gossip_addr);
-        others.choose(&mut self.rng)
+        let other = list.sample(&mut self.rng, 1).pop();
+        other.map(|entry| entry.says.gossip_addr)
     }
 
-    /// Picks a random failed member for the next reconnection attempt. Members that failed long ago
-    /// are considered only once every `SLOW_TICKS` ticks.
-    pub(super) fn random_failed(&mut self, now: Instant, list: &List) -> Option<Identity> {
-        let is_slow_tick = self.ticks.is_multiple_of(SLOW_TICKS);
-        list.iter()
-            .filter(|entry| entry.status() == MemberStatus::Failed)
-            .filter(|entry| is_slow_tick || entry.down_for(now) < RECENT_FAILURE)
-            .map(Entry::identity)
-            .choose(&mut self.rng)
+    /// Picks a random failed member for a reconnection attempt, if it is this agent's turn. Members
+    /// that failed long ago are considered only once every `SLOW_TICKS` ticks.
+    pub(super) fn random_failed(
+        &mut self,
+        now: Instant,
+        list: &List,
+        rejoined_at: Option<Instant>,
+    ) -> Option<Identity> {
+        let (failed, is_slow_tick) = (list.down(MemberStatus::Failed), self.ticks.is_multiple_of(SLOW_TICKS));
+        let old = failed.partition_point(|(since, _)| !is_slow_tick && *since + RECENT_FAILURE <= now);
+        let failed = failed.get(old..)?;
+        let (_, node_id) = failed.choose(&mut self.rng)?;
+        let is_turn = rejoined_at.is_some_and(|at| now < at + REJOINED_FOR)
+            || self.rng.random_range(0..list.size()) < failed.len() * RECONNECTING;
+        list.get(*node_id).filter(|_| is_turn).map(Entry::identity)
+    }
+
+    /// Requests an exchange after a burst of joins. Call this when gossip has calmed down.
+    ///
+    /// Only those who were members before it gossip a join. If the cluster has grown fast since,
+    /// they were too few to reach everybody.
+    pub(super) fn after_burst(&mut self, list: &List) -> Option<Call> {
+        if self.heard < BURST + list.size() / BURST {
+            return None;
+        }
+        self.heard = 0;
+        self.random_alive(list).map(Call::Exchange)
+    }
+
+    /// Takes the follow-ups that are due. An unknown sender may have to wait.
+    pub(super) fn take_due(&mut self, now: Instant, all: &mut FollowUps, size: usize) -> FollowUps {
+        let mut due = std::mem::take(all);
+        all.unknown = due.unknown.take_if(|_| now < self.next_unknown);
+        if due.unknown.is_some() {
+            self.next_unknown = now + TICK * u32::try_from(size / MEMBERS_PER_TICK).unwrap_or(1);
+        }
+        due
     }
 
     /// If a member list exchange is due, requests one with a random live member. The interval
@@ -95,6 +142,7 @@ impl Schedule {
         let doublings = size.div_ceil(PUSH_PULL_SCALE).next_power_of_two().ilog2();
         let interval = self.push_pull.saturating_mul(doublings + 1);
         self.next_push_pull = now + interval.mul_f64(self.rng.random_range(0.9..1.1));
+        self.heard = 0;
         self.random_alive(list).map(Call::Exchange)
     }
 

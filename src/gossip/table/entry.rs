@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use crate::gossip::identity::{Identity, Life};
 use crate::gossip::wire::{Intent, IntentKind, Record};
-use crate::types::{Announcement, MemberStatus};
+use crate::types::{Announcement, Member, MemberStatus};
 
 /// How long to keep a member in the member list after it has left. Serf calls this
 /// `TombstoneTimeout`.
@@ -26,27 +26,25 @@ pub(crate) struct Entry {
     pub(crate) state: foca::State,
     /// The newest leave intent for the member.
     pub(crate) intent: Option<Intent>,
-    down_since: Option<Instant>,
-    down_before: Duration,
+    pub(super) down_since: Option<Instant>,
 }
 
 impl Entry {
     /// Creates the entry for a live member.
-    pub(super) fn new(says: Announcement, renewal: u32) -> Self {
+    pub(super) const fn new(says: Arc<Announcement>, renewal: u32) -> Self {
         Self {
-            says: Arc::new(says),
+            says,
             renewal,
             incarnation: 0,
             state: foca::State::Alive,
             intent: None,
             down_since: None,
-            down_before: Duration::ZERO,
         }
     }
 
     /// Creates the entry for a member that is down according to a peer's member list.
     pub(super) fn of_down(record: &Record, now: Instant) -> Self {
-        let mut entry = Self::new(record.says.clone(), record.renewal);
+        let mut entry = Self::new(Arc::clone(&record.says), record.renewal);
         entry.observe(record.renewal, 0, record.state, now);
         entry.backdate(record.down_for_s);
         entry.intent = record.intent;
@@ -56,9 +54,8 @@ impl Entry {
     /// Returns a copy of this entry with `says` as its announcement. The member must not have
     /// restarted between the two announcements. The gossip address in `says` is ignored, because a
     /// running process cannot change its address.
-    pub(super) fn with(&self, mut says: Announcement) -> Self {
-        says.gossip_addr = self.says.gossip_addr;
-        let says = Arc::new(says);
+    pub(super) fn with(&self, mut says: Arc<Announcement>) -> Self {
+        Arc::make_mut(&mut says).gossip_addr = self.says.gossip_addr;
         Self { says, ..*self }
     }
 
@@ -78,6 +75,32 @@ impl Entry {
     /// The member's identity in the failure detector.
     pub(crate) fn identity(&self) -> Identity {
         Identity::of(&self.says, self.renewal)
+    }
+
+    /// The member's state, as datagrams carry it.
+    pub(crate) fn swim_state(&self) -> foca::Member<Identity> {
+        foca::Member::new(self.identity(), self.incarnation, self.state)
+    }
+
+    /// Whether `update` is newer than this entry, by the order of SWIM. Only a member that has
+    /// rejoined is no longer down.
+    pub(super) fn is_outdated_by(&self, update: &foca::Member<Identity>) -> bool {
+        let rank = |it: &foca::Member<Identity>| {
+            let state = match it.state() {
+                foca::State::Down => (true, 0, false),
+                state => (false, it.incarnation(), state == foca::State::Suspect),
+            };
+            (it.id().life, state)
+        };
+        rank(update) > rank(&self.swim_state())
+    }
+
+    /// The member as users see it.
+    pub(crate) fn member(&self) -> Member {
+        Member {
+            says: Arc::clone(&self.says),
+            status: self.status(),
+        }
     }
 
     /// Whether the failure detector has declared the member down.
@@ -118,10 +141,8 @@ impl Entry {
 
     /// How long the member has been down; zero while it is up.
     pub(crate) fn down_for(&self, now: Instant) -> Duration {
-        self.down_since.map_or(Duration::ZERO, |since| {
-            now.saturating_duration_since(since)
-                .saturating_add(self.down_before)
-        })
+        let since = self.down_since.unwrap_or(now);
+        now.saturating_duration_since(since)
     }
 
     /// Converts the entry to the form that is sent to peers in a member list.
@@ -133,7 +154,7 @@ impl Entry {
         let begun = u64::from(down_for.subsec_nanos() > 0);
         let down_for_s = down_for.as_secs().saturating_add(begun);
         Record {
-            says: Announcement::clone(&self.says),
+            says: Arc::clone(&self.says),
             renewal: self.renewal,
             incarnation: self.incarnation,
             state: self.state,
@@ -155,14 +176,14 @@ impl Entry {
             self.down_since.get_or_insert(now);
         } else {
             self.down_since = None;
-            self.down_before = Duration::ZERO;
         }
     }
 
     /// Records that the member had already been down for `down_for_s` seconds when this agent first
     /// heard of it.
     pub(super) fn backdate(&mut self, down_for_s: u32) {
-        self.down_before = Duration::from_secs(u64::from(down_for_s));
+        let before = Duration::from_secs(u64::from(down_for_s));
+        self.down_since = self.down_since.map(|it| it.checked_sub(before).unwrap_or(it));
     }
 
     /// Why the member is leaving or has left. Returns `None` if no leave was announced, or if the

@@ -1,36 +1,57 @@
-//! Stores the entries of all known members, with an index by name. Admission checks are in `rules`.
+//! Stores the entries of all known members, with indexes that spare every change and every second
+//! a walk over them. Admission checks are in `rules`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::Entry;
+use rand::rngs::StdRng;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use tokio::time::Instant;
+
+use super::{Entry, Roster};
 use crate::bootstrap::Predecessors;
 use crate::gossip::identity::Identity;
-use crate::types::{Announcement, ClusterId, Member, MemberStatus, NodeId, NodeName};
+use crate::types::{Announcement, ClusterId, MemberStatus, NodeId};
+
+/// Members that are down, and since when; the oldest first.
+type Down = Vec<(Instant, NodeId)>;
 
 /// All known members, including this agent.
 #[derive(Debug)]
 pub(crate) struct List {
     own: Arc<Announcement>,
     entries: BTreeMap<NodeId, Entry>,
-    /// Indexes the members by lower-case name. Without the index, merging a peer's list would scan
-    /// all entries once per member.
+    /// Indexes the members by lower-case name.
     names: BTreeSet<(String, NodeId)>,
+    /// The other members that are not down. This and the next two are sorted vectors, because a
+    /// random member is drawn far more often than one is added.
+    up: Vec<NodeId>,
+    failed: Down,
+    left: Down,
+    /// How many members that have not left announce each cluster.
+    clusters: BTreeMap<ClusterId, usize>,
     cluster: Option<ClusterId>,
-    is_changed: bool,
+    roster: Roster,
+    /// The lower-case names of the members that have changed since `roster` was updated.
+    changed: BTreeSet<String>,
     /// The clusters that this agent's cluster replaces.
     pub(crate) predecessors: Predecessors,
 }
 
 impl List {
     pub(super) fn new(says: Announcement) -> Self {
-        let own = Entry::new(says, 0);
+        let own = Entry::new(Arc::new(says), 0);
         let mut list = Self {
             own: Arc::clone(&own.says),
             entries: BTreeMap::new(),
             names: BTreeSet::new(),
+            up: Vec::new(),
+            failed: Vec::new(),
+            left: Vec::new(),
+            clusters: BTreeMap::new(),
             cluster: None,
-            is_changed: true,
+            roster: Roster::default(),
+            changed: BTreeSet::new(),
             predecessors: Predecessors::default(),
         };
         list.insert(own);
@@ -63,28 +84,45 @@ impl List {
         self.entries.values()
     }
 
-    /// The other members that are not down.
-    pub(crate) fn alive_others(&self) -> impl Iterator<Item = &Entry> {
-        self.iter()
-            .filter(|entry| entry.says.node_id != self.own.node_id && !entry.is_down())
+    /// The number of members that are not down. This agent always counts.
+    pub(crate) const fn size(&self) -> usize {
+        self.up.len() + 1
     }
 
-    /// Returns the entries to show to users. Members that are marked for removal are hidden. A
-    /// client that is down is also hidden if a newer member has the same name.
-    pub(crate) fn visible(&self) -> impl Iterator<Item = &Entry> {
-        self.iter()
-            .filter(|entry| !entry.is_pruned() && !self.is_replaced(entry))
+    /// The other members that are not down, in the order of node ids from this agent's on.
+    pub(crate) fn successors(&self) -> impl Iterator<Item = &Entry> {
+        let (before, after) = self.up.split_at(self.up.partition_point(|it| *it < self.own.node_id));
+        after.iter().chain(before).filter_map(|it| self.get(*it))
     }
 
-    /// The visible members, sorted by name.
-    pub(crate) fn members(&self) -> Vec<Member> {
-        let members = self.visible().map(|entry| Member {
-            says: Arc::clone(&entry.says),
-            status: entry.status(),
-        });
-        let mut members: Vec<Member> = members.collect();
-        members.sort_unstable_by(|a, b| by_name(a).cmp(&by_name(b)));
-        members
+    /// Up to `count` other members that are not down, in random order.
+    pub(crate) fn sample(&self, rng: &mut StdRng, count: usize) -> Vec<&Entry> {
+        let drawn = self.up.sample(rng, count);
+        let mut some: Vec<_> = drawn.filter_map(|it| self.get(*it)).collect();
+        some.shuffle(rng);
+        some
+    }
+
+    /// The other members that have left, or else those that have failed; the oldest first.
+    pub(crate) fn down(&self, status: MemberStatus) -> &[(Instant, NodeId)] {
+        if status == MemberStatus::Left { &self.left } else { &self.failed }
+    }
+
+    /// The visible members, as of the last [`Self::take_changed`].
+    pub(crate) const fn roster(&self) -> &Roster {
+        &self.roster
+    }
+
+    /// The servers of the roster.
+    pub(crate) fn servers(&self) -> impl Iterator<Item = &Entry> {
+        let servers = self.roster.servers().iter();
+        servers.filter_map(|it| self.get(it.says.node_id))
+    }
+
+    /// Whether users see the entry. Members that are marked for removal are hidden. A client that
+    /// is down is also hidden if a newer member has the same name.
+    pub(crate) fn is_visible(&self, entry: &Entry) -> bool {
+        !entry.is_pruned() && !self.is_replaced(entry)
     }
 
     /// Whether `identity` refers to a known member's current process: node id, start time
@@ -99,10 +137,15 @@ impl List {
     /// Returns the other members that have the same node name as `says`, including members that are
     /// down.
     pub(super) fn same_name(&self, says: &Announcement) -> impl Iterator<Item = &Entry> {
-        let (name, own_id) = name_key(says);
+        let own_id = says.node_id;
+        self.named(says.name.as_str()).filter(move |it| it.says.node_id != own_id)
+    }
+
+    /// All members with this name, in any case.
+    pub(crate) fn named<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Entry> + use<'a> {
+        let name = name.to_ascii_lowercase();
         self.names
             .range((name.clone(), NodeId::new(0))..=(name, NodeId::new(u128::MAX)))
-            .filter(move |(_, node_id)| *node_id != own_id)
             .filter_map(|(_, node_id)| self.get(*node_id))
     }
 
@@ -125,51 +168,100 @@ impl List {
     /// Adds or replaces the entry of a member.
     pub(super) fn insert(&mut self, entry: Entry) {
         let node_id = entry.says.node_id;
-        self.remove(node_id);
+        self.take(node_id);
         if node_id == self.own.node_id {
             self.own = Arc::clone(&entry.says);
         }
         self.names.insert(name_key(&entry.says));
+        self.index(&entry, true);
         self.entries.insert(node_id, entry);
         self.cluster = self.cluster.or_else(|| self.find_cluster());
     }
 
     pub(super) fn remove(&mut self, node_id: NodeId) {
+        self.take(node_id);
+        self.roster.set(node_id, None);
+    }
+
+    fn take(&mut self, node_id: NodeId) {
         if let Some(old) = self.entries.remove(&node_id) {
             self.names.remove(&name_key(&old.says));
+            self.index(&old, false);
         }
-        self.is_changed = true;
     }
 
     /// Changes the state of a member. To change its announcement use [`Self::insert`], which also
     /// updates the name index.
     pub(super) fn update(&mut self, node_id: NodeId, change: impl FnOnce(&mut Entry)) {
-        if let Some(entry) = self.entries.get_mut(&node_id) {
-            let before = (entry.status(), entry.intent);
-            change(entry);
-            self.is_changed |= before != (entry.status(), entry.intent);
+        let Some(entry) = self.entries.get_mut(&node_id) else {
+            return;
+        };
+        let before = entry.clone();
+        change(entry);
+        let indexed = |it: &Entry| (it.status(), it.is_pruned(), it.down_since);
+        if indexed(&before) != indexed(entry) {
+            let after = entry.clone();
+            self.index(&before, false);
+            self.index(&after, true);
         }
     }
 
-    /// Returns whether the list has changed since the last call, and if so recomputes
-    /// [`Self::cluster`].
-    pub(crate) fn take_changed(&mut self) -> bool {
-        if self.is_changed {
-            self.cluster = self.find_cluster();
+    /// Adds an entry to the indexes that depend on its state, or takes it out.
+    fn index(&mut self, entry: &Entry, is_in: bool) {
+        let (node_id, has_left) = (entry.says.node_id, entry.status() == MemberStatus::Left);
+        self.changed.insert(name_key(&entry.says).0);
+        if let Some(cluster) = entry.says.cluster.filter(|_| !has_left) {
+            let count = self.clusters.entry(cluster).or_default();
+            *count = count.saturating_add_signed(if is_in { 1 } else { -1 });
+            self.clusters.retain(|_, members| *members > 0);
         }
-        std::mem::take(&mut self.is_changed)
+        match entry.down_since {
+            _ if node_id == self.own.node_id => {}
+            None => set_sorted(&mut self.up, node_id, is_in),
+            Some(since) if has_left => set_sorted(&mut self.left, (since, node_id), is_in),
+            Some(since) => set_sorted(&mut self.failed, (since, node_id), is_in),
+        }
+    }
+
+    /// Returns whether the list has changed since the last call, and updates [`Self::cluster`] and
+    /// [`Self::roster`].
+    pub(crate) fn take_changed(&mut self) -> bool {
+        let changed = std::mem::take(&mut self.changed);
+        // A change of one member can hide or reveal the others of its name.
+        for name in &changed {
+            let seen = |it: &Entry| (it.says.node_id, self.is_visible(it).then(|| it.member()));
+            for (node_id, member) in self.named(name).map(seen).collect::<Vec<_>>() {
+                self.roster.set(node_id, member.as_ref());
+            }
+        }
+        self.cluster = self.find_cluster();
+        !changed.is_empty()
     }
 
     fn find_cluster(&self) -> Option<ClusterId> {
-        let mut staying = self.iter().filter(|it| it.status() != MemberStatus::Left);
-        let own = self.own.cluster;
-        own.or_else(|| staying.find_map(|entry| entry.says.cluster))
+        let before = self.cluster.filter(|it| self.clusters.contains_key(it));
+        let known = self.own.cluster.or(before);
+        known.or_else(|| self.clusters.keys().next().copied())
     }
 }
 
-/// The sort key of [`List::members`].
-pub(crate) fn by_name(member: &Member) -> (&NodeName, NodeId) {
-    (&member.says.name, member.says.node_id)
+#[cfg(test)]
+impl List {
+    /// The visible members, sorted by name, and found without the roster.
+    pub(crate) fn members(&self) -> Vec<crate::types::Member> {
+        let visible = self.iter().filter(|it| self.is_visible(it));
+        let mut members: Vec<_> = visible.map(Entry::member).collect();
+        members.sort_by(|a, b| a.says.name.cmp(&b.says.name));
+        members
+    }
+}
+
+fn set_sorted<T: Ord>(sorted: &mut Vec<T>, value: T, is_in: bool) {
+    match (sorted.binary_search(&value), is_in) {
+        (Ok(at), false) => drop(sorted.remove(at)),
+        (Err(at), true) => sorted.insert(at, value),
+        (Ok(_), true) | (Err(_), false) => {}
+    }
 }
 
 fn name_key(says: &Announcement) -> (String, NodeId) {

@@ -8,6 +8,7 @@
 mod claims;
 mod entry;
 mod list;
+mod roster;
 pub(super) mod rules;
 
 #[cfg(test)]
@@ -28,7 +29,12 @@ use super::wire::{Intent, IntentKind, Record};
 use crate::host::lock;
 use crate::types::{Announcement, MemberStatus, NodeId};
 pub(crate) use entry::Entry;
-pub(crate) use list::{List, by_name};
+pub(crate) use list::List;
+pub(crate) use roster::Roster;
+
+/// How many failed members are kept, and how many that have left: as many as the largest tested
+/// cluster has. Beyond that, the clients that went down first are forgotten early.
+const DOWN_MAX: usize = 10_000;
 
 /// Whether a gossiped update changed the member table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,6 +52,8 @@ pub(crate) enum Update {
 pub(crate) struct Pending {
     /// Updates for the failure detector.
     pub(crate) feed: Vec<foca::Member<Identity>>,
+    /// Members that the table itself has marked as down, to be gossiped.
+    pub(crate) verdicts: Vec<foca::Member<Identity>>,
     /// Other agents' reports that a live member is suspect or down, for the failure detector to
     /// judge.
     pub(crate) accusations: Vec<foca::Member<Identity>>,
@@ -60,11 +68,10 @@ pub(crate) struct Pending {
     pub(crate) refute: bool,
 }
 
-/// A shared handle to the member table. The gossip state machine holds one clone, and the message
-/// codec inside foca (the SWIM library) holds another.
+/// A shared handle to the member table, for the state machine and its failure detector.
 ///
-/// Do not call foca while holding the lock, because the codec takes the lock too. The lock is never
-/// contended, because only one thread runs the state machine at a time.
+/// Do not call the detector while holding the lock, because it takes the lock too. The lock is
+/// never contended, because only one thread runs the state machine at a time.
 #[derive(Debug, Clone)]
 pub(crate) struct SharedTable(Arc<Mutex<Table>>);
 
@@ -129,7 +136,7 @@ impl Table {
     pub(crate) fn set_own(&mut self, says: Announcement) {
         let (node_id, ours) = (says.node_id, says.cluster);
         if let Some(own) = self.list.get(says.node_id) {
-            self.list.insert(own.with(says));
+            self.list.insert(own.with(Arc::new(says)));
         }
         for foreign in self.find(|it| it.says.cluster.zip(ours).is_some_and(|(a, b)| a != b)) {
             self.prune(foreign);
@@ -157,7 +164,7 @@ impl Table {
         let (identity, intent, down_for_s) = (record.identity(), record.intent, record.down_for_s);
         let member = foca::Member::new(identity, record.incarnation, record.state);
         let enters_down = record.state == State::Down && self.list.get(identity.node_id).is_none();
-        if enters_down && Entry::of_down(&record, self.now).is_expired(self.now, self.failed_kept) {
+        if enters_down && !self.has_room_for(&Entry::of_down(&record, self.now)) {
             return Ok(Update::Old);
         }
         let update = self.upsert(record)?;
@@ -170,6 +177,24 @@ impl Table {
             self.pending.feed.push(member);
         }
         Ok(intent.filter(|it| *it == Update::New).unwrap_or(update))
+    }
+
+    /// Whether a member that is down would outlast the next [`Self::reap`].
+    fn has_room_for(&self, entry: &Entry) -> bool {
+        let is_full = self.list.down(entry.status()).len() >= DOWN_MAX;
+        !entry.is_expired(self.now, self.failed_kept) && (!is_full || entry.says.server().is_some())
+    }
+
+    /// Stores another member's state if it is newer than the known one, and returns whether it is.
+    pub(crate) fn merge_state(&mut self, update: &foca::Member<Identity>) -> bool {
+        let node_id = update.id().node_id;
+        let is_new = node_id != self.list.own().node_id
+            && self.list.contains(update.id())
+            && self.list.get(node_id).is_some_and(|it| it.is_outdated_by(update));
+        if is_new {
+            self.observe(update.id(), update.incarnation(), update.state());
+        }
+        is_new
     }
 
     /// Returns whether another agent's report about `member` may be applied as it is, and queues it
@@ -262,11 +287,8 @@ impl Table {
         // Carry over any leave notice (`intent`) from the entry being replaced. Gossip can arrive
         // out of order, so the notice may be about the restarted process.
         entry.intent = self.list.get(identity.node_id).and_then(|old| old.intent);
-        entry.observe(record.renewal, 0, record.state, self.now);
+        entry.observe(record.renewal, record.incarnation, record.state, self.now);
         self.list.insert(entry);
-        self.pending
-            .feed
-            .push(foca::Member::new(identity, 0, record.state));
     }
 
     /// Returns whether the failure detector should receive `member`, a gossiped state. Another
@@ -284,7 +306,7 @@ impl Table {
     }
 
     /// Stores the failure detector's view of another member.
-    pub(crate) fn observe(&mut self, identity: &Identity, incarnation: u16, state: State) {
+    fn observe(&mut self, identity: &Identity, incarnation: u16, state: State) {
         let (node_id, renewal, now) = (identity.node_id, identity.life.renewal, self.now);
         if node_id == self.list.own().node_id || !self.list.contains(identity) {
             return;
@@ -321,11 +343,10 @@ impl Table {
 
     /// Declares a member down, unless another process has since taken over its node id.
     pub(crate) fn mark_down(&mut self, member: &Identity) {
-        if self.list.contains(member) {
-            let incarnation = self.list.get(member.node_id).map_or(0, |it| it.incarnation);
-            let down = foca::Member::new(*member, incarnation, State::Down);
-            self.pending.feed.push(down);
-            self.observe(member, incarnation, State::Down);
+        let incarnation = self.list.get(member.node_id).map_or(0, |it| it.incarnation);
+        let down = foca::Member::new(*member, incarnation, State::Down);
+        if self.merge_state(&down) {
+            self.pending.verdicts.push(down);
         }
     }
 
@@ -360,12 +381,18 @@ impl Table {
         }
     }
 
-    /// Removes the members that have been down for long enough.
+    /// Removes the members that have been down for long enough, and those beyond `DOWN_MAX`.
     pub(crate) fn reap(&mut self) {
-        for expired in self.find(|entry| entry.is_expired(self.now, self.failed_kept)) {
-            if expired.node_id != self.list.own().node_id {
-                self.list.remove(expired.node_id);
-                self.claims.take(self.now, expired.node_id);
+        for status in [MemberStatus::Failed, MemberStatus::Left] {
+            let down = self.list.down(status);
+            let oldest = || down.iter().filter_map(|(_, id)| self.list.get(*id));
+            let expired = oldest().take_while(|it| it.is_expired(self.now, self.failed_kept));
+            let clients = oldest().filter(|it| it.says.server().is_none());
+            let surplus = clients.take(down.len().saturating_sub(DOWN_MAX));
+            let removed: Vec<_> = expired.chain(surplus).map(|it| it.says.node_id).collect();
+            for node_id in removed {
+                self.list.remove(node_id);
+                self.claims.take(self.now, node_id);
             }
         }
     }
@@ -381,19 +408,17 @@ impl Table {
     /// removal from all member lists instead. Returns `false` only if no member, up or down, has
     /// that name.
     pub(crate) fn force_leave(&mut self, name: &str, prune: bool) -> bool {
-        let is_named =
-            |it: &Entry| !it.is_pruned() && it.says.name.as_str().eq_ignore_ascii_case(name);
-        let is_known = self.list.iter().any(is_named);
+        let named: Vec<_> = self.list.named(name).filter(|it| !it.is_pruned()).cloned().collect();
         let kind = if prune {
             IntentKind::Prune
         } else {
             IntentKind::Forced
         };
-        for member in self.find(|entry| is_named(entry) && entry.is_down()) {
+        for member in named.iter().filter(|it| it.is_down()).map(Entry::identity) {
             self.apply_intent(Intent::about(member, kind));
             self.pending.spread.push(member.node_id);
         }
-        is_known
+        !named.is_empty()
     }
 
     fn find(&self, is_wanted: impl Fn(&Entry) -> bool) -> Vec<Identity> {

@@ -10,9 +10,9 @@ use crate::gossip::error::GossipError;
 use crate::gossip::keys::{KeyChange, Keys};
 use crate::types::{ClusterId, NodeId};
 
-/// Maximum number of records in a member list. This is twenty times the size of the largest cluster
-/// that has been benchmarked.
-const RECORDS_MAX: usize = 20_000;
+/// Maximum number of records in a member list that is sent; versions up to 0.3 refuse more. A list
+/// that is received may have this many live members, and of the others this many are read.
+pub(crate) const RECORDS_MAX: usize = 20_000;
 
 /// Maximum size in bytes of a response that lists a member's gossip encryption keys. This is enough
 /// for nine keys, or for an error message with a file name.
@@ -210,14 +210,21 @@ fn encode_list(list: &MemberList, out: &mut Vec<u8>) {
 fn parse_list(bytes: &[u8]) -> Result<MemberList, Malformed> {
     let mut rest = bytes;
     let from = take_record(&mut rest)?;
-    let mut others = Vec::new();
+    let (mut others, mut down) = (Vec::new(), 0);
     while !rest.is_empty() {
-        if others.len() >= RECORDS_MAX {
+        let record = take_record(&mut rest)?;
+        if record.state == foca::State::Down {
+            // Versions up to 0.3 send every member that failed in the last three days.
+            if down >= RECORDS_MAX {
+                continue;
+            }
+            down += 1;
+        } else if others.len() - down >= RECORDS_MAX {
             return Err(Malformed {
                 what: "member list (too many members)",
             });
         }
-        others.push(take_record(&mut rest)?);
+        others.push(record);
     }
     Ok(MemberList { from, others })
 }
@@ -244,7 +251,7 @@ mod tests {
         let conflict = Conflict {
             kind: ConflictKind::NodeName,
             ours: Party::unknown("10.0.0.1:1".parse().unwrap()),
-            theirs: Party::from(&record("s1", 1).says),
+            theirs: Party::from(&*record("s1", 1).says),
             own: true,
             refused_by: None,
         };
@@ -284,6 +291,19 @@ mod tests {
         assert!(Message::parse(&bytes).is_ok());
         encode_record(&one, &mut bytes);
         assert!(Message::parse(&bytes).is_err());
+    }
+
+    #[test]
+    fn failed_members_do_not_make_a_list_too_long() {
+        let (mut bytes, mut failed) = (list(0).encode(), record("s1", 1));
+        failed.state = foca::State::Down;
+        for _ in 0..RECORDS_MAX + 100 {
+            encode_record(&failed, &mut bytes);
+        }
+        encode_record(&record("live", 2), &mut bytes);
+        let parsed = Message::parse(&bytes).unwrap();
+        let others = &parsed.list().unwrap().others;
+        assert_eq!(others[RECORDS_MAX..], [record("live", 2)]);
     }
 
     proptest! {

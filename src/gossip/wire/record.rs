@@ -2,6 +2,7 @@
 //! in the member lists that agents exchange over TCP.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +12,7 @@ use crate::gossip::identity::{Identity, Life};
 use crate::types::{Announcement, NodeId};
 
 /// Maximum encoded size of one member's record, in bytes. A record must fit in an encrypted
-/// datagram alongside the header of foca, the SWIM library. That header takes up to 220 bytes.
+/// datagram alongside the header of its SWIM message. That header takes up to 220 bytes.
 const RECORD_BYTES_MAX: usize = 1_100;
 
 /// Maximum length in bytes of the program version in an announcement. This is several times the
@@ -77,7 +78,7 @@ pub(crate) enum News {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// The member's latest announcement.
-    pub(crate) says: Announcement,
+    pub(crate) says: Arc<Announcement>,
     /// How many times the member's process has rejoined after being declared down.
     pub(crate) renewal: u32,
     /// The SWIM incarnation number, which the member increments to refute a suspicion.
@@ -92,9 +93,9 @@ pub(crate) struct Record {
 
 impl Record {
     /// The record of a live member.
-    pub(crate) const fn alive(says: Announcement, renewal: u32) -> Self {
+    pub(crate) fn alive(says: Announcement, renewal: u32) -> Self {
         Self {
-            says,
+            says: Arc::new(says),
             renewal,
             incarnation: 0,
             state: foca::State::Alive,
@@ -104,7 +105,7 @@ impl Record {
     }
 
     /// The member's identity.
-    pub(crate) const fn identity(&self) -> Identity {
+    pub(crate) fn identity(&self) -> Identity {
         Identity::of(&self.says, self.renewal)
     }
 }
@@ -147,9 +148,8 @@ pub(crate) fn parse_news(bytes: &[u8]) -> Result<News, Malformed> {
 
 /// Appends a record.
 pub(super) fn encode_record(record: &Record, out: &mut Vec<u8>) {
-    if let Ok(bytes) = postcard::to_stdvec(record) {
-        out.extend_from_slice(&bytes);
-    }
+    // Writing to a vector cannot fail.
+    drop(postcard::to_io(record, out));
 }
 
 /// Parses the first record and advances `bytes` past it.
@@ -157,8 +157,10 @@ pub(super) fn take_record(bytes: &mut &[u8]) -> Result<Record, Malformed> {
     let malformed = Malformed { what: "record" };
     let (record, rest): (Record, _) =
         postcard::take_from_bytes(bytes).map_err(|_postcard| malformed)?;
+    // A broadcast is at most one byte longer than the record, so only a long one is measured.
+    let is_short = bytes.len() - rest.len() < RECORD_BYTES_MAX;
     *bytes = rest;
-    if is_valid(&record.says) && record_bytes(&record.says) <= RECORD_BYTES_MAX {
+    if is_valid(&record.says) && (is_short || record_bytes(&record.says) <= RECORD_BYTES_MAX) {
         Ok(record)
     } else {
         Err(malformed)

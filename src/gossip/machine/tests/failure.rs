@@ -220,7 +220,6 @@ fn forced_leave_of_a_living_member_has_no_lasting_effect() {
     let life = world.machines[&addr(3)]
         .detector
         .swim
-        .foca()
         .identity()
         .life;
     let intent = Intent {
@@ -247,7 +246,6 @@ fn live_agent_refutes_forced_leave() {
     let life = world.machines[&addr(3)]
         .detector
         .swim
-        .foca()
         .identity()
         .life;
     // The first wrongly believes that the third is down.
@@ -267,7 +265,6 @@ fn live_agent_refutes_forced_leave() {
         world.machines[&addr(3)]
             .detector
             .swim
-            .foca()
             .identity()
             .life
             > life

@@ -4,6 +4,8 @@ mod crowd;
 mod failure;
 mod keys;
 mod refuse;
+mod released;
+mod scale;
 mod spread;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +34,8 @@ struct World {
     loss_percent: u32,
     rng: StdRng,
     datagrams: u64,
+    /// The bytes of all datagrams, by receiver.
+    bytes: BTreeMap<SocketAddr, usize>,
     wakes: u64,
     exchanges: u64,
 }
@@ -50,6 +54,7 @@ impl World {
             loss_percent: 0,
             rng: StdRng::seed_from_u64(7),
             datagrams: 0,
+            bytes: BTreeMap::new(),
             wakes: 0,
             exchanges: 0,
         }
@@ -190,6 +195,7 @@ impl World {
     fn send(&mut self, from: SocketAddr, to: SocketAddr, datagram: &[u8]) {
         assert!(datagram.len() <= crate::gossip::wire::DATAGRAM_BYTES_MAX);
         self.datagrams += 1;
+        *self.bytes.entry(to).or_default() += datagram.len();
         let lost = self.rng.random_range(0..100) < self.loss_percent;
         if lost || self.cut.contains(&(from, to)) {
             return;

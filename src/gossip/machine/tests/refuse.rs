@@ -18,7 +18,7 @@ fn heard_of(world: &mut World, number: u16) -> BTreeSet<ClusterId> {
 
 fn list(says: Announcement) -> MemberList {
     let from = Record {
-        says,
+        says: Arc::new(says),
         ..record("x", 1)
     };
     let others = Vec::new();

@@ -23,10 +23,6 @@ fn fifty_agents_converge_within_250_ms() {
     }
     let met = world.until(Duration::from_mins(1), World::all_see_all);
     assert!(met.unwrap() <= Duration::from_millis(250), "{met:?}");
-    for machine in world.machines.values() {
-        let configured_for = machine.detector.swim.configured_for();
-        assert!((42..=50).contains(&configured_for), "{configured_for}");
-    }
 }
 
 #[test]
@@ -156,12 +152,6 @@ fn blank_agents_do_not_bridge_clusters() {
         let members = world.members(number);
         let all_alive = members.values().all(|s| *s == MemberStatus::Alive);
         assert!(all_alive, "{number} sees {members:?}");
-    }
-    for machine in world.machines.values() {
-        let table = machine.table.lock();
-        for probed in machine.detector.swim.foca().iter_members() {
-            assert!(table.list.contains(probed.id()), "{probed:?} is probed");
-        }
     }
     assert!(world.conflicts(3).contains(&ConflictKind::AmbiguousCluster));
     assert!(world.conflicts(4).contains(&ConflictKind::AmbiguousCluster));

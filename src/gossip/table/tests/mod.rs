@@ -2,6 +2,7 @@
 
 mod claims;
 mod order;
+mod roster;
 mod rules;
 
 use std::net::SocketAddr;
@@ -142,8 +143,7 @@ fn detector_knows_only_admitted_identities() {
         ..says("b", 3)
     };
     assert_eq!(kind(table.apply(other, 0)), Some(ConflictKind::Datacenter));
-    let feed = table.take_pending().feed;
-    assert_eq!(feed, [foca::Member::alive(Identity::of(&says("a", 2), 0))]);
+    assert_eq!(table.list.size(), 2);
     assert!(
         table.list.contains(&Identity::of(&says("a", 2), 3)),
         "renewed"
@@ -262,7 +262,7 @@ fn unknown_dead_member_is_added_as_failed() {
     };
     assert_eq!(table.apply_record(dead), Ok(Update::New));
     assert_eq!(status(&table, 2), Some(MemberStatus::Failed));
-    assert_eq!(table.list.alive_others().count(), 0);
+    assert_eq!(table.list.size(), 1);
 }
 
 #[test]

@@ -29,14 +29,11 @@ fn wiped_agent_takes_over_its_name_at_its_own_address_at_once() {
         node_id: NodeId::new(3),
         ..old.clone()
     };
-    assert_eq!(table.apply(new.clone(), 0), Ok(Update::New));
+    assert_eq!(table.apply(new, 0), Ok(Update::New));
     assert_eq!(status(&table, 2), Some(MemberStatus::Failed));
     assert_eq!(status(&table, 3), Some(MemberStatus::Alive));
-    let told = [
-        foca::Member::down(Identity::of(&old, 0)),
-        foca::Member::alive(Identity::of(&new, 0)),
-    ];
-    assert_eq!(table.take_pending().feed, told);
+    let told = [foca::Member::down(Identity::of(&old, 0))];
+    assert_eq!(table.take_pending().verdicts, told);
     let usurper = Announcement {
         node_id: NodeId::new(4),
         ..says("own", 1)
@@ -52,12 +49,11 @@ fn down_record_does_not_affect_a_live_member_of_the_same_name() {
         table.take_pending();
         let mut old = record("a", 2);
         old.state = State::Down;
-        old.says.gossip_addr = says("a", port).gossip_addr;
-        let only_old = [foca::Member::down(old.identity())];
+        Arc::make_mut(&mut old.says).gossip_addr = says("a", port).gossip_addr;
         table.apply_record(old).unwrap();
         assert_eq!(status(&table, 2), Some(MemberStatus::Failed));
         assert_eq!(status(&table, 3), Some(MemberStatus::Alive));
-        assert_eq!(table.take_pending().feed, only_old);
+        assert_eq!(table.take_pending().verdicts, []);
     }
 }
 
@@ -199,10 +195,10 @@ fn partner_with_older_generation_or_other_address_is_rejected() {
 #[test]
 fn blank_partner_whose_list_holds_another_cluster_is_refused() {
     let member = |number: u16, n: u128| Record {
-        says: Announcement {
+        says: Arc::new(Announcement {
             cluster: cluster(n),
             ..says(&format!("m{number}"), number)
-        },
+        }),
         ..record("x", number)
     };
     let down = |record: Record| Record {

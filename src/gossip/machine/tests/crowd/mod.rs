@@ -146,7 +146,7 @@ impl Crowd {
         let result = step(&mut agent.machine, now);
         agent.wake = agent.machine.next_wake();
         let effects = agent.machine.take_effects();
-        if let Some(members) = effects.members {
+        if let Some(members) = effects.roster {
             self.look(n, &members);
         }
         for (to, bytes) in effects.datagrams {
@@ -158,7 +158,7 @@ impl Crowd {
         result
     }
 
-    fn look(&mut self, by: u16, members: &[Member]) {
+    fn look(&mut self, by: u16, members: &Roster) {
         let sees = &mut self.agents.get_mut(&by).unwrap().sees;
         let now_sees: BTreeMap<NodeId, MemberStatus> =
             members.iter().map(|m| (m.says.node_id, m.status)).collect();
