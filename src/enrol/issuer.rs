@@ -301,11 +301,8 @@ impl Issuer {
     }
 
     fn is_name_in_use(&self, request: &Request, method: &Method, now_ms: u64) -> bool {
-        let members = self.gossip.members();
-        let mut named = members
-            .iter()
-            .filter(|it| it.says.name.is_same(&request.name))
-            .peekable();
+        let members = self.gossip.named(request.name.as_str());
+        let mut named = members.iter().peekable();
         // With `auto_encrypt` the joiner has the gossip key, and may be a member already.
         let is_member = *method == Method::AutoEncrypt;
         if named.peek().is_none() && !is_member {
@@ -341,7 +338,7 @@ impl Issuer {
             .accessor
             .as_ref()
             .and_then(|id| state.acls().get(Kind::Token, id));
-        let members = self.gossip.members();
+        let members = self.gossip.servers();
         let servers = members.iter().filter(|it| it.status == MemberStatus::Alive);
         let servers = servers.filter(|it| it.says.server().is_some());
         // Without ACLs that deny, `auto_encrypt` admits anyone.

@@ -295,7 +295,7 @@ impl Joiner {
 
 /// The server ports of the servers that are alive.
 fn server_addresses(gossip: &Gossip) -> Vec<SocketAddr> {
-    let members = gossip.members();
+    let members = gossip.servers();
     let alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
     alive
         .filter_map(|it| Some(it.says.server()?.rpc_addr))

@@ -220,7 +220,10 @@ impl Gossip {
     /// The members with this name, in any case.
     pub(crate) fn named(&self, name: &str) -> Vec<Member> {
         self.driver.with_table(|table| {
-            let named = table.list.named(name).filter(|it| table.list.is_visible(it));
+            let named = table
+                .list
+                .named(name)
+                .filter(|it| table.list.is_visible(it));
             named.map(Entry::member).collect()
         })
     }
@@ -332,7 +335,10 @@ impl Gossip {
     pub(crate) async fn catch_up(&self) {
         let servers: Vec<_> = self.driver.with_table(|table| {
             let own = table.list.own().node_id;
-            let servers = table.list.servers().filter(|it| it.says.node_id != own && !it.is_down());
+            let servers = table
+                .list
+                .servers()
+                .filter(|it| it.says.node_id != own && !it.is_down());
             servers.map(Entry::identity).collect()
         });
         let limit = self.driver.tuning.confirmation.saturating_mul(2);

@@ -1,4 +1,4 @@
-//! Serializes and deserializes the `OrdMap`s in a snapshot.
+//! Compares `OrdMap`s, and serializes and deserializes those in a snapshot.
 //!
 //! The `imbl` crate's deserializer trusts the length in its input, and allocates for that many
 //! entries up front. That is risky, because a snapshot may come from another machine. This module
@@ -8,8 +8,20 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+/// The keys whose entries differ between two versions of a map. What they share is skipped.
+pub(super) fn changed_keys<'a, K: Ord, V: PartialEq>(
+    before: &'a OrdMap<K, V>,
+    now: &'a OrdMap<K, V>,
+) -> impl Iterator<Item = &'a K> {
+    before.diff(now).map(|item| match item {
+        DiffItem::Add(key, _) | DiffItem::Remove(key, _) => key,
+        DiffItem::Update { new, .. } => new.0,
+    })
+}
 
 /// Serializes the map in key order, using the `imbl` crate's own implementation.
 pub(super) fn serialize<S, K, V>(map: &OrdMap<K, V>, serializer: S) -> Result<S::Ok, S::Error>

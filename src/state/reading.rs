@@ -9,7 +9,7 @@ use super::catalog::lower;
 use super::key::Key;
 use super::{
     CatalogNode, CheckEntry, ChecksOf, Instance, KvEntry, LockedEntry, NodeEntry, NodeInfo,
-    NodeItems, ServiceSummary, SessionEntry, SessionsOf, State,
+    NodeItems, NodeRecord, ServiceSummary, SessionEntry, SessionsOf, State,
 };
 use crate::types::{Coordinate, Health, NodeId, Service};
 
@@ -29,6 +29,27 @@ impl State {
     /// The id of the node with this name.
     pub(crate) fn node_id(&self, name: &str) -> Option<NodeId> {
         self.nodes.get(name).map(|entry| entry.record.id)
+    }
+
+    /// The node with this name.
+    pub(crate) fn node_record(&self, name: &str) -> Option<&NodeRecord> {
+        self.nodes.get(name).map(|entry| &entry.record)
+    }
+
+    /// The lower-case name of the node with this id.
+    pub(crate) fn name_of_node(&self, id: NodeId) -> Option<String> {
+        self.nodes.name_of(id).map(|name| name.as_str().to_owned())
+    }
+
+    /// The lower-case names of the nodes whose records, services or checks differ from `before`,
+    /// some of them repeatedly. If that is an earlier clone, this takes time only for the changes.
+    pub(crate) fn nodes_changed_since<'a>(
+        &'a self,
+        before: &'a Self,
+    ) -> impl Iterator<Item = &'a str> {
+        let items = self.tables.catalog.changed_since(&before.tables.catalog);
+        let names = self.nodes.changed_since(&before.nodes).chain(items);
+        names.map(Key::as_str)
     }
 
     /// Returns the health status of `check` on `node`, if that check exists.

@@ -51,7 +51,7 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
     let mut pause = Duration::ZERO;
     sleep(FIRST_AFTER).await;
     loop {
-        let members = u32::try_from(parts.gossip.members().len()).unwrap_or(u32::MAX);
+        let members = u32::try_from(parts.gossip.roster().len()).unwrap_or(u32::MAX);
         sleep(pause + (SPREAD_PER_MEMBER * members).mul_f64(rand::random())).await;
         pause = pause.max(INTERVAL);
         let Some(own) = node.coordinate() else {
@@ -59,7 +59,7 @@ pub(crate) async fn publish(parts: Arc<Parts>) {
         };
         // Skip this round if the node is not in the catalog yet, or if a server runs version 0.1.
         // That version can neither read nor store coordinates.
-        if upgrade::has_server_before(upgrade::V0_2, &parts.gossip.members())
+        if upgrade::has_server_before(upgrade::V0_2, &parts.gossip.servers())
             || !*parts.registered.borrow()
         {
             continue;

@@ -57,7 +57,7 @@ impl AgentNode {
 
     /// Asks the servers again with the caller's token. They tell a client's probe only their code.
     async fn add_details(&self, servers: &mut [ServerWord]) {
-        let (caller, members) = (self.caller(), self.parts.gossip.members());
+        let (caller, members) = (self.caller(), self.parts.gossip.servers());
         let asked = servers.iter_mut().filter(|server| {
             !caller.is_anonymous()
                 && server.said.is_ok()
@@ -185,7 +185,7 @@ impl Node for AgentNode {
     }
 
     fn read(&self, mut read: Read) -> BoxFuture<'_, Result<Found, NodeError>> {
-        let Some(older) = upgrade::for_older(&read.query, &self.parts.gossip.members()) else {
+        let Some(older) = upgrade::for_older(&read.query, &self.parts.gossip.servers()) else {
             return self.ask(call::read(read)).boxed();
         };
         read.query = older;

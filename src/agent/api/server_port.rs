@@ -136,7 +136,7 @@ impl ServerPort {
         let is_it = |member: &Member| {
             member.says.node_id == caller.remote.party.node_id && member.says.server().is_some()
         };
-        caller.may_be_server && self.gossip.members().iter().any(is_it)
+        caller.may_be_server && self.gossip.servers().iter().any(is_it)
     }
 
     /// Checks that the caller may send raft and bootstrap messages. If TLS certificates are

@@ -24,7 +24,7 @@ pub(super) async fn save(
     caller: ApiCaller,
     consistency: Consistency,
 ) -> Result<SnapshotDownload, NodeError> {
-    if upgrade::has_server_before(upgrade::V0_2, &parts.gossip.members()) {
+    if upgrade::has_server_before(upgrade::V0_2, &parts.gossip.servers()) {
         let text = "servers of version 0.1 cannot save snapshots; upgrade them first";
         return Err(NodeError::Failed(text.to_owned()));
     }

@@ -39,7 +39,7 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
     tasks.spawn("acl-warnings", acl_warnings::run(Arc::clone(parts)));
     tasks.spawn("clocks", clocks::run(Arc::clone(parts)));
     tasks.spawn("coordinate", coordinate::publish(Arc::clone(parts)));
-    tasks.spawn("member-log", member_log::run(gossip.watch()));
+    tasks.spawn("member-log", member_log::run(gossip.watch_roster()));
     tasks.spawn(
         "announce",
         cluster_id::announce(membership.watch(), gossip.clone()),
@@ -119,7 +119,11 @@ pub(super) fn server(
     tasks.spawn("sessions", sessions);
     tasks.spawn(
         "addresses",
-        addresses::run(parts.gossip.watch(), raft.clone(), parts.raft_view.clone()),
+        addresses::run(
+            parts.gossip.watch_servers(),
+            raft.clone(),
+            parts.raft_view.clone(),
+        ),
     );
     if local.replica().primary().is_some() {
         let link = Box::new(Arc::downgrade(parts));

@@ -25,7 +25,7 @@ pub(crate) async fn run(
     membership: Arc<Membership>,
     evidence: watch::Receiver<Evidence>,
 ) {
-    let mut members = gossip.watch();
+    let mut members = gossip.watch_servers();
     conflicts::sources_tried(evidence).await;
     while membership.cluster().is_none() {
         let found = candidate(&members.borrow_and_update());

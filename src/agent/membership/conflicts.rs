@@ -12,8 +12,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::evidence::Evidence;
-use crate::agent::common::members::is_alone;
-use crate::gossip::{Conflict, ConflictKind, Gossip, Party, SeenConflict};
+use crate::gossip::{Conflict, ConflictKind, Gossip, Party, Roster, SeenConflict};
 use crate::tls::Tls;
 use crate::types::{ClusterId, Member, Reason};
 use crate::why::Said;
@@ -45,8 +44,7 @@ const SOURCES_DEADLINE: Duration = Duration::from_secs(5);
 /// Explains why this agent cannot join, if its node id or name was recently rejected. Returns
 /// `None` once the agent has joined other members.
 pub(crate) fn refusal(gossip: &Gossip) -> Option<Said> {
-    let own = gossip.own().node_id;
-    if !is_alone(&gossip.members(), own) {
+    if !gossip.is_alone() {
         return None;
     }
     latest(gossip, FRESH, |seen| seen.conflict.refused_by.is_some())
@@ -106,7 +104,7 @@ fn describe(conflict: &Conflict) -> Said {
 /// Returns a recent conflict, such as a duplicate node name, to explain why this agent has not been
 /// able to join `cluster`. Returns `None` if gossip already lists a member of `cluster`.
 pub(crate) fn absence(gossip: &Gossip, cluster: ClusterId) -> Option<Said> {
-    let members = gossip.members();
+    let members = gossip.roster();
     let is_of_it = |member: &Member| member.says.cluster == Some(cluster);
     let refused = latest(gossip, FRESH, |seen| is_identity_conflict(&seen.conflict));
     refused.filter(|_| !members.iter().any(is_of_it))
@@ -140,17 +138,18 @@ pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
 
 /// Describes the latest TLS error, unless it is older than `TLS_FRESH`. Looks at incoming
 /// connections if `is_caller` is true, and at outgoing connections otherwise.
-pub(crate) fn tls(tls: &Tls, members: &[Member], is_caller: bool) -> Option<Said> {
+pub(crate) fn tls(tls: &Tls, members: &Roster, is_caller: bool) -> Option<Said> {
     let troubles = tls.troubles(TLS_FRESH);
     let mut troubles = troubles.iter().filter(|one| one.is_caller == is_caller);
     // A client's certificate keeps no server from being ready. And a new server rejects every
     // enrolled client, until the log has brought it the node CAs.
-    let last = troubles.find(|one| !is_caller || !has_only_clients(one.addr.ip(), members))?;
+    let last =
+        troubles.find(|one| !is_caller || !has_only_clients(one.addr.ip(), members.iter()))?;
     let is_it = |member: &&Member| {
         let server = member.says.server();
         server.is_some_and(|server| server.rpc_addr == last.addr)
     };
-    let who = match members.iter().find(is_it) {
+    let who = match members.servers().iter().find(is_it) {
         Some(member) => format!("{} ({})", member.says.name, last.addr),
         // For an incoming connection, show only the IP address. The source port is ephemeral.
         None if is_caller => last.addr.ip().to_string(),
@@ -164,9 +163,11 @@ pub(crate) fn tls(tls: &Tls, members: &[Member], is_caller: bool) -> Option<Said
 }
 
 /// Whether the members at an address are clients, and there is one.
-fn has_only_clients(ip: IpAddr, members: &[Member]) -> bool {
-    let there = || members.iter().filter(|it| it.says.gossip_addr.ip() == ip);
-    there().next().is_some() && there().all(|it| it.says.server().is_none())
+fn has_only_clients<'a>(ip: IpAddr, members: impl Iterator<Item = &'a Member>) -> bool {
+    let mut there = members
+        .filter(|it| it.says.gossip_addr.ip() == ip)
+        .peekable();
+    there.peek().is_some() && there.all(|it| it.says.server().is_none())
 }
 
 fn latest(
@@ -222,7 +223,7 @@ mod tests {
         use crate::types::{MemberStatus::Alive, Role};
         let members = [member(1, "c", Alive, Role::Client), server(1, "s", Alive)];
         let ip = members[0].says.gossip_addr.ip();
-        let counts = [0, 1, 2].map(|count| has_only_clients(ip, &members[..count]));
+        let counts = [0, 1, 2].map(|count| has_only_clients(ip, members[..count].iter()));
         assert_eq!(counts, [false, true, false]);
     }
 

@@ -17,7 +17,6 @@ use tokio::time::Instant;
 
 use super::evidence::Evidence;
 use crate::agent::common::End;
-use crate::agent::common::members::is_alone;
 use crate::gossip::{Conflict, ConflictKind, Gossip, RefusedBy, SeenConflict};
 
 /// Shuts the agent down if it turns out to run on a copy of a live member's data directory. Runs
@@ -29,14 +28,13 @@ pub(crate) async fn run(
     end: mpsc::Sender<End>,
 ) {
     let mut conflicts = gossip.conflicts();
-    let mut members = gossip.watch();
-    let own = gossip.own().node_id;
+    let mut members = gossip.watch_servers();
     let mut first_round_ended = None;
     loop {
         // Clone the list so that the watch channel's lock is released. Gossip cannot publish while
         // the lock is held, so calling into gossip below could deadlock.
         let seen = Arc::clone(&conflicts.borrow_and_update());
-        let is_alone = is_alone(&members.borrow_and_update(), own);
+        let is_alone = gossip.is_alone();
         if evidence.borrow_and_update().is_first_round_over {
             first_round_ended.get_or_insert_with(Instant::now);
         }

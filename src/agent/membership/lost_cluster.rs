@@ -17,7 +17,7 @@ use crate::types::{ClusterId, Member};
 /// Logs a warning if this client encounters an agent of a different cluster while all of the
 /// client's own servers are down. Warns once per foreign cluster. Runs until gossip shuts down.
 pub(crate) async fn run(gossip: Gossip, membership: Arc<Membership>) {
-    let (mut conflicts, mut members) = (gossip.conflicts(), gossip.watch());
+    let (mut conflicts, mut members) = (gossip.conflicts(), gossip.watch_servers());
     let mut warned_about = None;
     loop {
         let seen = Arc::clone(&conflicts.borrow_and_update());

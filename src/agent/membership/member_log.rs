@@ -1,30 +1,25 @@
 //! One log line for each member that joins, leaves or fails, using Consul's wording.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use tokio::sync::watch;
 use tracing::info;
 
-use crate::types::{Member, MemberStatus, NodeId};
+use crate::gossip::Roster;
+use crate::types::{Member, MemberStatus};
 
 /// A member's generation (a number that grows with each restart) and status, as last logged.
 type Logged = (u64, MemberStatus);
 
 /// Logs the changes of the member list until gossip shuts down.
-pub(crate) async fn run(mut members: watch::Receiver<Arc<[Member]>>) {
-    let mut known: BTreeMap<NodeId, Logged> = BTreeMap::new();
+pub(crate) async fn run(mut members: watch::Receiver<Roster>) {
+    let mut logged = Roster::default();
     loop {
-        let now = Arc::clone(&members.borrow_and_update());
-        // Rebuild `known` from scratch, so that it drops members that gossip no longer lists.
-        known = now
-            .iter()
-            .map(|member| {
-                let says = &member.says;
-                log_change(known.get(&says.node_id).copied(), member);
-                (says.node_id, (says.generation, member.status))
-            })
-            .collect();
+        let now = members.borrow_and_update().clone();
+        for (old, new) in now.changes_since(&logged) {
+            if let Some(member) = new {
+                log_change(old.map(|it| (it.says.generation, it.status)), member);
+            }
+        }
+        logged = now;
         if members.changed().await.is_err() {
             return;
         }

@@ -32,7 +32,7 @@ pub(crate) type ServerReason = Option<Result<Told, String>>;
 /// been recorded.
 type Batch = (Vec<Probe>, oneshot::Sender<()>);
 
-/// The peer table, and the gossip member list that it was last updated from.
+/// The peer table, and the servers in gossip that it was last updated from.
 type Synced = (Table, Arc<[Member]>);
 
 /// Shared access to the table of peers.
@@ -85,7 +85,7 @@ impl Peers {
     /// The table is first synced with the gossip member list.
     pub(crate) fn table<T>(&self, work: impl FnOnce(&mut Table, Duration) -> T) -> T {
         let (table, known) = &mut *lock(&self.table);
-        let (members, now) = (self.gossip.members(), self.now());
+        let (members, now) = (self.gossip.servers(), self.now());
         if !Arc::ptr_eq(known, &members) {
             table.set_members(&members, self.own, now, |n| rand::rng().random_range(0..=n));
             *known = members;

@@ -186,7 +186,7 @@ async fn hand_over(raft: &Raft, status: &Status) {
 }
 
 async fn client_rounds(peers: &Peers, pool: &Pool, mut registered: watch::Receiver<bool>) {
-    let mut members = peers.gossip.watch();
+    let mut members = peers.gossip.watch_servers();
     let (mut known, mut rank_at) = (BTreeSet::new(), Instant::now());
     let mut failures = 0_u32;
     loop {

@@ -54,7 +54,7 @@ impl Generations {
     /// Subscribes to the gossip member list, which is needed to check who sent a raft message. Only
     /// the first call has an effect.
     pub(crate) fn follow(&self, gossip: &Gossip) {
-        let _first_counts = self.members.set(gossip.watch());
+        let _first_counts = self.members.set(gossip.watch_servers());
     }
 
     /// The generation of this process.

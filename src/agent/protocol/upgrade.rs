@@ -153,8 +153,9 @@ pub(crate) fn check(
     Err(ErrorKind::TooOld.error(&format!("; upgrade {names} first")))
 }
 
-/// Whether a command has a node name with a space or a slash, which version 0.2 cannot decode.
-fn has_new_kind_of_name(command: &Command) -> bool {
+/// Whether a command has a node name with a space or a slash, which version 0.2 cannot decode. Only
+/// then does [`check`] look at clients.
+pub(crate) fn has_new_kind_of_name(command: &Command) -> bool {
     let is_new = |node: &NodeInfo| node.name.as_str().parse::<NodeName>().is_err();
     match command {
         Command::Register(all) => all.iter().any(|one| is_new(&one.node)),

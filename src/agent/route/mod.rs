@@ -282,7 +282,7 @@ impl Router {
 
     /// Returns once gossip no longer sees the server alive.
     async fn gone(&self, server: SocketAddr) {
-        let mut members = self.gossip.watch();
+        let mut members = self.gossip.watch_servers();
         while self.servers().contains(&server) {
             if members.changed().await.is_err() {
                 return std::future::pending().await;
@@ -306,7 +306,7 @@ impl Router {
 
     /// Addresses of the servers that are alive in gossip.
     pub(crate) fn servers(&self) -> Vec<SocketAddr> {
-        let members = self.gossip.members();
+        let members = self.gossip.servers();
         alive_servers(&members)
             .map(|(_, server)| server.rpc_addr)
             .collect()
@@ -321,7 +321,7 @@ impl Router {
     /// Waits until this client knows at least one live server. If this agent is itself a server,
     /// returns immediately.
     pub(crate) async fn servers_known(&self) {
-        let mut members = self.gossip.watch();
+        let mut members = self.gossip.watch_servers();
         while self.local.is_none() && self.servers().is_empty() {
             if members.changed().await.is_err() {
                 return;
@@ -338,7 +338,7 @@ impl Router {
     ) -> Result<Bytes, NodeError> {
         // A server of version 0.1 refuses the requests of 0.2 itself.
         let since = upgrade::request_since(request);
-        let lacks = |version| !upgrade::server_runs(version, to, &self.gossip.members());
+        let lacks = |version| !upgrade::server_runs(version, to, &self.gossip.servers());
         let is_new = since >= upgrade::V0_3;
         let ignores_callers = (is_new || caller.is_sent()) && lacks(upgrade::V0_3);
         if ignores_callers && caller.needs_acls {

@@ -87,7 +87,7 @@ impl Parts {
     /// that do not answer.
     async fn check_remaining_quorum(&self, raft: &Raft) -> Result<BTreeSet<RaftId>, NodeError> {
         let alive = self.others(raft, &BTreeSet::new());
-        let servers = servers(&self.gossip.members());
+        let servers = servers(&self.gossip.servers());
         let servers = self.answering(servers, raft.status().id).await;
         let status = raft.status();
         if let Some(breaks) = breaks_quorum(status.id, &peers(&status), &servers) {
@@ -99,7 +99,7 @@ impl Parts {
 
     /// The other servers that are alive in gossip, except those in `without`.
     fn others(&self, raft: &Raft, without: &BTreeSet<RaftId>) -> Vec<Server> {
-        let (own, mut servers) = (raft.status().id, servers(&self.gossip.members()));
+        let (own, mut servers) = (raft.status().id, servers(&self.gossip.servers()));
         servers.retain(|it| {
             it.status == MemberStatus::Alive && it.raft_id != own && !without.contains(&it.raft_id)
         });
@@ -186,7 +186,7 @@ impl Parts {
     /// is not leaving. Among those, the voter with the longest log is chosen. Returns `None` if no
     /// voter qualifies; leadership may then go to any voter.
     fn successor(&self, status: &Status) -> Option<RaftId> {
-        let servers = servers(&self.gossip.members());
+        let servers = servers(&self.gossip.servers());
         let stays = |peer: &&Peer| {
             let mut alive = servers.iter().filter(|s| s.status == MemberStatus::Alive);
             peer.is_answering && alive.any(|server| server.raft_id == peer.raft_id)
@@ -265,7 +265,7 @@ impl Parts {
 
     /// Gives servers that have left time to ask whether they were removed.
     async fn stay_for_removed(&self, own: RaftId) {
-        let servers = servers(&self.gossip.members());
+        let servers = servers(&self.gossip.servers());
         if servers.iter().any(|server| server.raft_id != own) {
             sleep(LAST_VOTER_STAYS).await;
         }
@@ -295,7 +295,7 @@ impl Parts {
 
     /// Whether every other voter and live server is known to leave. No quorum is needed then.
     fn do_all_leave(&self, raft: &Raft, leaving: &BTreeSet<RaftId>) -> bool {
-        let (status, servers) = (raft.status(), servers(&self.gossip.members()));
+        let (status, servers) = (raft.status(), servers(&self.gossip.servers()));
         let leaves = |id: RaftId| {
             let mut known = servers.iter().filter(|server| server.raft_id == id);
             let says_so =

@@ -125,7 +125,7 @@ impl Parts {
     pub(crate) async fn before_stop(&self) {
         self.why.leave();
         let Some(raft) = &self.raft else { return };
-        if !raft.status().is_leader() || alive_servers(&self.gossip.members()).count() < 2 {
+        if !raft.status().is_leader() || alive_servers(&self.gossip.servers()).count() < 2 {
             return;
         }
         match raft.step_down(None).await {

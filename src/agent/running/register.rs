@@ -77,8 +77,8 @@ impl AgentCatalog {
     /// Whether this agent is leaving or has left, in which case it must not register itself again.
     fn is_leaving(&self) -> bool {
         let own = self.gossip.own().node_id;
-        let members = self.gossip.members();
-        let own = members.iter().find(|member| member.says.node_id == own);
+        let roster = self.gossip.roster();
+        let own = roster.get(own);
         own.is_some_and(|own| matches!(own.status, MemberStatus::Leaving | MemberStatus::Left))
     }
 
@@ -121,13 +121,13 @@ impl Catalogue for AgentCatalog {
     }
 
     fn agents(&self) -> usize {
-        self.gossip.members().len()
+        self.gossip.roster().len()
     }
 
     fn ready(&self) -> BoxFuture<'_, ()> {
         async {
             self.router.servers_known().await;
-            let (mut view, mut members) = (self.raft_view.clone(), self.gossip.watch());
+            let (mut view, mut members) = (self.raft_view.clone(), self.gossip.watch_servers());
             while !self.router.may_register() || self.is_leaving() {
                 tokio::select! {
                     Ok(()) = view.changed() => {}
@@ -148,7 +148,7 @@ impl Catalogue for AgentCatalog {
             // A leader running version 0.1 would keep rejecting this query until `rpc_hold_timeout`
             // expires. So give up as soon as gossip shows any 0.1 server. Checking once up front is
             // not enough, because a newly started agent may not know all servers yet.
-            let mut members = self.gossip.watch();
+            let mut members = self.gossip.watch_servers();
             let older = members
                 .wait_for(|members| upgrade::has_server_before(upgrade::V0_2, members))
                 .map(|seen| seen.is_ok());
@@ -181,7 +181,7 @@ impl Catalogue for AgentCatalog {
     fn enter_as_before(&self) -> BoxFuture<'_, Result<bool, String>> {
         async {
             let was_refused = self.was_refused.swap(false, Ordering::Relaxed);
-            if !was_refused && !upgrade::has_server_before(upgrade::V0_2, &self.gossip.members()) {
+            if !was_refused && !upgrade::has_server_before(upgrade::V0_2, &self.gossip.servers()) {
                 return Ok(false);
             }
             let entered = self.enter_node().await;
@@ -203,7 +203,7 @@ pub(crate) async fn sync_on_changes(
         servers.sort_unstable();
         servers
     };
-    let mut members = parts.gossip.watch();
+    let mut members = parts.gossip.watch_servers();
     let mut known = (servers(), view.borrow().leader);
     let mut due = None;
     loop {

@@ -77,7 +77,7 @@ impl Parts {
         old: ClusterId,
         clients_follow: bool,
     ) -> Result<(), NodeError> {
-        let members = self.gossip.members();
+        let members = self.gossip.servers();
         let of_old = alive_servers(&members).filter(|(it, _)| it.says.cluster == Some(old));
         let alive = short_list(of_old.map(|(member, _)| &member.says.name));
         let more = Predecessors::of(old, clients_follow);
@@ -116,7 +116,7 @@ impl Parts {
 
     /// Takes over the records of the servers in the member list.
     async fn ask_own_servers(&self) -> Result<(), DataDirError> {
-        let members = self.gossip.members();
+        let members = self.gossip.servers();
         let servers = other_servers(&members, self.gossip.own().node_id);
         let addresses = servers.filter_map(|it| Some(it.says.server()?.rpc_addr));
         let asked =
@@ -219,7 +219,7 @@ impl Parts {
     /// The clusters of which a known server names a leader. Failed servers are asked too, because
     /// gossip may be blocked while the server port works.
     async fn led(&self) -> BTreeSet<ClusterId> {
-        let members = self.gossip.members();
+        let members = self.gossip.servers();
         let asked = members.iter().map(|member| async move {
             let addr = member.says.server()?.rpc_addr;
             let offer = call::predecessors()

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::Why;
 use super::peers::{leader_unreached, port_unreached};
-use crate::agent::common::members::{alive_servers, is_alone, other_servers};
+use crate::agent::common::members::{alive_servers, other_servers};
 use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
@@ -71,7 +71,8 @@ impl Gatherer {
     }
 
     pub(super) fn facts(&mut self, inputs: &Inputs) -> Facts {
-        let members = inputs.gossip.members();
+        let roster = inputs.gossip.roster();
+        let members = Arc::clone(roster.servers());
         let status = inputs.raft.as_ref().map(Raft::status);
         let is_led = status
             .as_ref()
@@ -83,15 +84,15 @@ impl Gatherer {
             leaving: inputs.why.leaving.borrow().clone(),
             removed: inputs.why.removed.borrow().clone(),
             cluster: inputs.membership.cluster(),
-            is_alone: is_alone(&members, self.own),
+            is_alone: roster.is_alone(self.own),
             is_led,
             is_current: self.is_current(status.as_ref(), is_registered),
             refusal: conflicts::refusal(&inputs.gossip),
             ambiguity: conflicts::ambiguity(&inputs.gossip),
             strangers: conflicts::refused_agents(&inputs.gossip),
             lacking: lacking(inputs, servers.len()),
-            tls_called: conflicts::tls(&inputs.tls, &members, false),
-            tls_caller: conflicts::tls(&inputs.tls, &members, true),
+            tls_called: conflicts::tls(&inputs.tls, &roster, false),
+            tls_caller: conflicts::tls(&inputs.tls, &roster, true),
             is_called_with_another_key: self
                 .is_called_with_another_key(inputs.gossip.counters().turned_key)
                 && !inputs.joiner.as_ref().is_some_and(|it| it.awaits_keys()),

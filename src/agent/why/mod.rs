@@ -318,7 +318,7 @@ struct Events {
 impl Events {
     fn new(inputs: &Inputs) -> Self {
         Self {
-            members: inputs.gossip.watch(),
+            members: inputs.gossip.watch_servers(),
             source_statuses: inputs.why.source_statuses.clone(),
             leaving: inputs.why.leaving.subscribe(),
             removed: inputs.why.removed.subscribe(),

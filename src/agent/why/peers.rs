@@ -52,7 +52,7 @@ pub(crate) async fn of_servers(
     gossip: &Gossip,
     own: Option<Said>,
 ) -> Vec<ServerWord> {
-    let (members, own_id) = (gossip.members(), gossip.own().node_id);
+    let (members, own_id) = (gossip.servers(), gossip.own().node_id);
     peers
         .probe(peers.table(|table, _| table.servers().collect()))
         .await;

@@ -14,7 +14,7 @@ use crate::why::{Signs, Stall};
 const SLOW_DISK: Duration = Duration::from_secs(1);
 
 pub(super) fn gather(inputs: &Inputs) -> Signs {
-    let (own, members) = (inputs.gossip.own(), inputs.gossip.members());
+    let (own, members) = (inputs.gossip.own(), inputs.gossip.servers());
     let status = inputs.raft.as_ref().map(crate::raft::Raft::status);
     let servers = other_servers(&members, own.node_id).filter_map(|member| {
         let role = member.says.server()?;
@@ -28,7 +28,7 @@ pub(super) fn gather(inputs: &Inputs) -> Signs {
         reported: inputs.why.reported.borrow().clone(),
         disk_error: inputs.bootstrap.as_ref().and_then(|it| it.disk_error()),
         writes_keep_failing: inputs.peers.write_timeouts() > 1,
-        foreign: foreign(inputs, &members),
+        foreign: foreign(inputs),
         warnings: inputs.why.warnings.now(),
         ..Signs::default()
     };
@@ -42,6 +42,7 @@ pub(super) fn gather(inputs: &Inputs) -> Signs {
             // The leader may have changed since the others were asked.
             signs.reported.retain(|name, _| *name == leader.name);
         } else if own.cluster.is_none() {
+            let members = inputs.gossip.members();
             signs.listed_clients = listed_clients(inputs, &members);
             signs.gone = gone(&members);
         }
@@ -64,7 +65,8 @@ fn stall(inputs: &Inputs, status: &Status, slow_disks: &[String]) -> Option<Stal
 
 /// The join addresses of other programs. An agent that was stopping looks the same, so members are
 /// left out.
-fn foreign(inputs: &Inputs, members: &[Member]) -> Vec<SocketAddr> {
+fn foreign(inputs: &Inputs) -> Vec<SocketAddr> {
+    let members = inputs.gossip.roster();
     let statuses = inputs.why.source_statuses.borrow();
     let all = statuses.iter().flat_map(|status| &status.foreign);
     let is_member = |addr| members.iter().any(|it| it.says.gossip_addr == addr);

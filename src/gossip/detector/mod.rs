@@ -138,7 +138,8 @@ impl Detector {
         if let Some(silent) = self.swim.probe() {
             self.suspect(now, &silent);
         }
-        self.timers.set(now + self.tuning.probe_timeout, Due::IndirectProbe);
+        self.timers
+            .set(now + self.tuning.probe_timeout, Due::IndirectProbe);
         self.is_probing = false;
     }
 
@@ -206,7 +207,10 @@ impl Detector {
     /// failed. It cannot serve without them, so they do not wait for their turn.
     fn reconnect_servers(&mut self) {
         let table = self.table.lock();
-        let lost = table.list.servers().filter(|it| it.status() == MemberStatus::Failed);
+        let lost = table
+            .list
+            .servers()
+            .filter(|it| it.status() == MemberStatus::Failed);
         let lost = lost.map(Entry::identity);
         let lost: Vec<Identity> = lost.take(SERVERS_CONTACTED).collect();
         drop(table);

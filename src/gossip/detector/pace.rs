@@ -46,7 +46,9 @@ pub(super) fn transmissions(spread: &Spread, members: usize, urgency: Urgency) -
         Urgency::Low => doublings + 2,
         Urgency::High => doublings * 3,
     };
-    let scaled = usual.max(TRANSMISSIONS_MIN).saturating_mul(spread.retransmit_mult);
+    let scaled = usual
+        .max(TRANSMISSIONS_MIN)
+        .saturating_mul(spread.retransmit_mult);
     (scaled / Spread::default().retransmit_mult).clamp(1, u8::MAX.into())
 }
 

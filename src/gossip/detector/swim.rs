@@ -179,16 +179,46 @@ impl Swim {
         match *message {
             Message::Ping(number) => self.send(src, Message::Ack(number)),
             Message::Ack(number) => self.answered(src, number),
-            Message::PingReq { target, probe_number } => {
-                self.send(target, Message::IndirectPing { origin: src, probe_number });
+            Message::PingReq {
+                target,
+                probe_number,
+            } => {
+                self.send(
+                    target,
+                    Message::IndirectPing {
+                        origin: src,
+                        probe_number,
+                    },
+                );
             }
-            Message::IndirectPing { origin, probe_number } => {
-                self.send(src, Message::IndirectAck { target: origin, probe_number });
+            Message::IndirectPing {
+                origin,
+                probe_number,
+            } => {
+                self.send(
+                    src,
+                    Message::IndirectAck {
+                        target: origin,
+                        probe_number,
+                    },
+                );
             }
-            Message::IndirectAck { target, probe_number } => {
-                self.send(target, Message::ForwardedAck { origin: src, probe_number });
+            Message::IndirectAck {
+                target,
+                probe_number,
+            } => {
+                self.send(
+                    target,
+                    Message::ForwardedAck {
+                        origin: src,
+                        probe_number,
+                    },
+                );
             }
-            Message::ForwardedAck { origin, probe_number } => self.answered(origin, probe_number),
+            Message::ForwardedAck {
+                origin,
+                probe_number,
+            } => self.answered(origin, probe_number),
             Message::Announce => {
                 let some = self.sample(FEED).into_iter();
                 let states: Vec<_> = some.filter_map(|it| self.member(it.node_id)).collect();
@@ -236,7 +266,13 @@ impl Swim {
         let (target, probe_number, count) = (*member.id(), self.number, self.spread.nodes.max(1));
         let others = self.sample(count.saturating_add(1)).into_iter();
         for other in others.filter(|it| *it != target).take(count) {
-            self.send(other, Message::PingReq { target, probe_number });
+            self.send(
+                other,
+                Message::PingReq {
+                    target,
+                    probe_number,
+                },
+            );
         }
     }
 
@@ -353,7 +389,9 @@ impl Swim {
     /// Announces that this agent is leaving.
     pub(crate) fn begin_leave(&mut self) {
         let intent = Intent::about(self.identity(), IntentKind::Leave);
-        self.table.lock().update_own(|own| own.intent = Some(intent));
+        self.table
+            .lock()
+            .update_own(|own| own.intent = Some(intent));
         self.broadcast(&News::Intent(intent));
         self.phase = Phase::Leaving;
     }
@@ -362,7 +400,11 @@ impl Swim {
     /// also repeat that the agent chose to leave, so that no member mistakes this for a failure.
     pub(crate) fn finish_leave(&mut self) {
         self.begin_leave();
-        self.set_own(Member::new(self.identity(), self.own.incarnation(), State::Down));
+        self.set_own(Member::new(
+            self.identity(),
+            self.own.incarnation(),
+            State::Down,
+        ));
         self.gossip();
         self.phase = Phase::Left;
     }

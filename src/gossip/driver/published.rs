@@ -54,9 +54,18 @@ impl Published {
         self.sorted.send_modify(|sorted| {
             before = self.roster.send_replace(roster.clone());
             let is_watched = self.sorted.receiver_count() > 0;
-            *sorted = if is_watched { roster.sorted() } else { Arc::default() };
+            *sorted = if is_watched {
+                roster.sorted()
+            } else {
+                Arc::default()
+            };
         });
-        let own = |it: &Roster| (it.get(self.own).map(|own| own.status), it.is_alone(self.own));
+        let own = |it: &Roster| {
+            (
+                it.get(self.own).map(|own| own.status),
+                it.is_alone(self.own),
+            )
+        };
         if !Arc::ptr_eq(before.servers(), roster.servers()) || own(&before) != own(roster) {
             self.servers.send_replace(Arc::clone(roster.servers()));
         }

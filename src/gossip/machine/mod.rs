@@ -235,7 +235,9 @@ impl Machine {
             return;
         }
         let rejoined_at = self.detector.rejoined_at;
-        let failed = self.schedule.random_failed(now, &self.table.lock().list, rejoined_at);
+        let failed = self
+            .schedule
+            .random_failed(now, &self.table.lock().list, rejoined_at);
         if let Some(member) = failed {
             self.detector.swim.reconnect(member);
         }

@@ -102,8 +102,12 @@ impl Schedule {
         list: &List,
         rejoined_at: Option<Instant>,
     ) -> Option<Identity> {
-        let (failed, is_slow_tick) = (list.down(MemberStatus::Failed), self.ticks.is_multiple_of(SLOW_TICKS));
-        let old = failed.partition_point(|(since, _)| !is_slow_tick && *since + RECENT_FAILURE <= now);
+        let (failed, is_slow_tick) = (
+            list.down(MemberStatus::Failed),
+            self.ticks.is_multiple_of(SLOW_TICKS),
+        );
+        let old =
+            failed.partition_point(|(since, _)| !is_slow_tick && *since + RECENT_FAILURE <= now);
         let failed = failed.get(old..)?;
         let (_, node_id) = failed.choose(&mut self.rng)?;
         let is_turn = rejoined_at.is_some_and(|at| now < at + REJOINED_FOR)

@@ -183,7 +183,9 @@ impl Entry {
     /// heard of it.
     pub(super) fn backdate(&mut self, down_for_s: u32) {
         let before = Duration::from_secs(u64::from(down_for_s));
-        self.down_since = self.down_since.map(|it| it.checked_sub(before).unwrap_or(it));
+        self.down_since = self
+            .down_since
+            .map(|it| it.checked_sub(before).unwrap_or(it));
     }
 
     /// Why the member is leaving or has left. Returns `None` if no leave was announced, or if the

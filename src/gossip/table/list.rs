@@ -91,7 +91,9 @@ impl List {
 
     /// The other members that are not down, in the order of node ids from this agent's on.
     pub(crate) fn successors(&self) -> impl Iterator<Item = &Entry> {
-        let (before, after) = self.up.split_at(self.up.partition_point(|it| *it < self.own.node_id));
+        let (before, after) = self
+            .up
+            .split_at(self.up.partition_point(|it| *it < self.own.node_id));
         after.iter().chain(before).filter_map(|it| self.get(*it))
     }
 
@@ -105,7 +107,11 @@ impl List {
 
     /// The other members that have left, or else those that have failed; the oldest first.
     pub(crate) fn down(&self, status: MemberStatus) -> &[(Instant, NodeId)] {
-        if status == MemberStatus::Left { &self.left } else { &self.failed }
+        if status == MemberStatus::Left {
+            &self.left
+        } else {
+            &self.failed
+        }
     }
 
     /// The visible members, as of the last [`Self::take_changed`].
@@ -138,7 +144,8 @@ impl List {
     /// down.
     pub(super) fn same_name(&self, says: &Announcement) -> impl Iterator<Item = &Entry> {
         let own_id = says.node_id;
-        self.named(says.name.as_str()).filter(move |it| it.says.node_id != own_id)
+        self.named(says.name.as_str())
+            .filter(move |it| it.says.node_id != own_id)
     }
 
     /// All members with this name, in any case.

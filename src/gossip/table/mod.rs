@@ -190,7 +190,10 @@ impl Table {
         let node_id = update.id().node_id;
         let is_new = node_id != self.list.own().node_id
             && self.list.contains(update.id())
-            && self.list.get(node_id).is_some_and(|it| it.is_outdated_by(update));
+            && self
+                .list
+                .get(node_id)
+                .is_some_and(|it| it.is_outdated_by(update));
         if is_new {
             self.observe(update.id(), update.incarnation(), update.state());
         }
@@ -408,7 +411,12 @@ impl Table {
     /// removal from all member lists instead. Returns `false` only if no member, up or down, has
     /// that name.
     pub(crate) fn force_leave(&mut self, name: &str, prune: bool) -> bool {
-        let named: Vec<_> = self.list.named(name).filter(|it| !it.is_pruned()).cloned().collect();
+        let named: Vec<_> = self
+            .list
+            .named(name)
+            .filter(|it| !it.is_pruned())
+            .cloned()
+            .collect();
         let kind = if prune {
             IntentKind::Prune
         } else {

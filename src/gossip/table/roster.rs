@@ -51,7 +51,10 @@ impl Roster {
     }
 
     /// The members that differ from `before`. A slow reader skips states, but misses no member.
-    pub(crate) fn changes_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Change<'a>> {
+    pub(crate) fn changes_since<'a>(
+        &'a self,
+        before: &'a Self,
+    ) -> impl Iterator<Item = Change<'a>> {
         before.by_id.diff(&self.by_id).map(|item| match item {
             DiffItem::Add(_, new) => (None, Some(new)),
             DiffItem::Update { old, new } => (Some(old.1), Some(new.1)),

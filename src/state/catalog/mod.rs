@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::state::catalog::change_indexes::ChangeIndexes;
 use crate::state::changes::{Changes, Topic};
 use crate::state::key::Key;
-use crate::state::map::reindex_on_load;
+use crate::state::map::{changed_keys, reindex_on_load};
 use crate::state::{CheckEntry, ServiceEntry};
 use crate::types::{Check, Health, Locality, Service};
 use indexes::Indexes;
@@ -84,6 +84,13 @@ impl Catalog {
             self.indexes.replace_check(at, None, Some(row.check.status));
         }
         self
+    }
+
+    /// The lower-case names of the nodes whose services or checks differ from `before`.
+    pub(super) fn changed_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a Key> {
+        let services = changed_keys(&before.services, &self.services);
+        let all = services.chain(changed_keys(&before.checks, &self.checks));
+        all.map(|(node, _)| node)
     }
 
     pub(super) fn details(&self, node: &str) -> Option<&NodeDetails> {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::catalog::lower;
 use crate::state::key::Key;
-use crate::state::map::reindex_on_load;
+use crate::state::map::{changed_keys, reindex_on_load};
 use crate::state::{NodeEntry, NodeRecord};
 use crate::types::NodeId;
 
@@ -97,6 +97,14 @@ impl Nodes {
     /// The lower-case name of the node with this id.
     pub(in crate::state) fn name_of(&self, id: NodeId) -> Option<Key> {
         self.by_id(id).map(|(name, _)| name.clone())
+    }
+
+    /// The lower-case names of the nodes that differ from `before`.
+    pub(in crate::state) fn changed_since<'a>(
+        &'a self,
+        before: &'a Self,
+    ) -> impl Iterator<Item = &'a Key> {
+        changed_keys(&before.rows, &self.rows)
     }
 
     /// Every node, sorted by name.

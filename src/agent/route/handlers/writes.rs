@@ -70,7 +70,12 @@ impl Writes {
         if !status.is_leader() {
             return Err(Response::NotLeader);
         }
-        upgrade::check(command, &self.gossip.members(), &status.peers).map_err(failed)?;
+        let members = if upgrade::has_new_kind_of_name(command) {
+            self.gossip.members()
+        } else {
+            self.gossip.servers()
+        };
+        upgrade::check(command, &members, &status.peers).map_err(failed)?;
         let (mut turns, locks) = (Vec::new(), command.locks());
         let is_free = self.raft.shared_state().needs_no_write_access(command);
         if locks.is_empty() && !is_free && !returns_values(command) {

@@ -2,20 +2,18 @@
 //! member list changes, when `retry_join` yields new results, and when raft commits its first
 //! entry.
 
-use std::sync::Arc;
-
 use tokio::sync::watch;
 
 use super::Dependencies;
 use crate::agent::membership::evidence::Evidence;
+use crate::gossip::Roster;
 use crate::raft::StatusWatch;
-use crate::types::Member;
 
 /// Wakes the bootstrap loop when its inputs change, such as the gossip member list. If an input
 /// changes while the loop is busy, the next wait returns immediately.
 #[derive(Debug)]
 pub(super) struct Events {
-    members: watch::Receiver<Arc<[Member]>>,
+    members: watch::Receiver<Roster>,
     evidence: watch::Receiver<Evidence>,
     raft: StatusWatch,
     had_committed: bool,
@@ -24,7 +22,7 @@ pub(super) struct Events {
 impl Events {
     pub(super) fn new(deps: &Dependencies) -> Self {
         Self {
-            members: deps.gossip.watch(),
+            members: deps.gossip.watch_roster(),
             evidence: deps.evidence.clone(),
             raft: deps.raft.watch_status(),
             had_committed: false,

@@ -230,7 +230,7 @@ impl BootstrapDriver {
             Decision::Join(cluster) => {
                 let gossip = &self.deps.gossip;
                 let said = conflicts::absence(gossip, cluster);
-                let said = said.unwrap_or_else(|| messages::joining(cluster, &gossip.members()));
+                let said = said.unwrap_or_else(|| messages::joining(cluster, &gossip.servers()));
                 self.wait(said, events).await;
             }
             Decision::Serve(cluster) => {

@@ -47,7 +47,7 @@ impl BootstrapDriver {
     }
 
     fn why_leaderless(&self, cluster: ClusterId, status: &Status) -> Said {
-        let members = self.deps.gossip.members();
+        let members = self.deps.gossip.servers();
         let silent = self.deps.peers.table(|table, now| table.silent(now));
         match quorum_lost(&peers(status), &servers(&members), &silent) {
             Some(lost) => messages::quorum_lost(&lost),

@@ -28,18 +28,20 @@ pub(crate) struct MemberNodes {
 impl MemberNodes {
     /// Updates the catalog for each gossip member whose record is missing or outdated. All
     /// updates go into a single raft write. A failed member becomes critical only if `is_gone`.
+    ///
+    /// Returns `false` if the same members have to be swept again.
     pub(crate) async fn sweep(
         &mut self,
         raft: &Raft,
         members: &[Member],
         is_gone: impl FnMut(NodeId) -> bool,
-    ) {
+    ) -> bool {
         if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
-            return;
+            return false;
         }
         let missing = missing(members, &raft.state(), is_gone);
         if missing.is_empty() {
-            return;
+            return true;
         }
         for registration in &missing {
             log_registration(registration);
@@ -49,6 +51,7 @@ impl MemberNodes {
             warn!(target: "agent.server", %error, "cannot write members to the catalog, will retry");
             Instant::now()
         });
+        self.failed_at.is_none()
     }
 }
 

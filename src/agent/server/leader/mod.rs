@@ -4,6 +4,7 @@
 //! [`autopilot`](crate::autopilot) makes the decisions, and this module executes them. The task
 //! runs on every server, and sleeps while another server leads.
 
+mod catalog;
 mod checks;
 pub(crate) mod health;
 pub(crate) mod member_nodes;
@@ -16,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use crate::agent::common::members::{alive, alive_servers, holder};
+use crate::agent::common::members::{alive_servers, holder};
 use crate::agent::peers::Peers;
 use crate::agent::route::handlers::acl::AclAdmin;
 use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View};
@@ -29,10 +30,9 @@ use crate::tls::Tls;
 use crate::types::{AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId};
 
 use crate::agent::protocol::upgrade;
+use catalog::Catalog;
 use checks::Checks;
 use health::Health;
-use member_nodes::MemberNodes;
-use stale_nodes::StaleNodes;
 
 /// How often a leader checks the health of the servers.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -73,10 +73,9 @@ impl Reconciler {
 
     async fn lead(&self, cluster: &impl Fn() -> Option<ClusterId>) {
         let mut stability = Stability::default();
-        let mut stale_nodes = StaleNodes::default();
-        let mut member_nodes = MemberNodes::default();
+        let mut catalog = Catalog::default();
         let mut checks = Checks::new(self.raft.clone(), self.gossip.clone());
-        let mut members = self.gossip.watch();
+        let mut members = self.gossip.watch_roster();
         let mut view = self.raft_view.clone();
         let mut is_start = true;
         loop {
@@ -90,7 +89,9 @@ impl Reconciler {
             let may_go_on = !is_start || self.raft.state().autopilot().entry().is_some();
             if let Some(cluster) = cluster.filter(|_| may_go_on) {
                 self.reconcile(cluster, &mut stability, &mut checks).await;
-                self.sweep(&mut stale_nodes, &mut member_nodes, &mut checks)
+                self.prune_replaced_servers();
+                catalog
+                    .sweep(&self.raft, &self.gossip, |node| checks.is_gone(node))
                     .await;
             }
             let has_learners = self.raft.status().learners().next().is_some();
@@ -130,9 +131,9 @@ impl Reconciler {
     async fn reconcile(&self, cluster: ClusterId, stability: &mut Stability, checks: &mut Checks) {
         let _timing = crate::telemetry::series::LEADER_RECONCILE.time();
         let config = self.config().await;
-        // Each iteration changes one peer. Two iterations per member (add, then promote) cover all
+        // Each iteration changes one peer. Two iterations per server or peer (add, then promote) cover all
         // pending changes.
-        for _ in 0..=self.gossip.members().len() * 2 {
+        for _ in 0..=(self.gossip.servers().len() + self.raft.status().peers.len()) * 2 {
             let Some(view) = self.view(cluster, &config, stability) else {
                 return;
             };
@@ -152,45 +153,36 @@ impl Reconciler {
         }
     }
 
-    /// Brings the catalog in line with the member list.
-    async fn sweep(&self, stale: &mut StaleNodes, nodes: &mut MemberNodes, checks: &mut Checks) {
-        let members = self.gossip.members();
-        self.prune_replaced_servers(&members);
-        let is_known = |node| self.gossip.knows(node);
-        let mut is_gone = |node| checks.is_gone(node);
-        stale
-            .sweep(&self.raft, &members, is_known, &mut is_gone)
-            .await;
-        if upgrade::all_run(upgrade::V0_2, &members, &self.raft.status().peers) {
-            nodes.sweep(&self.raft, &members, is_gone).await;
-        }
-    }
-
     /// The node whose absence from gossip is the reason for `duty`, if any.
     fn absent(&self, duty: &Duty) -> Option<NodeId> {
         let Duty::Remove { raft_id, cause } = duty else {
             return None;
         };
-        let members = self.gossip.members();
+        let members = self.gossip.servers();
         let listed = holder(&members, *raft_id, self.name_of(*raft_id).as_deref());
         let node = match listed {
             Some(member) => member.says.node_id,
             None => self.raft.status().peer(*raft_id)?.peer.node_id,
         };
         // A node that is back with another raft id would pass the check for its lost disk.
-        let is_back = alive(&members).any(|it| it.says.node_id == node);
+        let is_back =
+            self.gossip.roster().get(node).map(|it| it.status) == Some(MemberStatus::Alive);
         (*cause != Cause::Removed && !is_back).then_some(node)
     }
 
     /// Removes a server from the member lists once a live member has its name, and raft no longer
     /// needs its entry.
-    fn prune_replaced_servers(&self, members: &[Member]) {
+    fn prune_replaced_servers(&self) {
         let status = self.raft.status();
-        for old in servers(members) {
-            let is_successor = |it: &Member| it.says.name.is_same(&old.name);
+        for old in servers(&self.gossip.servers()) {
+            let is_successor = |it: &Member| it.status == MemberStatus::Alive;
             if matches!(old.status, MemberStatus::Failed | MemberStatus::Left)
                 && status.peer(old.raft_id).is_none()
-                && alive(members).any(is_successor)
+                && self
+                    .gossip
+                    .named(old.name.as_str())
+                    .iter()
+                    .any(is_successor)
             {
                 self.gossip.prune(old.node_id);
             }
@@ -207,7 +199,7 @@ impl Reconciler {
         if !status.is_leader() {
             return None;
         }
-        let members = self.gossip.members();
+        let members = self.gossip.servers();
         let mut view = View {
             own: status.id,
             cluster,
@@ -310,7 +302,7 @@ impl Reconciler {
     /// the cluster no longer waits for the server. The server may still rejoin later.
     fn mark_left(&self, raft_id: RaftId) {
         let is_dead = |it: &Server| it.raft_id == raft_id && it.status == MemberStatus::Failed;
-        if let Some(dead) = servers(&self.gossip.members()).into_iter().find(is_dead)
+        if let Some(dead) = servers(&self.gossip.servers()).into_iter().find(is_dead)
             && let Err(error) = self.gossip.force_leave(dead.name.as_str(), false)
         {
             warn!(target: "agent.server", member = %dead.name, error = %error, "cannot mark the dead server as left");

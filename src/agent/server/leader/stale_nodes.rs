@@ -32,22 +32,27 @@ impl StaleNodes {
     /// or has been missing from the member list for a while. A node goes missing when gossip
     /// forgets a failed member or an operator removes that member.
     ///
-    /// `is_known` tells hidden members from unknown nodes. No node is removed unless `is_gone`.
+    /// Looks only at the nodes with these `names`, which must include those that are
+    /// [`Self::missing`]. `members` are those with the name or id of such a node. `is_known` tells
+    /// hidden members from unknown nodes. No node is removed unless `is_gone`.
+    ///
+    /// Returns `false` if the same names have to be swept again.
     pub(crate) async fn sweep(
         &mut self,
-        raft: &Raft,
+        (raft, state): (&Raft, &State),
+        names: &BTreeSet<String>,
         members: &[Member],
         is_known: impl Fn(NodeId) -> bool,
         mut is_gone: impl FnMut(NodeId) -> bool,
-    ) {
+    ) -> bool {
         if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
-            return;
+            return false;
         }
-        let state = raft.state();
-        let (_, Answer::Nodes(mut nodes)) = state.query(&Query::Nodes) else {
-            return;
-        };
-        nodes.retain(|node| has_agent(&state, &node.record));
+        let mut nodes: Vec<_> = names
+            .iter()
+            .filter_map(|it| state.node_record(it))
+            .collect();
+        nodes.retain(|node| has_agent(state, node));
         let statuses: BTreeMap<_, _> = members
             .iter()
             .map(|it| (it.says.node_id, it.status))
@@ -57,32 +62,36 @@ impl StaleNodes {
         let named: BTreeSet<_> = alive(members)
             .filter_map(|it| state.node_id(it.says.name.as_str()))
             .collect();
-        self.observe(nodes.iter().map(|node| node.record.id), |id| {
-            status(id).is_none()
-        });
+        self.observe(nodes.iter().map(|node| node.id), |id| status(id).is_none());
         for node in nodes {
-            let id = node.record.id;
+            let id = node.id;
             let reason = match status(id) {
                 Some(MemberStatus::Left) => "left",
                 Some(MemberStatus::Failed) | None if named.contains(&id) && is_known(id) => {
                     "replaced"
                 }
-                None if self.is_stale(&state, &node.record) => "reaped",
+                None if self.is_stale(state, node) => "reaped",
                 _ => continue,
             };
             if !is_gone(id) {
                 continue;
             }
-            info!(target: "agent.server", member = %node.record.name, reason,
+            info!(target: "agent.server", member = %node.name, reason,
                 "deregistering member");
             let command = Command::DeregisterNode { id };
             if let Err(error) = raft.write(command).await {
-                warn!(target: "agent.server", member = %node.record.name, error = %error,
+                warn!(target: "agent.server", member = %node.name, error = %error,
                     "cannot deregister member, will retry");
                 self.failed_at = Some(Instant::now());
-                return;
+                return false;
             }
         }
+        true
+    }
+
+    /// The nodes that are missing from the member list, and not removed yet.
+    pub(crate) fn missing(&self) -> impl Iterator<Item = NodeId> {
+        self.since.keys().copied()
     }
 
     /// Tracks how long each of `nodes` has been missing from the gossip member list. If a node
@@ -139,7 +148,19 @@ mod tests {
     impl StaleNodes {
         /// Sweeps with no hidden members, and with checks that all fail.
         async fn sweep_gone(&mut self, raft: &Raft, members: &[Member]) {
-            self.sweep(raft, members, |_| false, |_| true).await;
+            self.sweep_all(raft, members, false, true).await;
+        }
+
+        async fn sweep_all(
+            &mut self,
+            raft: &Raft,
+            members: &[Member],
+            is_known: bool,
+            is_gone: bool,
+        ) {
+            let (state, names) = (raft.state(), catalog(raft).into_iter().collect());
+            self.sweep((raft, &state), &names, members, |_| is_known, |_| is_gone)
+                .await;
         }
     }
 
@@ -208,7 +229,7 @@ mod tests {
         let (raft, _follower) = two().await;
         let (mut stale, left) = (StaleNodes::default(), [server(1, "s1", MemberStatus::Left)]);
         for _ in 0..2 {
-            stale.sweep(&raft, &left, |_| true, |_| false).await;
+            stale.sweep_all(&raft, &left, true, false).await;
             tokio::time::sleep(STALE_AFTER).await;
         }
         assert_eq!(catalog(&raft), ["s1", "s7"]);
@@ -222,7 +243,7 @@ mod tests {
             [server(8, "S7", MemberStatus::Alive)],
         );
         for (is_known, expected) in [(false, &["s1", "s7"][..]), (true, &["s1"])] {
-            stale.sweep(&raft, &new, |_| is_known, |_| true).await;
+            stale.sweep_all(&raft, &new, is_known, true).await;
             assert_eq!(catalog(&raft), expected);
         }
     }

@@ -75,7 +75,7 @@ pub(super) async fn watch_addresses(inputs: &Inputs) {
 
 /// Whether a server is known that connects to every new member, as `members` does.
 fn expects_call(gossip: &Gossip, own: &Announcement) -> bool {
-    let members = gossip.members();
+    let members = gossip.servers();
     let mut servers = other_servers(&members, own.node_id);
     servers.any(|server| upgrade::runs(upgrade::V0_3, &server.says))
 }

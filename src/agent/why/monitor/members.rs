@@ -11,8 +11,8 @@ use futures_util::{StreamExt as _, stream};
 use tokio::time::{Instant, timeout};
 
 use super::{Inputs, every};
-use crate::agent::common::members::alive;
-use crate::types::{NodeId, short_list};
+use crate::gossip::Roster;
+use crate::types::{Member, MemberStatus, NodeId, short_list};
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,49 +25,55 @@ const RETRY_EVERY: Duration = Duration::from_secs(5);
 /// last attempt.
 const REPORTED_FOR: Duration = Duration::from_secs(15);
 
-/// A run of an agent: its node id and generation.
-type Process = (NodeId, u64);
+/// A member that has not been reached yet.
+#[derive(Default)]
+struct Attempts {
+    failures: u32,
+    last: Option<Instant>,
+}
 
-enum Outcome {
-    Reached,
-    /// How often the attempt has failed, and when last.
-    Failed(u32, Instant),
+impl Attempts {
+    fn is_due(&self) -> bool {
+        self.failures < 2 || self.last.is_none_or(|at| at.elapsed() >= RETRY_EVERY)
+    }
+
+    fn is_recent(&self) -> bool {
+        self.last.is_some_and(|at| at.elapsed() < REPORTED_FOR)
+    }
 }
 
 /// Runs until the agent stops. Returns at once on a client.
 pub(super) async fn run(inputs: &Inputs) {
     let mut tick = every(POLL_INTERVAL);
     let own = inputs.gossip.own().node_id;
-    let mut outcomes: BTreeMap<Process, Outcome> = BTreeMap::new();
+    let (mut members, mut open) = (Roster::default(), BTreeMap::new());
     while inputs.raft.is_some() {
         tick.tick().await;
-        let members = inputs.gossip.members();
-        let all = members
+        let before = std::mem::replace(&mut members, inputs.gossip.roster());
+        add_new(&mut open, &before, &members);
+        let alive = |id: &NodeId| members.get(*id).filter(|it| is_alive(it));
+        open.retain(|id, it| *id != own && (alive(id).is_some() || it.is_recent()));
+        let due: Vec<(NodeId, SocketAddr)> = open
             .iter()
-            .map(|it| ((it.says.node_id, it.says.generation), it));
-        let all: BTreeMap<Process, _> = all.collect();
-        outcomes.retain(|process, _| all.contains_key(process));
-        let due: Vec<(Process, SocketAddr)> = alive(&members)
-            .map(|it| ((it.says.node_id, it.says.generation), it.says.gossip_addr))
-            .filter(|(process, _)| process.0 != own && is_due(outcomes.get(process)))
+            .filter(|(_, attempts)| attempts.is_due())
+            .filter_map(|(id, _)| Some((*id, alive(id)?.says.gossip_addr)))
             .collect();
-        let attempts = stream::iter(due).map(|(process, addr)| async move {
+        let attempts = stream::iter(due).map(|(id, addr)| async move {
             let connected = timeout(TIMEOUT, inputs.host.connect(addr)).await;
-            (process, matches!(connected, Ok(Ok(_))))
+            (id, matches!(connected, Ok(Ok(_))))
         });
-        for (process, is_reached) in attempts.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
-            let outcome = match outcomes.get(&process) {
-                _ if is_reached => Outcome::Reached,
-                Some(Outcome::Failed(n, _)) => Outcome::Failed(n.saturating_add(1), Instant::now()),
-                _ => Outcome::Failed(1, Instant::now()),
-            };
-            outcomes.insert(process, outcome);
+        for (id, is_reached) in attempts.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await {
+            if let Some(before) = open.remove(&id).filter(|_| !is_reached) {
+                let (failures, last) = (before.failures.saturating_add(1), Some(Instant::now()));
+                open.insert(id, Attempts { failures, last });
+            }
         }
-        let unreachable = all.iter().filter(|(process, _)| {
-            matches!(outcomes.get(process), Some(Outcome::Failed(2.., at)) if at.elapsed() < REPORTED_FOR)
-        });
-        let names =
-            unreachable.map(|(_, it)| format!("{} at {}", it.says.name, it.says.gossip_addr));
+        let unreachable = open
+            .iter()
+            .filter(|(_, it)| it.failures > 1 && it.is_recent());
+        let names = unreachable
+            .filter_map(|(id, _)| members.get(*id))
+            .map(|it| format!("{} at {}", it.says.name, it.says.gossip_addr));
         let warning = warning(&short_list(names));
         inputs
             .why
@@ -76,12 +82,22 @@ pub(super) async fn run(inputs: &Inputs) {
     }
 }
 
-fn is_due(outcome: Option<&Outcome>) -> bool {
-    match outcome {
-        None => true,
-        Some(Outcome::Reached) => false,
-        Some(Outcome::Failed(times, at)) => *times < 2 || at.elapsed() >= RETRY_EVERY,
+/// Adds the members that have started or returned.
+fn add_new(open: &mut BTreeMap<NodeId, Attempts>, before: &Roster, now: &Roster) {
+    for (old, new) in now.changes_since(before) {
+        let Some(new) = new else { continue };
+        let old = old.filter(|it| it.says.generation == new.says.generation);
+        if old.is_none() {
+            open.remove(&new.says.node_id);
+        }
+        if is_alive(new) && !old.is_some_and(is_alive) {
+            open.entry(new.says.node_id).or_default();
+        }
     }
+}
+
+fn is_alive(member: &Member) -> bool {
+    member.status == MemberStatus::Alive
 }
 
 fn warning(names: &str) -> Option<Warning> {

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Inputs, every};
-use crate::agent::common::members::{alive, alive_servers};
+use crate::agent::common::members::alive_servers;
 use crate::agent::membership::conflicts::FRESH;
-use crate::gossip::{ConflictKind, SeenConflict};
+use crate::gossip::{ConflictKind, Roster, SeenConflict};
 use crate::tls::Tls;
-use crate::types::{Announcement, Member, Reason, short_list};
+use crate::types::{Announcement, Member, MemberStatus, Reason, short_list};
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -20,7 +20,7 @@ pub(super) async fn run(inputs: &Inputs) {
     let mut tick = every(POLL_INTERVAL);
     loop {
         tick.tick().await;
-        let (own, members) = (inputs.gossip.own(), inputs.gossip.members());
+        let (own, members) = (inputs.gossip.own(), inputs.gossip.roster());
         for (code, warning) in [
             (
                 WarningCode::SameAddress,
@@ -30,7 +30,10 @@ pub(super) async fn run(inputs: &Inputs) {
                 WarningCode::OtherCluster,
                 other_cluster(inputs, &own, &members),
             ),
-            (WarningCode::SeveralBootstrap, several_bootstrap(&members)),
+            (
+                WarningCode::SeveralBootstrap,
+                several_bootstrap(members.servers()),
+            ),
             (WarningCode::Unencrypted, unencrypted(inputs, &own)),
             (WarningCode::CertificateExpiring, expiring(inputs, &own)),
             (WarningCode::CaExpiring, ca_expiring(inputs)),
@@ -40,9 +43,9 @@ pub(super) async fn run(inputs: &Inputs) {
     }
 }
 
-fn same_address(inputs: &Inputs, own: &Announcement, members: &[Member]) -> Option<Warning> {
+fn same_address(inputs: &Inputs, own: &Announcement, members: &Roster) -> Option<Warning> {
     let (node_id, at) = inputs.gossip.same_address()?;
-    let other = &members.iter().find(|it| it.says.node_id == node_id)?.says;
+    let other = &members.get(node_id)?.says;
     let (name, addr) = (&own.name, own.gossip_addr);
     (at.elapsed() < FRESH && other.gossip_addr == addr).then(|| {
         let other = &other.name;
@@ -57,7 +60,7 @@ fn same_address(inputs: &Inputs, own: &Announcement, members: &[Member]) -> Opti
 }
 
 /// An agent of another cluster that was met recently, or that a join source still leads to.
-fn other_cluster(inputs: &Inputs, own: &Announcement, members: &[Member]) -> Option<Warning> {
+fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Option<Warning> {
     let (ours, sources) = (own.cluster?, inputs.why.sources());
     let is_listed = |addr: SocketAddr| {
         let mut refused = sources.iter().flat_map(|source| &source.refused);
@@ -68,7 +71,9 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &[Member]) -> Opt
         seen.conflict.kind == ConflictKind::Cluster
             && seen.conflict.theirs.cluster.is_some_and(|it| it != ours)
             && (seen.last_seen.elapsed() < FRESH || is_listed(addr))
-            && alive(members).all(|member| member.says.gossip_addr != addr)
+            && !members
+                .iter()
+                .any(|it| it.says.gossip_addr == addr && it.status == MemberStatus::Alive)
     };
     let seen = inputs.gossip.conflicts().borrow().clone();
     // The oldest, so that the line stays the same while several agents retry.

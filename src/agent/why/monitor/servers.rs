@@ -53,7 +53,7 @@ pub(super) async fn ask_reasons(inputs: &Inputs) {
     let own = inputs.gossip.own().node_id;
     while let Some(raft) = &inputs.raft {
         sleep(ASK_EVERY).await;
-        let (members, leader) = (inputs.gossip.members(), raft.status().leader);
+        let (members, leader) = (inputs.gossip.servers(), raft.status().leader);
         let has_cluster = inputs.membership.cluster().is_some();
         let asked = other_servers(&members, own).filter_map(|member| {
             let role = member.says.server()?;
@@ -87,7 +87,7 @@ pub(super) async fn send_large(inputs: &Inputs) {
         if own.server().is_none() && !is_due && !is_raised {
             continue;
         }
-        let members = inputs.gossip.members();
+        let members = inputs.gossip.servers();
         let probes = other_servers(&members, own.node_id).map(|member| async move {
             let addr = member.says.server()?.rpc_addr;
             let is_lost =

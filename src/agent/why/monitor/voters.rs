@@ -21,7 +21,7 @@ pub(super) async fn run(inputs: &Inputs) {
     let mut since: BTreeMap<RaftId, Instant> = BTreeMap::new();
     while let Some(raft) = &inputs.raft {
         tick.tick().await;
-        let (status, members) = (raft.status(), inputs.gossip.members());
+        let (status, members) = (raft.status(), inputs.gossip.servers());
         // Without a leader, no command can remove a voter.
         let failed = status.voters().filter(|voter| {
             let member = holder(&members, voter.id, Some(&voter.peer.name));

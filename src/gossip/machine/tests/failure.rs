@@ -217,11 +217,7 @@ fn partitioned_member_rejoins_without_restart() {
 #[test]
 fn forced_leave_of_a_living_member_has_no_lasting_effect() {
     let mut world = World::of(3);
-    let life = world.machines[&addr(3)]
-        .detector
-        .swim
-        .identity()
-        .life;
+    let life = world.machines[&addr(3)].detector.swim.identity().life;
     let intent = Intent {
         node_id: NodeId::new(3),
         life,
@@ -243,11 +239,7 @@ fn forced_leave_of_a_living_member_has_no_lasting_effect() {
 #[test]
 fn live_agent_refutes_forced_leave() {
     let mut world = World::of(3);
-    let life = world.machines[&addr(3)]
-        .detector
-        .swim
-        .identity()
-        .life;
+    let life = world.machines[&addr(3)].detector.swim.identity().life;
     // The first wrongly believes that the third is down.
     let own = Identity::of(&world.machines[&addr(3)].own(), 0);
     world.step(1, |machine, now| {
@@ -261,14 +253,7 @@ fn live_agent_refutes_forced_leave() {
             .until(Duration::from_secs(10), World::all_see_all)
             .is_some()
     );
-    assert!(
-        world.machines[&addr(3)]
-            .detector
-            .swim
-            .identity()
-            .life
-            > life
-    );
+    assert!(world.machines[&addr(3)].detector.swim.identity().life > life);
 }
 
 #[test]

@@ -41,7 +41,10 @@ fn identity(n: u16) -> Identity {
 
 impl Old {
     fn new() -> Self {
-        let config = Config { notify_down_members: true, ..Config::simple() };
+        let config = Config {
+            notify_down_members: true,
+            ..Config::simple()
+        };
         Self {
             foca: Foca::new(identity(2), config, StdRng::seed_from_u64(1), PostcardCodec),
             output: AccumulatingRuntime::new(),
@@ -50,7 +53,9 @@ impl Old {
 
     fn apply(&mut self, update: Member<Identity>) {
         let update = std::iter::once(update);
-        self.foca.apply_many(update, true, &mut self.output).unwrap();
+        self.foca
+            .apply_many(update, true, &mut self.output)
+            .unwrap();
     }
 
     /// Passes datagrams to and from agent 1 until there are none left.
@@ -72,8 +77,16 @@ impl Old {
 fn agent_and_foca_refute_each_others_accusations() {
     let (mut world, mut old) = (World::of(1), Old::new());
     let (mut now, new) = (world.now, world.machines.get_mut(&addr(1)).unwrap());
-    new.with_table(now, |it| it.apply_record(record("s2", 2))).unwrap();
-    let seen = |new: &Machine| new.table.lock().list.get(NodeId::new(2)).unwrap().swim_state();
+    new.with_table(now, |it| it.apply_record(record("s2", 2)))
+        .unwrap();
+    let seen = |new: &Machine| {
+        new.table
+            .lock()
+            .list
+            .get(NodeId::new(2))
+            .unwrap()
+            .swim_state()
+    };
     let refuted = |n| Member::new(identity(n), 1, State::Alive);
     old.apply(Member::new(identity(1), 0, State::Suspect));
     old.foca.gossip(&mut old.output).unwrap();
@@ -119,7 +132,12 @@ fn ping_of_an_unknown_agent_is_answered_only_if_it_names_this_process() {
     former.life.generation -= 1;
     for (dst, answers) in [(identity(1), 1), (former, 0), (identity(3), 0)] {
         let (src, message) = (identity(2), foca::Message::Ping(1));
-        let ping = foca::Header { src, src_incarnation: 0, dst, message };
+        let ping = foca::Header {
+            src,
+            src_incarnation: 0,
+            dst,
+            message,
+        };
         let datagram = Encryption::new(None).wrap(None, &postcard::to_stdvec(&ping).unwrap());
         new.receive(world.now, addr(2), &datagram.unwrap());
         assert_eq!(new.take_effects().datagrams.len(), answers);

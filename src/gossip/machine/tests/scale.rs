@@ -20,10 +20,15 @@ fn list(count: u16) -> MemberList {
 fn calm(running: u16, count: u16) -> World {
     let mut world = World::new();
     let (now, all) = (world.now, list(count));
-    for n in if running == count { 1..=count } else { 2..=running } {
+    for n in if running == count {
+        1..=count
+    } else {
+        2..=running
+    } {
         let random = (StdRng::seed_from_u64(n.into()), now);
         let own = says(&format!("s{n}"), n);
-        let mut machine = Machine::new(own, Encryption::new(None), Tuning::default(), random).unwrap();
+        let mut machine =
+            Machine::new(own, Encryption::new(None), Tuning::default(), random).unwrap();
         machine.with_table(now, |table| {
             for record in all.others.iter().chain([&all.from]) {
                 table.apply_record(record.clone()).unwrap();
@@ -41,7 +46,9 @@ fn new_agent_does_not_gossip_what_its_join_taught_it() {
         world.start(says("new", 9_999));
         let machine = world.machines.get_mut(&addr(9_999)).unwrap();
         let answer = Message::List(Box::new(list(count)));
-        machine.push_pull(world.now, |it| it.handle_response(addr(1), answer)).unwrap();
+        machine
+            .push_pull(world.now, |it| it.handle_response(addr(1), answer))
+            .unwrap();
         assert_eq!(machine.counters().members, usize::from(count) + 1);
         assert_eq!(machine.counters().queued, 2, "itself and its partner");
     }
@@ -113,11 +120,26 @@ fn clients_that_are_long_dead_travel_only_to_servers() {
         expect: None,
         bootstrap: false,
     });
-    let server = |name, n| Announcement { role: role.clone(), ..says(name, n) };
+    let server = |name, n| Announcement {
+        role: role.clone(),
+        ..says(name, n)
+    };
     let mut world = World::of(1);
-    for (says, down_for_s) in [(says("old", 2), 7_200), (says("recent", 3), 60), (server("voter", 4), 7_200)] {
-        let dead = Record { state: State::Down, down_for_s, ..Record::alive(says, 0) };
-        world.step(1, |it, now| it.with_table(now, |table| table.apply_record(dead))).unwrap();
+    for (says, down_for_s) in [
+        (says("old", 2), 7_200),
+        (says("recent", 3), 60),
+        (server("voter", 4), 7_200),
+    ] {
+        let dead = Record {
+            state: State::Down,
+            down_for_s,
+            ..Record::alive(says, 0)
+        };
+        world
+            .step(1, |it, now| {
+                it.with_table(now, |table| table.apply_record(dead))
+            })
+            .unwrap();
     }
     for (joiner, knows_old) in [(says("client", 5), false), (server("server", 6), true)] {
         let number = joiner.gossip_addr.port();

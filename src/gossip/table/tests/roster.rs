@@ -48,12 +48,17 @@ fn roster_and_its_changes_follow_the_entries() {
         assert_eq!(*roster.sorted(), *members);
         let servers = members.iter().filter(|it| it.says.server().is_some());
         assert!(roster.servers().iter().eq(servers));
-        let failed = members.iter().filter(|it| it.status == MemberStatus::Failed);
+        let failed = members
+            .iter()
+            .filter(|it| it.status == MemberStatus::Failed);
         assert_eq!(roster.count(MemberStatus::Failed), failed.count());
         let up = table.list.iter().filter(|it| !it.is_down());
         assert_eq!(table.list.size(), up.count());
         for (old, new) in roster.changes_since(&seen) {
-            assert_eq!(old.and_then(|it| copy.remove(&it.says.node_id)).as_ref(), old);
+            assert_eq!(
+                old.and_then(|it| copy.remove(&it.says.node_id)).as_ref(),
+                old
+            );
             copy.extend(new.map(|it: &Member| (it.says.node_id, it.clone())));
         }
         assert!(copy.values().eq(roster.iter()));
@@ -71,7 +76,10 @@ fn oldest_failed_clients_are_forgotten_beyond_the_limit() {
         down(&mut table, number.into());
     }
     table.reap();
-    assert_eq!([6, 7].map(|n| status(&table, n)), [None, Some(MemberStatus::Failed)]);
+    assert_eq!(
+        [6, 7].map(|n| status(&table, n)),
+        [None, Some(MemberStatus::Failed)]
+    );
     let mut forgotten = record("n6", 6);
     forgotten.state = State::Down;
     assert_eq!(table.apply_record(forgotten), Ok(Update::Old));

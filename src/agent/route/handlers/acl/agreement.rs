@@ -104,7 +104,7 @@ impl Agreement {
         leader: SocketAddr,
         (gossip, pool): (&Gossip, &Pool),
     ) -> Comparison {
-        let (members, own_id) = (gossip.members(), gossip.own().node_id);
+        let (members, own_id) = (gossip.servers(), gossip.own().node_id);
         let before = lock(&self.others).clone();
         let others: Vec<_> = other_servers(&members, own_id)
             .map(|it| &*it.says)

@@ -1,0 +1,167 @@
+//! Finds the nodes that the leader has to look at: those that have changed in gossip or in the
+//! catalog, and those that wait for a check, a delay or a retry. A new leader looks at all, once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::member_nodes::MemberNodes;
+use super::stale_nodes::StaleNodes;
+use crate::agent::protocol::upgrade;
+use crate::gossip::{Gossip, Roster};
+use crate::raft::Raft;
+use crate::state::State;
+use crate::types::{Member, NodeId};
+
+/// Keeps the catalog in line with the member list while this server leads.
+#[derive(Debug, Default)]
+pub(super) struct Catalog {
+    stale_nodes: StaleNodes,
+    member_nodes: MemberNodes,
+    /// The member list and the state at the last sweep.
+    seen: (Roster, State),
+    /// The lower-case names to look at.
+    due: BTreeSet<String>,
+}
+
+impl Catalog {
+    /// Updates the catalog. No node is removed or marked critical unless `is_gone`.
+    pub(super) async fn sweep(
+        &mut self,
+        raft: &Raft,
+        gossip: &Gossip,
+        mut is_gone: impl FnMut(NodeId) -> bool,
+    ) {
+        self.note_changes(gossip.roster(), raft.state());
+        let (roster, state) = &self.seen;
+        // An entry of the catalog may belong to a member that has another name now.
+        let holders = self
+            .due
+            .iter()
+            .filter_map(|name| roster.get(state.node_id(name)?));
+        let named = self.due.iter().flat_map(|name| gossip.named(name));
+        let members = holders
+            .cloned()
+            .chain(named)
+            .map(|it| (it.says.node_id, it));
+        let members: Vec<Member> = members.collect::<BTreeMap<_, _>>().into_values().collect();
+        let mut waiting = Vec::new();
+        let mut is_gone = |node| {
+            let is_gone = is_gone(node);
+            waiting.extend((!is_gone).then_some(node));
+            is_gone
+        };
+        let is_known = |node| gossip.knows(node);
+        let stale = &mut self.stale_nodes;
+        let has_removed = stale
+            .sweep((raft, state), &self.due, &members, is_known, &mut is_gone)
+            .await;
+        let may_write = upgrade::all_run(upgrade::V0_2, roster.servers(), &raft.status().peers);
+        let has_written = may_write && self.member_nodes.sweep(raft, &members, &mut is_gone).await;
+        if has_removed && has_written {
+            let open = waiting.into_iter().chain(self.stale_nodes.missing());
+            self.due = open
+                .flat_map(|id| names(state, id, roster.get(id)))
+                .collect();
+        }
+    }
+
+    fn note_changes(&mut self, roster: Roster, state: State) {
+        for (old, new) in roster.changes_since(&self.seen.0) {
+            for member in old.into_iter().chain(new) {
+                self.due
+                    .extend(names(&state, member.says.node_id, Some(member)));
+            }
+        }
+        self.due
+            .extend(state.nodes_changed_since(&self.seen.1).map(str::to_owned));
+        self.seen = (roster, state);
+    }
+}
+
+/// A node's lower-case names in the catalog and in gossip.
+fn names(
+    state: &State,
+    id: NodeId,
+    member: Option<&Member>,
+) -> impl Iterator<Item = String> + use<> {
+    let announced = member.map(|it| it.says.name.as_str().to_ascii_lowercase());
+    state.name_of_node(id).into_iter().chain(announced)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::gossip::{GossipConfig, Tuning};
+    use crate::host::Real;
+    use crate::http::fake::server;
+    use crate::raft::tests::{Cluster, leader};
+    use crate::state::{Command, NodeRecord, SERF_HEALTH};
+    use crate::types::{Announcement, Health, MemberStatus, RaftId, Role};
+
+    /// The gossip of the server `s1`, whose raft id is 1.
+    fn gossip() -> Gossip {
+        let mut own = Announcement::clone(&server(1, "s1", MemberStatus::Alive).says);
+        (own.gossip_addr, own.build) = (([127, 0, 0, 1], 0).into(), "0.4.0".to_owned());
+        if let Role::Server(role) = &mut own.role {
+            role.raft_id = RaftId::new(1);
+        }
+        let config = GossipConfig {
+            host: Arc::new(Real),
+            bind: own.gossip_addr,
+            announcement: own,
+            keys: None,
+            homes: Vec::new(),
+            is_reserved: false,
+            tuning: Tuning::default(),
+        };
+        Gossip::start(config).unwrap()
+    }
+
+    #[tokio::test]
+    async fn leader_looks_only_at_what_has_changed_or_waits() {
+        let nodes = Cluster::in_memory().bootstrap(&[RaftId::new(1)]).await;
+        let (raft, gossip, mut catalog) = (leader(&nodes).await, gossip(), Catalog::default());
+        let client = |n: u128| Announcement {
+            node_id: NodeId::new(n),
+            name: format!("Web{n}").parse().unwrap(),
+            role: Role::Client,
+            ..gossip.own()
+        };
+        for n in 100..600 {
+            gossip.add_failed(client(n));
+        }
+        let due = |catalog: &mut Catalog| {
+            catalog.note_changes(gossip.roster(), raft.state());
+            Vec::from_iter(catalog.due.clone())
+        };
+        assert_eq!(due(&mut catalog).len(), 501);
+        for _ in 0..2 {
+            catalog.sweep(&raft, &gossip, |_| false).await;
+        }
+        assert_eq!(due(&mut catalog), [""; 0]);
+
+        gossip.add_failed(client(7));
+        assert_eq!(due(&mut catalog), ["web7"]);
+        let record = NodeRecord {
+            id: client(7).node_id,
+            name: client(7).name,
+            address: [192, 0, 2, 7].into(),
+            datacenter: "dc1".to_owned(),
+            meta: Vec::new(),
+        };
+        raft.write(Command::RegisterNode(record)).await.unwrap();
+        for (is_gone, health) in [(false, None), (false, None), (true, Some(Health::Critical))] {
+            catalog.sweep(&raft, &gossip, |_| is_gone).await;
+            assert_eq!(raft.state().health("web7", SERF_HEALTH), health);
+        }
+
+        let id = gossip.own().node_id;
+        raft.write(Command::DeregisterNode { id }).await.unwrap();
+        catalog.sweep(&raft, &gossip, |_| false).await;
+        assert_eq!(
+            raft.state().health("s1", SERF_HEALTH),
+            Some(Health::Passing)
+        );
+    }
+}
