@@ -136,6 +136,10 @@ bench *ARGS:
 herd *ARGS:
     cargo bench --profile dist {{small}} --bench herd -- {{ARGS}}
 
+# Start 400 and 1,000 clients at once, then play 10,000 on the wire; needs 8 GiB and 20,000 descriptors: just fleet --program PATH
+fleet *ARGS:
+    cargo bench {{small}} --bench fleet -- {{ARGS}}
+
 # Measure three servers and 50 clients: joining, failures, recovery, restarts, stops: just life 3 --beside PROGRAM
 life *ARGS:
     cargo bench --profile dist {{small}} --bench life -- {{ARGS}}

@@ -16,6 +16,7 @@
 
 #[expect(dead_code, reason = "other benches use more of it than this one")]
 mod rows;
+mod servers;
 #[path = "../support/mod.rs"]
 #[expect(
     dead_code,
@@ -30,14 +31,13 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rows::{Program, Row, Wish, quantile, until_every};
+use servers::{join_flags, start_servers, term};
 use support::{Agent, World};
 
 /// The number of clients.
 const CLIENTS: u8 = 200;
 /// The number of the first client.
 const FIRST: u8 = 11;
-/// The command prefix that gives servers the `Nice=` priority of `config/quorate-server.service`.
-const NICE: &str = "nice -n -10";
 /// Pause between two reads.
 const READ_EVERY: Duration = Duration::from_millis(10);
 /// How often the catalog is checked.
@@ -77,7 +77,7 @@ struct Reads {
 
 async fn one_herd(program: &Program) -> [f64; 9] {
     let world = program.world();
-    let servers = start_servers(&world, program);
+    let servers = start_servers(&world, program, None);
     for server in &servers {
         server.write("herd", "x").await;
         server.sees(3).await;
@@ -104,57 +104,9 @@ async fn one_herd(program: &Program) -> [f64; 9] {
     ]
 }
 
-/// Three servers, as the unit in `config/` starts them.
-fn start_servers(world: &World, program: &Program) -> Vec<Agent> {
-    let secure = is_secure().then(|| secure_settings(world));
-    let start = |n| {
-        let mut flags = world.flags(n);
-        flags.extend(secure.clone());
-        flags.extend(["-server", "-bootstrap-expect=3"].map(String::from));
-        flags.extend(world.list(1..=3));
-        let nice = NICE.split(' ').chain([&*program.path]).map(String::from);
-        Agent::launch(nice.collect(), world.addr(n), flags, Vec::new())
-    };
-    (1..=3).map(start).collect()
-}
-
-fn is_secure() -> bool {
-    std::env::args().any(|word| word == "--secure")
-}
-
-/// Creates the servers' secrets, and returns the flag with their settings.
-fn secure_settings(world: &World) -> String {
-    let dir = world.path("");
-    let run = |words: &str| {
-        let mut command = std::process::Command::new(support::OURS);
-        let output = command.args(words.split(' ')).current_dir(&dir).output();
-        String::from_utf8(output.unwrap().stdout).unwrap()
-    };
-    run("tls ca create");
-    run("tls cert create -server");
-    let (key, dir) = (run("keygen"), dir.display());
-    format!(
-        "-hcl=encrypt = \"{}\" secure_join {{ allow_tokens = true }} tls {{ defaults {{ \
-         ca_file = \"{dir}/consul-agent-ca.pem\" cert_file = \"{dir}/dc1-server-consul-0.pem\" \
-         key_file = \"{dir}/dc1-server-consul-0-key.pem\" verify_incoming = true \
-         verify_server_hostname = true }} }}",
-        key.trim()
-    )
-}
-
 /// Starts all clients. Returns them, and the seconds until all are in the catalog.
 async fn start_all(world: &World, server: &Agent) -> (Vec<Agent>, f64) {
-    let mut joins = world.list(1..=3);
-    if is_secure() {
-        let words = [
-            "secure-join",
-            "token",
-            "create",
-            &format!("-uses={CLIENTS}"),
-        ];
-        let created = support::quorate(&words, Some(format!("{}:8500", server.addr()))).await;
-        joins.push(format!("-join-token={}", created.stdout.trim()));
-    }
+    let joins = join_flags(world, server, CLIENTS.into()).await;
     let joins: Vec<&str> = joins.iter().map(String::as_str).collect();
     let started = Instant::now();
     let mut clients = Vec::new();
@@ -201,10 +153,6 @@ async fn read_on(urls: &[String], end: &AtomicBool) -> Reads {
         tokio::time::sleep(READ_EVERY).await;
     }
     reads
-}
-
-async fn term(server: &Agent) -> f64 {
-    server.stat("raft", "term").await.parse().unwrap()
 }
 
 #[expect(
