@@ -196,7 +196,7 @@ impl Dispatch for ServerPort {
 
     fn servers(&self) -> Vec<(String, IpAddr)> {
         // A new server is only in gossip, and after a restart raft knows the others first.
-        let (members, peers) = (self.gossip.members(), self.raft.status().peers);
+        let (members, peers) = (self.gossip.servers(), self.raft.status().peers);
         let in_gossip = alive_servers(&members)
             .map(|(it, role)| (it.says.name.to_string(), role.rpc_addr.ip()));
         let in_raft = peers

@@ -8,10 +8,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Entry, JoinDriver};
-use crate::agent::common::members::{alive, is_alone, other_servers};
+use crate::agent::common::members::{alive, other_servers};
 use crate::agent::membership::conflicts::ambiguity;
+use crate::gossip::Roster;
 use crate::join::Event;
-use crate::types::{Member, MemberStatus};
+use crate::types::MemberStatus;
 use crate::why::Told;
 
 /// After this long without a leader, the agent looks for other agents again, for example through
@@ -56,25 +57,25 @@ impl JoinDriver {
     pub(super) fn sharing_quota(&self) -> usize {
         match self.raft {
             Some(_) => self.servers_before + 1,
-            None => alive(&self.gossip.members()).count(),
+            None => self.gossip.roster().alive(),
         }
     }
 
     /// Tells the engine of a client how many members would pass on what they find.
-    pub(super) fn check_fleet(&mut self, members: &[Member]) {
+    pub(super) fn check_fleet(&mut self, members: &Roster) {
         // An agent that has met two clusters does not gossip, so it is on its own.
         let is_torn = self.membership.cluster().is_none() && ambiguity(&self.gossip).is_some();
-        let count = if is_torn { 1 } else { alive(members).count() };
+        let count = if is_torn { 1 } else { members.alive() };
         let actions = self.engine.set_members(count);
         if !actions.is_empty() {
             self.perform(actions);
         }
     }
 
-    pub(super) fn check_members(&mut self, members: &[Member]) {
+    pub(super) fn check_members(&mut self, members: &Roster) {
         self.check_fleet(members);
         let own = self.gossip.own().node_id;
-        let is_alone = is_alone(members, own);
+        let is_alone = members.is_alone(own);
         if is_alone != self.was_alone {
             self.was_alone = is_alone;
             self.handle(if is_alone {
@@ -83,7 +84,7 @@ impl JoinDriver {
                 Event::Met
             });
         }
-        let servers = other_servers(members, own).count();
+        let servers = other_servers(members.servers(), own).count();
         if servers < self.servers_before && servers < self.servers_min() {
             self.handle(Event::BelowFloor);
         }

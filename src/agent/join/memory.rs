@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -15,6 +16,7 @@ use tokio::time::Instant;
 use super::remember::addresses_to_store;
 use crate::agent::common::members::other_servers;
 use crate::datadir::Home;
+use crate::gossip::Roster;
 use crate::types::{Member, NodeId};
 
 /// Minimum interval between disk writes of the member addresses. The delay batches the changes when
@@ -25,11 +27,13 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(20);
 #[derive(Debug, Default)]
 pub(super) struct StoredAddresses {
     stored: Addresses,
-    /// The time of the last write attempt, successful or not.
+    /// The time of the last write attempt, or of the last comparison since.
     tried_at: Option<Instant>,
     /// The addresses of the write in progress.
     next: Addresses,
     is_stale: bool,
+    /// The servers in the last roster.
+    servers: Arc<[Member]>,
 }
 
 /// The member addresses at one point in time.
@@ -41,8 +45,20 @@ struct Addresses {
 }
 
 impl StoredAddresses {
-    /// Returns the member addresses to save to disk, or `None` if no write is due now.
-    pub(super) fn due(&mut self, members: &[Member], own: NodeId) -> Option<Vec<Home>> {
+    /// Returns the member addresses to save to disk, or `None` if no write is due now. Changes of
+    /// clients make it walk the roster only once in `WRITE_INTERVAL`.
+    pub(super) fn due_in(&mut self, roster: &Roster, own: NodeId) -> Option<Vec<Home>> {
+        let before = std::mem::replace(&mut self.servers, Arc::clone(roster.servers()));
+        self.is_stale = true;
+        if before == self.servers && !self.is_overdue() {
+            return None;
+        }
+        let due = self.due(&roster.iter().cloned().collect::<Vec<_>>(), own);
+        self.tried_at = self.tried_at.map(|_| Instant::now());
+        due
+    }
+
+    fn due(&mut self, members: &[Member], own: NodeId) -> Option<Vec<Home>> {
         let now = addresses_of(members, own);
         self.is_stale = !now.all.is_empty() && now.all != self.stored.all;
         let is_urgent = self.tried_at.is_none() || now.servers != self.stored.servers;
@@ -91,7 +107,7 @@ mod tests {
     const OWN: NodeId = NodeId::new(9);
 
     fn store(memory: &mut StoredAddresses, members: &[Member]) -> bool {
-        let is_due = memory.due(members, OWN).is_some();
+        let is_due = memory.due_in(&Roster::of(members), OWN).is_some();
         if is_due {
             memory.mark_stored();
         }

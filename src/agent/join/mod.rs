@@ -36,12 +36,12 @@ use crate::agent::peers::ServerReason;
 use crate::config::{AgentConfig, Config};
 use crate::datadir::DataDir;
 use crate::enrol::Joiner;
-use crate::gossip::Gossip;
+use crate::gossip::{Gossip, Roster};
 use crate::host::Host;
 use crate::join::{Action, Actions, Engine, Event, Notice, Outcome, Policy, SourceId, Token};
 use crate::raft::Raft;
 use crate::raft::view::RaftView;
-use crate::types::{Address, Member};
+use crate::types::Address;
 use crate::why::{Listing, Refused};
 use lookup::{HostList, Lookup};
 
@@ -194,7 +194,7 @@ impl JoinDriver {
 
     /// Runs until the agent stops.
     pub(crate) async fn run(mut self) {
-        let mut members = self.gossip.watch();
+        let mut members = self.gossip.watch_roster();
         let mut cluster = self.membership.watch();
         log::start(&self.sources);
         self.handle(Event::Started);
@@ -208,7 +208,7 @@ impl JoinDriver {
                 Some(done) = self.work.next() => {
                     self.note(done.detail);
                     self.handle(done.event);
-                    self.check_fleet(&self.gossip.members());
+                    self.check_fleet(&self.gossip.roster());
                 }
                 Some(source) = self.files.changed() => self.handle(Event::Changed(source)),
                 // After a configuration reload, query the join sources again, so that the operator
@@ -221,7 +221,7 @@ impl JoinDriver {
                     if changed.is_err() {
                         return;
                     }
-                    let list = Arc::clone(&members.borrow_and_update());
+                    let list = members.borrow_and_update().clone();
                     self.check_members(&list);
                     self.remember(&list).await;
                 }
@@ -231,7 +231,7 @@ impl JoinDriver {
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                     self.check_leader();
                     if self.memory.is_overdue() {
-                        let list = Arc::clone(&members.borrow());
+                        let list = members.borrow().clone();
                         self.remember(&list).await;
                     }
                 }
@@ -326,9 +326,9 @@ impl JoinDriver {
     }
 
     /// Persists the members' addresses for the next start, if a write is due.
-    async fn remember(&mut self, members: &[Member]) {
+    async fn remember(&mut self, members: &Roster) {
         let own = self.gossip.own().node_id;
-        let Some(list) = self.memory.due(members, own) else {
+        let Some(list) = self.memory.due_in(members, own) else {
             return;
         };
         match self.dir.work(move |dir| dir.store_peers(&list)).await {

@@ -11,7 +11,7 @@ use crate::host::Real;
 use crate::http::fake::{member, server};
 use crate::join::{Kind, Phase};
 use crate::types::MemberStatus::{self, Alive, Failed};
-use crate::types::{ClusterId, Reason, Role};
+use crate::types::{ClusterId, Member, Reason, Role};
 use crate::why::{Said, Told};
 
 /// A driver without join sources. Its engine goes idle once there are other members and a leader.
@@ -70,7 +70,7 @@ impl World {
     /// An idle client that knows a server and another client.
     fn resting() -> Self {
         let mut world = Self::new();
-        world.driver.check_members(&pool(Alive, Alive));
+        world.driver.check_members(&Roster::of(&pool(Alive, Alive)));
         assert!(matches!(world.driver.engine.phase(), Phase::Resting { .. }));
         world
     }
@@ -122,21 +122,25 @@ fn join_policy_depends_on_role_and_cluster_state() {
 #[tokio::test(start_paused = true)]
 async fn isolated_agent_starts_join_round() {
     let mut world = World::resting();
-    assert!(!world.begins_a_round(|driver| driver.check_members(&pool(Alive, Failed))));
+    assert!(
+        !world.begins_a_round(|driver| driver.check_members(&Roster::of(&pool(Alive, Failed))))
+    );
     // The engine does not rest before it has seen a member.
-    world.driver.check_members(&[]);
+    world.driver.check_members(&Roster::of(&[]));
     assert_eq!(world.driver.engine.phase(), Phase::Seeking);
     let mut world = World::resting();
-    world.driver.check_members(&pool(Failed, Failed));
+    world
+        .driver
+        .check_members(&Roster::of(&pool(Failed, Failed)));
     assert_eq!(world.driver.engine.phase(), Phase::Seeking);
 }
 
 #[tokio::test(start_paused = true)]
 async fn client_without_servers_starts_join_round() {
     let mut world = World::resting();
-    assert!(world.begins_a_round(|driver| driver.check_members(&pool(Failed, Alive))));
+    assert!(world.begins_a_round(|driver| driver.check_members(&Roster::of(&pool(Failed, Alive)))));
     assert!(
-        !world.begins_a_round(|driver| driver.check_members(&pool(Failed, Alive))),
+        !world.begins_a_round(|driver| driver.check_members(&Roster::of(&pool(Failed, Alive)))),
         "once per fall"
     );
 }

@@ -11,7 +11,6 @@ use rand::RngExt as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use crate::agent::common::members::alive;
 use crate::gossip::Gossip;
 use crate::host::lock;
 use crate::peers::{Probe, Question, Table, WriteTimeouts};
@@ -78,7 +77,7 @@ impl Peers {
 
     /// The number of live members, by which intervals grow.
     pub(crate) fn fleet(&self) -> usize {
-        alive(&self.gossip.members()).count()
+        self.gossip.roster().alive()
     }
 
     /// Locks the table of probe results and passes it to `work`, along with the time since startup.

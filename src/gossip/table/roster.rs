@@ -30,6 +30,11 @@ impl Roster {
         count.copied().unwrap_or(0)
     }
 
+    /// The number of members that are alive.
+    pub(crate) fn alive(&self) -> usize {
+        self.count(MemberStatus::Alive)
+    }
+
     pub(crate) fn get(&self, node_id: NodeId) -> Option<&Member> {
         self.by_id.get(&node_id)
     }
@@ -47,7 +52,7 @@ impl Roster {
     /// Whether no member other than `own` is alive.
     pub(crate) fn is_alone(&self, own: NodeId) -> bool {
         let is_alive = self.get(own).map(|it| it.status) == Some(MemberStatus::Alive);
-        self.count(MemberStatus::Alive) <= usize::from(is_alive)
+        self.alive() <= usize::from(is_alive)
     }
 
     /// The members that differ from `before`. A slow reader skips states, but misses no member.
@@ -87,6 +92,17 @@ impl Roster {
             let others = self.servers.iter().filter(|it| it.says.node_id != node_id);
             self.servers = sorted(others.chain(new.filter(is_server)).cloned().collect());
         }
+    }
+}
+
+#[cfg(test)]
+impl Roster {
+    pub(crate) fn of(members: &[Member]) -> Self {
+        let mut roster = Self::default();
+        for member in members {
+            roster.set(member.says.node_id, Some(member));
+        }
+        roster
     }
 }
 
