@@ -49,6 +49,10 @@ pub(crate) struct ApiCaller {
     /// Whether a server asks on its own behalf. It may read the status of the other servers. The
     /// receiver believes this only of a peer that may also send raft messages.
     pub(crate) is_server: bool,
+    /// The datacenter that the request is for, unless it is the own one. It travels as a prefix of
+    /// its own, so whatever is keyed by the encoded caller must add it.
+    #[serde(skip)]
+    pub(crate) datacenter: Option<Arc<str>>,
 }
 
 impl ApiCaller {
@@ -65,6 +69,14 @@ impl ApiCaller {
         Self {
             setting,
             ..Self::default()
+        }
+    }
+
+    /// The same caller, with requests for this datacenter.
+    pub(crate) fn in_datacenter(self, name: &str) -> Self {
+        Self {
+            datacenter: Some(name.into()),
+            ..self
         }
     }
 
@@ -170,6 +182,7 @@ impl AgentTokens {
     pub(crate) fn identify(&self, caller: &ApiCaller) -> ApiCaller {
         ApiCaller {
             token: self.token_of(caller).cloned(),
+            datacenter: caller.datacenter.clone(),
             ..*caller
         }
     }

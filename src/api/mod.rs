@@ -23,6 +23,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 mod upstream;
+pub(crate) mod wan;
 mod workers;
 
 pub(crate) use crate::acl::ApiCaller;

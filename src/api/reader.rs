@@ -12,10 +12,12 @@ use super::query::{Pick, Typed};
 use super::selection::Data;
 use super::source::mismatch;
 use super::upstream::Upstream;
+use super::wan::{FailedOver, Failover, Wan};
 use super::{
     AccessControl, ApiCaller, Consistency, NodeError, Reading, Resolution, Slots, Source, Workers,
 };
 use crate::acl::Authorizer;
+use crate::state::PreparedAnswer;
 
 /// How to read.
 #[derive(Debug, Clone, Copy, Default)]
@@ -62,6 +64,36 @@ impl Reader {
     /// The agent's ACLs; `None` if its backend knows none.
     pub(crate) fn access(&self) -> Option<&dyn AccessControl> {
         self.source.access()
+    }
+
+    /// The agent's way to other datacenters; `None` if its backend has none.
+    pub(crate) fn wan(&self) -> Option<&dyn Wan> {
+        self.source.wan()
+    }
+
+    /// The reader of the same caller for another datacenter.
+    pub(crate) fn in_datacenter(&self, name: &str) -> Self {
+        self.for_caller(self.caller.clone().in_datacenter(name))
+    }
+
+    /// Tries the other datacenters of the prepared query `query`, if `found` has no instances. Their
+    /// results are neither shared nor cached. If no server can try them, `found` stands.
+    pub(crate) async fn fail_over(
+        &self,
+        query: &str,
+        found: &ReadResult<PreparedAnswer>,
+        consistency: Consistency,
+    ) -> Option<FailedOver> {
+        let local = found.value().ok()?.0.as_ref().ok()?;
+        if !local.instances.is_empty() || !local.queries.first()?.service.fails_over() {
+            return None;
+        }
+        let failover = Failover {
+            query: query.to_owned(),
+            consistency,
+            index: found.reading.index,
+        };
+        self.wan()?.fail_over(self.caller(), failover).await.ok()
     }
 
     /// The caller as it sent its request.

@@ -57,6 +57,16 @@ impl Selected {
         })
     }
 
+    /// The same result with the addresses for other datacenters.
+    pub(crate) fn translated(self: Arc<Self>) -> Arc<Self> {
+        let is_filtered = self.is_filtered;
+        let mut data = Arc::try_unwrap(self).map_or_else(|it| it.data.clone(), |it| it.data);
+        if let Data::Answer(answer) = &mut data {
+            super::wan::translate(answer);
+        }
+        Self::new(data, is_filtered)
+    }
+
     /// Whether ACLs hid something.
     pub(crate) const fn is_filtered(&self) -> bool {
         self.is_filtered

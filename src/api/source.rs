@@ -81,6 +81,11 @@ pub(crate) trait Source: Send + Sync + 'static {
     /// The threads for large work.
     fn workers(&self) -> &Workers;
 
+    /// `None` if this source knows only its own datacenter.
+    fn wan(&self) -> Option<&dyn super::wan::Wan> {
+        None
+    }
+
     /// `None` if this source knows no ACLs.
     fn access(&self) -> Option<&dyn AccessControl> {
         None

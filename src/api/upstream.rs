@@ -28,7 +28,8 @@ pub(super) struct Upstream {
 
 impl Upstream {
     pub(super) fn slot(&self) -> Arc<Slot> {
-        let key = (&self.caller, &self.selection, self.consistency);
+        let datacenter = self.caller.datacenter.as_deref();
+        let key = (&self.caller, datacenter, &self.selection, self.consistency);
         self.slots.get(&key)
     }
 
@@ -51,7 +52,8 @@ impl Upstream {
     }
 
     async fn read(&self) -> Result<Reading, NodeError> {
-        let reading = if self.selection.is_single() || self.source.is_local(self.consistency) {
+        let is_local = self.caller.datacenter.is_none() && self.source.is_local(self.consistency);
+        let reading = if self.selection.is_single() || is_local {
             let select = self.select(None, Duration::ZERO);
             self.source.select(&self.caller, select).await?
         } else {

@@ -56,6 +56,10 @@ impl Predecessors {
         self.0.contains_key(&cluster)
     }
 
+    pub(crate) fn clusters(&self) -> Vec<ClusterId> {
+        self.0.keys().copied().collect()
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }

@@ -20,8 +20,8 @@ pub(super) struct Join {
     #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
 
-    /// Not supported: there is no WAN gossip pool, so the agent returns an error
-    #[arg(long, hide = true)]
+    /// Link this server's datacenter with those of the servers at these addresses
+    #[arg(long)]
     wan: bool,
 
     #[command(flatten)]

@@ -104,8 +104,8 @@ pub(super) struct ForceLeave {
     #[arg(long)]
     prune: bool,
 
-    /// Not supported: there is no WAN gossip pool, so the agent returns an error
-    #[arg(long, hide = true)]
+    /// Forget the failed server NODE.DATACENTER, or with *.DATACENTER remove that datacenter
+    #[arg(long)]
     wan: bool,
 
     #[command(flatten)]

@@ -43,7 +43,7 @@ pub(super) struct Members {
     #[arg(long, conflicts_with = "format")]
     watch: bool,
 
-    /// List only the servers, each named NODE.DATACENTER
+    /// List the servers of all datacenters, each named NODE.DATACENTER
     #[arg(long)]
     wan: bool,
 

@@ -20,6 +20,7 @@ pub struct AgentConfig {
     pub(crate) has_retry_interval: bool,
     pub(crate) dns_cache: DnsCache,
     pub(crate) gossip_lan: GossipLan,
+    pub(crate) wan: WanConfig,
     pub(crate) enrolment: super::EnrolmentConfig,
     pub(crate) acl: AclConfig,
     pub(crate) secret: super::secret::SecretConfig,
@@ -58,6 +59,32 @@ impl Default for GossipLan {
     }
 }
 
+/// The settings for other datacenters.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct WanConfig {
+    /// `ports.serf_wan`; `None` closes the server to other datacenters.
+    pub(crate) port: Option<u16>,
+    pub(crate) retry_join: super::Texts,
+    pub(crate) start_join: super::Texts,
+    pub(crate) retry_interval: Duration,
+    pub(crate) reconnect_timeout: Duration,
+    /// `translate_wan_addrs`.
+    pub(crate) translates: bool,
+}
+
+impl Default for WanConfig {
+    fn default() -> Self {
+        Self {
+            port: Some(8302),
+            retry_join: super::Texts::default(),
+            start_join: super::Texts::default(),
+            retry_interval: Duration::from_secs(30),
+            reconnect_timeout: Duration::from_hours(72),
+            translates: false,
+        }
+    }
+}
+
 /// The newer settings get their defaults.
 impl From<Config> for AgentConfig {
     fn from(base: Config) -> Self {
@@ -66,6 +93,7 @@ impl From<Config> for AgentConfig {
             has_retry_interval: false,
             dns_cache: DnsCache::default(),
             gossip_lan: GossipLan::default(),
+            wan: WanConfig::default(),
             enrolment: super::EnrolmentConfig::default(),
             acl: AclConfig::default(),
             secret: super::secret::SecretConfig::default(),

@@ -14,8 +14,9 @@ use tracing::debug;
 use super::records::{self, Question, Records};
 use super::responder::Responder;
 use super::target::{self, Target};
+use super::zone::Zone;
 use crate::api::query::{self, Typed};
-use crate::api::{Consistency, Options, ReadResult};
+use crate::api::{Consistency, ErrorKind, Options, ReadResult, Reader};
 use crate::state::{Instance, PreparedAnswer, PreparedRead};
 use crate::types::duration;
 
@@ -67,14 +68,41 @@ impl Responder {
         question: &Question<'_>,
         labels: &[String],
     ) -> Result<Records, ResponseCode> {
-        let is_srv = question.kind == RecordType::SRV;
+        let (target, datacenter) = target::read(labels, question.kind == RecordType::SRV);
+        let Some(datacenter) = datacenter.filter(|name| *name != self.datacenter) else {
+            return self.records(&self.backend.reader, target, question).await;
+        };
+        let zone = self.zone_of(datacenter, question)?;
+        let reader = self.backend.reader.in_datacenter(datacenter);
+        let question = Question {
+            zone: &zone,
+            ..*question
+        };
+        Box::pin(self.records(&reader, target, &question)).await
+    }
+
+    /// The zone for the records of a datacenter.
+    fn zone_of(&self, datacenter: &str, question: &Question<'_>) -> Result<Zone, ResponseCode> {
+        let wan = self.backend.reader.wan().ok_or(ResponseCode::NXDomain)?;
+        let is_translated = wan.translates() && datacenter != self.datacenter;
+        let zone = question.zone.in_datacenter(datacenter, is_translated);
+        zone.ok_or(ResponseCode::NXDomain)
+    }
+
+    /// The records of a target in the datacenter of `reader`.
+    async fn records(
+        &self,
+        reader: &Reader,
+        target: Target,
+        question: &Question<'_>,
+    ) -> Result<Records, ResponseCode> {
         let ttl = seconds(self.settings.node_ttl);
-        match target::read(labels, is_srv, &self.datacenter) {
+        match target {
             Target::Nothing => Err(ResponseCode::NXDomain),
             Target::Address(address) => {
                 Ok(records::of_address(address, &Question { ttl, ..*question }))
             }
-            Target::Node(node) => match self.find(query::node(node)).await?.value() {
+            Target::Node(node) => match self.find_in(reader, query::node(node)).await?.value() {
                 Ok(Some(items)) => {
                     let node = &items.node.info;
                     Ok(records::of_node(node, &Question { ttl, ..*question }))
@@ -82,26 +110,46 @@ impl Responder {
                 _ => Err(ResponseCode::NXDomain),
             },
             Target::Service { name, tag } => {
-                let answer = self.find(query::instances(name.clone())).await?;
+                let answer = self.find_in(reader, query::instances(name.clone())).await?;
                 let instances = self.served(&answer, tag.as_deref());
                 let ttl = records::ttl(&self.settings.service_ttl, &name);
                 self.of_instances(&instances, ttl, question)
             }
-            Target::Query(name) => {
-                let (near, agent) = (None, self.backend.node.clone());
-                let read = PreparedRead::Execute { name, near, agent };
-                let answer = self.find(query::prepared(read)).await?;
-                let Ok(PreparedAnswer(Ok(found))) = answer.value() else {
-                    return Err(ResponseCode::ServFail);
-                };
-                let query = found.queries.first().ok_or(ResponseCode::NXDomain)?;
-                let ttl = duration::parse(&query.dns.ttl).unwrap_or_else(|| {
-                    records::ttl(&self.settings.service_ttl, &query.service.service)
-                });
-                let instances = found.ordered(|all| all.shuffle(&mut rand::rng()));
-                self.of_instances(&instances, ttl, question)
-            }
+            Target::Query(name) => Box::pin(self.of_query(reader, &name, question)).await,
         }
+    }
+
+    /// The records of a prepared query. After a failover they name the datacenter that answered.
+    async fn of_query(
+        &self,
+        reader: &Reader,
+        name: &str,
+        question: &Question<'_>,
+    ) -> Result<Records, ResponseCode> {
+        let is_local = reader.sender().datacenter.is_none();
+        let agent = is_local.then(|| self.backend.node.clone());
+        let read = PreparedRead::Execute {
+            name: name.to_owned(),
+            near: None,
+            agent: agent.unwrap_or_default(),
+        };
+        let answer = self.find_in(reader, query::prepared(read)).await?;
+        let Ok(PreparedAnswer(Ok(found))) = answer.value() else {
+            return Err(ResponseCode::ServFail);
+        };
+        let query = found.queries.first().ok_or(ResponseCode::NXDomain)?;
+        let ttl = duration::parse(&query.dns.ttl)
+            .unwrap_or_else(|| records::ttl(&self.settings.service_ttl, &query.service.service));
+        let elsewhere = reader.fail_over(name, &answer, self.consistency()).await;
+        let elsewhere = elsewhere.and_then(|it| Some((it.datacenter?, it.instances)));
+        let Some((datacenter, mut instances)) = elsewhere else {
+            let instances = found.ordered(|all| all.shuffle(&mut rand::rng()));
+            return self.of_instances(&instances, ttl, question);
+        };
+        instances.shuffle(&mut rand::rng());
+        let zone = &self.zone_of(datacenter.as_str(), question)?;
+        let instances: Vec<&Instance> = instances.iter().collect();
+        self.of_instances(&instances, ttl, &Question { zone, ..*question })
     }
 
     /// The records of service instances, in their order.
@@ -145,24 +193,42 @@ impl Responder {
         served
     }
 
-    /// Queries the catalog. Retries on the leader if the result is older than `max_stale`.
+    const fn consistency(&self) -> Consistency {
+        if self.settings.allow_stale {
+            Consistency::Stale
+        } else {
+            Consistency::Default
+        }
+    }
+
+    /// Queries the catalog of the own datacenter.
     pub(super) async fn find<T>(&self, query: Typed<T>) -> Result<ReadResult<T>, ResponseCode> {
+        self.find_in(&self.backend.reader, query).await
+    }
+
+    /// Queries a catalog. Retries on the leader if the result is older than `max_stale`.
+    async fn find_in<T>(
+        &self,
+        reader: &Reader,
+        query: Typed<T>,
+    ) -> Result<ReadResult<T>, ResponseCode> {
         let max_stale = self.settings.allow_stale.then_some(self.settings.max_stale);
         let max_age = Some(self.cache.max_age).filter(|age| self.cache.enabled && !age.is_zero());
         let options = Options {
-            consistency: max_stale.map_or(Consistency::Default, |_| Consistency::Stale),
+            consistency: self.consistency(),
             max_stale: max_stale.into_iter().chain(max_age).min(),
             is_cached: self.cache.enabled,
             ..Options::default()
         };
-        self.backend
-            .reader
-            .read(query, options)
-            .await
-            .map_err(|error| {
-                debug!(%error, "dns catalog lookup failed");
+        reader.read(query, options).await.map_err(|error| {
+            debug!(%error, "dns catalog lookup failed");
+            // A read finds nothing only if its datacenter is unknown.
+            if error.kind() == ErrorKind::NotFound {
+                ResponseCode::NXDomain
+            } else {
                 ResponseCode::ServFail
-            })
+            }
+        })
     }
 
     /// Looks up the IP addresses of any host names that `records` points to, and adds the results

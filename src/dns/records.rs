@@ -48,6 +48,7 @@ pub(super) struct Records {
 }
 
 /// The address of an instance or a node: an IP address or a host name.
+#[derive(Clone, Copy)]
 enum Endpoint<'a> {
     Address(IpAddr),
     Host(&'a str),
@@ -60,18 +61,28 @@ impl<'a> Endpoint<'a> {
     }
 
     /// The tagged address that answers an A or AAAA query, if `find` has a valid one.
-    fn tagged(kind: RecordType, find: impl Fn(&str) -> Option<&'a String>) -> Option<Self> {
-        let tag = match kind {
-            RecordType::A => "lan_ipv4",
-            RecordType::AAAA => "lan_ipv6",
+    fn tagged(question: &Question<'_>, find: impl Fn(&str) -> Option<&'a String>) -> Option<Self> {
+        let (lan, wan) = match question.kind {
+            RecordType::A => ("lan_ipv4", "wan_ipv4"),
+            RecordType::AAAA => ("lan_ipv6", "wan_ipv6"),
             _ => return None,
         };
-        let address = find(tag)?.parse::<IpAddr>().ok()?.to_canonical();
-        is_wanted(kind, address).then_some(Self::Address(address))
+        let read = |tag| {
+            let address = find(tag)?.parse::<IpAddr>().ok()?.to_canonical();
+            is_wanted(question.kind, address).then_some(Self::Address(address))
+        };
+        if !question.zone.is_translated {
+            return read(lan);
+        }
+        // `wan` comes first, because `wan_ipv4` defaults to the LAN address.
+        match find("wan").map(|text| Self::read(text)) {
+            Some(host @ Self::Host(name)) if !name.is_empty() => Some(host),
+            _ => read("wan").or_else(|| read(wan)),
+        }
     }
 
-    fn of_node(node: &'a NodeInfo, kind: RecordType) -> Self {
-        let tagged = Self::tagged(kind, |tag| node.tagged_addresses.get(tag));
+    fn of_node(node: &'a NodeInfo, question: &Question<'_>) -> Self {
+        let tagged = Self::tagged(question, |tag| node.tagged_addresses.get(tag));
         tagged.unwrap_or_else(|| Self::read(&node.address))
     }
 
@@ -79,10 +90,10 @@ impl<'a> Endpoint<'a> {
     fn of(instance: &'a Instance, question: &Question<'_>) -> Self {
         let service = &instance.service.service;
         let find = |tag: &str| Some(&service.tagged_addresses.get(tag)?.address);
-        if let Some(tagged) = Self::tagged(question.kind, find) {
+        if let Some(tagged) = Self::tagged(question, find) {
             return tagged;
         }
-        let node = Self::of_node(&instance.node.info, question.kind);
+        let node = Self::of_node(&instance.node.info, question);
         if service.address.is_empty() {
             return node;
         }
@@ -224,7 +235,7 @@ fn weight(instance: &Instance) -> u16 {
 /// Builds the records for a node lookup: the node's address, and its metadata as TXT records.
 pub(super) fn of_node(node: &NodeInfo, question: &Question<'_>) -> Records {
     let mut records = Records::default();
-    match Endpoint::of_node(node, question.kind) {
+    match Endpoint::of_node(node, question) {
         Endpoint::Address(address) => records = of_address(address, question),
         Endpoint::Host(host) if question.kind != RecordType::TXT => {
             records.add_alias(host, question);

@@ -31,9 +31,8 @@ pub(super) enum Target {
 }
 
 /// Determines what a DNS name refers to. `labels` is the part before the domain, in lower case:
-/// `["web", "service"]` for `web.service.consul`. Names outside the agent's own `datacenter` are
-/// treated as nonexistent.
-pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Target {
+/// `["web", "service"]` for `web.service.consul`. Also returns the datacenter, if the name has one.
+pub(super) fn read(labels: &[String], is_srv: bool) -> (Target, Option<&str>) {
     let is_kind = |label: &str| KINDS.contains(&label);
     // RFC 2782 style SRV queries may omit the `service` label, as in `_web._tcp.consul`.
     let is_bare = |label: &str| is_srv && label.starts_with('_');
@@ -41,7 +40,7 @@ pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Target 
         .iter()
         .rposition(|label| is_kind(label) || is_bare(label));
     let Some((at, kind)) = at.and_then(|at| Some((at, labels.get(at)?.as_str()))) else {
-        return Target::Nothing;
+        return (Target::Nothing, None);
     };
     let (kind, end) = if is_kind(kind) {
         (kind, at)
@@ -49,26 +48,20 @@ pub(super) fn read(labels: &[String], is_srv: bool, datacenter: &str) -> Target 
         ("service", at + 1)
     };
     let parts = labels.get(..end).unwrap_or_default();
-    let place = labels.get(at + 1..).unwrap_or_default();
-    match kind {
-        "addr" => address(parts),
-        "service" if is_in(place, datacenter) => service(parts),
-        "query" if is_in(place, datacenter) => query(parts),
-        "node" if is_in(place, datacenter) && !parts.is_empty() => Target::Node(parts.join(".")),
+    let datacenter = match labels.get(at + 1..).unwrap_or_default() {
+        _ if kind == "addr" => return (address(parts), None),
+        [] => None,
+        [name] => Some(name.as_str()),
+        [name, word] if word == "dc" => Some(name.as_str()),
+        _ => return (Target::Nothing, None),
+    };
+    let target = match kind {
+        "service" => service(parts),
+        "query" => query(parts),
+        "node" if !parts.is_empty() => Target::Node(parts.join(".")),
         _ => Target::Nothing,
-    }
-}
-
-/// Returns whether the datacenter part of a DNS name refers to `datacenter`. `place` holds that
-/// part, such as the `dc1` in `web.service.dc1.consul`. The form `dc1.dc` is also accepted, and an
-/// empty `place` always matches.
-fn is_in(place: &[String], datacenter: &str) -> bool {
-    match place {
-        [] => true,
-        [name] => name == datacenter,
-        [name, kind] => kind == "dc" && name == datacenter,
-        _ => false,
-    }
+    };
+    (target, datacenter)
 }
 
 fn service(parts: &[String]) -> Target {
@@ -131,7 +124,9 @@ mod tests {
 
     fn read(name: &str, is_srv: bool) -> Target {
         let labels: Vec<String> = name.split('.').map(ToOwned::to_owned).collect();
-        super::read(&labels, is_srv, "dc1")
+        let (target, datacenter) = super::read(&labels, is_srv);
+        assert!(matches!(datacenter, None | Some("dc1")), "{name}");
+        target
     }
 
     fn service(name: &str, tag: Option<&str>) -> Target {
@@ -194,16 +189,25 @@ mod tests {
     }
 
     #[test]
-    fn other_datacenter_and_unsupported_names_match_nothing() {
+    fn name_may_be_in_another_datacenter() {
+        for name in ["web.service.dc2", "s1.node.dc2.dc", "web.query.dc2"] {
+            let labels: Vec<String> = name.split('.').map(ToOwned::to_owned).collect();
+            let (target, datacenter) = super::read(&labels, false);
+            assert!(
+                target != Target::Nothing && datacenter == Some("dc2"),
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn unsupported_names_match_nothing() {
         for name in [
-            "web.service.dc2",
             "web.service.dc1.peer",
             "web.service.a.b.c",
-            "s1.node.dc2",
             "service",
             "node",
             "query",
-            "web.query.dc2",
             "web.connect",
             "web.virtual",
             "web.ingress",

@@ -21,15 +21,26 @@ pub(super) struct Zone {
     addresses: Name,
     name_server: Name,
     mailbox: Name,
+    /// Whether records prefer the addresses that are tagged for the WAN.
+    pub(super) is_translated: bool,
 }
 
 impl Zone {
     /// Builds the zone; `None` if its subdomains exceed the DNS limits of 63 bytes per label or 255
     /// bytes per name.
     pub(super) fn new(domain: &str, datacenter: &Datacenter) -> Option<Self> {
-        let name = host_name(domain)?;
-        let local = below(datacenter.as_str(), &name)?;
+        Self::of(host_name(domain)?, datacenter.as_str(), false)
+    }
+
+    /// The same domain, with the names of another datacenter.
+    pub(super) fn in_datacenter(&self, datacenter: &str, is_translated: bool) -> Option<Self> {
+        Self::of(self.name.clone(), datacenter, is_translated)
+    }
+
+    fn of(name: Name, datacenter: &str, is_translated: bool) -> Option<Self> {
+        let local = below(datacenter, &name)?;
         Some(Self {
+            is_translated,
             nodes: below("node", &local)?,
             services: below("service", &local)?,
             addresses: below("addr", &local)?,

@@ -14,6 +14,8 @@ use crate::http::server::request::ApiRequest;
 pub(super) fn criteria(context: &Context, request: &ApiRequest) -> Criteria {
     let near = request.params.non_empty("near");
     let near = near.filter(|_| context.node.coordinate().is_some());
+    // This agent has no coordinate in another datacenter, but a node there may have its name.
+    let near = near.filter(|near| *near != "_agent" || !context.is_remote());
     let own = context.own.name.as_str();
     Criteria {
         filter: request

@@ -8,6 +8,7 @@
 //! started.
 
 mod client;
+pub(crate) mod datacenters;
 mod progress;
 mod server;
 mod writes;

@@ -102,6 +102,15 @@ pub struct Identity {
     conflicts: Arc<watch::Sender<Conflicts>>,
     log: Arc<Mutex<LogLimiter<NodeId>>>,
     tls: Tls,
+    pub(super) peers: Peers,
+}
+
+/// Whose server certificates an agent accepts when it connects.
+#[derive(Debug, Clone)]
+pub(super) enum Peers {
+    Own,
+    /// Those of this datacenter, or of any.
+    Datacenter(Option<Datacenter>),
 }
 
 impl Identity {
@@ -122,6 +131,7 @@ impl Identity {
             conflicts: Arc::new(watch::Sender::new(Conflicts::default())),
             log: Arc::default(),
             tls: Tls::default(),
+            peers: Peers::Own,
         }
     }
 

@@ -15,6 +15,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::hello::Hello;
+use super::identity::Peers;
 use super::link::Link;
 use super::{HelloError, Identity, Limits, Outcome, Remote, RpcError, hello};
 use crate::host::{Host, Stream, lock};
@@ -179,7 +180,8 @@ impl Dialler {
         let handshake = timeout(self.limits.hello, self.handshake(stream))
             .await
             .unwrap_or(Err(HelloError::Slow));
-        if let Err(HelloError::Tls(fault)) = &handshake {
+        // A failure with another datacenter explains nothing about this agent's readiness.
+        if let (Err(HelloError::Tls(fault)), Peers::Own) = (&handshake, &self.identity.peers) {
             self.identity.tls().note(addr, false, fault);
         }
         let (stream, hello) = handshake.map_err(|source| RpcError::Hello { addr, source })?;
@@ -197,7 +199,11 @@ impl Dialler {
 
     /// Starts TLS, if configured, and exchanges hellos.
     async fn handshake(&self, stream: Stream) -> Result<(Stream, Hello), HelloError> {
-        let encrypted = self.identity.tls().dial(stream).await;
+        let tls = self.identity.tls();
+        let encrypted = match &self.identity.peers {
+            Peers::Own => tls.dial(stream).await,
+            Peers::Datacenter(name) => tls.dial_datacenter(stream, name.as_ref()).await,
+        };
         let mut stream = encrypted.map_err(HelloError::Tls)?;
         hello::send(&mut stream, &self.identity).await?;
         let first = hello::first(&mut stream).await?;

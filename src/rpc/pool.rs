@@ -10,9 +10,11 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
+use super::identity::Peers;
 use super::outbound::{Connection, Dialler, Outgoing, Ticket};
 use super::{Identity, Limits, Outcome, RpcError};
 use crate::host::{Host, Real, lock};
+use crate::types::Datacenter;
 
 /// The connections to other agents. Clones share the connections, which close when the last clone
 /// is dropped.
@@ -78,6 +80,15 @@ impl Pool {
     pub(crate) fn close_others(&self, addr: SocketAddr) {
         let mut connections = self.shared.connections();
         connections.retain(|to, connection| *to == addr || connection.is_in_use());
+    }
+
+    /// Creates an empty pool for the servers of a datacenter, or of any. Its frames name no cluster,
+    /// so each request of a user must.
+    pub(crate) fn to_datacenter(&self, name: Option<&Datacenter>) -> Self {
+        let shared = &self.shared;
+        let mut identity = shared.identity.without_cluster();
+        identity.peers = Peers::Datacenter(name.cloned());
+        Self::on(Arc::clone(&shared.host), identity, shared.limits)
     }
 
     /// Sends a request to the agent at `addr` and waits for the response. `deadline` limits the

@@ -36,6 +36,8 @@ series! {
     CATALOG_REGISTER: Timer "catalog.register" "Milliseconds to write catalog entries";
     CLIENT_RPC: Counter "client.rpc" "Requests from this agent to the servers";
     CLIENT_RPC_FAILED: Counter "client.rpc.failed" "Requests to the servers that failed";
+    CROSS_DC: Counter "rpc.cross-dc" "Requests from this server to other datacenters";
+    CROSS_DC_FAILED: Counter "rpc.cross-dc.failed" "Requests for a datacenter that was silent";
     DISK_SLOWEST_SYNC: Timer "disk.slowestSync" "Milliseconds of the slowest recent fsync, finished or not";
     DNS_DOMAIN_QUERY: Timer "dns.domain_query" "Milliseconds to look up a name in the domain";
     DNS_PTR_QUERY: Timer "dns.ptr_query" "Milliseconds to look up an address";

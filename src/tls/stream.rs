@@ -12,8 +12,10 @@ use tokio_rustls::server::TlsStream;
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 
 use super::material::Material;
+use super::verify::Verifier;
 use super::{Channel, Fault, NodePeer, Tls, enrolment};
 use crate::host::Stream;
+use crate::types::Datacenter;
 
 /// The first byte of every TLS connection: the handshake record type (RFC 8446, 5.1).
 pub const TLS_FIRST_BYTE: u8 = 0x16;
@@ -59,6 +61,34 @@ impl Tls {
         };
         let connector = TlsConnector::from(Arc::clone(config));
         let encrypted = connector.connect(name.clone(), stream).await;
+        let encrypted = encrypted.map_err(|error| Fault::of_handshake(&error))?;
+        Ok(Box::new(encrypted))
+    }
+
+    /// Like [`Self::dial`], to a server of another datacenter. Without a name, its certificate may
+    /// be any that the CA has signed.
+    pub(crate) async fn dial_datacenter(
+        &self,
+        stream: Stream,
+        datacenter: Option<&Datacenter>,
+    ) -> Result<Stream, Fault> {
+        let material = self.material.load_full();
+        let Some(mut config) = material.client.clone() else {
+            return Ok(stream);
+        };
+        let own = self.server_name();
+        let name = match (datacenter, own.splitn(3, '.').nth(2)) {
+            (Some(datacenter), Some(domain)) => format!("server.{datacenter}.{domain}"),
+            _ => own.clone(),
+        };
+        let name = ServerName::try_from(name).map_err(|_invalid| {
+            Fault::Handshake("the datacenter and domain make no host name".to_owned())
+        })?;
+        if let (None, Some(roots)) = (datacenter, material.roots.clone()) {
+            let mut dangerous = Arc::make_mut(&mut config).dangerous();
+            dangerous.set_certificate_verifier(Arc::new(Verifier::AnyName(roots)));
+        }
+        let encrypted = TlsConnector::from(config).connect(name, stream).await;
         let encrypted = encrypted.map_err(|error| Fault::of_handshake(&error))?;
         Ok(Box::new(encrypted))
     }

@@ -48,6 +48,10 @@ codes! {
     ConnectionLimit, "connection-limit";
     ReloadFailed, "reload-failed";
     RestartNeeded, "restart-needed";
+    DatacenterUnreachable, "datacenter-unreachable";
+    DatacenterRefused, "datacenter-refused";
+    DatacenterConflict, "datacenter-conflict";
+    DatacenterLookupFailed, "datacenter-lookup-failed";
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";
     AclNotEnforced, "acl-not-enforced";

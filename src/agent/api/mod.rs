@@ -10,4 +10,5 @@ pub(crate) mod stats;
 pub(crate) mod statsd;
 #[cfg(test)]
 mod tests;
-pub(crate) mod watches;
+pub(crate) mod wan;
+mod watches;

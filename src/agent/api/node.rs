@@ -14,6 +14,7 @@ use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::why;
 use crate::api::enrolment::Operation;
+use crate::api::wan::Wan;
 use crate::api::{
     AccessControl, ApiCaller, ErrorKind, Outcome, Select, Source, Workers, select_by_queries,
 };
@@ -78,6 +79,13 @@ impl Source for AgentNode {
         async move {
             let outcome = self.parts.router.select(caller, &select).await;
             match outcome {
+                Ok(mut reading) if caller.datacenter.is_some() => {
+                    if self.parts.translates() && self.parts.router.is_remote(caller) {
+                        reading.data = reading.data.map(crate::api::Selected::translated);
+                    }
+                    Ok(reading)
+                }
+                outcome if caller.datacenter.is_some() => outcome,
                 Err(error) if error.kind() == ErrorKind::TooOld => {
                     let node = self.for_caller(caller.clone());
                     Box::pin(select_by_queries(select, self.workers(), |read| {
@@ -124,6 +132,10 @@ impl Source for AgentNode {
         self.parts.router.workers()
     }
 
+    fn wan(&self) -> Option<&dyn Wan> {
+        Some(&*self.parts)
+    }
+
     fn access(&self) -> Option<&dyn AccessControl> {
         Some(&self.parts.access)
     }
@@ -148,7 +160,7 @@ impl Node for AgentNode {
         async {
             // Report no leader until this node is registered: an API client that sees a leader may
             // expect to find this node in the catalog.
-            let is_listed = *self.parts.registered.borrow();
+            let is_listed = self.caller.datacenter.is_some() || *self.parts.registered.borrow();
             let leader = self.ask(call::leader()).await?;
             Ok(leader.filter(|_| is_listed))
         }

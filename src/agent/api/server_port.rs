@@ -13,6 +13,7 @@ use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::gossip_keys;
 use crate::agent::peers::Peers;
 use crate::agent::protocol::generations::Generations;
+use crate::agent::protocol::wan::{Target, WanRequest};
 use crate::agent::protocol::{self, Envelope, RaftAnswer, RaftMessage, Request, Response, Time};
 use crate::agent::route::Router;
 use crate::agent::route::handlers::local::Local;
@@ -27,7 +28,7 @@ use crate::raft::Raft;
 use crate::rpc::{Caller, Dispatch, Refusal, Reply, Work};
 use crate::state::Command;
 use crate::tls::{Fault, Tls};
-use crate::types::Member;
+use crate::types::{Datacenter, Member};
 use crate::why::Said;
 
 /// The server port of one server.
@@ -43,6 +44,7 @@ pub(crate) struct ServerPort {
     pub(crate) membership: Arc<Membership>,
     pub(crate) why: Why,
     pub(crate) tls: Tls,
+    pub(crate) datacenter: Datacenter,
 }
 
 impl ServerPort {
@@ -124,6 +126,49 @@ impl ServerPort {
         Ok(Response::GossipKeys(offer))
     }
 
+    /// Like [`Self::start`], after checking which datacenter a request comes from and is for.
+    ///
+    /// A server of another datacenter may ask for the table, and send what its users could. It never
+    /// counts as a server here, and cannot address a third datacenter.
+    fn start_for(
+        self: Arc<Self>,
+        caller: &Caller,
+        (target, mut user, mut envelope): (Option<Target>, crate::api::ApiCaller, Envelope),
+    ) -> Result<Reply, Refusal> {
+        let (from, wan) = (&caller.remote.party.datacenter, self.router.datacenters());
+        if let (Request::Wan(WanRequest::Hello(hello)), Some(wan)) = (&envelope.request, wan) {
+            let greeting = Response::Greeting(Box::new(wan.greet(hello)));
+            return Ok(reply(ready(Ok(greeting))));
+        }
+        let is_own = *from == self.datacenter;
+        let Some(target) = target else {
+            if is_own {
+                return self.start(caller, user, envelope);
+            }
+            return Err(Refusal::new(format!(
+                "this server is in the datacenter {}, not in {from}",
+                self.datacenter
+            )));
+        };
+        if envelope.request.is_internal() {
+            let text = "raft, bootstrap and enrolment requests do not cross datacenters";
+            let refused = Response::Failed(NodeError::Invalid(text.to_owned()));
+            return Ok(reply(ready(Ok(refused))));
+        }
+        let admitted = match (target.clusters, wan) {
+            (None, _) if is_own => Ok(()),
+            (Some(clusters), Some(wan)) if target.datacenter == self.datacenter.as_str() => {
+                wan.admit_request(from, clusters)
+            }
+            _ => Err(format!("a server of {} answers there", self.datacenter)),
+        };
+        if let Err(cause) = admitted {
+            return Ok(reply(ready(Ok(Response::NotLinked(cause)))));
+        }
+        (user.is_server, envelope.is_last_hop) = (false, false);
+        self.start(caller, user.in_datacenter(&target.datacenter), envelope)
+    }
+
     fn time(&self) -> Response {
         Response::Time(Time {
             wall_ms: self.clock.wall_ms(),
@@ -179,14 +224,14 @@ impl Dispatch for ServerPort {
     fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work {
         crate::telemetry::series::RPC_REQUEST.count();
         let decoded = protocol::decode_request(&payload).map_err(malformed);
-        let started = decoded.and_then(|(user, envelope)| {
+        let started = decoded.and_then(|(target, user, envelope)| {
             let runtime = is_heavy(&envelope.request).then(runtime::for_users);
             let is_cancellable = matches!(
                 envelope.request,
                 Request::Select(_) | Request::Read(_) | Request::PullAcls(_)
             );
             Ok(Work {
-                reply: self.start(&caller, user, envelope)?,
+                reply: self.start_for(&caller, (target, user, envelope))?,
                 runtime,
                 is_cancellable,
             })
@@ -240,8 +285,8 @@ fn forward(
 ) -> impl Future<Output = Response> {
     // A client may know a server that has a leader, so do not hold its read at one that is cut
     // off. The client keeps trying by itself.
-    let needs_leader =
-        matches!(&request, Request::Select(it) if it.consistency != Consistency::Stale);
+    let needs_leader = !router.is_remote(&user)
+        && matches!(&request, Request::Select(it) if it.consistency != Consistency::Stale);
     async move {
         let forwarded = tokio::select! {
             biased;

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 
 use crate::agent::common::chain;
+use crate::agent::protocol::wan::Part;
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::api::ApiCaller;
@@ -30,19 +31,28 @@ pub(super) async fn save(
     }
     let (server, id, saved) = parts
         .router
-        .ask_for(caller, call::save_snapshot(consistency))
+        .ask_for(caller.clone(), call::save_snapshot(consistency))
         .await?;
     // Fetch the first chunk before the HTTP response starts, while an error message can still be
     // returned to the client.
-    let first = fetch(&parts, server, id).await?;
-    let rest = stream::try_unfold(parts, move |parts| async move {
-        let chunk = fetch(&parts, server, id).await?;
-        Ok((!chunk.is_empty()).then_some((chunk, parts)))
+    let first = fetch(&parts, &caller, server, id).await?;
+    let rest = stream::try_unfold((parts, caller), move |(parts, caller)| async move {
+        let chunk = fetch(&parts, &caller, server, id).await?;
+        Ok((!chunk.is_empty()).then_some((chunk, (parts, caller))))
     });
     Ok((saved, stream::iter([Ok(first)]).chain(rest).boxed()))
 }
 
-async fn fetch(parts: &Parts, server: SocketAddr, id: u64) -> Result<Bytes, NodeError> {
+async fn fetch(
+    parts: &Parts,
+    caller: &ApiCaller,
+    server: SocketAddr,
+    id: u64,
+) -> Result<Bytes, NodeError> {
+    if parts.router.is_remote(caller) {
+        let relayed = call::relay(server, Part::Snapshot(id));
+        return parts.router.ask_for(caller.clone(), relayed).await;
+    }
     let call = call::snapshot_chunk(id);
     if let Some(local) = parts.router.local().filter(|it| it.addr() == Some(server)) {
         return (call.answer)(local.answer(&ApiCaller::default(), &call.request).await);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::agent::peers::datacenters::Datacenters;
 use crate::agent::route::handlers::local::Local;
 use crate::agent::running::Parts;
 use crate::api::AccessControl as _;
@@ -187,10 +188,14 @@ fn server(parts: &Parts, status: &Status) -> Group {
         .leader
         .as_ref()
         .map(|(_, peer)| peer.rpc_addr.to_string());
+    let known = parts.router.datacenters().map(Datacenters::listed);
+    let known = known.unwrap_or_default();
+    let silent = known.iter().skip(1).filter(|it| it.is_silent()).count();
     group([
         ("acl", acl(parts)),
         ("bootstrap", parts.config.bootstrap.to_string()),
-        ("known_datacenters", "1".to_owned()),
+        ("known_datacenters", known.len().to_string()),
+        ("unreachable_datacenters", silent.to_string()),
         // Raft keeps the role without a quorum, but alerts count the servers that really lead.
         (
             "leader",

@@ -44,6 +44,16 @@ impl Sources {
         Ok(Self { entries })
     }
 
+    /// The sources of other datacenters. The configuration holds only valid ones.
+    pub(super) fn of_wan(config: &AgentConfig) -> Self {
+        let texts = config.wan.retry_join.iter();
+        let texts = texts.chain(config.wan.start_join.iter());
+        let parsed = texts.filter_map(|text| parse("retry_join_wan", text).ok());
+        Self {
+            entries: parsed.map(Entry::Retry).collect(),
+        }
+    }
+
     /// Adds `auto_config.server_addresses`, without their ports: those are not for gossip.
     pub(crate) fn with_servers(mut self, config: &AgentConfig) -> Result<Self, AgentError> {
         let settings = &config.enrolment.auto_config;

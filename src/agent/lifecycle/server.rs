@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::start::Base;
 use crate::agent::common::AgentError;
 use crate::agent::membership::cluster_id::Membership;
+use crate::agent::peers::datacenters::{self, Datacenters};
 use crate::agent::protocol::transport::RpcTransport;
 use crate::agent::route::handlers::acl::agreement;
 use crate::agent::server::bootstrap::{BootstrapSettings, LedgerStore, expectation};
@@ -15,9 +16,11 @@ use crate::agent::server::{recover, rejoin_age, removed};
 use crate::bootstrap::Safety;
 use crate::config::{AgentConfig, BootstrapSafety, Config};
 use crate::datadir::DataDir;
+use crate::gossip::Gossip;
 use crate::host::Storage;
 use crate::raft::{Raft, RaftConfig};
 use crate::rpc::{Limits, Listener};
+use crate::tls::Tls;
 use crate::types::{RaftId, ServerRole};
 
 /// Raft's directory in the data directory.
@@ -30,6 +33,27 @@ pub(crate) struct Server {
     pub(crate) bootstrap_settings: BootstrapSettings,
     pub(crate) ledger_store: LedgerStore,
     pub(crate) role: ServerRole,
+}
+
+/// Loads a server's table of datacenters; `None` on a client.
+pub(super) async fn datacenters(
+    role: Option<&ServerRole>,
+    config: &AgentConfig,
+    base: &Base,
+    (gossip, tls): (&Gossip, &Tls),
+) -> Result<Option<Arc<Datacenters>>, AgentError> {
+    let Some(role) = role else { return Ok(None) };
+    let inputs = datacenters::Inputs {
+        gossip: gossip.clone(),
+        membership: Arc::clone(&base.membership),
+        pool: base.pool.clone(),
+        tls: tls.clone(),
+        dir: base.dir.clone(),
+        host: Arc::clone(&base.host),
+    };
+    Ok(Some(
+        Datacenters::open(config, role.rpc_addr, inputs).await?,
+    ))
 }
 
 /// Opens the server port, the bootstrap record and raft.

@@ -9,11 +9,13 @@ use crate::agent::api::coordinate;
 use crate::agent::api::server_port::ServerPort;
 use crate::agent::common::End;
 use crate::agent::common::tasks::Tasks;
+use crate::agent::join::lookup::wan::WanLookup;
 use crate::agent::join::{self, JoinDriver, SourceStatus, Sources};
 use crate::agent::membership::cluster_id;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::membership::{adopt, conflicts, duplicate, generation, lost_cluster, member_log};
 use crate::agent::peers::Prober;
+use crate::agent::peers::datacenters::Datacenters;
 use crate::agent::protocol::generations::Generations;
 use crate::agent::route::handlers::session_timers;
 use crate::agent::running::register::AgentCatalog;
@@ -144,12 +146,21 @@ pub(super) fn server(
         peers: Arc::clone(&parts.peers),
         why: parts.why.clone(),
         tls: parts.tls.clone(),
+        datacenter: parts.config.datacenter.clone(),
     });
     let (stopping, listener) = (
         tasks.stopping(),
         listener.with_enrolments(Arc::new(local.clone())),
     );
     tasks.spawn_to_end("rpc", listener.dispatch(port, stopping.cancelled_owned()));
+}
+
+/// Starts the tasks that find, probe and store the other datacenters.
+pub(super) fn datacenters(parts: &Parts, tasks: &Tasks, table: Arc<Datacenters>) {
+    let lookup = WanLookup::new(&parts.config, &parts.lookup, Arc::clone(&table));
+    tasks.spawn("wan-lookup", lookup.run(parts.why.warnings.clone()));
+    tasks.spawn("datacenters-record", Arc::clone(&table).keep_stored());
+    tasks.spawn("datacenters", table.run(parts.why.warnings.clone()));
 }
 
 /// Watches raft's status on a server, and shuts the agent down if raft fails.

@@ -83,6 +83,7 @@ pub(crate) async fn start(
     let joiner = Box::pin(open_joiner(&config, &base, &io, [&tls, &https])).await?;
     let role = server.as_ref().map(|it| &it.role);
     let gossip = gossip::start(&config, &base, role, joiner.as_deref()).await?;
+    let datacenters = server::datacenters(role, &config, &base, (&gossip, &tls)).await?;
     unless_disk_full(write_pid(&config), config.mode)?;
     let (tasks, panics) = Tasks::new();
     let (end, ends) = mpsc::channel(4);
@@ -118,6 +119,7 @@ pub(crate) async fn start(
         });
     let (pool, hold) = (base.pool.clone(), config.rpc_hold_timeout);
     let router = Router::new(gossip.clone(), pool, Arc::clone(&peers), local, hold);
+    let router = router.with_datacenters(datacenters.clone());
     let router = Arc::new(router.with_default_policy(config.acl.default_policy()));
     let server_parts = server.map(|server| {
         let deps = Dependencies {
@@ -173,6 +175,9 @@ pub(crate) async fn start(
     let dns_addr = dns::serve(dns, &parts, &reader, &tasks);
     if let Some(listener) = listener {
         spawn::server(&parts, &tasks, listener, base.generations);
+    }
+    if let Some(datacenters) = datacenters {
+        spawn::datacenters(&parts, &tasks, datacenters);
     }
     spawn::common(&parts, &tasks, evidence.subscribe());
     spawn::prober(&parts, &tasks, prober);

@@ -1,6 +1,7 @@
 //! Probes the cluster's servers from a single task, and shares the results in a [table of
 //! peers](crate::peers).
 
+pub(crate) mod datacenters;
 mod prober;
 
 use std::net::SocketAddr;

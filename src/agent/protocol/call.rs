@@ -5,10 +5,12 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::wan::{Greeting, Hello, Part, WanRequest};
 use super::{
     Payload, RaftAnswer, RaftMessage, Request, Response, Time, WireError, decode, encode_request,
 };
 use crate::acl::{Grant, Object};
+use crate::api::wan::{FailedOver, Failover};
 use crate::api::{ApiCaller, Edit, Reading, Replication, ReplicationStatus, Select};
 use crate::bootstrap;
 use crate::http::{
@@ -174,6 +176,19 @@ calls! {
     }
     enrolment(operation: crate::api::enrolment::Operation) -> crate::acl::Secret {
         Request::Enrolment(operation), Response::Enrolment(json) => json
+    }
+    hello(hello: Hello) -> Greeting {
+        Request::Wan(WanRequest::Hello(Box::new(hello))), Response::Greeting(it) => *it
+    }
+    datacenters() -> Vec<crate::peers::datacenters::Listed> {
+        Request::Wan(WanRequest::List), Response::Datacenters(all) => all
+    }
+    relay(at: SocketAddr, part: Part) -> bytes::Bytes {
+        Request::Wan(WanRequest::Relay(Box::new((at, part)))),
+        Response::Chunk(chunk) | Response::SnapshotChunk(chunk) => chunk
+    }
+    fail_over(failover: Failover) -> FailedOver {
+        Request::Wan(WanRequest::Failover(Box::new(failover))), Response::FailedOver(it) => *it
     }
     snapshot_chunk(id: u64) -> bytes::Bytes {
         Request::SnapshotChunk(id), Response::SnapshotChunk(chunk) => chunk

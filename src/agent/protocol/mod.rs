@@ -8,6 +8,7 @@ pub(crate) mod call;
 pub(crate) mod generations;
 pub(crate) mod transport;
 pub(crate) mod upgrade;
+pub(crate) mod wan;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,9 +28,16 @@ use crate::state::acl::{Offer, Pull};
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{ClusterId, NodeName, RaftId, Reason, SessionId, encode_exact};
 use crate::why::Said;
+use wan::{Greeting, Part, Target, WanRequest};
 
 /// Maximum wait of a blocking read: ten minutes plus up to one sixteenth as jitter.
 const WAIT_MAX: Duration = Duration::from_secs(640);
+
+/// The extra time for a chunk from another datacenter: its link may be slow, and a server measures
+/// its whole state before the first chunk of a snapshot.
+const RELAY_WAIT: Duration = Duration::from_mins(2);
+/// The extra time for a failover, enough for two more datacenters that have no leader.
+const FAILOVER_WAIT: Duration = Duration::from_secs(6);
 
 /// A request to a server.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -103,6 +111,11 @@ pub(crate) enum Request {
     Replication(Replication),
     /// Asks for the gossip keys. Only a server with a certificate gets them.
     GossipKeys,
+    /// Names the datacenter of the request that follows in the same frame. A server that cannot
+    /// decode this cannot answer for the wrong datacenter.
+    To(Box<Target>),
+    /// A request that concerns several datacenters.
+    Wan(WanRequest),
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -186,7 +199,13 @@ impl Request {
             Self::RemovePeer(_) | Self::RemoveServer { .. } | Self::TransferLeader(_) => {
                 Some("check the raft configuration")
             }
-            Self::Raft(_)
+            // Each request for a snapshot's chunk moves on to the next.
+            Self::Wan(WanRequest::Relay(relay)) if matches!(relay.1, Part::Snapshot(_)) => {
+                Some("discard the partial snapshot")
+            }
+            Self::To(_)
+            | Self::Wan(_)
+            | Self::Raft(_)
             | Self::Founding(_)
             | Self::Read(_)
             | Self::Leader
@@ -232,8 +251,30 @@ impl Request {
             Self::Read(read) if read.min_index.is_some() => read.wait,
             Self::Select(select) if select.min_index.is_some() => select.wait,
             Self::PullAcls(pull) if pull.known.is_some() => pull.wait,
+            Self::Wan(WanRequest::Relay(_)) => RELAY_WAIT,
+            Self::Wan(WanRequest::Failover(_)) => FAILOVER_WAIT,
             _ => Duration::ZERO,
         }
+    }
+
+    /// Whether the response is a chunk from another datacenter.
+    pub(crate) const fn is_relay(&self) -> bool {
+        matches!(self, Self::Wan(WanRequest::Relay(_)))
+    }
+
+    /// Whether only the agents of the receiver's own cluster may send this.
+    pub(crate) const fn is_internal(&self) -> bool {
+        matches!(
+            self,
+            Self::Raft(_)
+                | Self::Founding(_)
+                | Self::Enrolment(_)
+                | Self::GossipKeys
+                | Self::Removal(_)
+                | Self::Why
+                | Self::Predecessors
+                | Self::Time
+        )
     }
 }
 
@@ -305,6 +346,14 @@ pub(crate) enum Response {
     Replication(Box<ReplicationStatus>),
     /// The response to `GossipKeys`.
     GossipKeys(KeyOffer),
+    /// The response to `WanRequest::Hello`.
+    Greeting(Box<Greeting>),
+    /// The response to `WanRequest::List`.
+    Datacenters(Vec<crate::peers::datacenters::Listed>),
+    /// The response to `WanRequest::Failover`.
+    FailedOver(Box<crate::api::wan::FailedOver>),
+    /// The receiver is not the cluster in `To`, or does not deal with the sender's. Nothing was done.
+    NotLinked(String),
 }
 
 /// The result of a `Select`.
@@ -381,6 +430,28 @@ pub(crate) fn encode_request(
     caller: &ApiCaller,
     request: &Request,
 ) -> Result<Bytes, WireError> {
+    let target = caller.datacenter.as_deref().map(|name| Target {
+        datacenter: name.to_owned(),
+        clusters: None,
+    });
+    encode_request_to(target, is_last_hop, caller, request)
+}
+
+/// Like [`encode_request`], with this target instead of the caller's datacenter.
+pub(crate) fn encode_request_to(
+    target: Option<Target>,
+    is_last_hop: bool,
+    caller: &ApiCaller,
+    request: &Request,
+) -> Result<Bytes, WireError> {
+    if let Some(target) = target {
+        let envelope = Envelope {
+            is_last_hop,
+            request: Request::To(Box::new(target)),
+        };
+        let from = Request::From(caller.clone());
+        return encode(&(envelope, from, request));
+    }
     if !caller.is_sent() {
         return encode(&Envelope {
             is_last_hop,
@@ -395,14 +466,21 @@ pub(crate) fn encode_request(
 }
 
 /// Reads what [`encode_request`] wrote.
-pub(crate) fn decode_request(payload: &[u8]) -> Result<(ApiCaller, Envelope), WireError> {
-    let (mut envelope, rest): (Envelope, _) =
+pub(crate) fn decode_request(
+    payload: &[u8],
+) -> Result<(Option<Target>, ApiCaller, Envelope), WireError> {
+    let (mut envelope, mut rest): (Envelope, _) =
         postcard::take_from_bytes(payload).map_err(WireError)?;
+    let mut target = None;
+    if let Request::To(to) = envelope.request {
+        target = Some(*to);
+        (envelope.request, rest) = postcard::take_from_bytes(rest).map_err(WireError)?;
+    }
     let Request::From(caller) = envelope.request else {
-        return Ok((ApiCaller::default(), envelope));
+        return Ok((target, ApiCaller::default(), envelope));
     };
     envelope.request = decode(rest)?;
-    Ok((caller, envelope))
+    Ok((target, caller, envelope))
 }
 
 /// Decodes a message. The RPC layer has already enforced the size limit.
@@ -418,12 +496,24 @@ mod tests {
     fn caller_round_trips_with_request_and_is_hidden_in_debug() {
         let caller = ApiCaller::with_token("s3cret");
         let bytes = encode_request(true, &caller, &Request::Leader).unwrap();
-        let (decoded, envelope) = decode_request(&bytes).unwrap();
+        let (_, decoded, envelope) = decode_request(&bytes).unwrap();
         assert_eq!(decoded, caller);
         assert!(envelope.is_last_hop && matches!(envelope.request, Request::Leader));
         let first: Envelope = decode(&bytes).unwrap();
         assert!(matches!(first.request, Request::From(_)));
         assert!(!format!("{first:?}").contains("s3cret"));
+    }
+
+    #[test]
+    fn datacenter_comes_first_so_that_an_older_server_cannot_overlook_it() {
+        let caller = ApiCaller::with_token("t");
+        let remote = caller.clone().in_datacenter("dc2");
+        let bytes = encode_request(false, &remote, &Request::Leader).unwrap();
+        let first: Envelope = decode(&bytes).unwrap();
+        assert!(matches!(first.request, Request::To(_)));
+        let (target, decoded, envelope) = decode_request(&bytes).unwrap();
+        assert_eq!((&*target.unwrap().datacenter, decoded), ("dc2", caller));
+        assert!(matches!(envelope.request, Request::Leader));
     }
 
     #[test]

@@ -56,9 +56,12 @@ pub(crate) const fn request_since(request: &Request) -> Version {
         | Request::Acl(_)
         | Request::Enrolment(_)
         | Request::Predecessors => V0_3,
-        Request::PullAcls(_) | Request::Replication(_) | Request::Time | Request::GossipKeys => {
-            V0_4
-        }
+        Request::PullAcls(_)
+        | Request::Replication(_)
+        | Request::Time
+        | Request::GossipKeys
+        | Request::To(_)
+        | Request::Wan(_) => V0_4,
     }
 }
 

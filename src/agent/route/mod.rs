@@ -6,6 +6,7 @@
 //! overwrite another client's later write.
 
 pub(crate) mod handlers;
+mod remote;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transfers;
@@ -22,6 +23,7 @@ use crate::acl::DefaultPolicy;
 use crate::agent::common::chain;
 use crate::agent::common::members::alive_servers;
 use crate::agent::peers::Peers;
+use crate::agent::peers::datacenters::Datacenters;
 use crate::agent::protocol::call::Call;
 use crate::agent::protocol::{self, Request, Response, upgrade};
 use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Workers, overloaded};
@@ -30,7 +32,7 @@ use crate::http::NodeError;
 use crate::peers::Probe;
 use crate::rpc::{Outcome, Pool, RpcError};
 use crate::telemetry::series;
-use crate::types::FleetInterval;
+use crate::types::{Datacenter, FleetInterval};
 use handlers::local::Local;
 
 /// Initial retry backoff. It doubles up to [`PAUSE_MAX`], and is cut short when the leader changes.
@@ -66,6 +68,9 @@ pub(crate) struct Router {
     peers: Arc<Peers>,
     /// Whether only a server that enforces ACLs may answer.
     needs_acls: bool,
+    own: Datacenter,
+    /// `None` on a client.
+    datacenters: Option<Arc<Datacenters>>,
 }
 
 /// The result of one attempt.
@@ -85,6 +90,8 @@ impl Router {
         hold: Duration,
     ) -> Self {
         Self {
+            own: gossip.own().datacenter,
+            datacenters: None,
             gossip,
             bulk: pool.sibling(),
             workers: local
@@ -104,6 +111,20 @@ impl Router {
     pub(crate) fn with_default_policy(self, policy: Option<DefaultPolicy>) -> Self {
         let needs_acls = policy == Some(DefaultPolicy::Deny);
         Self { needs_acls, ..self }
+    }
+
+    /// Lets a server reach other datacenters.
+    pub(crate) fn with_datacenters(self, datacenters: Option<Arc<Datacenters>>) -> Self {
+        Self {
+            datacenters,
+            ..self
+        }
+    }
+
+    /// Whether a caller's requests are for another datacenter.
+    pub(crate) fn is_remote(&self, caller: &ApiCaller) -> bool {
+        let name = caller.datacenter.as_deref();
+        name.is_some_and(|name| name != self.own.as_str())
     }
 
     /// Routes a request and returns its typed result.
@@ -140,6 +161,9 @@ impl Router {
     ) -> impl Future<Output = Result<Response, NodeError>> {
         let is_status = caller.is_server || matches!(request, Request::Leader | Request::Peers);
         caller.needs_acls |= self.needs_acls && !is_status;
+        if !self.is_remote(&caller) {
+            caller.datacenter = None;
+        }
         async move {
             let deadline = Instant::now() + self.hold + request.wait();
             let mut pause = PAUSE_MIN;
@@ -148,7 +172,7 @@ impl Router {
                 let last = match self.attempt(&caller, &request, deadline).await {
                     Attempt::Answer(response) => return Ok(response),
                     Attempt::Fatal(error) => {
-                        self.note_failure(&request, deadline);
+                        self.note_failure(&caller, &request, deadline);
                         return Err(error);
                     }
                     Attempt::Retry(_) if request.is_poll() => return Err(NodeError::NoLeader),
@@ -174,9 +198,10 @@ impl Router {
     }
 
     /// Tells readiness about a write that has failed after a long wait.
-    fn note_failure(&self, request: &Request, deadline: Instant) {
+    fn note_failure(&self, caller: &ApiCaller, request: &Request, deadline: Instant) {
         let waited = (Instant::now() + self.hold).saturating_duration_since(deadline);
-        if matches!(request, Request::Write(_)) && waited > CHECK_FIRST {
+        let is_own_write = caller.datacenter.is_none() && matches!(request, Request::Write(_));
+        if is_own_write && waited > CHECK_FIRST {
             self.peers.write_timed_out(waited);
         }
     }
@@ -222,6 +247,11 @@ impl Router {
         let Some(local) = &self.local else {
             return Box::pin(self.attempt_as_client(caller, request, deadline)).await;
         };
+        if caller.datacenter.is_some() {
+            return Box::pin(self.attempt_remote(local, (caller, request), deadline)).await;
+        } else if let Request::Wan(request) = request {
+            return Box::pin(self.attempt_wan(local, (caller, request), deadline)).await;
+        }
         match local.answer(caller, request).await {
             Response::NotLeader => {}
             response => return classify(response),
@@ -256,8 +286,10 @@ impl Router {
         request: &Request,
         deadline: Instant,
     ) -> Attempt {
-        let Some(server) = self.peers.table(|table, _| table.servers().next()) else {
-            return Attempt::Fatal(NodeError::NoServers);
+        let needs_wan = caller.datacenter.is_some() || matches!(request, Request::Wan(_));
+        let server = match self.first_server(needs_wan) {
+            Ok(server) => server,
+            Err(error) => return Attempt::Fatal(error),
         };
         // Stop waiting for a read if the server is no longer alive in gossip or stops answering
         // probes. Reads are safe to retry.
@@ -268,6 +300,8 @@ impl Router {
             () = self.silent(server), if is_read => Attempt::Retry(NodeError::NoLeader),
         };
         let is_good_server = match &tried {
+            // The response is another datacenter's, and says nothing about this server.
+            Attempt::Answer(_) | Attempt::Fatal(_) if caller.datacenter.is_some() => true,
             // A stale read succeeded, but another server may have newer data.
             Attempt::Answer(Response::Selected(reading)) => reading.known_leader,
             Attempt::Answer(_) | Attempt::Fatal(NodeError::Invalid(_)) => true,
@@ -278,6 +312,22 @@ impl Router {
             self.peers.table(|table, _| table.demote(server.to));
         }
         tried
+    }
+
+    /// The server that a client prefers. Those of earlier versions know no other datacenter.
+    fn first_server(&self, needs_wan: bool) -> Result<Probe, NodeError> {
+        let members = needs_wan.then(|| self.gossip.members());
+        let fits = |it: &Probe| {
+            let members = members.as_ref();
+            members.is_none_or(|all| upgrade::server_runs(upgrade::V0_4, it.addr, all))
+        };
+        self.peers.table(|table, _| {
+            table.servers().next().ok_or(NodeError::NoServers)?;
+            table
+                .servers()
+                .find(fits)
+                .ok_or_else(crate::api::wan::no_path)
+        })
     }
 
     /// Returns once gossip no longer sees the server alive.
@@ -380,7 +430,8 @@ impl Router {
             // leader's own wait for the commit.
             timeout += self.hold / 2;
         }
-        let is_bulk = payload.len() > INLINE_BYTES_MAX || matches!(request, Request::Chunk { .. });
+        let is_chunk = matches!(request, Request::Chunk { .. }) || request.is_relay();
+        let is_bulk = payload.len() > INLINE_BYTES_MAX || is_chunk;
         let pool = if is_bulk { &self.bulk } else { &self.pool };
         let answer = match pool.call(*to, payload, timeout).await {
             Ok(answer) => answer,

@@ -14,6 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::Router;
 use crate::agent::protocol::Payload;
 use crate::agent::protocol::call::{self, CallError};
+use crate::agent::protocol::wan::Part;
 use crate::api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Outcome, Select, Selected};
 use crate::host::lock;
 
@@ -76,16 +77,26 @@ impl Router {
             Payload::Known => None,
             Payload::Local(data) => Some(data),
             Payload::Inline(bytes) => Some(Selected::from_wire(&bytes)?),
-            Payload::Stored { at, id, len } => Some(Box::pin(self.fetch(at, id, len)).await?),
+            Payload::Stored { at, id, len } => {
+                Some(Box::pin(self.fetch(caller, (at, id), len)).await?)
+            }
         }))
     }
 
-    async fn fetch(&self, at: SocketAddr, id: u64, len: usize) -> Result<Arc<Selected>, NodeError> {
+    async fn fetch(
+        &self,
+        caller: &ApiCaller,
+        (at, id): (SocketAddr, u64),
+        len: usize,
+    ) -> Result<Arc<Selected>, NodeError> {
         let _held = self.workers.reserve(len)?;
         let (mut bytes, mut is_reachable) = (Vec::new(), true);
         while bytes.len() < len {
-            let next = call::chunk(id, bytes.len());
-            let chunk = if is_reachable {
+            let (next, offset) = (call::chunk(id, bytes.len()), bytes.len());
+            let chunk = if self.is_remote(caller) {
+                let relayed = call::relay(at, Part::Result { id, offset });
+                self.ask_for(caller.clone(), relayed).await?
+            } else if is_reachable {
                 match next.send(&self.bulk, at, self.hold).await {
                     Ok(chunk) => chunk,
                     Err(CallError::Failed(error)) => return Err(error),

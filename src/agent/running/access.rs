@@ -94,9 +94,15 @@ impl Access {
 
     async fn resolve(
         &self,
-        caller: ApiCaller,
+        mut caller: ApiCaller,
         how: Resolution,
     ) -> Result<Arc<Authorizer>, NodeError> {
+        // Rights differ between datacenters, and only those in the own one are cached.
+        if how == Resolution::Confirmed && self.resolver.router.is_remote(&caller) {
+            let grant = self.resolver.router.ask_for(caller, call::resolve(None));
+            return Ok(Arc::new(Authorizer::new(&Box::pin(grant).await?)));
+        }
+        caller.datacenter = None;
         let is_enabled = self.resolver.policy().is_some();
         if !is_enabled && how != Resolution::Confirmed {
             return Ok(Authorizer::unrestricted());

@@ -22,9 +22,9 @@ pub(in crate::cli) struct Instances {
     #[arg(long)]
     connect: bool,
 
-    /// Ignored: a cluster has one datacenter
-    #[arg(long = "all-datacenters", hide = true)]
-    _all_datacenters: bool,
+    /// Count in every datacenter
+    #[arg(long)]
+    all_datacenters: bool,
 
     #[command(flatten)]
     format: Format,
@@ -97,13 +97,17 @@ impl Instances {
     }
 
     async fn fetch(&self, client: &Client) -> Result<Report, ClientError> {
-        let params = self.read.params();
+        let mut params = self.read.params();
+        params.retain(|(name, _)| *name != "dc");
+        params.extend(self.all_datacenters.then_some(("global", "true")));
         let mut report: Report = client
             .get("/v1/operator/usage", "", &params)
             .await?
             .json()?;
-        let nodes: Vec<IgnoredAny> = client.get("/v1/catalog/nodes", "", &params).await?.json()?;
-        for counts in report.usage.values_mut() {
+        for (datacenter, counts) in &mut report.usage {
+            let params = [&params[..], &[("dc", datacenter.as_str())]].concat();
+            let nodes: Vec<IgnoredAny> =
+                client.get("/v1/catalog/nodes", "", &params).await?.json()?;
             counts.nodes = nodes.len();
         }
         Ok(report)

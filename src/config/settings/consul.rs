@@ -8,7 +8,7 @@ use super::setting::Kind::{Duration, Integer, List, Map, Switch, Text};
 use super::setting::Verdict::{Idle, Missing, Refused};
 use super::setting::{Setting, any, row};
 
-const NO_WAN: &str = "datacenters are independent: there is no WAN pool yet";
+const NO_WAN: &str = "datacenters are linked over the server port, without WAN gossip";
 const ENTERPRISE: &str = "it is a Consul Enterprise feature";
 const OWN_LOG: &str = "the raft log has its own format";
 const OVERRIDDEN: &str = "Consul overrides it too";
@@ -22,7 +22,6 @@ const OWN_RATES: &str = "requests between agents have fixed limits";
 /// stored in the configuration.
 pub(super) const ROWS: &[Setting] = &[
     // Addresses.
-    row("translate_wan_addrs", Switch, Idle(NO_WAN)),
     row(
         "serf_lan_allowed_cidrs",
         List,
@@ -31,13 +30,8 @@ pub(super) const ROWS: &[Setting] = &[
     .flag("serf-lan-allowed-cidrs"),
     // Other datacenters.
     row("serf_wan", Text, Idle(NO_WAN)).flag("serf-wan-bind"),
-    row("serf_wan_allowed_cidrs", List, Idle(NO_WAN)).flag("serf-wan-allowed-cidrs"),
-    row("ports.serf_wan", Integer, Idle(NO_WAN)).flag("serf-wan-port"),
-    row("retry_join_wan", List, Missing(NO_WAN)).flag("retry-join-wan"),
-    row("start_join_wan", List, Missing(NO_WAN)).flag("join-wan"),
-    row("retry_interval_wan", Duration, Idle(NO_WAN)).flag("retry-interval-wan"),
-    row("retry_max_wan", Integer, Idle(NO_WAN)).flag("retry-max-wan"),
-    row("reconnect_timeout_wan", Duration, Idle(NO_WAN)),
+    row("serf_wan_allowed_cidrs", List, Missing("protect the server port with mutual TLS or a firewall")).flag("serf-wan-allowed-cidrs"),
+    row("retry_max_wan", Integer, Idle("a server never exits because of another datacenter")).flag("retry-max-wan"),
     any("gossip_wan", Idle(NO_WAN)),
     // Identity.
     row("server_name", Text, Idle("certificates of servers are checked for server.<datacenter>.<domain>")),

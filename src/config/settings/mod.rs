@@ -69,6 +69,7 @@ mod setting;
 mod telemetry;
 mod tls;
 mod unsupported;
+mod wan;
 
 pub(crate) use setting::Verdict;
 pub use setting::{Group, Kind, Setting};
@@ -90,6 +91,7 @@ const PARTS: &[Part] = &[
     (bootstrap::ROWS, Group::Founding, None),
     (joining::ROWS, Group::Joining, None),
     (gossip::ROWS, Group::Joining, Some("Timing of gossip")),
+    (wan::ROWS, Group::Joining, Some("Other datacenters")),
     (tls::ROWS, Group::Trust, None),
     (acl::ROWS, Group::Trust, Some("Access control")),
     (secret::ROWS, Group::Trust, Some("Secure join")),

@@ -14,6 +14,12 @@ const FROM_INFO: &[(&str, &str, &str)] = &[
         "failure_tolerance",
     ),
     ("autopilot.healthy", "autopilot", "healthy"),
+    ("datacenters.known", "consul", "known_datacenters"),
+    (
+        "datacenters.unreachable",
+        "consul",
+        "unreachable_datacenters",
+    ),
     ("memberlist.health.score", "serf_lan", "health_score"),
     ("raft.applied_index", "raft", "applied_index"),
     ("raft.last_index", "raft", "last_log_index"),

@@ -20,6 +20,7 @@ use tracing::debug;
 
 use crate::acl::DefaultPolicy;
 use crate::api::node::Node;
+use crate::api::wan::{Wan, no_path};
 use crate::api::{AccessControl, ApiCaller, Reader};
 use crate::http::server::compression;
 use crate::http::server::csrf::reject_cross_origin;
@@ -110,7 +111,7 @@ impl Context {
     }
 
     fn for_caller(&self, caller: ApiCaller) -> Self {
-        if caller.is_anonymous() {
+        if caller.is_anonymous() && caller.datacenter.is_none() {
             return self.clone();
         }
         Self(Arc::new(Backend {
@@ -118,6 +119,26 @@ impl Context {
             reader: self.reader.for_caller(caller),
             shared: Arc::clone(&self.shared),
         }))
+    }
+
+    /// The datacenter that the request is for.
+    pub(in crate::http) fn datacenter(&self) -> &str {
+        let other = self.reader.sender().datacenter.as_deref();
+        other.unwrap_or_else(|| self.own.datacenter.as_str())
+    }
+
+    /// Whether the request is for another datacenter than the agent's.
+    pub(in crate::http) fn is_remote(&self) -> bool {
+        self.reader.sender().datacenter.is_some()
+    }
+
+    /// The context of the same caller for a datacenter. An empty name means the agent's own.
+    pub(in crate::http) fn in_datacenter(self, name: &str) -> Result<Self, Refusal> {
+        if name.is_empty() || name == self.own.datacenter.as_str() {
+            return Ok(self);
+        }
+        self.reader.wan().ok_or_else(no_path)?;
+        Ok(self.for_caller(self.reader.sender().clone().in_datacenter(name)))
     }
 
     /// Handles a request, adds the common headers, and compresses the response if the client
@@ -142,6 +163,11 @@ impl Context {
         async move {
             let mut answer = answering.await;
             self.rules.add_headers(&mut answer);
+            if self.reader.wan().is_some_and(Wan::translates) {
+                let name = HeaderName::from_static("x-consul-translate-addresses");
+                let value = HeaderValue::from_static("true");
+                answer.headers_mut().insert(name, value);
+            }
             let policy = self.reader.access().and_then(AccessControl::default_policy);
             let answer = with_common_headers(answer, policy.unwrap_or_default());
             if accepts_gzip {
@@ -208,10 +234,9 @@ fn serve(
     }
     let mut spare = HeaderMap::new();
     let replying = match check(endpoint, context, &request, origin) {
-        Ok(params) => {
+        Ok((context, params)) => {
             let cleaned = clean(rest).and_then(|cleaned| decode_path(&cleaned));
             let rest = path.strip_prefix(endpoint.path).unwrap_or_default();
-            let context = context.for_caller(caller_of(&params, request.headers()));
             let ((head, body), rest) = (request.into_parts(), rest.to_owned());
             let mut request = ApiRequest::new((&head, body), rest, params, rand::random());
             // The response reuses the request's header map, and hyper recycles that for the next
@@ -254,14 +279,14 @@ fn caller_of(params: &Params, headers: &HeaderMap) -> ApiCaller {
     ApiCaller::with_token(token.or_else(bearer).unwrap_or_default())
 }
 
-/// Validates a request and returns its query parameters. Fails if the request is a forbidden write,
-/// uses an unsupported parameter, or names another datacenter.
+/// Validates a request, and returns the context for its caller and datacenter, and its query
+/// parameters. Fails if the request is a forbidden write or uses an unsupported parameter.
 fn check(
     endpoint: &Endpoint,
     context: &Context,
     request: &Request,
     origin: Origin,
-) -> Result<Params, Refusal> {
+) -> Result<(Context, Params), Refusal> {
     context.rules.check_write(request.method(), origin)?;
     reject_cross_origin(request.method(), request.headers(), &context.rules.config)?;
     let params = Params::new(request.uri()).with_defaults(&context.rules.config, endpoint.path);
@@ -275,12 +300,12 @@ fn check(
     let datacenter = params
         .non_empty("datacenter")
         .or_else(|| params.non_empty("dc"));
-    match datacenter {
-        Some(name) if endpoint.checks_datacenter && context.own.datacenter.as_str() != name => {
-            Err(Refusal::failed("No path to datacenter"))
-        }
-        _ => Ok(params),
-    }
+    let datacenter = datacenter.filter(|_| endpoint.obeys_datacenter);
+    let context = context.for_caller(caller_of(&params, request.headers()));
+    Ok((
+        context.in_datacenter(datacenter.unwrap_or_default())?,
+        params,
+    ))
 }
 
 /// Rejects namespaces and partitions, with the error messages of Consul's community edition.

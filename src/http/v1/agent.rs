@@ -6,6 +6,7 @@ use crate::acl::{Level, Resource};
 use crate::api::ErrorKind;
 use crate::api::filter::fields::fields;
 use crate::api::filter::matching::{number, text, text_map};
+use crate::api::wan::Wan;
 use crate::http::json::agent::{BUILD_DATE, MemberJson, SelfJson, VersionJson};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
@@ -51,15 +52,18 @@ pub(in crate::http) async fn version(context: Context, request: ApiRequest) -> H
     Reply::json(&request.params, &version)
 }
 
-/// All members that gossip knows. With `?wan`, the servers, named as in a WAN pool of one
-/// datacenter.
+/// All members that gossip knows. With `?wan`, the servers of all datacenters, each named
+/// `NODE.DATACENTER`.
 pub(in crate::http) async fn members(context: Context, request: ApiRequest) -> HandlerResult {
-    let mut members = context.node.members();
+    let is_wan = request.params.non_empty("wan").is_some();
+    let mut members = match context.reader.wan().filter(|_| is_wan) {
+        Some(wan) => wan.servers(),
+        None => context.node.members(),
+    };
     let is_filtered = listing::hide(&context, &mut members, |it| {
         (Resource::Node, it.says.name.as_str())
     })
     .await?;
-    let is_wan = request.params.non_empty("wan").is_some();
     let members = members
         .iter()
         .filter(|member| !is_wan || member.says.server().is_some());
@@ -67,7 +71,8 @@ pub(in crate::http) async fn members(context: Context, request: ApiRequest) -> H
     for member in &mut members {
         set_acl_tag(&context, member);
         if is_wan {
-            member.name = format!("{}.{}", member.name, context.own.datacenter);
+            let datacenter = member.tags.get("dc").map_or("", String::as_str);
+            member.name = format!("{}.{datacenter}", member.name);
         }
     }
     let members = listing::apply_filter(&context, &request, members, member_fields).await?;
@@ -96,15 +101,28 @@ pub(in crate::http) async fn reload(context: Context, _request: ApiRequest) -> H
     Ok(Reply::empty())
 }
 
-/// Joins another agent, whose address is given in the URL path.
+/// The agent's way to other datacenters.
+fn wan(context: &Context) -> Result<&dyn Wan, Refusal> {
+    let why = "this agent has no WAN links";
+    let wan = context.reader.wan();
+    wan.ok_or_else(|| Refusal::unsupported("wan", why))
+}
+
+/// Joins another agent, whose address is given in the URL path. With `?wan`, links the datacenter of
+/// that server with this one.
 pub(in crate::http) async fn join(context: Context, request: ApiRequest) -> HandlerResult {
-    match context.node.join(&request.rest).await {
+    let joined = if request.params.non_empty("wan").is_some() {
+        wan(&context)?.join_wan(&request.rest).await
+    } else {
+        context.node.join(&request.rest).await.map(drop)
+    };
+    match joined {
         // Consul's clients expect success when an agent is told to join itself, so hide this error.
         // `quorate join` wants the error, and asks for it with `?others`.
         Err(error) if error.kind() == ErrorKind::OwnAddress && !request.params.has("others") => {
             Ok(Reply::empty())
         }
-        joined => joined.map(|_reached| Reply::empty()).map_err(Refusal::from),
+        joined => joined.map(|()| Reply::empty()).map_err(Refusal::from),
     }
 }
 
@@ -127,10 +145,14 @@ pub(in crate::http) async fn leave(context: Context, request: ApiRequest) -> Han
 }
 
 /// Marks a failed member as left, or forgets the member if `?prune` is set. The URL path names the
-/// member.
+/// member, or with `?wan` a server or all servers of another datacenter.
 pub(in crate::http) async fn force_leave(context: Context, request: ApiRequest) -> HandlerResult {
     context.confirm(Resource::Operator, Level::Write).await?;
     let prune = request.params.has("prune");
-    context.node.force_leave(&request.rest, prune).await?;
+    if request.params.has("wan") {
+        wan(&context)?.force_leave_wan(&request.rest).await?;
+    } else {
+        context.node.force_leave(&request.rest, prune).await?;
+    }
     Ok(Reply::empty())
 }

@@ -10,12 +10,27 @@ use crate::http::listing;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
+use crate::peers::datacenters::Listed;
 use crate::state::{Applied, Command, Deregistration};
 
-/// Lists the datacenters. The result always contains only the local datacenter.
+/// Lists the datacenters: the own one, and then the nearest first.
 pub(in crate::http) async fn datacenters(context: Context, request: ApiRequest) -> HandlerResult {
-    let own = context.own.datacenter.clone();
-    Reply::json(&request.params, &[own.as_str()])
+    let names = listed(&context).await?.into_iter().map(|it| it.name);
+    Reply::json(&request.params, &names.collect::<Vec<_>>())
+}
+
+/// All datacenters with their servers, the own one first.
+pub(super) async fn listed(context: &Context) -> Result<Vec<Listed>, Refusal> {
+    if let Some(wan) = context.reader.wan() {
+        return Ok(wan.datacenters().await?);
+    }
+    let mut servers = context.node.members();
+    servers.retain(|member| member.says.server().is_some());
+    Ok(vec![Listed {
+        name: context.own.datacenter.clone(),
+        round_trip: None,
+        servers,
+    }])
 }
 
 /// Registers a node in the catalog, along with any service and checks in the request.
@@ -23,9 +38,7 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
     let params = request.params.clone();
     let own = context.own.datacenter.clone();
     let registration = registration(request.into_object().await?, own.as_str())?;
-    if registration.node.datacenter != own.as_str() {
-        return Err(Refusal::failed("No path to datacenter"));
-    }
+    let context = context.in_datacenter(&registration.node.datacenter)?;
     write(&context, Command::Register(vec![registration])).await?;
     Reply::json(&params, &true)
 }
@@ -35,10 +48,7 @@ pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -
     let params = request.params.clone();
     let mut body = request.into_object().await?;
     let named = |text: String| Some(text).filter(|text| !text.is_empty());
-    let own = context.own.datacenter.clone();
-    if named(body.text("Datacenter")?).is_some_and(|name| name != own.as_str()) {
-        return Err(Refusal::failed("No path to datacenter"));
-    }
+    let context = context.in_datacenter(&body.text("Datacenter")?)?;
     let what = Deregistration {
         node: body.text("Node")?,
         service_id: named(body.text("ServiceID")?),

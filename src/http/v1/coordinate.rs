@@ -11,6 +11,9 @@ use crate::http::server::request::ApiRequest;
 use crate::state::Command;
 use crate::types::{Coordinate, MemberStatus, Real};
 
+/// The distance of a silent datacenter: farther than any that answers.
+const SILENT: std::time::Duration = std::time::Duration::from_secs(10);
+
 /// How many dimensions Consul's coordinates have.
 const DIMENSIONS: usize = 8;
 
@@ -80,8 +83,8 @@ fn check_enabled(context: &Context) -> Result<(), Refusal> {
     own.map(drop).ok_or_else(Refusal::no_coordinates)
 }
 
-/// Lists the servers' network coordinates, grouped by datacenter. Consul returns WAN coordinates
-/// here. Quorate has only one datacenter, so it returns the LAN coordinates.
+/// Lists the servers' network coordinates, grouped by datacenter. The own servers have their LAN
+/// coordinates. The others have the round-trip time from here as their height.
 pub(in crate::http) async fn datacenters(context: Context, request: ApiRequest) -> HandlerResult {
     check_enabled(&context)?;
     // A stale read is enough, because distances are only estimates.
@@ -91,24 +94,26 @@ pub(in crate::http) async fn datacenters(context: Context, request: ApiRequest) 
     };
     let found = listing::read_with(&context, query::coordinates(None), options).await?;
     let stored = found.value()?;
-    let datacenter = context.own.datacenter.clone();
-    let members = context.node.members();
-    let servers = members
-        .iter()
-        .filter(|it| it.says.server().is_some() && it.status != MemberStatus::Left);
-    let coordinates = servers.map(|member| {
-        let name = member.says.name.to_string();
-        let found = stored.iter().find(|(node, _)| *node == name).cloned();
-        found
-            .unwrap_or_else(|| (name, Coordinate::initial()))
-            .into()
-    });
-    let coordinates: Vec<NodeCoordinateJson> = coordinates.collect();
-    let shown = serde_json::json!([{
-        "Datacenter": datacenter.as_str(),
-        "AreaID": "wan",
-        "Coordinates": coordinates,
-    }]);
+    let own = |name: &str| Some(stored.iter().find(|(node, _)| node == name)?.1.clone());
+    let mut shown = Vec::new();
+    for listed in super::catalog::listed(&context).await? {
+        let far = (listed.name != context.own.datacenter).then(|| Coordinate {
+            height: Real(listed.round_trip.unwrap_or(SILENT).as_secs_f64()),
+            ..Coordinate::initial()
+        });
+        let servers = listed.servers.iter();
+        let servers = servers.filter(|it| it.status != MemberStatus::Left);
+        let coordinates = servers.map(|member| {
+            let name = member.says.name.to_string();
+            let coordinate = far.clone().or_else(|| own(&name));
+            NodeCoordinateJson::from((name, coordinate.unwrap_or_else(Coordinate::initial)))
+        });
+        shown.push(serde_json::json!({
+            "Datacenter": listed.name,
+            "AreaID": "wan",
+            "Coordinates": coordinates.collect::<Vec<_>>(),
+        }));
+    }
     Reply::json(&request.params, &shown)
 }
 

@@ -43,7 +43,7 @@ struct NodeJson {
 
 /// Lists all services, with counts of their passing, warning and critical instances.
 pub(in crate::http) async fn services(context: Context, request: ApiRequest) -> HandlerResult {
-    let datacenter = context.own.datacenter.to_string();
+    let datacenter = context.datacenter().to_owned();
     let query = query::service_summaries(request.params.node_meta());
     listing::serve(&context, &request, query, move |services, json| {
         let shown = services

@@ -14,7 +14,13 @@ pub(in crate::http) async fn raft_configuration(
 ) -> HandlerResult {
     let stale = request.params.has("stale");
     let configuration = context.node.raft_configuration(stale).await?;
-    let shape = RaftConfigurationJson::new(configuration, &context.node.members());
+    let members = if context.is_remote() {
+        let listed = super::catalog::listed(&context).await?.into_iter();
+        listed.flat_map(|it| it.servers).collect()
+    } else {
+        context.node.members()
+    };
+    let shape = RaftConfigurationJson::new(configuration, &members);
     Reply::json(&request.params, &shape)
 }
 

@@ -20,7 +20,7 @@ use crate::state::{
     Command, PreparedAnswer, PreparedCommand, PreparedFound, PreparedQuery, PreparedRead,
     PreparedWrite,
 };
-use crate::types::SessionId;
+use crate::types::{Datacenter, SessionId, encoded_len};
 
 /// GET lists the queries, POST creates one.
 pub(in crate::http) async fn all(context: Context, request: ApiRequest) -> HandlerResult {
@@ -124,30 +124,46 @@ async fn execute(context: &Context, request: &ApiRequest, name: &str) -> Handler
     let read = PreparedRead::Execute {
         name: name.to_owned(),
         near: params.non_empty("near").map(str::to_owned),
-        agent: context.own.name.to_string(),
+        // A node of another datacenter may have this agent's name.
+        agent: if context.is_remote() {
+            String::new()
+        } else {
+            context.own.name.to_string()
+        },
     };
     let found = read_now(context, request, read).await?;
     let (query, consistency) = (first(&found)?, params.consistency()?);
+    let elsewhere = context.reader.fail_over(name, &found, consistency);
+    let mut elsewhere = Box::pin(elsewhere).await.unwrap_or_default();
+    let datacenter = elsewhere.datacenter.as_ref().map(Datacenter::as_str);
     let fields = [
         ("Service", json!(query.service.service)),
         ("DNS", json!(query.dns)),
-        ("Datacenter", json!(context.own.datacenter.as_str())),
-        ("Failovers", json!(0)),
+        (
+            "Datacenter",
+            json!(datacenter.unwrap_or_else(|| context.datacenter())),
+        ),
+        ("Failovers", json!(elsewhere.count)),
     ];
     let mut shown = body(&found.reading, consistency, fields);
-    let is_filtered = found.is_filtered;
+    let is_told = context.reader.caller().learns_of_hiding();
+    let is_filtered = found.is_filtered || (is_told && elsewhere.is_filtered);
     shown.insert("ResultsFilteredByACLs", json!(is_filtered));
     let (reading, age) = (found.reading.clone(), found.cache_age);
+    let age = age.filter(|_| elsewhere.count == 0);
+    let size = reading.data.size() + encoded_len(&elsewhere);
     let style = Style::of(params.has("pretty"));
     // Each response has its own order, so it cannot be shared.
     let encode = move || {
         let instances = content(found.value()?)?.ordered(|all| all.shuffle(&mut rand::rng()));
-        let instances = instances.into_iter().take(limit.unwrap_or(usize::MAX));
+        elsewhere.instances.shuffle(&mut rand::rng());
+        let instances = instances.into_iter().chain(&elsewhere.instances);
+        let instances = instances.take(limit.unwrap_or(usize::MAX));
         let instances: Vec<_> = instances.map(InstanceJson::from).collect();
         shown.insert("Nodes", json!(instances));
         style.value(&shown)
     };
-    let body = context.reader.workers().encode(reading.data.size(), encode);
+    let body = context.reader.workers().encode(size, encode);
     let reply = Reply::encoded_json(body.await?, false).with_freshness(&reading, consistency);
     let reply = reply.with_filtered(is_filtered);
     Ok(if params.has("cached") {

@@ -24,7 +24,7 @@ const OPS_MAX: usize = 128;
 /// Carries out the operations in the body.
 pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
     let params = request.params.clone();
-    let datacenter = context.own.datacenter.clone();
+    let datacenter = context.datacenter().to_owned();
     let config = &context.rules.config;
     // As in Consul, the size limit for a transaction is never lower than the limit for a single KV
     // value.

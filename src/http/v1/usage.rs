@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::api::{Usage, query};
+use crate::api::{Options, Usage, query};
 use crate::http::listing;
 use crate::http::server::endpoint::Context;
-use crate::http::server::reply::HandlerResult;
+use crate::http::server::reply::{HandlerResult, Reply};
 use crate::http::server::request::ApiRequest;
 
 /// Kinds of services that belong to a service mesh.
@@ -32,14 +32,35 @@ struct UsageJson {
     billable_service_instances: usize,
 }
 
-/// Counts services and their instances.
+/// Counts services and their instances; with `?global`, in every datacenter.
 pub(in crate::http) async fn usage(context: Context, request: ApiRequest) -> HandlerResult {
+    if request.params.has("global") {
+        return Box::pin(global(context, request)).await;
+    }
     let datacenter = context.own.datacenter.clone();
     listing::serve(&context, &request, query::usage(), move |usage, json| {
         let usage = BTreeMap::from([(datacenter.as_str(), count(usage))]);
         json.value(&serde_json::json!({ "Usage": usage }))
     })
     .await
+}
+
+/// Only the own datacenter's read may block. One that cannot be read fails the request, because a
+/// sum without it would be wrong.
+async fn global(context: Context, request: ApiRequest) -> HandlerResult {
+    let own = listing::read(&context, &request, query::usage()).await?;
+    let mut usage = BTreeMap::from([(context.own.datacenter.clone(), count(own.value()?))]);
+    let options = Options {
+        consistency: request.params.consistency()?,
+        ..Options::default()
+    };
+    for other in super::catalog::listed(&context).await?.into_iter().skip(1) {
+        let reader = context.reader.in_datacenter(other.name.as_str());
+        let found = reader.read(query::usage(), options).await?;
+        usage.insert(other.name, count(found.value()?));
+    }
+    let reply = Reply::json(&request.params, &serde_json::json!({ "Usage": usage }))?;
+    Ok(reply.with_freshness(&own.reading, options.consistency))
 }
 
 fn count(counted: &Usage) -> UsageJson {

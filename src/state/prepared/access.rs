@@ -27,7 +27,7 @@ impl State {
 
     /// The token of the query that serves this name, if it has one.
     pub(crate) fn token_of_query(&self, name: &str) -> Option<Secret> {
-        let token = self.prepared.resolve(name).ok()??.token;
+        let token = self.resolve_query(name)?.token;
         (!token.expose().is_empty()).then_some(token)
     }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::acl::{HIDDEN, Secret};
 use crate::state::Instance;
-use crate::types::{Health, Loose, LooseError, duration, encoded_len};
+use crate::types::{Datacenter, Health, Loose, LooseError, duration, encoded_len};
 
 /// Maximum length of a query's name, and of a name that is looked up, in bytes. DNS allows half.
 pub(super) const NAME_BYTES_MAX: usize = 512;
@@ -69,7 +69,7 @@ pub(crate) struct Lookup {
     peer: String,
 }
 
-/// Other datacenters to try. Stored, but without effect.
+/// Other datacenters to try while no instance is healthy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Failover {
@@ -159,8 +159,6 @@ impl PreparedQuery {
     pub(crate) fn unsupported(&self) -> Option<&'static str> {
         if self.service.is_remote() {
             Some("it finds nothing, because Connect and Peer need the service mesh")
-        } else if self.service.failover != Failover::default() {
-            Some("Failover has no effect, because it needs federation")
         } else {
             (self.service.near == "_ip").then_some("Near = \"_ip\" does not sort the results")
         }
@@ -170,6 +168,7 @@ impl PreparedQuery {
     pub(super) fn outline(self) -> Self {
         let mut outline = Self::default();
         (outline.service.service, outline.dns) = (self.service.service, self.dns);
+        outline.service.failover = self.service.failover;
         outline
     }
 
@@ -256,8 +255,26 @@ impl Lookup {
         self.connect || !self.peer.is_empty()
     }
 
+    /// Whether the query names other datacenters to try.
+    pub(crate) fn fails_over(&self) -> bool {
+        self.failover != Failover::default()
+    }
+
+    /// The datacenters to try, in order and each once. `known` has the nearest first.
+    pub(crate) fn failover_order<'a>(&self, known: &'a [Datacenter]) -> Vec<&'a Datacenter> {
+        let nearest = usize::try_from(self.failover.nearest_n).unwrap_or(usize::MAX);
+        let mut order: Vec<&Datacenter> = known.iter().take(nearest).collect();
+        let targets = self.failover.targets.iter();
+        let targets = targets.filter_map(|target| target.get("Datacenter"));
+        for name in self.failover.datacenters.iter().chain(targets) {
+            let found = known.iter().find(|it| it.as_str() == name);
+            order.extend(found.filter(|it| !order.contains(it)));
+        }
+        order
+    }
+
     /// Whether an instance of the service belongs in the result.
-    pub(super) fn accepts(&self, instance: &Instance) -> bool {
+    pub(crate) fn accepts(&self, instance: &Instance) -> bool {
         let service = &instance.service.service;
         let has_tag = |tag: &str| service.tags.iter().any(|own| own.eq_ignore_ascii_case(tag));
         let fits = |tag: &String| match tag.strip_prefix('!') {

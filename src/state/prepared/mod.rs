@@ -171,6 +171,11 @@ impl State {
         self.prepared.rows.get(&lower(id))
     }
 
+    /// The query that serves this id or name. A template is filled in.
+    pub(crate) fn resolve_query(&self, name: &str) -> Option<PreparedQuery> {
+        self.prepared.resolve(name).ok()?
+    }
+
     pub(super) fn write_prepared(
         &mut self,
         index: u64,

@@ -21,7 +21,6 @@ async fn inspect_lists_skipped_records_without_secrets() {
     let shown = quorate(&["snapshot", "inspect", SNAPSHOT], None).await;
     for line in [
         "  keys: 3\n  locks: 1\n  nodes: 4\n  prepared queries: 3\n",
-        "    \"bound\": Failover has no effect",
         "  config entries: 2\n    proxy-defaults global\n    service-defaults db\n",
     ] {
         assert!(shown.stdout.contains(line), "{shown:?}");

@@ -3,6 +3,7 @@
 
 pub(super) mod announce;
 mod rate_limit;
+pub(crate) mod wan;
 
 use std::collections::BTreeSet;
 use std::error::Error as _;

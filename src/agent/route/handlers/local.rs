@@ -123,6 +123,11 @@ impl Local {
         &self.workers
     }
 
+    /// This server's state, however old.
+    pub(crate) fn state(&self) -> Arc<crate::state::State> {
+        self.raft.shared_state()
+    }
+
     /// Whether this server is the leader, as far as it knows.
     pub(crate) fn is_leader(&self) -> bool {
         self.raft.role() == ServerState::Leader
@@ -229,6 +234,8 @@ impl Local {
             | Request::Predecessors
             | Request::Time
             | Request::GossipKeys
+            | Request::To(_)
+            | Request::Wan(_)
             | Request::From(_) => {
                 Response::Failed(NodeError::Invalid("unexpected request type".to_owned()))
             }

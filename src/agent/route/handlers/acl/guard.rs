@@ -382,6 +382,8 @@ impl Guard {
             | Request::Predecessors
             | Request::Time
             | Request::GossipKeys
+            | Request::To(_)
+            | Request::Wan(_)
             | Request::From(_) => it.require(Acl, Write, ""),
         }
     }

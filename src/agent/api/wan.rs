@@ -1,0 +1,102 @@
+//! Connects the handlers to a server's table of datacenters, or on a client to the servers.
+
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+
+use crate::agent::common::members::alive_servers;
+use crate::agent::join::lookup::wan::server_port;
+use crate::agent::peers::datacenters::Datacenters;
+use crate::agent::protocol::{call, upgrade};
+use crate::agent::running::Parts;
+use crate::api::wan::{FailedOver, Failover, Wan, translate_instance};
+use crate::api::{ApiCaller, NodeError};
+use crate::peers::datacenters::Listed;
+use crate::types::{Address, Member};
+
+impl Parts {
+    fn table(&self) -> Result<&Datacenters, NodeError> {
+        let text = "Must be a server to link datacenters over the WAN";
+        let table = self.router.datacenters();
+        table.ok_or_else(|| NodeError::Failed(text.to_owned()))
+    }
+
+    async fn join_datacenter(&self, text: &str) -> Result<(), NodeError> {
+        let (table, parsed) = (self.table()?, text.parse::<Address>());
+        let address = parsed.map_err(|error| NodeError::Invalid(error.to_string()))?;
+        let found = self.lookup.address(&address).await;
+        let found = found.map_err(|why| {
+            NodeError::Failed(format!("failed to resolve {text}: {}", why.reason))
+        })?;
+        let mut joined = Err(NodeError::Failed(format!("{text} has no address")));
+        for addr in found.addresses {
+            let alias = address
+                .port()
+                .map_or(Some(addr.port()), |_| self.config.wan.port);
+            joined = table
+                .join(server_port(addr, alias, table.addr().port()))
+                .await;
+            if joined.is_ok() {
+                break;
+            }
+        }
+        joined
+    }
+
+    /// Without a server that knows of other datacenters, a client lists its own.
+    async fn listed(&self) -> Result<Vec<Listed>, NodeError> {
+        let members = self.gossip.members();
+        let is_asked = self.raft.is_some()
+            || alive_servers(&members).any(|(it, _)| upgrade::runs(upgrade::V0_4, &it.says));
+        if is_asked {
+            return self.router.ask(call::datacenters()).await;
+        }
+        let servers = members.iter().filter(|it| it.says.server().is_some());
+        Ok(vec![Listed {
+            name: self.config.datacenter.clone(),
+            round_trip: Some(Duration::ZERO),
+            servers: servers.cloned().collect(),
+        }])
+    }
+}
+
+impl Wan for Parts {
+    fn translates(&self) -> bool {
+        self.config.wan.translates
+    }
+
+    fn datacenters(&self) -> BoxFuture<'_, Result<Vec<Listed>, NodeError>> {
+        self.listed().boxed()
+    }
+
+    fn servers(&self) -> Vec<Member> {
+        let listed = self.router.datacenters().map(Datacenters::listed);
+        let listed = listed.into_iter().flatten();
+        listed.flat_map(|it| it.servers).collect()
+    }
+
+    fn join_wan<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<(), NodeError>> {
+        self.join_datacenter(address).boxed()
+    }
+
+    fn force_leave_wan<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), NodeError>> {
+        async move { self.table()?.force_leave(name).await }.boxed()
+    }
+
+    fn fail_over(
+        &self,
+        caller: ApiCaller,
+        failover: Failover,
+    ) -> BoxFuture<'_, Result<FailedOver, NodeError>> {
+        async move {
+            let asking = self.router.ask_for(caller, call::fail_over(failover));
+            let mut found = asking.await?;
+            if self.translates() && found.datacenter.as_ref() != Some(&self.config.datacenter) {
+                found.instances.iter_mut().for_each(translate_instance);
+            }
+            Ok(found)
+        }
+        .boxed()
+    }
+}

@@ -1,0 +1,359 @@
+//! A server's [table of datacenters](crate::peers::datacenters): shares it, probes what it lists,
+//! stores it, and turns its troubles into warnings.
+
+mod exchange;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use tokio::sync::watch;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tracing::{info, warn};
+
+use crate::agent::common::members::other_servers;
+use crate::agent::common::warnings::Warnings;
+use crate::agent::common::{chain, publish};
+use crate::agent::membership::cluster_id::Membership;
+use crate::agent::protocol::upgrade;
+use crate::api::NodeError;
+use crate::config::AgentConfig;
+use crate::datadir::{DataDir, DataDirError};
+use crate::gossip::Gossip;
+use crate::host::{Host, lock};
+use crate::peers::datacenters::{Contact, Listed, Stored, Table, Trouble, TroubleKind};
+use crate::rpc::Pool;
+use crate::tls::Tls;
+use crate::types::{ClusterId, Datacenter, Member, MemberStatus, NodeId, Role, short_list};
+use crate::why::{Warning, WarningCode};
+pub(crate) use exchange::kind_of;
+
+/// The name of the table in the data directory.
+const RECORD: &str = "datacenters";
+const ROUND: Duration = Duration::from_secs(1);
+/// The pause after the record could not be written.
+const STORE_RETRY: Duration = Duration::from_secs(30);
+
+const WARNINGS: [(TroubleKind, WarningCode, &str); 3] = [
+    (
+        TroubleKind::Unreachable,
+        WarningCode::DatacenterUnreachable,
+        "Open the server port of that address to this server, or correct `advertise_addr_wan` there. \
+         If a datacenter is gone for good, run `quorate force-leave -wan '*.NAME'`.",
+    ),
+    (
+        TroubleKind::Refused,
+        WarningCode::DatacenterRefused,
+        "Give the servers of both datacenters certificates of one CA, each for its own \
+         server.DATACENTER.consul, or else one gossip key. After a removal, run `quorate join -wan`.",
+    ),
+    (
+        TroubleKind::Conflict,
+        WarningCode::DatacenterConflict,
+        "Give one of the two clusters another `datacenter`. If the first is gone for good, run \
+         `quorate join -wan` between the second and another datacenter.",
+    ),
+];
+
+/// What the table needs of the agent.
+#[derive(Debug)]
+pub(crate) struct Inputs {
+    pub(crate) gossip: Gossip,
+    pub(crate) membership: Arc<Membership>,
+    pub(crate) pool: Pool,
+    pub(crate) tls: Tls,
+    pub(crate) dir: DataDir,
+    pub(crate) host: Arc<dyn Host>,
+}
+
+/// The other servers of this cluster.
+#[derive(Debug, Default)]
+struct Neighbours {
+    /// Those that were asked, each with its WAN address and the digest of its listing.
+    asked: BTreeMap<NodeId, Option<(SocketAddr, u64)>>,
+    /// Whether one has said that it has something to share.
+    has_invited: bool,
+    turn: usize,
+}
+
+/// The connections to one datacenter.
+#[derive(Debug, Clone)]
+pub(crate) struct Pools {
+    pub(crate) small: Pool,
+    pub(crate) bulk: Pool,
+}
+
+/// What a server knows about other datacenters.
+#[derive(Debug)]
+pub(crate) struct Datacenters {
+    own: Datacenter,
+    /// This server's port, as other datacenters reach it.
+    addr: SocketAddr,
+    is_closed: bool,
+    inputs: Inputs,
+    started: Instant,
+    table: Mutex<Table>,
+    neighbours: Mutex<Neighbours>,
+    /// The lost cluster whose name `join -wan` has claimed for this one.
+    replaces: Mutex<Option<ClusterId>>,
+    pools: Mutex<BTreeMap<Datacenter, Pools>>,
+    usable: watch::Sender<BTreeSet<(ClusterId, SocketAddr)>>,
+    /// What is on disk. Locked while it is written.
+    stored: tokio::sync::Mutex<Stored>,
+}
+
+impl Datacenters {
+    /// Loads the table. `rpc_addr` is the advertised address of the server port.
+    pub(crate) async fn open(
+        config: &AgentConfig,
+        rpc_addr: SocketAddr,
+        inputs: Inputs,
+    ) -> Result<Arc<Self>, DataDirError> {
+        let stored = inputs.dir.work(|dir| dir.load::<Stored>(RECORD)).await?;
+        let is_closed = config.wan.port.is_none();
+        let stored = stored.filter(|_| !is_closed).unwrap_or_default();
+        let times = (config.wan.retry_interval, config.wan.reconnect_timeout);
+        let own = config.datacenter.clone();
+        let table = Table::new(own.clone(), &stored, times, rand::random::<u16>().into());
+        let ip = config.tagged_addresses.get("wan");
+        let ip = ip.and_then(|ip| ip.parse().ok());
+        Ok(Arc::new(Self {
+            own,
+            addr: ip.map_or(rpc_addr, |ip| SocketAddr::new(ip, rpc_addr.port())),
+            is_closed,
+            inputs,
+            started: Instant::now(),
+            usable: watch::Sender::new(table.usable()),
+            table: Mutex::new(table),
+            neighbours: Mutex::default(),
+            replaces: Mutex::default(),
+            pools: Mutex::default(),
+            stored: stored.into(),
+        }))
+    }
+
+    /// This server's port, as other datacenters reach it.
+    pub(crate) const fn addr(&self) -> SocketAddr {
+        self.addr
+    }
+
+    /// This server's cluster.
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        self.inputs.membership.cluster()
+    }
+
+    /// The cluster that is pinned to another datacenter's name.
+    pub(crate) fn cluster_of(&self, name: &str) -> Option<ClusterId> {
+        lock(&self.table).cluster_of(name)
+    }
+
+    /// Locks the table, for work that does not change which servers are usable.
+    pub(crate) fn table<T>(&self, work: impl FnOnce(&mut Table) -> T) -> T {
+        work(&mut lock(&self.table))
+    }
+
+    fn update<T>(&self, work: impl FnOnce(&mut Table, Duration) -> T) -> T {
+        let mut table = lock(&self.table);
+        let done = work(&mut table, self.started.elapsed());
+        publish(&self.usable, table.usable());
+        done
+    }
+
+    /// Takes a server out of use until it answers a probe.
+    pub(crate) fn note_trouble(&self, trouble: Trouble) {
+        let to = Contact {
+            addr: trouble.addr,
+            name: trouble.name.clone(),
+            digest: 0,
+            invites: false,
+        };
+        self.update(|table, now| table.record(&to, Err(trouble), now));
+    }
+
+    /// Returns once a server is out of use.
+    pub(crate) async fn lost(&self, cluster: ClusterId, addr: SocketAddr) {
+        let mut usable = self.usable.subscribe();
+        drop(usable.wait_for(|all| !all.contains(&(cluster, addr))).await);
+    }
+
+    /// The connections to a datacenter. They accept only its certificates.
+    pub(crate) fn pools(&self, name: &Datacenter) -> Pools {
+        let mut pools = lock(&self.pools);
+        let pools = pools.entry(name.clone()).or_insert_with(|| Pools {
+            small: self.inputs.pool.to_datacenter(Some(name)),
+            bulk: self.inputs.pool.to_datacenter(Some(name)),
+        });
+        pools.clone()
+    }
+
+    /// The servers of this cluster, with their WAN addresses. One whose address is not known yet
+    /// keeps its LAN address if `has_all`, and is left out otherwise.
+    fn own_servers(&self, has_all: bool) -> Vec<Member> {
+        let (members, own) = (self.inputs.gossip.members(), self.inputs.gossip.own());
+        let neighbours = lock(&self.neighbours);
+        let servers = members.iter().filter_map(|member| {
+            let lan = member.says.server()?.rpc_addr;
+            let addr = match neighbours.asked.get(&member.says.node_id) {
+                _ if member.says.node_id == own.node_id => self.addr,
+                _ if member.status == MemberStatus::Left && !has_all => return None,
+                Some(Some((addr, _))) => *addr,
+                _ => has_all.then_some(lan)?,
+            };
+            let mut member = member.clone();
+            let says = Arc::make_mut(&mut member.says);
+            says.gossip_addr = addr;
+            if let Role::Server(role) = &mut says.role {
+                role.rpc_addr = addr;
+            }
+            Some(member)
+        });
+        let mut servers: Vec<Member> = servers.collect();
+        // Live ones first, because the receiver keeps a limited number, and one for each address.
+        servers.sort_by_cached_key(|it| (it.status, it.says.name.clone()));
+        servers
+    }
+
+    /// All datacenters: the own one, and then the nearest first.
+    pub(crate) fn listed(&self) -> Vec<Listed> {
+        let own = Listed {
+            name: self.own.clone(),
+            round_trip: Some(Duration::ZERO),
+            servers: self.own_servers(true),
+        };
+        let others = lock(&self.table).listed();
+        std::iter::once(own).chain(others).collect()
+    }
+
+    /// Forgets a failed server, `NODE.DATACENTER`, or removes a datacenter, `*.DATACENTER`.
+    pub(crate) async fn force_leave(&self, whole: &str) -> Result<(), NodeError> {
+        let unknown = || NodeError::NotFound(format!("agent: No node found with name '{whole}'"));
+        let (node, name) = whole.rsplit_once('.').ok_or_else(unknown)?;
+        let name: Datacenter = name.parse().map_err(|_invalid| unknown())?;
+        if name == self.own {
+            let left = self.inputs.gossip.force_leave(node, false);
+            return left.map_err(|error| NodeError::NotFound(format!("agent: {error}")));
+        }
+        // The server may have died since its last probe.
+        let listed = self.listed().into_iter().filter(|it| it.name == name);
+        let server = listed
+            .flat_map(|it| it.servers)
+            .find(|it| it.says.name.as_str().eq_ignore_ascii_case(node));
+        if let Some(server) = server {
+            let to = Contact {
+                addr: server.says.gossip_addr,
+                name: Some(name.clone()),
+                digest: 0,
+                invites: false,
+            };
+            Box::pin(self.probe(to)).await;
+        }
+        if !self.update(|table, _| table.force_leave(&name, node)) {
+            return Err(unknown());
+        }
+        let stored = self.store().await;
+        stored.map_err(|error| NodeError::Failed(chain(&error)))
+    }
+
+    /// Writes the table to disk, if it has changed.
+    async fn store(&self) -> Result<(), DataDirError> {
+        let mut stored = self.stored.lock().await;
+        let next = lock(&self.table).stored();
+        if next != *stored {
+            let copy = next.clone();
+            let writing = self.inputs.dir.work(move |dir| dir.store(RECORD, &copy));
+            writing.await?;
+            *stored = next;
+        }
+        Ok(())
+    }
+
+    /// Keeps the record current. This is a task of its own, so that no probe waits for the disk.
+    #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+    pub(crate) async fn keep_stored(self: Arc<Self>) {
+        loop {
+            sleep(ROUND).await;
+            if let Err(error) = self.store().await {
+                warn!(target: "agent", error = %chain(&error), "cannot store the table of datacenters");
+                sleep(STORE_RETRY).await;
+            }
+        }
+    }
+
+    /// Probes until the agent stops. A server that knows no other datacenter sends nothing.
+    #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+    pub(crate) async fn run(self: Arc<Self>, warnings: Warnings) {
+        let mut rounds = interval(ROUND);
+        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut probes: FuturesUnordered<BoxFuture<'_, ()>> = FuturesUnordered::new();
+        let mut names = BTreeSet::new();
+        loop {
+            tokio::select! {
+                Some(()) = probes.next() => {}
+                _ = rounds.tick() => if !self.is_closed && self.cluster().is_some() {
+                    let due = self.update(Table::next_round);
+                    probes.extend(due.into_iter().map(|to| self.probe(to).boxed()));
+                    let due = self.due_neighbours();
+                    probes.extend(due.into_iter().map(|to| self.ask_neighbour(to).boxed()));
+                    self.report(&warnings, &mut names);
+                },
+            }
+        }
+    }
+
+    /// One neighbour in turn, and those that were never asked.
+    fn due_neighbours(&self) -> Vec<(NodeId, Contact)> {
+        let invites = !lock(&self.table).is_empty();
+        let has_invited = std::mem::take(&mut lock(&self.neighbours).has_invited);
+        if !invites && !has_invited {
+            return Vec::new();
+        }
+        let (members, own) = (self.inputs.gossip.members(), self.inputs.gossip.own());
+        let others = other_servers(&members, own.node_id);
+        let others: Vec<_> = others
+            .filter(|it| upgrade::runs(upgrade::V0_4, &it.says))
+            .collect();
+        let mut neighbours = lock(&self.neighbours);
+        let is_member = |id: &NodeId| members.iter().any(|it| it.says.node_id == *id);
+        neighbours.asked.retain(|id, _| is_member(id));
+        neighbours.turn = neighbours.turn.wrapping_add(1);
+        let turn = neighbours.turn.checked_rem(others.len());
+        let due = others.iter().enumerate().filter_map(|(at, member)| {
+            let asked = neighbours.asked.get(&member.says.node_id);
+            let to = Contact {
+                addr: member.says.server()?.rpc_addr,
+                name: Some(self.own.clone()),
+                digest: asked.copied().flatten().map_or(0, |(_, digest)| digest),
+                invites,
+            };
+            let is_due = !invites || asked.is_none() || Some(at) == turn;
+            is_due.then_some((member.says.node_id, to))
+        });
+        due.collect()
+    }
+
+    /// Logs the datacenters that came or went since `before`, and sets the warnings.
+    fn report(&self, warnings: &Warnings, before: &mut BTreeSet<Datacenter>) {
+        let (listed, troubles) = self.table(|table| {
+            let troubles: Vec<Trouble> = table.troubles().into_iter().cloned().collect();
+            (table.listed(), troubles)
+        });
+        let names: BTreeSet<Datacenter> = listed.into_iter().map(|it| it.name).collect();
+        for name in names.difference(before) {
+            info!(target: "agent", datacenter = %name, "datacenter added");
+        }
+        for name in before.difference(&names) {
+            info!(target: "agent", datacenter = %name, "datacenter removed");
+        }
+        lock(&self.pools).retain(|name, _| names.contains(name));
+        *before = names;
+        for (kind, code, advice) in WARNINGS {
+            let line = short_list(troubles.iter().filter(|it| it.kind == kind));
+            let is_raised = troubles.iter().any(|it| it.kind == kind);
+            warnings.set(code, is_raised.then(|| Warning::new(line, advice)));
+        }
+    }
+}

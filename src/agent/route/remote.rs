@@ -1,0 +1,244 @@
+//! Takes a request from this server to another datacenter, and serves the requests that only a
+//! server with a table of datacenters can answer.
+//!
+//! A request makes one hop between datacenters. The server that receives it routes it like one of
+//! its own clients.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+
+use super::handlers::local::Local;
+use super::{Attempt, PAUSE_MAX, Router, after_failure, classify};
+use crate::agent::common::chain;
+use crate::agent::peers::datacenters::{Datacenters, kind_of};
+use crate::agent::protocol::wan::{Part, Target, WanRequest};
+use crate::agent::protocol::{self, Request, Response};
+use crate::api::wan::{FailedOver, Failover, no_path};
+use crate::api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Select, Selection};
+use crate::peers::datacenters::{Trouble, TroubleKind};
+use crate::rpc::RpcError;
+use crate::state::{Answer, PreparedQuery, Query};
+use crate::telemetry::series;
+use crate::types::{ClusterId, Datacenter};
+
+/// How long a failover waits for one datacenter. One without a leader would hold it for
+/// `rpc_hold_timeout`, and a resolver gives up after five seconds.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl Router {
+    /// This server's table of datacenters; `None` on a client.
+    pub(crate) fn datacenters(&self) -> Option<&Datacenters> {
+        self.datacenters.as_deref()
+    }
+
+    /// On a server, the cluster that is pinned to another datacenter's name.
+    pub(crate) fn cluster_of(&self, name: &str) -> Option<ClusterId> {
+        self.datacenters()?.cluster_of(name)
+    }
+
+    /// Sends a request to one server of the caller's datacenter.
+    pub(super) async fn attempt_remote(
+        &self,
+        local: &Local,
+        (caller, request): (&ApiCaller, &Request),
+        deadline: Instant,
+    ) -> Attempt {
+        let name = caller.datacenter.as_deref().unwrap_or_default();
+        let known = self.datacenters().and_then(|wan| {
+            let clusters = (self.cluster_of(name)?, wan.cluster()?);
+            let name: Datacenter = name.parse().ok()?;
+            Some((wan, clusters, wan.table(|table| table.pick(&name))?, name))
+        });
+        let (wan, clusters, to, name) = match known {
+            Some((wan, clusters, Ok(to), name)) => (wan, clusters, to, name),
+            Some((_, _, Err(cause), _)) => {
+                series::CROSS_DC_FAILED.count();
+                let text = format!("Remote DC has no server currently reachable: {cause}");
+                return Attempt::Fatal(NodeError::Failed(text));
+            }
+            None => return Attempt::Fatal(no_path()),
+        };
+        let target = Target {
+            datacenter: name.to_string(),
+            clusters: Some(clusters),
+        };
+        // This is the only place where a caller, and so its token, leaves the datacenter.
+        let sent = ApiCaller {
+            is_server: false,
+            ..caller.clone()
+        };
+        let payload = match protocol::encode_request_to(Some(target), false, &sent, request) {
+            Ok(payload) => payload,
+            Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
+        };
+        let is_bulk = payload.len() > INLINE_BYTES_MAX || request.is_relay();
+        let pools = wan.pools(&name);
+        let pool = if is_bulk { pools.bulk } else { pools.small };
+        // Like `send`, but shorter than the wait of a client, which should hear of a failure.
+        let mut patience = deadline.saturating_duration_since(Instant::now()) + PAUSE_MAX * 2;
+        if request.is_change() {
+            patience += self.hold / 2;
+        }
+        series::CROSS_DC.count();
+        let is_read = !request.is_change();
+        let answer = tokio::select! {
+            answer = pool.call(to, payload, patience) => answer,
+            () = wan.lost(clusters.0, to), if is_read => return Attempt::Retry(NodeError::NoLeader),
+            () = local.stopping().cancelled(), if is_read => {
+                return Attempt::Retry(NodeError::NoLeader);
+            }
+        };
+        conclude(wan, (name, to), request, answer)
+    }
+
+    /// Serves a request that needs no leader, but other servers.
+    pub(super) async fn attempt_wan(
+        &self,
+        local: &Local,
+        (caller, request): (&ApiCaller, &WanRequest),
+        deadline: Instant,
+    ) -> Attempt {
+        match (request, self.datacenters()) {
+            (WanRequest::List, Some(wan)) => Attempt::Answer(Response::Datacenters(wan.listed())),
+            (WanRequest::Relay(relay), _) => self.relay(local, **relay, deadline).await,
+            (WanRequest::Failover(failover), Some(wan)) => {
+                match Box::pin(self.fail_over((local, wan), caller, failover)).await {
+                    Ok(found) => Attempt::Answer(Response::FailedOver(Box::new(found))),
+                    Err(error) => classify(Response::Failed(error)),
+                }
+            }
+            _ => Attempt::Fatal(NodeError::Invalid("unexpected request type".to_owned())),
+        }
+    }
+
+    /// Fetches a part from a server of this cluster, and from no other address.
+    async fn relay(
+        &self,
+        local: &Local,
+        (at, part): (SocketAddr, Part),
+        deadline: Instant,
+    ) -> Attempt {
+        let (anyone, request) = (ApiCaller::default(), Request::from(part));
+        let tried = if local.addr() == Some(at) {
+            classify(local.answer(&anyone, &request).await)
+        } else if self.servers().contains(&at) {
+            self.send(&at, (&anyone, &request), true, deadline).await
+        } else {
+            Attempt::Retry(NodeError::NoLeader)
+        };
+        match tried {
+            // A second attempt could skip a part of a snapshot.
+            Attempt::Retry(_) => Attempt::Fatal(NodeError::Failed(format!(
+                "the server {at} no longer has the result; ask again"
+            ))),
+            tried => tried,
+        }
+    }
+
+    /// Runs a prepared query in other datacenters, until one has instances.
+    async fn fail_over(
+        &self,
+        (local, wan): (&Local, &Datacenters),
+        caller: &ApiCaller,
+        failover: &Failover,
+    ) -> Result<FailedOver, NodeError> {
+        let mut found = FailedOver::default();
+        let Some(query) = definition(local, failover).await else {
+            return Ok(found);
+        };
+        let mut caller = caller.clone();
+        if !query.token.expose().is_empty() {
+            // The query's token is lent only to a caller that may run it here.
+            local.guard().authorizer(&caller)?;
+            caller.token = Some(query.token.clone());
+        }
+        let select = Select {
+            selection: Selection::plain(Query::Instances {
+                service: Some(query.service.service.clone()),
+            }),
+            consistency: failover.consistency,
+            min_index: None,
+            wait: Duration::ZERO,
+            known_index: None,
+        };
+        let others = wan.table(|table| table.listed());
+        let others: Vec<Datacenter> = others.into_iter().map(|it| it.name).collect();
+        for name in query.service.failover_order(&others) {
+            found.count += 1;
+            let caller = caller.clone().in_datacenter(name.as_str());
+            let read = timeout(FAILOVER_TIMEOUT, self.select_boxed(&caller, &select)).await;
+            let Some(data) = read.ok().and_then(|it| it.ok()?.data) else {
+                continue;
+            };
+            if let Some(Answer::Instances(instances)) = data.answer() {
+                found.instances = instances;
+                found.instances.retain(|it| query.service.accepts(it));
+                (found.datacenter, found.is_filtered) = (Some(name.clone()), data.is_filtered());
+            }
+            if !found.instances.is_empty() {
+                break;
+            }
+        }
+        Ok(found)
+    }
+
+    /// [`Self::select`] with a named type, because routing a request may lead to this.
+    fn select_boxed<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+        select: &'a Select,
+    ) -> futures_util::future::BoxFuture<'a, crate::api::Outcome> {
+        Box::pin(self.select(caller, select))
+    }
+}
+
+/// This server's definition of a query. A follower may be a moment behind the leader's result.
+async fn definition(local: &Local, failover: &Failover) -> Option<PreparedQuery> {
+    let catching_up = async {
+        while local.state().last_index() < failover.index {
+            sleep(PAUSE_MAX / 10).await;
+        }
+    };
+    let _as_new_as_it_gets = timeout(FAILOVER_TIMEOUT / 3, catching_up).await;
+    local.state().resolve_query(&failover.query)
+}
+
+/// Classifies what came back from another datacenter, and tells the table.
+fn conclude(
+    wan: &Datacenters,
+    (name, to): (Datacenter, SocketAddr),
+    request: &Request,
+    answer: Result<bytes::Bytes, RpcError>,
+) -> Attempt {
+    let (tried, trouble) = match answer.map(|bytes| protocol::decode(&bytes)) {
+        Ok(Ok(Response::NotLinked(cause))) => (
+            Attempt::Retry(NodeError::NoLeader),
+            Some((TroubleKind::Refused, cause)),
+        ),
+        Ok(Ok(response)) => (classify(response), None),
+        Ok(Err(error)) => {
+            let text = format!("invalid response from {to}: {error}");
+            (Attempt::Fatal(NodeError::Failed(text)), None)
+        }
+        Err(error) => {
+            // A slow request proves nothing about the server. The probes judge that.
+            let is_down = matches!(error, RpcError::Unreachable { .. } | RpcError::Hello { .. });
+            let trouble = is_down.then(|| (kind_of(&error), chain(&error)));
+            (after_failure(request, to, &error), trouble)
+        }
+    };
+    if matches!(tried, Attempt::Retry(_)) {
+        wan.table(|table| table.pass_over(&name, to));
+    }
+    if let Some((kind, cause)) = trouble {
+        wan.note_trouble(Trouble {
+            kind,
+            name: Some(name),
+            addr: to,
+            cause,
+        });
+    }
+    tried
+}

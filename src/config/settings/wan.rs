@@ -1,0 +1,84 @@
+//! Settings for other datacenters.
+//!
+//! Earlier versions accepted these settings without effect, so no value of the right type may keep
+//! an agent from starting.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::reader::{Reader, duration};
+use crate::config::{JoinSource, Mode, Texts, mask};
+
+/// Minimum `reconnect_timeout_wan`, as for `reconnect_timeout`.
+const RECONNECT_MIN: Duration = Duration::from_hours(8);
+
+settings! {
+    /// Consul's port for WAN gossip. Nothing listens there: a WAN address with this port, or with
+    /// none, means ports.server. -1 closes this server to other datacenters.
+    "ports.serf_wan" => wan.port = |it| Some(u16::try_from(it.value()?.to_i128()?).ok()),
+        flag("serf-wan-port"), default("8302"),
+        show(|c| json!(c.wan.port.map_or(-1, i32::from)));
+
+    /// Servers of other datacenters to link with: addresses, DNS names, or `provider=... key=value`
+    /// strings. Only for servers. May be repeated.
+    "retry_join_wan" => wan.retry_join = sources, flag("retry-join-wan");
+
+    /// Alias for retry_join_wan. May be repeated.
+    "start_join_wan" => wan.start_join = sources, flag("join-wan");
+
+    /// Maximum delay between attempts for each retry_join_wan entry. Early retries come sooner.
+    "retry_interval_wan" => wan.retry_interval = |it| positive(it),
+        flag("retry-interval-wan"), default("30s");
+
+    /// How long a datacenter stays listed while none of its servers answers. At least 8h.
+    "reconnect_timeout_wan" => wan.reconnect_timeout = |it| Some(positive(it)?.max(RECONNECT_MIN)),
+        default("72h");
+
+    /// In HTTP and DNS, show the wan addresses of nodes and services in other datacenters.
+    "translate_wan_addrs" => wan.translates, default("false");
+}
+
+/// Any other duration leaves the default.
+fn positive(it: &Reader<'_>) -> Option<Duration> {
+    duration(it.text()?).ok().filter(|time| !time.is_zero())
+}
+
+/// Reads a list of sources, and leaves out with a warning those that cannot be used.
+fn sources(it: &mut Reader<'_>) -> Option<Texts> {
+    let (key, mut sources) = (it.setting.key, Vec::new());
+    for value in it.elements()? {
+        let text = value.as_str().unwrap_or_default().trim();
+        let read = if text.is_empty() {
+            continue;
+        } else if it.config.mode != Mode::Server {
+            Err("only servers link datacenters".to_owned())
+        } else if it.config.wan.port.is_none() {
+            Err("ports.serf_wan is -1".to_owned())
+        } else {
+            expand(it, text)
+        };
+        match read {
+            Ok(more) => sources.extend(more),
+            Err(why) => {
+                let shown = mask::query(text);
+                let why = mask::phrase(&why, text);
+                it.report.warn(format!("{key} {shown:?} is ignored: {why}"));
+            }
+        }
+    }
+    Some(Texts::new(sources))
+}
+
+fn expand(it: &Reader<'_>, text: &str) -> Result<Vec<String>, String> {
+    if JoinSource::is_query(text) {
+        JoinSource::parse(text).map_err(|error| format!("it {}", error.why))?;
+        return (it.check_query)(text).map(|()| vec![text.to_owned()]);
+    }
+    let expanded = it.machine.expand(text).map_err(|why| format!("it {why}"))?;
+    let checked = |address: &str| match JoinSource::parse(address) {
+        Ok(_) => Ok(address.to_owned()),
+        Err(error) => Err(format!("it {}", error.why)),
+    };
+    expanded.split_whitespace().map(checked).collect()
+}
