@@ -13,6 +13,7 @@ mod consul_directory;
 mod consul_failures;
 mod coordinates;
 mod damaged_snapshots;
+mod datacenters;
 mod discover;
 mod dns;
 mod enrol;

@@ -53,6 +53,56 @@ fn web(port: u16, tag: &str, status: Health) -> Command {
 }
 
 #[tokio::test]
+async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_that_it_names() {
+    use crate::agent::protocol::wan::Target;
+    use crate::agent::protocol::{Request, Response, decode, encode_request_to};
+    use crate::rpc::{Identity, Pool};
+
+    let agent = server().await;
+    agent.wait_until_ready().await;
+    let says = agent.node().own().says;
+    let (own, other) = (says.cluster.unwrap(), ClusterId::new(2));
+    let (name, none) = ("s2".parse().unwrap(), tokio::sync::watch::channel(None).1);
+    let pool = Pool::new(Identity::new(
+        says.node_id,
+        name,
+        "dc2".parse().unwrap(),
+        none,
+    ));
+    let send = async |to: Option<(&str, ClusterId)>, request: &Request| {
+        let target = to.map(|(name, cluster)| Target {
+            datacenter: name.to_owned(),
+            clusters: Some((cluster, other)),
+        });
+        let payload = encode_request_to(target, true, &ApiCaller::default(), request).unwrap();
+        let (addr, patience) = (says.server().unwrap().rpc_addr, Duration::from_secs(20));
+        let answer = pool.call(addr, payload, patience).await;
+        answer.ok().map(|bytes| decode::<Response>(&bytes).unwrap())
+    };
+    let served = send(Some(("dc1", own)), &Request::Leader).await;
+    assert!(matches!(served, Some(Response::Leader(Some(_)))));
+    for wrong in [("dc3", own), ("dc1", other)] {
+        let refused = send(Some(wrong), &Request::Leader).await;
+        assert!(matches!(refused, Some(Response::NotLinked(_))), "{wrong:?}");
+    }
+    let raft = Request::Raft(RaftMessage {
+        cluster: own,
+        has_committed: true,
+        message: bytes::Bytes::new(),
+    });
+    let enrolment = Request::Enrolment(crate::api::enrolment::Operation::Roots);
+    for request in [raft, enrolment, Request::GossipKeys] {
+        assert!(send(None, &request).await.is_none(), "{request:?}");
+        let refused = send(Some(("dc1", own)), &request).await;
+        assert!(
+            format!("{refused:?}").contains("do not cross"),
+            "{request:?}"
+        );
+    }
+    agent.stop().await;
+}
+
+#[tokio::test]
 async fn blocking_reads_wake_only_for_data_that_they_show() {
     let agent = server().await;
     let (node, source, caller) = (agent.node(), agent.source(), ApiCaller::default());

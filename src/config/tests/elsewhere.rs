@@ -59,6 +59,19 @@ fn unsupported_settings_warn_once() {
 }
 
 #[test]
+fn wan_settings_that_earlier_versions_ignored_still_let_the_agent_start() {
+    let text = "server = true retry_interval_wan = \"0s\" reconnect_timeout_wan = \"1s\" \
+                retry_max_wan = 1 retry_join_wan = [\"a:b:c d\", \"\", \"192.0.2.1\"]";
+    let told = warnings(text);
+    assert!(
+        told.len() == 1 && told[0].contains("is ignored"),
+        "{told:?}"
+    );
+    let told = warnings("retry_join_wan = [\"provider=aws secret_access_key=hunter2\"]");
+    assert!(told[0].contains("only servers") && !told[0].contains("hunter2"));
+}
+
+#[test]
 fn unsupported_security_setting_is_rejected() {
     for text in [
         "serf_lan_allowed_cidrs = [\"10.0.0.0/8\"]",

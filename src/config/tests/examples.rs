@@ -116,7 +116,7 @@ fn rows() -> [(&'static str, usize, Value); 14] {
         ),
         (
             "two-datacenters.hcl",
-            2,
+            1,
             json!({"datacenter": "paris", "raft_snapshot_threshold": 8192,
                 "raft_trailing_logs": 20480, "server_rejoin_age_max": "48h",
                 "tagged_addresses": {"wan": "192.0.2.7", "wan_ipv4": "192.0.2.7"}}),

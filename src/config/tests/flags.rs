@@ -48,6 +48,12 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("gossip_lan.gossip_interval", "\"300ms\"", ""),
     ("gossip_lan.gossip_nodes", "4", ""),
     ("gossip_lan.retransmit_mult", "5", ""),
+    ("ports.serf_wan", "-1", "-1"),
+    ("retry_join_wan", "[\"192.0.2.1\"]", "192.0.2.1"),
+    ("start_join_wan", "[\"192.0.2.1\"]", "192.0.2.1"),
+    ("retry_interval_wan", "\"5s\"", "5s"),
+    ("reconnect_timeout_wan", "\"9h\"", ""),
+    ("translate_wan_addrs", "true", ""),
     ("tls.defaults.ca_file", "\"/etc/quorate/ca.pem\"", ""),
     ("tls.defaults.ca_path", "\"/etc/quorate/ca\"", ""),
     ("tls.defaults.cert_file", "\"/etc/quorate/own.pem\"", ""),
@@ -260,7 +266,7 @@ pub(super) fn sample(key: &str, in_file: &str) -> String {
 /// Other flags that a sample needs to be valid.
 pub(super) fn company(key: &str) -> &'static [&'static str] {
     match key {
-        "bootstrap" | "bootstrap_expect" => &["--server"],
+        "bootstrap" | "bootstrap_expect" | "retry_join_wan" | "start_join_wan" => &["--server"],
         _ if key.starts_with("secure_join.secret") => &["--server"],
         "encrypt_accept" => &["--encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="],
         "secure_join.enabled" | "auto_encrypt.tls" | "auto_config.enabled" => {

@@ -17,6 +17,8 @@ fn empty_command_line_gives_defaults() {
         "rejoin_after_leave": false, "reconnect_timeout": "72h", "encrypt": null, "encrypt_accept": [],
         "encrypt_verify_incoming": true, "encrypt_verify_outgoing": true,
         "disable_keyring_file": false, "disable_coordinates": false,
+        "retry_join_wan": [], "start_join_wan": [], "retry_interval_wan": "30s",
+        "reconnect_timeout_wan": "72h", "translate_wan_addrs": false,
         "gossip_lan": {
             "probe_interval": "1s", "probe_timeout": "500ms", "suspicion_mult": 4,
             "gossip_interval": "200ms", "gossip_nodes": 3, "retransmit_mult": 4
@@ -62,7 +64,7 @@ fn empty_command_line_gives_defaults() {
         "advertise_addr_wan_ipv4": null, "advertise_addr_wan_ipv6": null, "tagged_addresses": {},
         "client_addr": "127.0.0.1",
         "serf_lan": "0.0.0.0",
-        "ports": { "server": 8300, "serf_lan": 8301, "http": 8500, "https": -1, "dns": 8600 },
+        "ports": { "server": 8300, "serf_lan": 8301, "serf_wan": 8302, "http": 8500, "https": -1, "dns": 8600 },
         "addresses": { "http": "127.0.0.1", "https": "127.0.0.1", "dns": "127.0.0.1" },
         "ui_config": { "enabled": false, "content_path": "/ui/", "label": null },
         "http_config": {

@@ -39,7 +39,12 @@ impl Pki {
 
     /// Makes a certificate, and returns the paths of the certificate and its key.
     fn make(&self, role: &str) -> (PathBuf, PathBuf) {
-        let made = self.run(&["cert", "create", &format!("-{role}")]);
+        self.make_in(role, "dc1")
+    }
+
+    fn make_in(&self, role: &str, datacenter: &str) -> (PathBuf, PathBuf) {
+        let (role, datacenter) = (format!("-{role}"), format!("-dc={datacenter}"));
+        let made = self.run(&["cert", "create", &role, &datacenter]);
         let told = String::from_utf8(made.stdout).unwrap();
         let saved: Vec<&str> = told
             .lines()
@@ -53,6 +58,13 @@ impl Pki {
 
     fn ca(&self) -> PathBuf {
         self.dir.join("consul-agent-ca.pem")
+    }
+
+    /// Like [`Self::mutual`], for a server of this datacenter.
+    pub(super) fn server_of(&self, world: &World, name: &str, datacenter: &str) -> PathBuf {
+        let own = self.make_in("server", datacenter);
+        let strict = ["verify_incoming = true", "true"];
+        write(world, name, &self.ca(), &own, strict)
     }
 
     /// A configuration file with the strictest settings and a new certificate for a role.
