@@ -122,8 +122,7 @@ pub struct Setting {
     /// Deprecated top-level names for this setting. They still work, but cause a warning.
     pub(crate) former: &'static [&'static str],
     /// For an unsupported setting, the values that cause no warning or error. These values ask for
-    /// what Quorate does anyway, such as `false` for `acl.enabled`. An entry written as `=key`
-    /// stands for the current value of the setting `key`.
+    /// what Quorate does anyway, such as `false` for `acl.enabled`.
     pub(crate) harmless: &'static [&'static str],
     /// The name of a boolean setting that switches this feature on. If that switch is false, this
     /// setting has no effect.

@@ -36,14 +36,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
 fn is_harmless(it: &Reader<'_>, value: &Value) -> bool {
     let (setting, text) = (it.setting, plain_text(value));
     let is_off = |key: &str| it.merged.find(key).and_then(Value::to_bool) == Some(false);
-    let harmless = |word: &&str| match word.strip_prefix('=') {
-        Some(key) => {
-            let other = it.merged.text(key).unwrap_or_default();
-            text.eq_ignore_ascii_case(other)
-        }
-        None => text == **word,
-    };
     text.is_empty()
         || setting.enabled_by.is_some_and(is_off)
-        || setting.harmless.iter().any(harmless)
+        || setting.harmless.iter().any(|word| text == **word)
 }

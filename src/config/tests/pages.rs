@@ -85,10 +85,7 @@ fn rows(title: &str, tests: &str, reason: fn(&Setting) -> Option<&'static str>) 
 
 /// A value that causes no warning or error.
 fn held(word: &str) -> String {
-    match word.strip_prefix('=') {
-        Some(key) => format!("that of `{key}`"),
-        None => format!("`{word}`"),
-    }
+    format!("`{word}`")
 }
 
 #[test]
