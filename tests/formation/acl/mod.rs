@@ -2,6 +2,7 @@
 
 mod agents;
 mod commands;
+mod datacenters;
 mod gaps;
 mod objects;
 mod queries;

@@ -447,6 +447,8 @@ impl Replica {
             // An independent datacenter keeps its secrets to itself.
             if state.acls().is_copy() || accepted.is_some() {
                 secrets.extend(state.acls().global_secrets());
+                // It works here before the first copy, and must not depend on the primary afterwards.
+                secrets.extend(self.guard.config.initial_management.clone());
             }
             drop(state);
             pull.secrets = secrets.into();

@@ -1,0 +1,208 @@
+//! Tokens across datacenters: the primary, its secondaries, and what must never be deleted.
+
+use serde_json::{Value, json};
+
+use super::commands::{output, run};
+use super::{ROOT, Token, acl, get, put, send};
+use crate::support::{Agent, World, eventually};
+
+const PRIMARY: &str = "-hcl=primary_datacenter = \"DC1\"";
+const COPIES_ALL: &str =
+    "-hcl=acl { enable_token_replication = true tokens { replication = \"root-s3cret\" } }";
+
+/// Starts the only server of datacenter `n`, which looks for that of dc1.
+async fn server(world: &World, n: u8, more: &[&str]) -> Agent {
+    let own = [
+        format!("-datacenter=dc{n}"),
+        format!("-retry-join-wan={}", world.addr(1)),
+        acl("deny", ""),
+    ];
+    let mut flags = vec!["-server", "-bootstrap-expect=1", "-retry-interval-wan=1s"];
+    flags.extend(own.iter().map(String::as_str).chain(more.iter().copied()));
+    let server = world.agent(n, &flags);
+    server.led().await;
+    server
+}
+
+/// Waits until the status of replication is as wanted.
+async fn status(agent: &Agent, is_wanted: impl Fn(&Value) -> bool) -> Value {
+    eventually("replication has the wanted status", || async {
+        let (_, text) = agent.try_get("/v1/acl/replication").await?;
+        serde_json::from_str(&text).ok().filter(&is_wanted)
+    })
+    .await
+}
+
+fn has_copied(status: &Value) -> bool {
+    status["LastSuccess"].as_str().is_some_and(|it| it > "1")
+}
+
+async fn write(agent: &Agent, token: &str, path: &str) -> u16 {
+    let path = format!("kv/{path}");
+    send(agent, token, "PUT", &path, &json!(1)).await.status
+}
+
+async fn until_write(agent: &Agent, token: &str, path: &str, wanted: u16) {
+    eventually(&format!("a write of {path} gives {wanted}"), || async {
+        (write(agent, token, path).await == wanted).then_some(())
+    })
+    .await;
+}
+
+async fn warns(agent: &Agent, code: &str) {
+    eventually(code, || async {
+        let why = get(agent, ROOT, "agent/why").await;
+        why.text.contains(code).then_some(())
+    })
+    .await;
+}
+
+async fn create(agent: &Agent, token: Value) -> String {
+    let created = put(agent, "acl/token", token).await;
+    created["SecretID"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test]
+async fn secondaries_follow_the_primary_and_outlast_it() {
+    let world = World::new();
+    let (mut primary, mut full, lazy) = tokio::join!(
+        server(&world, 1, &[PRIMARY]),
+        server(&world, 2, &[PRIMARY, COPIES_ALL]),
+        server(&world, 3, &[PRIMARY]),
+    );
+    for secondary in [&full, &lazy] {
+        status(secondary, has_copied).await;
+        follows(&primary, secondary).await;
+    }
+    let kept = Token::create(&primary, "key_prefix * write").await;
+    assert_eq!(write(&lazy, &kept.secret, "a").await, 200);
+    let links = json!([{"ID": kept.policy["ID"]}]);
+    let local = create(&full, json!({"Policies": links, "Local": true})).await;
+    assert_eq!(write(&full, &local, "a").await, 200);
+    assert_eq!(write(&primary, &local, "a").await, 403);
+    let seen = get(&full, &local, "catalog/nodes?dc=dc1").await;
+    assert_eq!(seen.json(), json!([]), "it is anonymous there");
+    eventually("dc2 has the token", || async {
+        (get(&full, ROOT, &kept.path).await.status == 200).then_some(())
+    })
+    .await;
+
+    primary.kill().await;
+    full.kill().await;
+    full.restart();
+    full.led().await;
+    for secondary in [&full, &lazy] {
+        assert_eq!(write(secondary, &kept.secret, "a").await, 200);
+        assert_eq!(write(secondary, "unknown", "a").await, 403);
+    }
+    let local = create(&full, json!({"Policies": links, "Local": true})).await;
+    assert_eq!(write(&full, &local, "a").await, 200);
+    let global = send(&full, ROOT, "PUT", "acl/token", &json!({})).await;
+    assert_eq!(global.status, 500, "{}", global.text);
+}
+
+/// Checks that changes made on either side count in a secondary.
+async fn follows(primary: &Agent, secondary: &Agent) {
+    for home in [primary, secondary] {
+        let token = Token::create(home, "key_prefix a write; agent_prefix * read").await;
+        let own = get(secondary, &token.secret, "agent/self").await;
+        assert_eq!(own.json()["Config"]["PrimaryDatacenter"], "dc1");
+        assert_eq!(write(secondary, &token.secret, "a").await, 200);
+        assert_eq!(write(primary, &token.secret, "a").await, 200);
+        token.set_rules(home, "key_prefix b write").await;
+        until_write(secondary, &token.secret, "a", 403).await;
+        token.delete(home).await;
+        until_write(secondary, &token.secret, "b", 403).await;
+    }
+    let name = format!("p{}", rand::random::<u64>());
+    let rules = "key_prefix \"\" { policy = \"write\" }";
+    let policy = json!({"Name": name, "Rules": rules, "Datacenters": ["dc1"]});
+    put(primary, "acl/policy", policy).await;
+    let limited = create(primary, json!({"Policies": [{"Name": name}]})).await;
+    assert_eq!(write(secondary, &limited, "a").await, 403);
+    assert_eq!(write(secondary, &limited, "a?dc=dc1").await, 200);
+    let again = send(secondary, "", "PUT", "acl/bootstrap", &json!({})).await;
+    assert!(again.text.contains("primary datacenter dc1"), "{again:?}");
+}
+
+#[tokio::test]
+async fn empty_primary_deletes_nothing_until_it_is_accepted() {
+    let world = World::new();
+    let (mut primary, secondary) = tokio::join!(
+        server(&world, 1, &[]),
+        server(&world, 2, &[PRIMARY, COPIES_ALL]),
+    );
+    status(&secondary, has_copied).await;
+    let old = Token::create(&secondary, "key_prefix * write").await;
+    let node = json!([{"NodeName": "n2", "Datacenter": "dc2"}]);
+    let local = create(&secondary, json!({"NodeIdentities": node, "Local": true})).await;
+    let early = run(&secondary, ROOT, "acl|replication|accept").await;
+    assert!(early.stderr.contains("not held"), "{early:?}");
+
+    primary.kill().await;
+    world.wipe(1);
+    primary.restart();
+    primary.led().await;
+    until_write(&primary, ROOT, "a", 200).await;
+    output(&secondary, ROOT, &format!("join|-wan|{}", world.addr(1))).await;
+    let held = status(&secondary, |it| it["Held"].is_object()).await;
+    assert_eq!(held["Held"]["Objects"], 3, "a policy and two tokens");
+    warns(&secondary, "acl-replication-held").await;
+    assert_eq!(write(&secondary, &old.secret, "a").await, 200);
+
+    output(&secondary, ROOT, "acl|replication|accept").await;
+    assert_eq!(write(&secondary, &old.secret, "a").await, 403);
+    get(&secondary, &local, "acl/token/self").await.json();
+    let shown = output(&secondary, "", "acl|replication|status").await;
+    assert!(shown.contains("dc1") && !shown.contains("Held"), "{shown}");
+}
+
+#[tokio::test]
+async fn own_acls_work_as_before_until_the_operator_gives_them_up() {
+    let world = World::new();
+    let mut second = server(&world, 2, &[]).await;
+    let own = Token::create(&second, "key_prefix * write").await;
+    second.kill().await;
+    second = server(&world, 2, &[PRIMARY, COPIES_ALL]).await;
+    let without_primary = Token::create(&second, "key_prefix * write").await;
+    let mut primary = server(&world, 1, &[]).await;
+    status(&second, |it| it["Held"].is_object()).await;
+    let while_held = Token::create(&second, "key_prefix * write").await;
+    for token in [&own, &without_primary, &while_held] {
+        assert_eq!(write(&second, &token.secret, "a").await, 200);
+        assert_eq!(write(&primary, &token.secret, "a").await, 403);
+    }
+    output(&second, ROOT, "acl|replication|accept").await;
+    assert_eq!(write(&second, &own.secret, "a").await, 403);
+
+    // A secondary becomes a primary by its setting, and keeps the copy.
+    let copied = Token::create(&second, "key_prefix * write").await;
+    assert_eq!(write(&primary, &copied.secret, "a").await, 200);
+    primary.kill().await;
+    second.kill().await;
+    second = server(&world, 2, &[]).await;
+    assert_eq!(write(&second, &copied.secret, "a").await, 200);
+    Token::create(&second, "key_prefix * read").await;
+    let again = send(&second, "", "PUT", "acl/bootstrap", &json!({})).await;
+    assert_eq!(again.status, 403, "{}", again.text);
+}
+
+#[tokio::test]
+#[ignore = "waits 10 s for the warning"]
+async fn refused_replication_token_is_reported_and_revocations_still_arrive() {
+    let world = World::new();
+    let wrong = "-hcl=acl { enable_token_replication = true tokens { replication = \"wrong\" } }";
+    let flags = [PRIMARY, wrong];
+    let (primary, secondary) = tokio::join!(server(&world, 1, &[]), server(&world, 2, &flags));
+    status(&secondary, has_copied).await;
+    follows(&primary, &secondary).await;
+    warns(&secondary, "acl-replication-failing").await;
+    let unused = Token::create(&primary, "key_prefix * read").await;
+    let set = format!("acl|set-agent-token|replication|{ROOT}");
+    output(&secondary, ROOT, &set).await;
+    eventually("all tokens are copied", || async {
+        (get(&secondary, ROOT, &unused.path).await.status == 200).then_some(())
+    })
+    .await;
+    secondary.logged("warning cleared").await;
+}
