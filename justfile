@@ -102,6 +102,14 @@ simulate-succession SEED:
 simulate-fleet CLIENTS SEED:
     cargo run --release -p quorate-simulation -- --quiet --fleet {{CLIENTS}} {{SEED}}
 
+# Run three simulated datacenters with faults between them, and print it line by line: just simulate-wan 7
+simulate-wan SEED:
+    cargo run --release -p quorate-simulation -- --wan {{SEED}}
+
+# Measure the idle traffic and a remote read among twenty simulated datacenters: just simulate-datacenters 7
+simulate-datacenters SEED:
+    cargo run --release -p quorate-simulation -- --quiet --datacenters {{SEED}}
+
 # Run many simulations of all kinds, each in its own process, and print what failed: just simulate-many 2000 [FIRST]
 simulate-many N="200" FIRST="0":
     cargo run --release -p quorate-simulation -- --many {{N}} {{FIRST}}

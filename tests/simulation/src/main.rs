@@ -2,7 +2,8 @@
 //! its trace. `simulate --cold SEED` runs one cold start without faults, and `--succession SEED`
 //! replaces a cluster. A leading `--quiet` prints only the result.
 //! `simulate --fleet CLIENTS SEED` counts the lookups of many clients.
-//! `simulate --many N [FIRST]` runs the first three for many seeds, each in its own process,
+//! `--wan SEED` puts faults between three datacenters, and `--datacenters SEED` measures twenty.
+//! `simulate --many N [FIRST]` runs all but the fleet for many seeds, each in its own process,
 //! because the seed is global to the process.
 //!
 //! Exits with 0 if all checks pass. Otherwise prints a command that reproduces the failure and
@@ -26,6 +27,7 @@ mod season;
 mod security;
 mod story;
 mod succession;
+mod wan;
 mod world;
 
 use std::process::{Command, ExitCode, Output};
@@ -42,6 +44,8 @@ enum Run {
     Season,
     Cold,
     Succession,
+    Wan,
+    Datacenters,
 }
 
 /// The output label of a cold start's time to a leader.
@@ -76,6 +80,12 @@ fn main() -> ExitCode {
         ["--succession", seed] if number(seed).is_some() => {
             one(Run::Succession, number(seed).unwrap_or(0), is_told)
         }
+        ["--wan", seed] if number(seed).is_some() => {
+            one(Run::Wan, number(seed).unwrap_or(0), is_told)
+        }
+        ["--datacenters", seed] if number(seed).is_some() => {
+            one(Run::Datacenters, number(seed).unwrap_or(0), is_told)
+        }
         ["--fleet", clients, seed] => match (clients.parse(), number(seed)) {
             (Ok(clients), Some(seed)) => checked(seed, is_told, || fleet::run(clients, seed)),
             _ => usage(),
@@ -87,7 +97,8 @@ fn main() -> ExitCode {
 
 fn usage() -> ExitCode {
     println!(
-        "usage: simulate [--quiet] [--cold | --succession | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
+        "usage: simulate [--quiet] [--cold | --succession | --wan | --datacenters | --fleet CLIENTS] \
+         SEED | --many COUNT [FIRST]"
     );
     ExitCode::from(2)
 }
@@ -102,6 +113,8 @@ fn one(run: Run, seed: u64, is_told: bool) -> ExitCode {
             }
         }
         Run::Succession => succession::run(seed),
+        Run::Wan => wan::run(seed),
+        Run::Datacenters => wan::run_many(),
     })
 }
 
@@ -123,13 +136,15 @@ fn checked(seed: u64, is_told: bool, run: impl FnOnce()) -> ExitCode {
 }
 
 /// Runs the random-fault simulation for each seed, then the cold starts. Successions vary less, so
-/// they get a tenth of the seeds.
+/// they get a tenth of the seeds, and the runs with datacenters still fewer.
 fn many(count: u64, first: u64) -> ExitCode {
     let longest = Longest::default();
     let runs = [
         (Run::Season, count),
         (Run::Cold, count),
         (Run::Succession, count.div_ceil(10)),
+        (Run::Wan, count.div_ceil(20)),
+        (Run::Datacenters, count.div_ceil(200)),
     ];
     let held = runs.map(|(run, count)| all(run, count, first, &longest));
     let (led, joined) = (longest.led.into_inner(), longest.joined.into_inner());
@@ -161,6 +176,8 @@ fn all(run: Run, count: u64, first: u64, longest: &Longest) -> bool {
         Run::Season => "seasons",
         Run::Cold => "cold starts",
         Run::Succession => "successions",
+        Run::Wan => "runs with three datacenters",
+        Run::Datacenters => "runs with twenty datacenters",
     };
     println!(
         "{} {kind} held, {broken} did not, in {took} s",
@@ -186,6 +203,8 @@ fn report(run: Run, seed: u64, output: &Output) -> bool {
         Run::Season => "simulate",
         Run::Cold => "simulate-cold",
         Run::Succession => "simulate-succession",
+        Run::Wan => "simulate-wan",
+        Run::Datacenters => "simulate-datacenters",
     };
     println!("    its story: just {recipe} {seed}");
     false
@@ -198,6 +217,8 @@ fn child(run: Run, seed: u64) -> Output {
         Run::Season => None,
         Run::Cold => Some("--cold"),
         Run::Succession => Some("--succession"),
+        Run::Wan => Some("--wan"),
+        Run::Datacenters => Some("--datacenters"),
     });
     child.arg(seed.to_string()).output().unwrap()
 }

@@ -84,6 +84,10 @@ struct Inner {
     lives: BTreeMap<IpAddr, (bool, u64)>,
     views: BTreeMap<IpAddr, Vec<IpAddr>>,
     next_port: u16,
+    /// What the way between two /16 networks adds, in milliseconds.
+    distance_ms: u64,
+    /// The bytes that each address has sent to other /16 networks.
+    sent_far: BTreeMap<IpAddr, u64>,
 }
 
 enum Event {
@@ -142,6 +146,8 @@ impl Net {
             lives: BTreeMap::new(),
             views: BTreeMap::new(),
             next_port: 40_000,
+            distance_ms: 0,
+            sent_far: BTreeMap::new(),
         })))
     }
 
@@ -173,6 +179,17 @@ impl Net {
     /// Sets the network conditions.
     pub fn set_weather(&self, weather: Weather) {
         self.inner().weather = weather;
+    }
+
+    /// Sets the additional latency between two /16 networks, each way.
+    pub fn set_distance(&self, ms: u64) {
+        self.inner().distance_ms = ms;
+    }
+
+    /// The most bytes that one address has sent to other /16 networks since the last call.
+    pub fn take_most_sent_far(&self) -> u64 {
+        let sent = std::mem::take(&mut self.inner().sent_far);
+        sent.into_values().max().unwrap_or(0)
     }
 
     /// Blocks traffic from one address to another.
@@ -285,7 +302,7 @@ impl Net {
         }
         let copies = 1 + u8::from(inner.rng.random_bool(doubled));
         for _ in 0..copies {
-            let due = inner.arrival();
+            let due = inner.arrival() + inner.travel(from, to, bytes.len());
             let bytes = bytes.to_vec();
             inner.schedule(due, Event::Datagram { from, to, bytes });
         }
@@ -349,6 +366,17 @@ impl Inner {
     fn arrival(&mut self) -> u64 {
         let slowest = self.weather.slowest_ms;
         self.now + TICK_MS + self.rng.random_range(0..=slowest)
+    }
+
+    /// Counts bytes that leave their /16 network, and returns how much longer they take.
+    fn travel(&mut self, from: SocketAddr, to: SocketAddr, bytes: usize) -> u64 {
+        match (from.ip(), to.ip()) {
+            (IpAddr::V4(one), IpAddr::V4(other)) if one.octets()[..2] != other.octets()[..2] => {
+                *self.sent_far.entry(from.ip()).or_default() += bytes as u64;
+                self.distance_ms
+            }
+            _ => 0,
+        }
     }
 
     fn schedule(&mut self, due: u64, event: Event) {

@@ -66,6 +66,22 @@ impl Security {
         Arc::new(security)
     }
 
+    /// The secrets of another datacenter, with the same CA.
+    pub fn for_datacenter(&self, name: &str, join_tokens: usize) -> Arc<Self> {
+        let other = Self::new(join_tokens);
+        let server = Wish {
+            name: format!("server.{name}.consul"),
+            days: 300,
+            dns_names: Vec::new(),
+            addresses: Vec::new(),
+        };
+        let server = server.make(&self.file("ca"), &self.file("ca-key")).unwrap();
+        std::fs::copy(self.file("ca"), other.file("ca")).unwrap();
+        std::fs::write(other.file("server"), server.certificate).unwrap();
+        std::fs::write(other.file("server-key"), server.key).unwrap();
+        other
+    }
+
     fn file(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }

@@ -159,6 +159,9 @@ impl SimStream {
         if inner.rng.random_bool(loss) {
             due += RESEND_MS;
         }
+        if let Some((from, to)) = inner.pipes.get(&number).map(|it| (it.from, it.to)) {
+            due += inner.travel(from, to, bytes.len());
+        }
         let Some(pipe) = inner.pipes.get_mut(&number) else {
             return;
         };
