@@ -4,6 +4,7 @@
 //! the first server finds the second through a simulated EC2 API instead. Each line is a change that
 //! an agent noticed. With `--ui`, the agents keep running and serve their web pages until Ctrl-C.
 //! With `--secure`, a client joins a secured cluster with only a join token; that needs Linux.
+//! With `--wan`, datacenters in two simulated clouds find each other.
 
 #![expect(clippy::print_stdout, reason = "an example talks to a person")]
 
@@ -15,6 +16,8 @@
 mod ec2;
 #[path = "form_three/secure.rs"]
 mod secure;
+#[path = "form_three/wan.rs"]
+mod wan;
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -52,6 +55,8 @@ async fn main() -> Result<ExitCode, Failure> {
     let dir = tempfile::tempdir()?;
     if std::env::args().any(|word| word == "--secure") {
         secure::run(ip, dir.path()).await?;
+    } else if std::env::args().any(|word| word == "--wan") {
+        wan::run(dir.path()).await?;
     } else {
         form(dir.path()).await?;
     }
