@@ -38,7 +38,8 @@ settings! {
     "primary_datacenter" => acl.primary = |it| it.text().map(str::to_lowercase),
         was(&["acl_datacenter"]);
 
-    /// In a secondary datacenter, copy all global tokens, not only those that are used there.
+    /// In a secondary datacenter, copy all global tokens, not only those that are used there. A
+    /// secret file turns it on.
     "acl.enable_token_replication" => acl.replicates_tokens, default("false"),
         was(&["enable_acl_replication"]);
 
@@ -69,7 +70,7 @@ settings! {
     "acl.tokens.dns" => acl.tokens.dns, secret, reloaded;
 
     /// The token with which the servers of a secondary datacenter copy all policies and roles. It
-    /// needs acl:write in the primary.
+    /// needs acl:write in the primary. Defaults to the management token of a secret file.
     "acl.tokens.replication" => acl.tokens.replication, secret, reloaded,
         was(&["acl_replication_token"]);
 }

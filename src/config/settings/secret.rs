@@ -55,6 +55,9 @@ pub(super) fn check(it: &mut Reader<'_>) {
     if !is_given("acl.default_policy") {
         config.acl.default = DefaultPolicy::Deny;
     }
+    if !is_given("acl.enable_token_replication") {
+        config.acl.replicates_tokens = true;
+    }
     if !is_given("secure_join.allow_tokens") {
         config.enrolment.secure_join.allow_tokens = config.base.mode == Mode::Server;
     }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::commands::{output, run};
 use super::{ROOT, Token, acl, get, put, send};
-use crate::support::{Agent, World, eventually};
+use crate::support::{Agent, World, eventually, quorate};
 
 const PRIMARY: &str = "-hcl=primary_datacenter = \"DC1\"";
 const COPIES_ALL: &str =
@@ -205,4 +205,41 @@ async fn refused_replication_token_is_reported_and_revocations_still_arrive() {
     })
     .await;
     secondary.logged("warning cleared").await;
+}
+
+#[tokio::test]
+async fn one_secret_file_serves_a_primary_and_a_secondary_that_enrols_alone() {
+    let world = World::new();
+    let file = world.path("secret").display().to_string();
+    quorate(&["secure-join", "init", &file], None).await;
+    let shown = quorate(&["secure-join", "show", "management-token", &file], None).await;
+    let root = shown.stdout.trim();
+    let secret = format!("-secret-file={file}");
+    let join = format!("-retry-join-wan={}", world.addr(1));
+    let flags = ["-server", "-bootstrap-expect=1", PRIMARY, &secret];
+    let mut primary = world.agent(1, &flags);
+    let more = ["-datacenter=dc2", "-retry-interval-wan=1s", &join];
+    let secondary = world.agent(2, &[&flags[..], &more].concat());
+    let copied = status(&secondary, has_copied).await;
+    assert_eq!(copied["ReplicationType"], "tokens", "{copied}");
+    assert_eq!(write(&secondary, root, "a?dc=dc1").await, 200);
+    assert_eq!(write(&secondary, root, "a").await, 200);
+    assert_eq!(write(&secondary, "", "a").await, 403);
+    let listed = get(&secondary, root, "acl/tokens").await.json();
+    assert_eq!(listed.as_array().unwrap().len(), 2, "with anonymous");
+
+    primary.kill().await;
+    let token = output(&secondary, root, "secure-join|token|create").await;
+    let token = format!("-join-token={}", token.trim());
+    let client = world.agent(3, &["-datacenter=dc2", &token, &world.list([2])[0]]);
+    eventually("the client has registered with its token", || async {
+        let found = get(&secondary, root, "catalog/node/n3").await;
+        found.text.contains("n3").then_some(())
+    })
+    .await;
+    client.led().await;
+    assert_eq!(write(&client, root, "a").await, 200);
+    let listed = get(&secondary, root, "acl/tokens").await.json();
+    let mut listed = listed.as_array().unwrap().iter();
+    assert!(listed.any(|it| it["Local"] == true), "that of the client");
 }

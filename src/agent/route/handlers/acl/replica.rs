@@ -141,7 +141,11 @@ impl Replica {
         };
         let of_query = of_query.and_then(|name| state.token_of_query(name));
         let all = caller.token.iter().chain(&of_query);
-        let unknown = all.filter(|it| state.acls().by_secret(it.expose()).is_none());
+        let of_servers = &self.guard.config.server_tokens;
+        let unknown = all.filter(|it| {
+            let secret = it.expose();
+            state.acls().by_secret(secret).is_none() && of_servers.iter().all(|own| *own != *secret)
+        });
         let is_asked = self.followed(&state).is_some();
         unknown.filter(|_| is_asked).cloned().collect()
     }
@@ -235,8 +239,17 @@ impl Replica {
         (call.answer)(link.ask(primary, caller, call.request).await?)
     }
 
+    /// The replication token. With a secret file, its management token is the default.
     fn token(&self) -> Option<Secret> {
-        self.link.get()?.token()
+        let config = &self.guard.config;
+        let has_secret_file = !config.server_tokens.is_empty();
+        let default = || {
+            config
+                .initial_management
+                .clone()
+                .filter(|_| has_secret_file)
+        };
+        self.link.get()?.token().or_else(default)
     }
 
     fn status(&self) -> ReplicationStatus {
