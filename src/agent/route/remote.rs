@@ -67,7 +67,7 @@ impl Router {
         // This is the only place where a caller, and so its token, leaves the datacenter.
         let sent = ApiCaller {
             is_server: false,
-            ..caller.clone()
+            ..local.guard().for_other_datacenter(caller.clone())
         };
         let payload = match protocol::encode_request_to(Some(target), false, &sent, request) {
             Ok(payload) => payload,

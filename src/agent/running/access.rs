@@ -150,9 +150,13 @@ impl Link for Weak<super::Parts> {
         caller: ApiCaller,
         request: Request,
     ) -> BoxFuture<'static, Result<Response, NodeError>> {
-        drop((caller, request));
-        let error = NodeError::Failed(format!("No path to datacenter {datacenter}"));
-        std::future::ready(Err(error)).boxed()
+        let router = self.upgrade().map(|parts| Arc::clone(&parts.router));
+        let caller = caller.in_datacenter(datacenter);
+        async move {
+            let router = router.ok_or(NodeError::NoServers)?;
+            router.forward(caller, request).await
+        }
+        .boxed()
     }
 }
 
