@@ -1,14 +1,15 @@
 //! Finds this program's own credentials and region, in the same way as a lookup does.
 
-use crate::common::instance::own_query;
-use crate::{AwsCredentials, Io, Limits, Lookup, ResolveError, Secret};
+use crate::{AwsCredentials, Io, Limits, Lookup, Query, ResolveError, Secret};
 
 use super::transport::Transport;
-use super::{account, default_region};
+use super::{NAME, account, default_region};
 
 fn transport(io: &Io) -> Result<Transport, ResolveError> {
+    // The only kind of query that needs no settings.
+    let query = Query::parse("provider=auto").map_err(|it| ResolveError::query(NAME, it))?;
     Ok(Transport::open(Lookup {
-        query: &own_query()?,
+        query: &query,
         io,
         limits: &Limits::default(),
     }))

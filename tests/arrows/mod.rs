@@ -79,6 +79,7 @@ const PROVIDER_MODULES: &[(&str, u8)] = &[
     ("conformance", 10),
     ("watch", 10),
     ("lib", 10),
+    ("aws_identity", 11),
     ("pages", 11),
     ("stand_ins", 11),
     ("lookups", 11),

@@ -99,3 +99,24 @@ impl Azure {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+    use super::*;
+
+    #[test]
+    fn each_version_of_a_token_gets_the_keys_of_its_issuer() {
+        let issuers = ["http://127.0.0.1:1/t/", "http://127.0.0.1:1/t/v2.0"];
+        let mut config = Loose::new(json!({ "Issuers": issuers })).unwrap();
+        let tokens = Azure::new(&mut config).ok().unwrap().tokens;
+        for (issuer, wanted) in [(issuers[0], 0), (issuers[1], 1), ("other", 0)] {
+            let payload = URL_SAFE_NO_PAD.encode(json!({ "iss": issuer }).to_string());
+            let chosen = Jwt::for_issuer_of(&tokens, &format!("a.{payload}.b")).unwrap();
+            let place = tokens.iter().position(|it| std::ptr::eq(it, chosen));
+            assert_eq!(place, Some(wanted), "{issuer}");
+        }
+    }
+}

@@ -13,7 +13,7 @@ async fn auto_encrypt_needs_a_token_for_the_node_and_serves_https() {
         cluster.world.addr(2),
         token["SecretID"]
     );
-    let [client, other] =
+    let [mut client, other] =
         [2, 3].map(|n| cluster.client(n, &[&cluster.trust(), &settings], Env::new()));
     cluster.admits(&client, "n2").await;
     other.logged("lacks permission 'node:write'").await;
@@ -24,11 +24,17 @@ async fn auto_encrypt_needs_a_token_for_the_node_and_serves_https() {
     client.logged("settings reloaded").await;
     serves_https_as(&cluster, &client, "n2.a.example").await;
     assert!(!client.log_text().contains("HTTPS is disabled"));
+
+    client.kill().await;
+    let flags = [&cluster.trust(), &settings, "-http-port=-1"];
+    let without_http = cluster.client(2, &flags, Env::new());
+    without_http.logged("agent running!").await;
+    serves_https_as(&cluster, &without_http, "server.example").await;
 }
 
 /// Checks that the client's certificate is valid for its address and for a name.
 async fn serves_https_as(cluster: &Secured, client: &Agent, name: &str) {
-    let roots = client.get_json("/v1/agent/connect/ca/roots").await;
+    let roots = cluster.get("/v1/agent/connect/ca/roots").await;
     let root = cluster
         .world
         .write("root.pem", roots["Roots"][0]["RootCert"].as_str().unwrap());
