@@ -46,7 +46,7 @@ impl Parts {
 
     /// Without a server that knows of other datacenters, a client lists its own.
     async fn listed(&self) -> Result<Vec<Listed>, NodeError> {
-        let members = self.gossip.members();
+        let members = self.gossip.servers();
         let is_asked = self.raft.is_some()
             || alive_servers(&members).any(|(it, _)| upgrade::runs(upgrade::V0_4, &it.says));
         if is_asked {

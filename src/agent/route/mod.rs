@@ -316,7 +316,7 @@ impl Router {
 
     /// The server that a client prefers. Those of earlier versions know no other datacenter.
     fn first_server(&self, needs_wan: bool) -> Result<Probe, NodeError> {
-        let members = needs_wan.then(|| self.gossip.members());
+        let members = needs_wan.then(|| self.gossip.servers());
         let fits = |it: &Probe| {
             let members = members.as_ref();
             members.is_none_or(|all| upgrade::server_runs(upgrade::V0_4, it.addr, all))

@@ -193,7 +193,7 @@ impl Datacenters {
     /// The servers of this cluster, with their WAN addresses. One whose address is not known yet
     /// keeps its LAN address if `has_all`, and is left out otherwise.
     fn own_servers(&self, has_all: bool) -> Vec<Member> {
-        let (members, own) = (self.inputs.gossip.members(), self.inputs.gossip.own());
+        let (members, own) = (self.inputs.gossip.servers(), self.inputs.gossip.own());
         let neighbours = lock(&self.neighbours);
         let servers = members.iter().filter_map(|member| {
             let lan = member.says.server()?.rpc_addr;
@@ -311,7 +311,7 @@ impl Datacenters {
         if !invites && !has_invited {
             return Vec::new();
         }
-        let (members, own) = (self.inputs.gossip.members(), self.inputs.gossip.own());
+        let (members, own) = (self.inputs.gossip.servers(), self.inputs.gossip.own());
         let others = other_servers(&members, own.node_id);
         let others: Vec<_> = others
             .filter(|it| upgrade::runs(upgrade::V0_4, &it.says))
