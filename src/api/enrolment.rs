@@ -23,6 +23,9 @@ pub(crate) enum Operation {
     },
     /// Deletes the join token with this id.
     DeleteToken(String),
+    /// Asks whether the node with this name, which has the CAs with these digests, should renew to
+    /// get the leader's. Since version 0.4.
+    HasOtherCas(String, Vec<[u8; 32]>),
 }
 
 impl Operation {
@@ -37,6 +40,9 @@ impl Operation {
     }
 
     pub(crate) const fn is_change(&self) -> bool {
-        !matches!(self, Self::Roots | Self::Nodes | Self::Tokens)
+        !matches!(
+            self,
+            Self::Roots | Self::Nodes | Self::Tokens | Self::HasOtherCas(..)
+        )
     }
 }

@@ -60,6 +60,11 @@ impl Predecessors {
         self.0.keys().copied().collect()
     }
 
+    /// Whether the clients of `cluster` may follow; `None` if it is no predecessor.
+    pub(crate) fn clients_follow(&self, cluster: ClusterId) -> Option<bool> {
+        self.0.get(&cluster).copied()
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }

@@ -26,7 +26,7 @@ pub(super) enum Cluster {
     Token(Token),
     /// List the enrolled nodes
     List(AgentOptions),
-    /// Shut a node out: servers refuse its certificate, and its token is deleted
+    /// Shut a node out: servers refuse its certificate; its token and services are deleted
     ///
     /// The node still knows the gossip key. Cut the machine off, then rotate that key.
     Revoke(Node),
@@ -116,7 +116,7 @@ impl Cluster {
     async fn send(&self, client: &Client) -> Result<Vec<String>, ClientError> {
         let line = match self {
             Self::List(_) => {
-                let columns = ["Node", "Method", "RenewTime", "Revoked"];
+                let columns = ["Node", "Method", "RenewTime", "LacksCA", "Revoked"];
                 return list(client, "/v1/secure-join/nodes", &columns).await;
             }
             Self::Token(Token::List(_)) => {

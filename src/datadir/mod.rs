@@ -199,6 +199,11 @@ impl DataDir {
         Ok(id)
     }
 
+    /// Replaces the stored node id of a client.
+    pub(crate) fn store_node_id(&self, id: NodeId) -> Result<(), DataDirError> {
+        self.backend.write(NODE_ID, id.to_string().as_bytes())
+    }
+
     /// Returns the stored raft id, or generates and stores a new one. Fails if the id is missing
     /// but a raft log exists, because a log must never be used under a new id.
     ///

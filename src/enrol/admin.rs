@@ -8,6 +8,7 @@ use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use super::duties::lacks;
 use super::{Issuer, Server};
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
@@ -41,9 +42,15 @@ impl Issuer {
         let change = match operation {
             Operation::Roots => return self.roots(server).await,
             Operation::RotateCa => return done(self.add_ca(server, false).await?),
-            Operation::Nodes => return Ok(state.enrolment().records().map(show_record).collect()),
+            Operation::Nodes => return Ok(self.nodes()),
+            Operation::HasOtherCas(name, cas) => {
+                return Ok((server.is_upgraded() && self.has_other_cas(name, cas)).into());
+            }
             Operation::Tokens => return Ok(tokens().map(show_token).collect()),
-            Operation::Revoke(name) => Change::Revoke(name.clone()),
+            Operation::Revoke(name) => {
+                let revoked = done(self.change(server, Change::Revoke(name.clone())).await?)?;
+                return self.deregister_revoked(server).await.map(|()| revoked);
+            }
             Operation::Forget(name) => Change::Forget(name.clone()),
             Operation::DeleteToken(id) => {
                 let digest = tokens()
@@ -75,12 +82,27 @@ impl Issuer {
         done(self.change(server, change).await?)
     }
 
+    fn nodes(&self) -> Value {
+        let (state, cas) = (self.raft.shared_state(), self.server_cas());
+        let lacks_ca = |it: &Record| cas.iter().any(|ca| lacks(&state, it, ca, &cas));
+        let records = state.enrolment().records();
+        records.map(|it| show_record(it, lacks_ca(it))).collect()
+    }
+
+    /// Compares this server's CAs with those that a node has, and with those recorded for it.
+    fn has_other_cas(&self, name: &str, held: &[Digest]) -> bool {
+        let (state, own) = (self.raft.shared_state(), self.server_cas());
+        let is_own =
+            |cas: &[Digest]| cas.len() == own.len() && own.iter().all(|it| cas.contains(it));
+        !(is_own(held) && state.server_cas_of(name).is_some_and(is_own))
+    }
+
     async fn create_token(
         &self,
         server: &impl Server,
         token: JoinToken,
     ) -> Result<Value, NodeError> {
-        if !self.settings.secure_join.allow_tokens {
+        if !self.policy.load().settings.secure_join.allow_tokens {
             return Err(invalid("set secure_join.allow_tokens on the servers first"));
         }
         let ca = self.tls.server_cas().into_iter().next();
@@ -140,7 +162,7 @@ fn show_token((digest, token): (&Digest, &JoinToken)) -> Value {
     })
 }
 
-fn show_record(record: &Record) -> Value {
+fn show_record(record: &Record, lacks_ca: bool) -> Value {
     let method = match &record.method {
         Method::AutoEncrypt => "auto_encrypt",
         Method::JoinToken => "join token",
@@ -153,6 +175,7 @@ fn show_record(record: &Record) -> Value {
         "Instance": record.instance,
         "AccessorID": record.accessor.as_deref().unwrap_or_default(),
         "RenewTime": rfc3339(record.renewed_ms),
+        "LacksCA": lacks_ca,
         "Revoked": record.is_revoked,
     })
 }

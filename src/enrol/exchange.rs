@@ -212,7 +212,7 @@ impl Client {
             proof,
         };
         let exchange = timeout(TIMEOUT, async {
-            message::send(&mut channel.stream, &request).await?;
+            message::send(&mut channel.stream, &(&request, own.generation)).await?;
             message::receive(&mut channel.stream).await
         });
         exchange

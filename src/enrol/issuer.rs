@@ -1,29 +1,35 @@
 //! The server's side of an enrolment. Only the leader decides; the others point to it.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use data_encoding::HEXLOWER;
 use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
+use super::decide::{self, Holder, Origin};
+use super::duties::Records;
 use super::message::{self, Proof, Request};
 use super::response::{Grant, Response};
 use super::rules::{Admitted, Denial, Rules, refused};
 use crate::acl::{self, ApiCaller, Authorizer, Body, Kind, Level, Object, Resource};
 use crate::api::NodeError;
+use crate::bootstrap::Predecessors;
 use crate::config::{EnrolmentConfig, Platform};
 use crate::gossip::Gossip;
 use crate::host::{Clock, LogLimiter, lock};
 use crate::login::Failure;
 use crate::raft::{Freshness, Raft};
-use crate::state::enrolment::{Admission, Basis, Change, Method, NO_RECORD, NodeCa, Record};
-use crate::state::{Applied, Command, EnrolmentCommand};
-use crate::tls::{self, Channel, NodeCertificate, Registry, Tls, sha256};
-use crate::types::{MemberStatus, NodeId};
+use crate::state::enrolment::{
+    Admission, Basis, Change, Method, NO_RECORD, NodeCa, Record, Replacement,
+};
+use crate::state::{Applied, Command, EnrolmentCommand, SERF_HEALTH};
+use crate::tls::{self, Channel, NodeCertificate, Tls, sha256};
+use crate::types::{Announcement, Health, MemberStatus, NodeId, NodeName};
 
 /// Maximum number of open enrolments. Each may hold 64 KiB.
 const CONNECTIONS_MAX: usize = 512;
@@ -45,6 +51,9 @@ pub(crate) trait Server: Sync {
     /// The rights of a caller.
     fn authorize(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError>;
 
+    /// Whether all servers run version 0.4 or later.
+    fn is_upgraded(&self) -> bool;
+
     /// Writes a command if this server is the leader.
     fn commit(&self, command: Command) -> impl Future<Output = Result<Applied, NodeError>> + Send;
 }
@@ -52,8 +61,8 @@ pub(crate) trait Server: Sync {
 /// Admits nodes and signs their certificates.
 #[derive(Debug)]
 pub(crate) struct Issuer {
-    pub(super) settings: EnrolmentConfig,
-    rules: Rules,
+    pub(super) policy: ArcSwap<Policy>,
+    predecessors: watch::Receiver<Predecessors>,
     pub(super) raft: Raft,
     pub(super) gossip: Gossip,
     pub(super) clock: Arc<Clock>,
@@ -63,23 +72,19 @@ pub(crate) struct Issuer {
     refusals: Mutex<LogLimiter<String>>,
 }
 
-/// The link from TLS back to the issuer. It is weak because raft's connections hold the `Tls`.
+/// Whom the servers admit. A reload replaces it.
 #[derive(Debug)]
-struct Records(Weak<Issuer>);
+pub(super) struct Policy {
+    pub(super) settings: EnrolmentConfig,
+    rules: Rules,
+}
 
-impl Registry for Records {
-    fn cas(&self) -> Vec<Vec<u8>> {
-        let cas = self.0.upgrade().map(|issuer| issuer.cas());
-        cas.into_iter().flatten().map(|ca| ca.certificate).collect()
-    }
-
-    fn is_enrolled(&self, name: &str, public_key: &[u8]) -> bool {
-        self.0.upgrade().is_some_and(|issuer| {
-            let state = issuer.raft.shared_state();
-            let record = state.enrolment().record(name);
-            record.is_some_and(|it| !it.is_revoked && it.public_key == public_key)
-        })
-    }
+/// The connection and the process that a request comes from.
+#[derive(Clone, Copy)]
+struct Caller {
+    addr: SocketAddr,
+    /// Unknown for clients of version 0.3.
+    generation: Option<u64>,
 }
 
 impl From<NodeError> for Denial {
@@ -98,10 +103,11 @@ impl Issuer {
         (raft, gossip): (Raft, Gossip),
         clock: Arc<Clock>,
         tls: Tls,
+        predecessors: watch::Receiver<Predecessors>,
     ) -> Result<Arc<Self>, tls::TlsError> {
         let issuer = Arc::new(Self {
-            settings,
-            rules,
+            policy: ArcSwap::from_pointee(Policy { settings, rules }),
+            predecessors,
             raft,
             gossip,
             clock,
@@ -110,12 +116,30 @@ impl Issuer {
             next_turn: Mutex::new(Instant::now()),
             refusals: Mutex::default(),
         });
-        if issuer.settings.admits_nodes() {
-            issuer
-                .tls
-                .admit_nodes(Arc::new(Records(Arc::downgrade(&issuer))))?;
-        }
+        issuer.admit_nodes()?;
         Ok(issuer)
+    }
+
+    /// Applies reloaded settings to all further enrolments and renewals.
+    pub(crate) fn reload(self: &Arc<Self>, settings: EnrolmentConfig, rules: Rules) {
+        self.policy.store(Arc::new(Policy { settings, rules }));
+        if let Err(error) = self.admit_nodes() {
+            warn!(target: "agent.server", %error, "cannot accept enrolments");
+        }
+    }
+
+    fn admit_nodes(self: &Arc<Self>) -> Result<(), tls::TlsError> {
+        if !self.policy.load().settings.admits_nodes() {
+            return Ok(());
+        }
+        self.tls
+            .admit_nodes(Arc::new(Records(Arc::downgrade(self))))
+    }
+
+    /// How long a new certificate is valid.
+    pub(super) fn lifetime_ms(&self) -> u64 {
+        let lifetime = self.policy.load().settings.secure_join.certificate_ttl();
+        lifetime.as_millis().try_into().unwrap_or_default()
     }
 
     /// Serves one enrolment.
@@ -128,8 +152,13 @@ impl Issuer {
             return debug!(addr = %from, "enrolment refused: limit reached");
         };
         let exchange = async {
-            let request = timeout(REQUEST_TIMEOUT, message::receive(&mut stream)).await??;
-            let response = self.respond(server, &request, &challenge, from).await;
+            let received = timeout(REQUEST_TIMEOUT, message::receive_request(&mut stream));
+            let (request, generation) = received.await??;
+            let caller = Caller {
+                addr: from,
+                generation,
+            };
+            let response = self.respond(server, &request, &challenge, caller).await;
             message::send(&mut stream, &response).await
         };
         if let Err(error) = timeout(TIMEOUT, exchange)
@@ -146,7 +175,7 @@ impl Issuer {
         server: &impl Server,
         request: &Request,
         challenge: &[u8; 32],
-        from: SocketAddr,
+        caller: Caller,
     ) -> Response {
         let mut view = self.raft.view();
         let led = timeout(LEADER_WAIT, view.wait_for(|view| view.leader.is_some())).await;
@@ -168,7 +197,8 @@ impl Issuer {
         if self.raft.read_barrier(Freshness::Lease).await.is_err() {
             return Response::NoLeader;
         }
-        let Denial { failure, detail } = match self.enrol(server, request, challenge).await {
+        let Denial { failure, detail } = match self.enrol(server, request, challenge, caller).await
+        {
             Ok(grant) => return Response::Granted(Box::new(grant)),
             Err(denial) => denial,
         };
@@ -176,7 +206,7 @@ impl Issuer {
         let key = format!("{failure}{detail}");
         if lock(&self.refusals).allow(key, Instant::now()).is_some() {
             let (member, error) = (request.name.as_str(), failure.to_string());
-            warn!(target: "agent.server", member, addr = %from, error, detail, "node not enrolled");
+            warn!(target: "agent.server", member, addr = %caller.addr, error, detail, "node not enrolled");
         }
         match failure {
             Failure::Refused(reason) => Response::Refused(reason),
@@ -189,22 +219,17 @@ impl Issuer {
         server: &impl Server,
         request: &Request,
         challenge: &[u8; 32],
+        caller: Caller,
     ) -> Result<Grant, Denial> {
         check_form(request, challenge, &self.tls.server_name()).map_err(refused)?;
         let own = self.gossip.own();
-        if request
-            .cluster
-            .zip(own.cluster)
-            .is_some_and(|(theirs, ours)| theirs != ours)
-        {
-            return Err(refused("the node is a member of another cluster"));
-        }
         let (admitted, basis) = self.verify(server, request, challenge).await?;
         let has_token = admitted.method != Method::AutoEncrypt
             && server.authorize(&ApiCaller::default())?.is_enforced();
         let now_ms = self.clock.now_ms();
-        let admission = Admission {
-            is_name_in_use: self.is_name_in_use(request, &admitted.method, now_ms),
+        let method = admitted.method.clone();
+        let mut admission = Admission {
+            is_name_in_use: false,
             token: has_token.then(|| node_token(request, own.datacenter.as_str(), now_ms)),
             basis,
             record: Record {
@@ -220,13 +245,27 @@ impl Issuer {
         };
         // A stranger must not be able to fill the log with refusals.
         let state = self.raft.shared_state();
-        state.enrolment().check(&admission).map_err(refused)?;
+        let holder = |name: &NodeName| self.holder(name, (request, caller), &method);
+        let origin = self.origin(request, &own);
+        let replaced = decide::admit(state.enrolment(), &mut admission, origin, holder);
+        let replaced = replaced.map_err(refused)?;
         if self.is_server(request.name.as_str()) {
             return Err(refused("a server has this name"));
         }
+        let is_new =
+            !replaced.is_empty() || state.enrolment().record(request.name.as_str()).is_none();
+        let change = if server.is_upgraded() {
+            Change::Replace(Box::new(Replacement {
+                admission,
+                replaced,
+                server_cas: self.server_cas(),
+            }))
+        } else {
+            state.enrolment().check(&admission).map_err(refused)?;
+            Change::Admit(admission)
+        };
         let ca = self.active_ca(server).await?;
-        let is_new = state.enrolment().record(request.name.as_str()).is_none();
-        if let Applied::Refused(reason) = self.change(server, Change::Admit(admission)).await? {
+        if let Applied::Refused(reason) = self.change(server, change).await? {
             return Err(refused(reason));
         }
         if is_new {
@@ -241,14 +280,14 @@ impl Issuer {
         request: &Request,
         challenge: &[u8; 32],
     ) -> Result<(Admitted, Basis), Denial> {
-        let name = request.name.as_str();
+        let (name, policy) = (request.name.as_str(), self.policy.load_full());
         let plain = |method| Admitted {
             method,
             instance: String::new(),
             proof: None,
         };
         let admitted = match &request.proof {
-            Proof::AclToken(token) if self.settings.auto_encrypt.allow_tls => {
+            Proof::AclToken(token) if policy.settings.auto_encrypt.allow_tls => {
                 let rights = server.authorize(&ApiCaller::with_token(token))?;
                 let verdict = rights.require(Resource::Node, Level::Write, name);
                 verdict.map_err(|denial| refused(denial.to_string()))?;
@@ -260,7 +299,8 @@ impl Issuer {
                 bearer,
             } => {
                 let proof = (Platform::parse(platform).map_err(refused)?, bearer.as_str());
-                self.rules
+                policy
+                    .rules
                     .check_platform(proof, &HEXLOWER.encode(challenge), name)
                     .await?
             }
@@ -268,11 +308,11 @@ impl Issuer {
                 return Ok((admitted, Basis::Record));
             }
             Proof::Key => return Err(refused(NO_RECORD)),
-            Proof::JoinToken(secret) if self.settings.secure_join.allow_tokens => {
+            Proof::JoinToken(secret) if policy.settings.secure_join.allow_tokens => {
                 return Ok((plain(Method::JoinToken), Basis::JoinToken(sha256(secret))));
             }
             Proof::JoinToken(_) => return Err(refused("secure_join.allow_tokens is not set")),
-            Proof::IntroToken(jwt) => self.rules.check_intro(jwt, name).await?,
+            Proof::IntroToken(jwt) => policy.rules.check_intro(jwt, name).await?,
         };
         Ok((admitted, Basis::Verified))
     }
@@ -281,9 +321,10 @@ impl Issuer {
     fn by_record(&self, request: &Request) -> Option<Admitted> {
         let state = self.raft.shared_state();
         let record = state.enrolment().record(request.name.as_str())?;
+        let policy = self.policy.load();
         let is_enabled = match record.method {
-            Method::JoinToken => self.settings.secure_join.allow_tokens,
-            Method::AutoConfig => self.settings.auto_config.authorization.is_some(),
+            Method::JoinToken => policy.settings.secure_join.allow_tokens,
+            Method::AutoConfig => policy.settings.auto_config.authorization.is_some(),
             Method::AutoEncrypt | Method::Platform(_) => false,
         };
         (is_enabled && record.public_key == request.public_key).then(|| Admitted {
@@ -293,30 +334,59 @@ impl Issuer {
         })
     }
 
-    fn is_server(&self, name: &str) -> bool {
+    pub(super) fn is_server(&self, name: &str) -> bool {
         let peers = self.raft.status().peers;
         peers
             .iter()
             .any(|it| it.peer.name.eq_ignore_ascii_case(name))
     }
 
-    fn is_name_in_use(&self, request: &Request, method: &Method, now_ms: u64) -> bool {
-        let members = self.gossip.named(request.name.as_str());
-        let mut named = members.iter().peekable();
-        // With `auto_encrypt` the joiner has the gossip key, and may be a member already.
-        let is_member = *method == Method::AutoEncrypt;
-        if named.peek().is_none() && !is_member {
-            let state = self.raft.shared_state();
-            let record = state.enrolment().record(request.name.as_str());
-            // Without a record, it may be an external node, which has no agent.
-            return record.map_or_else(
-                || state.has_node(request.name.as_str()),
-                |it| now_ms.abs_diff(it.renewed_ms) < JOINING_MS,
-            );
+    fn origin(&self, request: &Request, own: &Announcement) -> Origin {
+        match request.cluster.zip(own.cluster) {
+            Some((theirs, ours)) if theirs != ours => {
+                let follow = self.predecessors.borrow().clients_follow(theirs);
+                follow.map_or(Origin::Elsewhere, |may_follow| Origin::Predecessor {
+                    may_follow,
+                })
+            }
+            _ => Origin::Here,
         }
-        named.any(|it| {
-            it.status == MemberStatus::Alive && !(is_member && it.says.node_id == request.node_id)
-        })
+    }
+
+    fn holder(
+        &self,
+        name: &NodeName,
+        (request, caller): (&Request, Caller),
+        by: &Method,
+    ) -> Holder {
+        let (named, state) = (self.gossip.named(name.as_str()), self.raft.shared_state());
+        let record = state.enrolment().record(name.as_str());
+        // With `auto_encrypt` the joiner has the gossip key, and needs no enrolment to be a member.
+        let is_weak = *by == Method::AutoEncrypt && record.is_none_or(|it| it.method == *by);
+        // The catalog shows the node id to many, while the generation is that of one process.
+        let is_joiner = |says: &Announcement| {
+            let is_there = says.gossip_addr.ip() == caller.addr.ip();
+            let is_process = caller
+                .generation
+                .map_or(is_there, |it| it == says.generation);
+            says.node_id == request.node_id && says.server().is_none() && (is_process || is_weak)
+        };
+        let alive = || named.iter().filter(|it| it.status == MemberStatus::Alive);
+        // An external node has no agent, and gossip may not know a new or a healthy node yet.
+        let is_unlisted = named.is_empty() && !is_weak && {
+            let now_ms = self.clock.now_ms();
+            let has_failed = state.health(name.as_str(), SERF_HEALTH) == Some(Health::Critical);
+            let id = state.node_id(name.as_str()).filter(|_| !has_failed);
+            id.is_some_and(|id| id != request.node_id)
+                || record.is_some_and(|it| now_ms.abs_diff(it.renewed_ms) < JOINING_MS)
+        };
+        if is_unlisted || alive().any(|it| !is_joiner(&it.says)) {
+            Holder::Other
+        } else if alive().next().is_some() {
+            Holder::Joiner
+        } else {
+            Holder::Nobody
+        }
     }
 
     fn grant(&self, request: &Request, ca: &NodeCa) -> Result<Grant, Denial> {
@@ -324,14 +394,14 @@ impl Issuer {
         let record = state.enrolment().record(request.name.as_str());
         let record = record.filter(|it| it.public_key == request.public_key && !it.is_revoked);
         let record = record.ok_or_else(|| refused("the record was changed meanwhile"))?;
-        let lifetime = self.settings.secure_join.certificate_ttl();
+        let lifetime_ms = self.lifetime_ms();
         let certificate = NodeCertificate {
             name: request.name.as_str(),
             public_key: &request.public_key,
             dns_names: &request.dns_names,
             addresses: &request.addresses,
             now_ms: self.clock.now_ms(),
-            lifetime,
+            lifetime: Duration::from_millis(lifetime_ms),
         };
         let certificate = certificate.sign(&ca.certificate, &ca.key);
         let token = record
@@ -345,7 +415,7 @@ impl Issuer {
         let gets_secrets = record.method != Method::AutoEncrypt;
         Ok(Grant {
             certificate: certificate.map_err(|error| refused(error.to_string()))?,
-            lifetime_ms: lifetime.as_millis().try_into().unwrap_or_default(),
+            lifetime_ms,
             server_cas: self.tls.server_cas(),
             servers: servers.map(|it| it.says.gossip_addr).collect(),
             gossip_keys: self.gossip.keys().filter(|_| gets_secrets),

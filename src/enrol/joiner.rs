@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -10,18 +11,28 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
+use super::decide::{Credentials, Occasion, proves};
 use super::exchange::{AgentToken, Client, JoinFailure};
 use super::response::Grant;
 use crate::acl::Secret;
+use crate::api::enrolment::Operation;
 use crate::config::ProofKind;
-use crate::datadir::DataDir;
+use crate::datadir::{DataDir, DataDirError};
 use crate::gossip::{Gossip, Key, Keys};
 use crate::host::lock;
-use crate::tls::{Fault, Issued, Tls};
-use crate::types::{MemberStatus, NodeName, Reason};
+use crate::tls::{Fault, Issued, Tls, sha256};
+use crate::types::{Announcement, MemberStatus, NodeName, Reason};
+use crate::why::Warning;
 
 /// The name of the record in the data directory.
 const RECORD: &str = "enrolment";
+/// The record with the key for a new name, while [`RECORD`] has credentials for the former one.
+const NEXT_RECORD: &str = "enrolment-next";
+/// How long a failure is reported, unless an attempt follows: longer than the longest backoff.
+const FAILURE_KEPT: Duration = Duration::from_secs(75);
+/// After a change at the servers, clients spread their questions over this time for each member. So
+/// the leader gets about 100 a second, half of the renewals that it decides.
+const SPREAD: Duration = Duration::from_millis(10);
 /// How often the certificate is looked at, and the first backoff of a renewal.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum backoff of a renewal. At least a fifth of a day is left when it begins.
@@ -52,8 +63,34 @@ pub(crate) struct Joiner {
     dir: DataDir,
     https: Tls,
     stored: Mutex<Stored>,
-    /// Held during an enrolment, so that several join sources cause only one.
-    turn: tokio::sync::Mutex<()>,
+    /// The name of stored credentials that this run cannot use.
+    former: Option<NodeName>,
+    /// Whether the leader has other CAs than those that it gave this client.
+    has_other_cas: AtomicBool,
+    /// The last attempt, if it failed in a way that an operator can repair.
+    failure: Mutex<Option<(Reason, Warning, Instant)>>,
+    /// Held during an enrolment, so that several join sources cause only one. Has the earliest time
+    /// of the next attempt at a successor, and the pause after that.
+    turn: tokio::sync::Mutex<(Instant, Duration)>,
+}
+
+/// The name under which this data directory was enrolled, if that is not `name`. The directory may
+/// then be a copy, so its node id must not be used. Does blocking I/O.
+pub(crate) fn former_name(dir: &DataDir, name: &NodeName) -> Option<NodeName> {
+    let stored = dir.load::<Stored>(RECORD).ok()??;
+    (stored.held.is_some() && !stored.name.is_same(name)).then_some(stored.name)
+}
+
+/// The warning for a client that has enrolled, but has no setting that says so any more. Does
+/// blocking I/O.
+pub(crate) fn unused_enrolment(dir: &DataDir) -> Option<Warning> {
+    dir.load::<Stored>(RECORD).ok()??.held?;
+    Some(Warning::new(
+        "this agent has enrolled, but is no longer configured to use what it was issued",
+        "Put `-join-token`, `-join-token-file` or the setting with which it enrolled back, and \
+         restart it; a spent token will do. If it should not enrol any more, delete \
+         `enrolment.record` in its data directory.",
+    ))
 }
 
 impl fmt::Debug for Joiner {
@@ -68,11 +105,14 @@ impl Joiner {
     /// # Errors
     /// The stored record cannot be read.
     pub(crate) async fn open(client: Client, dir: DataDir, https: Tls) -> Result<Self, String> {
-        let stored = dir.work(|dir| dir.load::<Stored>(RECORD)).await;
-        let stored = stored.map_err(|error| error.to_string())?;
+        let load = |dir: &DataDir| -> Result<[Option<Stored>; 2], DataDirError> {
+            Ok([dir.load(RECORD)?, dir.load(NEXT_RECORD)?])
+        };
+        let [last, next] = dir.work(load).await.map_err(|error| describe(&error))?;
         let name = &client.config.node_name;
-        let mut stored = match stored.filter(|it| it.name.is_same(name)) {
-            Some(stored) => stored,
+        let mut own = last.iter().chain(&next).filter(|it| it.name.is_same(name));
+        let mut stored = match own.next() {
+            Some(stored) => stored.clone(),
             None => Stored {
                 name: name.clone(),
                 key: KeyPair::generate()
@@ -85,12 +125,22 @@ impl Joiner {
         stored
             .held
             .take_if(|it| it.is_certificate_only != is_certificate_only);
+        let unused = last.filter(|_| stored.held.is_none());
+        let (former, unused) = unused.and_then(|it| Some((it.name, it.held?))).unzip();
+        // The servers are the same, and their CA may be newer than the configured one.
+        if let Some(Held { grant, .. }) = unused {
+            let learnt = client.tls.learn_cas(grant.server_cas);
+            learnt.map_err(|error| error.to_string())?;
+        }
         let joiner = Self {
             client,
             dir,
             https,
             stored: Mutex::new(stored.clone()),
-            turn: tokio::sync::Mutex::default(),
+            former,
+            has_other_cas: AtomicBool::new(false),
+            failure: Mutex::default(),
+            turn: (Instant::now(), CHECK_INTERVAL).into(),
         };
         joiner.apply(stored)?;
         Ok(joiner)
@@ -140,7 +190,7 @@ impl Joiner {
         targets: &[SocketAddr],
     ) -> Result<(), JoinFailure> {
         let _turn = self.turn.lock().await;
-        if lock(&self.stored).held.is_some() {
+        if !self.proves(gossip, Occasion::BeforeJoin, false) {
             return Ok(());
         }
         let enrolled = self
@@ -162,7 +212,8 @@ impl Joiner {
         gossip: &Gossip,
         targets: &[SocketAddr],
     ) -> Result<bool, JoinFailure> {
-        if self.client.kind == ProofKind::AclToken {
+        let has_own_key = self.client.kind == ProofKind::AclToken;
+        if has_own_key || !self.proves(gossip, Occasion::KeyMismatch, true) {
             return Ok(false);
         }
         let _turn = self.turn.lock().await;
@@ -175,6 +226,65 @@ impl Joiner {
         }
     }
 
+    /// Enrols at the `servers` of a cluster that claims to replace this client's, and has refused
+    /// its certificate. Does nothing while an earlier attempt backs off.
+    pub(crate) async fn follow(
+        &self,
+        gossip: &Gossip,
+        servers: Vec<SocketAddr>,
+        own_has_leader: bool,
+    ) {
+        let mut turn = self.turn.lock().await;
+        let (earliest, pause) = *turn;
+        if Instant::now() < earliest
+            || !self.proves(gossip, Occasion::Successor { own_has_leader }, true)
+        {
+            return;
+        }
+        if let Err(JoinFailure { error, .. }) = self.enrol(gossip, servers, false).await {
+            warn!(target: "agent", error, "the successor of this client's cluster needs a new proof");
+        }
+        let earliest = Instant::now() + pause.mul_f64(rand::random_range(0.5..1.0));
+        *turn = (earliest, (pause * 2).min(BACKOFF_MAX));
+    }
+
+    /// Why the last attempt failed, and what to do.
+    pub(crate) fn failure(&self) -> Option<(Reason, Warning)> {
+        let (reason, warning, at) = lock(&self.failure).clone()?;
+        (at.elapsed() < FAILURE_KEPT).then_some((reason, warning))
+    }
+
+    /// Asks the leader whether its CAs have changed, whenever a server announces something new.
+    /// `ask` returns `None` if it gets no answer. Never returns.
+    #[expect(clippy::infinite_loop, reason = "the agent's stop cancels the task")]
+    pub(crate) async fn watch_cas<F: Future<Output = Option<bool>>>(
+        self: Arc<Self>,
+        gossip: Gossip,
+        ask: impl Fn(Operation) -> F,
+    ) {
+        let (mut pause, mut asked_at) = (CHECK_INTERVAL, Vec::new());
+        loop {
+            sleep(pause.mul_f64(rand::random_range(0.5..1.0))).await;
+            let servers =
+                alive_servers(&gossip, |it| Some((it.node_id, it.generation, it.version)));
+            if servers.is_empty() || servers == asked_at {
+                continue;
+            }
+            let count = u32::try_from(gossip.members().len()).unwrap_or(u32::MAX);
+            sleep(SPREAD.saturating_mul(count).mul_f64(rand::random())).await;
+            let Some(held) = lock(&self.stored).held.clone() else {
+                continue;
+            };
+            let cas = held.grant.server_cas.iter().map(|ca| sha256(ca)).collect();
+            let name = self.client.config.node_name.to_string();
+            pause = (pause * 2).min(BACKOFF_MAX);
+            if let Some(has_other_cas) = ask(Operation::HasOtherCas(name, cas)).await {
+                self.has_other_cas.store(has_other_cas, Ordering::Relaxed);
+                (pause, asked_at) = (CHECK_INTERVAL, servers);
+            }
+        }
+    }
+
     /// Renews the certificate when it is due or the servers refuse it. Never returns.
     #[expect(clippy::infinite_loop, reason = "the agent's stop cancels the task")]
     pub(crate) async fn renew(self: Arc<Self>, gossip: Gossip) {
@@ -183,15 +293,21 @@ impl Joiner {
             sleep(pause.mul_f64(rand::random_range(0.5..1.0))).await;
             let _turn = self.turn.lock().await;
             let troubles = self.client.tls.troubles(last_attempt.elapsed());
-            let is_refused = troubles.iter().any(|it| matches!(it.fault, Fault::Ours(_)));
-            let (is_due, servers) = (self.is_due(), server_addresses(&gossip));
+            // If this agent refuses a server, a new join token may have the pin of its CA.
+            let mut faults = troubles.iter().map(|it| &it.fault);
+            let is_refused = faults.any(|it| matches!(it, Fault::Ours(_) | Fault::Theirs(_)));
+            let is_due = self.is_due();
             let is_rejected = self.client.kind != ProofKind::AclToken
                 && self.client.tokens.get().is_some_and(|it| it.is_refused());
-            if !(is_due || is_refused || is_rejected) || servers.is_empty() {
+            if !self.proves(
+                &gossip,
+                Occasion::Routine,
+                is_due || is_refused || is_rejected,
+            ) {
                 pause = CHECK_INTERVAL;
                 continue;
             }
-            let renewed = self.enrol(&gossip, servers, false).await;
+            let renewed = self.enrol(&gossip, server_addresses(&gossip), false).await;
             last_attempt = Instant::now();
             pause = (pause * 2).min(BACKOFF_MAX);
             match renewed {
@@ -204,7 +320,19 @@ impl Joiner {
         }
     }
 
+    fn proves(&self, gossip: &Gossip, occasion: Occasion, is_doubtful: bool) -> bool {
+        let credentials = match lock(&self.stored).held {
+            None => Credentials::Missing,
+            Some(_) if is_doubtful => Credentials::Doubtful,
+            Some(_) => Credentials::Good,
+        };
+        proves(credentials, occasion, !server_addresses(gossip).is_empty())
+    }
+
     fn is_due(&self) -> bool {
+        if self.has_other_cas.load(Ordering::Relaxed) {
+            return true;
+        }
         let (stored, now_ms) = (lock(&self.stored), self.client.host.now_ms());
         // Also if the clock was set back.
         stored
@@ -220,11 +348,67 @@ impl Joiner {
         servers: Vec<SocketAddr>,
         is_joining: bool,
     ) -> Result<(), JoinFailure> {
+        let mut enrolled = self.try_enrol(gossip, servers, is_joining).await;
+        let failure = enrolled.as_mut().err().and_then(|it| self.explain(it));
+        *lock(&self.failure) = failure;
+        enrolled
+    }
+
+    /// Adds what this machine knows to a failure, and chooses the advice.
+    fn explain(&self, failure: &mut JoinFailure) -> Option<(Reason, Warning, Instant)> {
+        let (config, is_enrolled) = (&self.client.config, lock(&self.stored).held.is_some());
+        let (name, port) = (&config.node_name, config.ports.server);
+        let former = self
+            .former
+            .as_ref()
+            .filter(|it| !is_enrolled && !it.is_same(name));
+        let mut advice = match (failure.reason, self.client.kind) {
+            (Reason::Credentials, ProofKind::AclToken) => {
+                format!("Give {name} an agent token that may write its node.")
+            }
+            // It joins without a certificate if the servers issue none.
+            (_, ProofKind::AclToken) => return None,
+            (Reason::PeersUnreachable, _) if !is_enrolled => format!(
+                "Enrolment uses the server port. Start the servers, and allow TCP from {name} to \
+                 their port {port}. If they use another, set the same `ports.server` on {name}."
+            ),
+            (Reason::Credentials | Reason::TlsMismatch, ProofKind::JoinToken) => format!(
+                "Unless the node is revoked or its name is in use, create a new token with `quorate \
+                 secure-join token create` and give it to {name}. Nothing has to be deleted."
+            ),
+            (Reason::Credentials, _) => format!(
+                "Give {name} an identity that the servers' rules admit; the leader's log says which \
+                 claim failed. `quorate secure-join list` shows whether it is revoked."
+            ),
+            (Reason::TlsMismatch, _) => format!(
+                "Configure {name} with the CA that has signed the servers' certificates, and let \
+                 all servers admit nodes."
+            ),
+            _ => return None,
+        };
+        if let Some(former) = former {
+            failure.error = format!(
+                "enrolled as {former}, but now named {name}: {}",
+                failure.error
+            );
+            advice = format!("If this is still {former}, set `node_name` and restart it. {advice}");
+        }
+        let warning = Warning::new(failure.error.clone(), advice);
+        Some((failure.reason, warning, Instant::now()))
+    }
+
+    async fn try_enrol(
+        &self,
+        gossip: &Gossip,
+        servers: Vec<SocketAddr>,
+        is_joining: bool,
+    ) -> Result<(), JoinFailure> {
         let mut stored = lock(&self.stored).clone();
         if stored.held.is_none() {
-            self.store(stored.clone())
-                .await
-                .map_err(JoinFailure::local)?;
+            let record = self.former.as_ref().map_or(RECORD, |_| NEXT_RECORD);
+            let key = stored.clone();
+            let written = self.dir.work(move |dir| dir.store(record, &key)).await;
+            written.map_err(JoinFailure::local)?;
         }
         let grant = self
             .client
@@ -249,10 +433,11 @@ impl Joiner {
             is_certificate_only,
         });
         // On a full disk the agent runs with what it has, and enrols again after a restart.
-        if let Err(error) = self.store(stored.clone()).await {
+        if let Err(error) = self.store(stored.clone(), gossip).await {
             warn!(target: "agent", error, "cannot store the certificate");
         }
         self.apply(stored).map_err(JoinFailure::local)?;
+        self.has_other_cas.store(false, Ordering::Relaxed);
         if takes_keys {
             let gossip = gossip.clone();
             self.dir.work(move |_| gossip.adopt_keys(keys)).await;
@@ -270,9 +455,21 @@ impl Joiner {
         Ok(())
     }
 
-    async fn store(&self, stored: Stored) -> Result<(), String> {
-        let stored = self.dir.work(move |dir| dir.store(RECORD, &stored)).await;
-        stored.map_err(|error| error.to_string())
+    /// Stores new credentials, and with them the node id that a new name has brought.
+    async fn store(&self, stored: Stored, gossip: &Gossip) -> Result<(), String> {
+        let (has_former, node_id) = (self.former.is_some(), gossip.own().node_id);
+        let is_id_configured = self.client.config.node_id.is_some();
+        let written = self.dir.work(move |dir| {
+            if !has_former {
+                return dir.store(RECORD, &stored);
+            }
+            if !is_id_configured {
+                dir.store_node_id(node_id)?;
+            }
+            dir.store(RECORD, &stored)?;
+            dir.remove(NEXT_RECORD)
+        });
+        written.await.map_err(|error| describe(&error))
     }
 
     fn apply(&self, stored: Stored) -> Result<(), String> {
@@ -282,6 +479,8 @@ impl Joiner {
                 key: stored.key.clone(),
                 server_cas: grant.server_cas.clone(),
             };
+            let learnt = self.client.tls.learn_cas(grant.server_cas.clone());
+            learnt.map_err(|error| error.to_string())?;
             for tls in [&self.client.tls, &self.https] {
                 tls.set_issued(issued.clone())
                     .map_err(|error| error.to_string())?;
@@ -293,11 +492,19 @@ impl Joiner {
     }
 }
 
-/// The server ports of the servers that are alive.
-fn server_addresses(gossip: &Gossip) -> Vec<SocketAddr> {
+/// An error with its cause, such as the missing permission.
+fn describe(error: &DataDirError) -> String {
+    let cause = std::error::Error::source(error);
+    cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+}
+
+fn alive_servers<T>(gossip: &Gossip, pick: impl Fn(&Announcement) -> Option<T>) -> Vec<T> {
     let members = gossip.servers();
     let alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
-    alive
-        .filter_map(|it| Some(it.says.server()?.rpc_addr))
-        .collect()
+    alive.filter_map(|it| pick(&it.says)).collect()
+}
+
+/// The server ports of the servers that are alive.
+fn server_addresses(gossip: &Gossip) -> Vec<SocketAddr> {
+    alive_servers(gossip, |it| Some(it.server()?.rpc_addr))
 }

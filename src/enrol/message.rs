@@ -32,6 +32,16 @@ pub(crate) struct Request {
     pub(crate) proof: Proof,
 }
 
+/// Receives a request and the generation of the joiner's process. That follows the request since
+/// version 0.4, and earlier servers ignore it.
+pub(crate) async fn receive_request(
+    from: &mut (impl AsyncRead + Unpin),
+) -> io::Result<(Request, Option<u64>)> {
+    let body = receive_body(from).await?;
+    let (request, rest) = postcard::take_from_bytes(&body).map_err(io::Error::other)?;
+    Ok((request, postcard::from_bytes(rest).ok()))
+}
+
 /// Why a joiner should be admitted.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Proof {
@@ -68,13 +78,17 @@ pub(crate) async fn send(
 pub(crate) async fn receive<T: DeserializeOwned>(
     from: &mut (impl AsyncRead + Unpin),
 ) -> io::Result<T> {
+    postcard::from_bytes(&receive_body(from).await?).map_err(io::Error::other)
+}
+
+async fn receive_body(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let length = from.read_u32().await?;
     if length > BYTES_MAX {
         return Err(too_large());
     }
     let mut body = Vec::new();
     from.take(length.into()).read_to_end(&mut body).await?;
-    postcard::from_bytes(&body).map_err(io::Error::other)
+    Ok(body)
 }
 
 fn too_large() -> io::Error {

@@ -10,6 +10,8 @@
 //! A proof or a key never appears in a log or an error.
 
 mod admin;
+mod decide;
+mod duties;
 mod exchange;
 mod issuer;
 mod joiner;
@@ -22,5 +24,5 @@ mod tests;
 
 pub(crate) use exchange::{AgentToken, Client, JoinFailure};
 pub(crate) use issuer::{Issuer, Server};
-pub(crate) use joiner::Joiner;
+pub(crate) use joiner::{Joiner, former_name, unused_enrolment};
 pub(crate) use rules::Rules;

@@ -36,7 +36,7 @@ impl Registry for Pki {
         vec![self.node_ca.0.clone()]
     }
 
-    fn is_enrolled(&self, name: &str, public_key: &[u8]) -> bool {
+    fn is_enrolled(&self, name: &str, public_key: &[u8], _expires_ms: u64) -> bool {
         name == "web" && public_key == self.node_key.public_key_raw()
     }
 }

@@ -247,6 +247,12 @@ impl Gossip {
             .step(|machine, now| machine.announce(now, change))
     }
 
+    /// Raises the version of this agent's announcement, to tell the members that something has
+    /// changed which the announcement has no field for.
+    pub(crate) fn announce_again(&self) {
+        self.driver.step(|machine, now| machine.announce_again(now));
+    }
+
     /// This agent's announcement.
     pub fn own(&self) -> Announcement {
         self.driver

@@ -134,6 +134,12 @@ impl<S: Dispatch> Inbound<S> {
         Ok(())
     }
 
+    /// Whether the peer is a node that is revoked, unknown here, or without a valid certificate.
+    fn is_shut_out(&self) -> bool {
+        let name = self.remote.party.name.as_str();
+        self.node.as_ref().is_some_and(|node| !node.is(name))
+    }
+
     /// Whether no request is running and nothing waits to be written.
     fn is_idle(&self) -> bool {
         self.running.is_empty() && !self.outbox.has_work()
@@ -177,8 +183,7 @@ impl<S: Dispatch> Inbound<S> {
             return;
         }
         // For each request, so that a revocation counts at once.
-        let name = self.remote.party.name.as_str();
-        if self.node.as_ref().is_some_and(|node| !node.is(name)) {
+        if self.is_shut_out() {
             self.send(Kind::Refusal, id, Fault::not_enrolled().into());
             return;
         }
@@ -229,9 +234,13 @@ impl<S: Dispatch> Inbound<S> {
         let Some(Done { id, bytes, answer }) = propagate_panic(done) else {
             return;
         };
-        self.cancellable.remove(&id);
+        let is_read = self.cancellable.remove(&id).is_some();
         self.running_bytes = self.running_bytes.saturating_sub(bytes);
         match answer {
+            // A blocking read may have waited for minutes.
+            Ok(_) if is_read && self.is_shut_out() => {
+                self.send(Kind::Refusal, id, Fault::not_enrolled().into());
+            }
             Ok(payload) if payload.len() > self.shared.limits.payload_bytes => {
                 let reason = format!("the answer of {} bytes is too long", payload.len());
                 self.send(Kind::Refusal, id, reason.into());

@@ -79,6 +79,8 @@ pub struct State {
     #[serde(skip)]
     enrolment: enrolment::Enrolment,
     #[serde(skip)]
+    given_cas: enrolment::GivenCas,
+    #[serde(skip)]
     prepared: prepared::Queries,
 }
 

@@ -135,6 +135,7 @@ impl State {
             tables,
             acls,
             enrolment: _,
+            given_cas: _,
             prepared,
         } = self;
         let Tables {
@@ -241,7 +242,7 @@ impl State {
         // Ignore the user events in the backup, and keep the current ones. Otherwise, handlers that
         // watch for events would run again for old events.
         self.tables.events = old.tables.events.clone();
-        self.keep_enrolment(index, &old.enrolment);
+        self.keep_enrolment(index, old);
         self.with_removals(old.removals.clone())
     }
 }

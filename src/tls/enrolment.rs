@@ -37,7 +37,7 @@ pub(crate) fn sha256(bytes: &[u8]) -> [u8; 32] {
 
 impl Tls {
     /// Starts TLS for an enrolment. The server needs a certificate for its role from a CA that this
-    /// agent trusts. If it trusts none, the server must present the CA that has the digest `pin`.
+    /// agent trusts. Or it presents the CA that has signed it, and that has the digest `pin`.
     ///
     /// # Errors
     /// The server is not authenticated, or does not enrol nodes.
@@ -53,10 +53,10 @@ impl Tls {
             .with_protocol_versions(&[&version::TLS13])
             .map_err(|error| failed(&error.to_string()))?;
         let builder = match (&material.roots, pin) {
-            (Some(roots), _) => builder.with_root_certificates(Arc::clone(roots)),
-            (None, Some(pin)) => builder
+            (Some(roots), None) => builder.with_root_certificates(Arc::clone(roots)),
+            (roots, Some(pin)) => builder
                 .dangerous()
-                .with_custom_certificate_verifier(Arc::new(Verifier::Pinned(pin))),
+                .with_custom_certificate_verifier(Arc::new(Verifier::Pinned(pin, roots.clone()))),
             (None, None) => return Err(failed("this agent has no ca_file")),
         };
         let mut config = builder.with_no_client_auth();

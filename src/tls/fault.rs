@@ -59,6 +59,12 @@ pub enum Fault {
     /// about the settings of either side.
     #[error("the connection ended during the TLS handshake")]
     Interrupted,
+    /// An enrolled client connected with a certificate that it must renew, or that this server is
+    /// not yet able to verify. That says nothing about the settings of either side.
+    #[error(
+        "its node certificate has expired, or is from a node CA that this server does not know"
+    )]
+    UnknownNode,
 }
 
 impl Fault {
@@ -83,7 +89,9 @@ impl Fault {
 
     /// The rejection of an RPC whose node certificate does not, or no longer, fit a record.
     pub(crate) fn not_enrolled() -> String {
-        format!("{CODE}: the node is revoked, or is not enrolled with this name and key")
+        format!(
+            "{CODE}: the node is revoked, its certificate has expired, or it is not enrolled at this server with this name and key"
+        )
     }
 
     /// Classifies a handshake error.
@@ -93,6 +101,10 @@ impl Fault {
 
     fn of(error: &Error) -> Self {
         match error {
+            // See `node::UNKNOWN_NODE`.
+            Error::InvalidCertificate(CertificateError::UnknownRevocationStatus) => {
+                Self::UnknownNode
+            }
             Error::InvalidCertificate(why) => Self::Theirs(certificate(why)),
             Error::NoCertificatesPresented => Self::Theirs(
                 "none was presented; set cert_file and key_file in the other agent's tls block"

@@ -54,6 +54,8 @@ pub(super) struct Inputs {
     pub(super) issued: Option<Issued>,
     /// What a server has made from the secret file. Its CAs count beside those of the settings.
     pub(super) signed: Option<Issued>,
+    /// The CAs that an enrolled client has learnt from its servers. They count beside `ca_file`.
+    pub(super) learnt_cas: Vec<Vec<u8>>,
     /// Set on a server that admits nodes.
     pub(super) registry: Option<Arc<dyn Registry>>,
 }
@@ -124,12 +126,17 @@ impl Inputs {
     }
 
     fn cas(&self) -> Vec<CertificateDer<'static>> {
-        match &self.issued {
-            Some(issued) if self.files.cas.is_empty() => {
-                issued.server_cas.iter().cloned().map(Into::into).collect()
-            }
-            _ => self.files.cas.clone(),
-        }
+        let more = match &self.issued {
+            Some(issued) if self.files.cas.is_empty() => &issued.server_cas,
+            _ => &self.learnt_cas,
+        };
+        let more = more.iter().cloned().map(Into::into);
+        self.files.cas.iter().cloned().chain(more).collect()
+    }
+
+    /// Whether this is a client whose certificate comes from its enrolment.
+    pub(super) fn is_enrolled(&self) -> bool {
+        !self.learnt_cas.is_empty() && self.files.own.is_none()
     }
 }
 

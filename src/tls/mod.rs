@@ -124,6 +124,23 @@ impl Tls {
         self.update(|inputs| inputs.issued = Some(issued))
     }
 
+    /// Also trusts these CAs for servers, so that a client follows a change of the operator's CA.
+    pub(crate) fn learn_cas(&self, cas: Vec<Vec<u8>>) -> Result<(), TlsError> {
+        self.update(|inputs| inputs.learnt_cas = cas)
+    }
+
+    /// Whether a failure shows a mistake in somebody's settings.
+    ///
+    /// The refusal of a node certificate does not: the server may lag, or be new. The client then
+    /// enrols again, and the leader's response tells what is wrong, if anything.
+    pub(crate) fn is_mismatch(&self, fault: &Fault) -> bool {
+        match fault {
+            Fault::UnknownNode | Fault::Interrupted => false,
+            Fault::Ours(_) => !lock(&self.inputs).is_enrolled(),
+            _ => true,
+        }
+    }
+
     /// Accepts enrolments and node certificates, also after a reload.
     pub(crate) fn admit_nodes(&self, registry: Arc<dyn Registry>) -> Result<(), TlsError> {
         self.update(|inputs| inputs.registry = Some(registry))

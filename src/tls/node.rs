@@ -15,7 +15,7 @@ use rcgen::{
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::verify::verify_chain;
@@ -25,13 +25,20 @@ pub(super) const BACKDATED: Duration = Duration::from_mins(5);
 /// How long a node CA is valid: ten years, as in Consul.
 pub(crate) const CA_LIFETIME: Duration = Duration::from_hours(24 * 3_650);
 
+/// How the common name of a node CA begins.
+const CA_NAME: &str = "Quorate node CA";
+/// The error for a node certificate that does not verify. Nothing else causes it, as there are no
+/// revocation lists, and the peer gets the alert for an unknown CA.
+const UNKNOWN_NODE: CertificateError = CertificateError::UnknownRevocationStatus;
+
 /// What a server knows about enrolled nodes.
 pub(crate) trait Registry: fmt::Debug + Send + Sync {
     /// The certificates of the node CAs that are trusted now, in DER.
     fn cas(&self) -> Vec<Vec<u8>>;
 
-    /// Whether the node `name` has this public key and is not revoked.
-    fn is_enrolled(&self, name: &str, public_key: &[u8]) -> bool;
+    /// Whether the node `name` has this public key, is not revoked, and has a certificate that is
+    /// still valid. The one that it has shown ends at `expires_ms`.
+    fn is_enrolled(&self, name: &str, public_key: &[u8], expires_ms: u64) -> bool;
 }
 
 /// A peer that has shown a node certificate.
@@ -39,21 +46,28 @@ pub(crate) trait Registry: fmt::Debug + Send + Sync {
 pub(crate) struct NodePeer {
     registry: Arc<dyn Registry>,
     public_key: Vec<u8>,
+    expires_ms: u64,
 }
 
 impl NodePeer {
     pub(super) fn new(registry: Arc<dyn Registry>, certificate: &[u8]) -> Self {
-        let parsed = X509Certificate::from_der(certificate).ok();
-        let key = parsed.map(|(_, it)| it.public_key().subject_public_key.data.to_vec());
+        let parsed = X509Certificate::from_der(certificate).ok().map(|(_, it)| {
+            let end = u64::try_from(it.validity().not_after.timestamp()).unwrap_or_default();
+            let key = it.public_key().subject_public_key.data.to_vec();
+            (key, end.saturating_mul(1_000))
+        });
+        let (public_key, expires_ms) = parsed.unwrap_or_default();
         Self {
             registry,
-            public_key: key.unwrap_or_default(),
+            public_key,
+            expires_ms,
         }
     }
 
     /// Whether it is, at this moment, the enrolled node `name`.
     pub(crate) fn is(&self, name: &str) -> bool {
-        self.registry.is_enrolled(name, &self.public_key)
+        self.registry
+            .is_enrolled(name, &self.public_key, self.expires_ms)
     }
 }
 
@@ -82,7 +96,11 @@ impl ClientCertVerifier for OperatorOrNode {
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(self.registry.cas().into_iter().map(Into::into));
             let verdict = verify_chain(end_entity, &[], &roots, now);
-            verdict.map_or(Err(error), |()| Ok(ClientCertVerified::assertion()))
+            match verdict {
+                Ok(()) => Ok(ClientCertVerified::assertion()),
+                Err(_) if claims_node_ca(end_entity) => Err(UNKNOWN_NODE.into()),
+                Err(_) => Err(error),
+            }
         })
     }
 
@@ -109,11 +127,18 @@ impl ClientCertVerifier for OperatorOrNode {
     }
 }
 
+fn claims_node_ca(certificate: &[u8]) -> bool {
+    X509Certificate::from_der(certificate).is_ok_and(|(_, it)| {
+        let mut names = it.issuer().iter_common_name();
+        names.any(|name| name.as_str().is_ok_and(|name| name.starts_with(CA_NAME)))
+    })
+}
+
 type Der = Vec<u8>;
 
 /// Creates a node CA. Returns its certificate and its key.
 pub(crate) fn create_ca(now_ms: u64) -> Result<(Der, Der), rcgen::Error> {
-    let mut params = params(&format!("Quorate node CA {now_ms}"), now_ms, CA_LIFETIME);
+    let mut params = params(&format!("{CA_NAME} {now_ms}"), now_ms, CA_LIFETIME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let key = KeyPair::generate()?;

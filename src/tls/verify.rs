@@ -33,8 +33,8 @@ pub(super) enum Verifier {
         name: Option<ServerName<'static>>,
     },
     /// Accepts a certificate for the host name if the server also presents the CA that signed it,
-    /// and that CA's certificate has this SHA-256 digest.
-    Pinned([u8; 32]),
+    /// and that CA's certificate has this SHA-256 digest; or if one of the roots has signed it.
+    Pinned([u8; 32], Option<Arc<RootCertStore>>),
 }
 
 impl ServerCertVerifier for Verifier {
@@ -49,8 +49,11 @@ impl ServerCertVerifier for Verifier {
         match self {
             Self::AnyCertificate => {}
             Self::AnyName(roots) => verify_chain(end_entity, intermediates, roots, now)?,
-            Self::Pinned(pin) => {
-                let mut roots = RootCertStore::empty();
+            Self::Pinned(pin, roots) => {
+                let mut roots = roots
+                    .as_deref()
+                    .cloned()
+                    .unwrap_or_else(RootCertStore::empty);
                 let pinned = intermediates.iter().filter(|ca| super::sha256(ca) == *pin);
                 roots.add_parsable_certificates(pinned.cloned());
                 verify_chain(end_entity, intermediates, &roots, now)?;

@@ -46,6 +46,8 @@ pub(crate) struct Signs {
     pub(crate) listed_clients: Vec<String>,
     /// A cluster that has no live server, and the clients that still belong to it.
     pub(crate) gone: Option<(ClusterId, Vec<String>)>,
+    /// How this client's last enrolment has failed.
+    pub(crate) enrolment: Option<Reason>,
     pub(crate) warnings: BTreeMap<WarningCode, Warning>,
 }
 
@@ -68,7 +70,7 @@ type Rule = fn(&Said, &Facts, &Signs) -> Explained;
 
 /// Returns the status to report instead of `said`, and its cause if one was observed.
 pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
-    let rules: [Rule; 13] = [
+    let rules: [Rule; 14] = [
         address_gone,
         disk,
         copied,
@@ -78,6 +80,7 @@ pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option
         own_address,
         port_unreached,
         silent_servers,
+        not_enrolled,
         foreign,
         listed_client,
         silent_addresses,
@@ -351,6 +354,28 @@ fn silent_servers(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
         WarningCode::ServerPortClosed,
         advice,
     ))
+}
+
+/// Servers refuse a client without credentials in several ways, and only its enrolment tells why.
+fn not_enrolled(said: &Said, _: &Facts, signs: &Signs) -> Explained {
+    let code = WarningCode::NotEnrolled;
+    let warning = signs.warnings.get(&code)?;
+    let is_refused = matches!(said.reason, Reason::TlsMismatch | Reason::KeyMismatch);
+    let is_stranded = matches!(said.reason, Reason::ServersSilent | Reason::ClusterConflict);
+    let said = match signs.enrolment {
+        Some(reason) if reason == said.reason => said.clone(),
+        Some(Reason::Credentials) if is_refused || is_stranded => Said {
+            line: warning.line.clone(),
+            ..Said::plain(Reason::Credentials)
+        },
+        // The agent does not try to enrol.
+        None if is_refused => Said {
+            line: warning.line.clone(),
+            ..said.clone()
+        },
+        _ => return None,
+    };
+    Some((said, code, warning.advice.clone()))
 }
 
 fn foreign(said: &Said, facts: &Facts, signs: &Signs) -> Explained {

@@ -52,6 +52,8 @@ codes! {
     DatacenterRefused, "datacenter-refused";
     DatacenterConflict, "datacenter-conflict";
     DatacenterLookupFailed, "datacenter-lookup-failed";
+    NotEnrolled, "not-enrolled";
+    NodesLackCa, "nodes-lack-ca";
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";
     AclNotEnforced, "acl-not-enforced";

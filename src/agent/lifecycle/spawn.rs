@@ -17,6 +17,7 @@ use crate::agent::membership::{adopt, conflicts, duplicate, generation, lost_clu
 use crate::agent::peers::Prober;
 use crate::agent::peers::datacenters::Datacenters;
 use crate::agent::protocol::generations::Generations;
+use crate::agent::protocol::{call, upgrade};
 use crate::agent::route::handlers::session_timers;
 use crate::agent::running::register::AgentCatalog;
 use crate::agent::running::{Parts, access, acl_warnings, clocks, register, removal, succession};
@@ -83,11 +84,31 @@ fn services(parts: &Arc<Parts>, tasks: &Tasks) {
     });
 }
 
-/// Starts the task that renews the certificate of an enrolled client.
+/// Starts the tasks that keep the credentials of enrolled clients up to date.
 pub(super) fn renewal(parts: &Arc<Parts>, tasks: &Tasks) {
     if let Some(joiner) = &parts.joiner {
         joiner.link(Box::new(Arc::downgrade(parts)));
         tasks.spawn("renewal", Arc::clone(joiner).renew(parts.gossip.clone()));
+        let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
+        let ask = move |operation| {
+            let is_too_old = upgrade::has_server_before(upgrade::V0_4, &gossip.members());
+            let router = Arc::clone(&router);
+            async move {
+                if is_too_old {
+                    return Some(false);
+                }
+                let json = router.ask(call::enrolment(operation)).await.ok()?;
+                json.expose().parse::<bool>().ok()
+            }
+        };
+        let watcher = Arc::clone(joiner).watch_cas(parts.gossip.clone(), ask);
+        tasks.spawn("server-cas", watcher);
+    }
+    if let Some(local) = parts.router.local().cloned() {
+        tasks.spawn(
+            "enrolled-nodes",
+            async move { local.issuer().run(&local).await },
+        );
     }
 }
 
@@ -211,6 +232,7 @@ pub(super) fn why(
         host: Arc::clone(&parts.host),
         bootstrap_expect: parts.config.bootstrap_expect,
         joiner: parts.joiner.clone(),
+        issuer: parts.router.local().map(|it| Arc::clone(it.issuer())),
     };
     tasks.spawn(
         "monitor",

@@ -31,15 +31,16 @@ use crate::agent::server::bootstrap::{BootstrapDriver, Dependencies};
 use crate::agent::why::Why;
 use crate::api::Reader;
 use crate::bootstrap::Predecessors;
-use crate::config::{AgentConfig, Config, Mode};
+use crate::config::{AgentConfig, Config, Mode, ProofKind};
 use crate::datadir::{DataDir, Home};
-use crate::enrol::{Client, Issuer, Joiner, Rules};
+use crate::enrol::{Client, Issuer, Joiner, Rules, former_name, unused_enrolment};
 use crate::gossip::Gossip;
 use crate::host::{Clock, Host, Storage, is_disk_full, why_not_bound};
 use crate::rpc::{Identity, Limits, Pool};
 use crate::services::Services;
 use crate::tls::Tls;
 use crate::types::{ClusterId, NodeId};
+use crate::why::WarningCode;
 
 /// The components that both servers and clients set up first.
 pub(crate) struct Base {
@@ -92,31 +93,41 @@ pub(crate) async fn start(
     let (source_statuses, seen_sources) = watch::channel(sources.initial_status());
     let (why, publisher) = Why::new(seen_sources, base.host.now_ms());
     let (peers, prober) = Peers::new(gossip.clone(), base.pool.clone());
-    let (settings, reload_requests) = Settings::new(
-        *written,
-        (tls.clone(), https),
-        gossip.clone(),
-        why.warnings.clone(),
-    );
+    if joiner.is_none() && config.mode == Mode::Client && tls.expiry().is_none() {
+        let warning = base.dir.work(unused_enrolment).await;
+        why.warnings.set(WarningCode::NotEnrolled, warning);
+    }
 
     let raft = server.as_ref().map(|server| server.raft.clone());
     let raft_view = spawn::raft_view(raft.clone(), end.clone(), &tasks);
     let issuer = raft.clone().map(|raft| {
         let (rules, clock) = ((config.enrolment.clone(), rules), Arc::clone(&base.clock));
-        Issuer::new(rules, (raft, gossip.clone()), clock, tls.clone())
+        let predecessors = base.membership.watch_predecessors();
+        Issuer::new(
+            rules,
+            (raft, gossip.clone()),
+            clock,
+            tls.clone(),
+            predecessors,
+        )
     });
-    let local = raft
-        .clone()
-        .zip(issuer.transpose()?)
-        .map(|raft_and_issuer| {
-            Local::new(
-                raft_and_issuer,
-                gossip.clone(),
-                Arc::clone(&base.clock),
-                tasks.stopping(),
-                &config,
-            )
-        });
+    let issuer = issuer.transpose()?;
+    let (settings, reload_requests) = Settings::new(
+        *written,
+        (tls.clone(), https),
+        gossip.clone(),
+        why.warnings.clone(),
+        issuer.clone(),
+    );
+    let local = raft.clone().zip(issuer).map(|raft_and_issuer| {
+        Local::new(
+            raft_and_issuer,
+            gossip.clone(),
+            Arc::clone(&base.clock),
+            tasks.stopping(),
+            &config,
+        )
+    });
     let (pool, hold) = (base.pool.clone(), config.rpc_hold_timeout);
     let router = Router::new(gossip.clone(), pool, Arc::clone(&peers), local, hold);
     let router = router.with_datacenters(datacenters.clone());
@@ -236,13 +247,25 @@ async fn services(config: &Config, base: &Base, gossip: &Gossip) -> Services {
     services
 }
 
-async fn open_base(host: Arc<dyn Host>, config: &Config, tls: Tls) -> Result<Base, AgentError> {
+async fn open_base(
+    host: Arc<dyn Host>,
+    config: &AgentConfig,
+    tls: Tls,
+) -> Result<Base, AgentError> {
     let dir = open_dir(&*host, config).await?;
     let (node_id, now_ms) = (config.node_id, host.now_ms());
     let derives_id = node_id.is_none() && !config.disable_host_node_id;
     let (rejoins, mode) = (config.rejoin_after_leave, config.mode);
+    let kind = config.enrolment.proof_kind();
+    // With `auto_encrypt` a client joins gossip before it has enrolled.
+    let may_renew_id = node_id.is_none() && kind.is_some_and(|it| it != ProofKind::AclToken);
+    let name = config.node_name.clone();
     let read = dir.work(move |dir| {
         let node_id = match derives_id.then(crate::config::host_node_id).flatten() {
+            // The joiner stores it once a server has accepted the new name.
+            _ if may_renew_id && former_name(dir, &name).is_some() => {
+                NodeId::random(rand::random())
+            }
             Some(derived) => dir.stored_node_id(derived)?,
             None => dir.node_id(node_id)?,
         };

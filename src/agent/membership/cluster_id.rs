@@ -68,6 +68,10 @@ impl Membership {
         self.predecessors.borrow().clone()
     }
 
+    pub(crate) fn watch_predecessors(&self) -> watch::Receiver<Predecessors> {
+        self.predecessors.subscribe()
+    }
+
     /// Adds to the predecessors on disk, and then loads all of them.
     pub(crate) async fn add_predecessors(&self, more: Predecessors) -> Result<(), DataDirError> {
         let _one_writer = self.writing.lock().await;

@@ -140,11 +140,11 @@ pub(crate) async fn open(gossip: Gossip, evidence: watch::Receiver<Evidence>) {
 /// connections if `is_caller` is true, and at outgoing connections otherwise.
 pub(crate) fn tls(tls: &Tls, members: &Roster, is_caller: bool) -> Option<Said> {
     let troubles = tls.troubles(TLS_FRESH);
-    let mut troubles = troubles.iter().filter(|one| one.is_caller == is_caller);
-    // A client's certificate keeps no server from being ready. And a new server rejects every
-    // enrolled client, until the log has brought it the node CAs.
-    let last =
-        troubles.find(|one| !is_caller || !has_only_clients(one.addr.ip(), members.iter()))?;
+    let mut troubles = troubles
+        .iter()
+        .filter(|one| one.is_caller == is_caller && tls.is_mismatch(&one.fault));
+    // A client's certificate keeps no server from being ready.
+    let last = troubles.find(|one| !is_caller || !has_only_clients(one.addr.ip(), members.iter()))?;
     let is_it = |member: &&Member| {
         let server = member.says.server();
         server.is_some_and(|server| server.rpc_addr == last.addr)

@@ -15,6 +15,7 @@ use crate::agent::common::members::{alive_servers, has_raft_id};
 use crate::http::NodeError;
 use crate::raft::PeerStatus;
 use crate::state::acl::Change;
+use crate::state::enrolment;
 use crate::state::{
     Answer, CatalogNode, Command, LockedEntry, NodeInfo, Query, RestoreStep, TxnOp,
 };
@@ -69,6 +70,7 @@ pub(crate) const fn request_since(request: &Request) -> Version {
 const fn command_since(command: &Command) -> Version {
     match command {
         Command::Acl(change) if matches!(*change.0, Change::Replicate(_)) => V0_4,
+        Command::Enrolment(it) if matches!(*it.change, enrolment::Change::Replace(_)) => V0_4,
         Command::Restore {
             step: RestoreStep::Append(_),
             ..

@@ -13,6 +13,7 @@ use tracing::{error, info, warn};
 use crate::agent::common::warnings::Warnings;
 use crate::agent::membership::gossip_keys;
 use crate::config::{AclConfig, AgentConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
+use crate::enrol::{Issuer, Rules};
 use crate::gossip::{Gossip, Keys};
 use crate::tls::Tls;
 use crate::why::{Warning, WarningCode};
@@ -68,6 +69,8 @@ pub(crate) struct Settings {
     https: Tls,
     gossip: Gossip,
     warnings: Warnings,
+    /// Set on a server.
+    issuer: Option<Arc<Issuer>>,
 }
 
 impl Settings {
@@ -78,6 +81,7 @@ impl Settings {
         (tls, https): (Tls, Tls),
         gossip: Gossip,
         warnings: Warnings,
+        issuer: Option<Arc<Issuer>>,
     ) -> (Self, mpsc::Receiver<ReloadRequest>) {
         let (reload_requests, receiver) = mpsc::channel(RELOAD_QUEUE_MAX);
         let now = watch::Sender::new(Arc::new(config));
@@ -88,6 +92,7 @@ impl Settings {
             https,
             gossip,
             warnings,
+            issuer,
         };
         (settings, receiver)
     }
@@ -148,6 +153,7 @@ impl Settings {
             keys,
             rpc,
             https,
+            rules,
         } = self.read(reload).inspect_err(|problems| {
             error!(target: "agent", error = problems, "settings not reloaded, keeping the previous settings");
         })?;
@@ -177,8 +183,11 @@ impl Settings {
         });
         self.warnings.set(WarningCode::RestartNeeded, warning);
         (reload.set_log_level)(next.log_level);
-        self.now
-            .send_replace(Arc::new(reloaded(&before, next, has_new_keys)));
+        let next = Arc::new(reloaded(&before, next, has_new_keys));
+        if let Some(issuer) = &self.issuer {
+            issuer.reload(next.enrolment.clone(), rules);
+        }
+        self.now.send_replace(next);
         info!(target: "agent", settings = names(&applied), "settings reloaded");
         Ok(())
     }
@@ -192,6 +201,7 @@ impl Settings {
         let rpc = Tls::load_signed(&next.tls_of_rpc(), self.tls.signed());
         let rpc = rpc.map_err(|error| error.to_string())?;
         Ok(Loaded {
+            rules: Rules::new(&next.enrolment)?,
             next,
             keys,
             rpc,
@@ -202,6 +212,12 @@ impl Settings {
 
 /// Takes the settings that are marked `is_reloaded` from `next`. Keep both in sync.
 fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> AgentConfig {
+    let (mut enrolment, admits) = (before.enrolment.clone(), next.enrolment);
+    enrolment.secure_join.rules = admits.secure_join.rules;
+    enrolment.secure_join.allow_tokens = admits.secure_join.allow_tokens;
+    enrolment.secure_join.certificate_ttl = admits.secure_join.certificate_ttl;
+    enrolment.auto_encrypt.allow_tls = admits.auto_encrypt.allow_tls;
+    enrolment.auto_config.authorization = admits.auto_config.authorization;
     let (dns_cache, acl, next) = (next.dns_cache, next.acl, next.base);
     let acl = AclConfig {
         tokens: acl.tokens,
@@ -238,7 +254,7 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
         gossip_lan: before.gossip_lan,
         acl,
         secret: before.secret.clone(),
-        enrolment: before.enrolment.clone(),
+        enrolment,
     }
 }
 
@@ -248,6 +264,7 @@ struct Loaded {
     keys: Option<Keys>,
     rpc: Tls,
     https: Tls,
+    rules: Rules,
 }
 
 /// Whether this setting is a gossip key.

@@ -5,6 +5,7 @@
 //! of that cluster remains. Its services are on disk.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -158,10 +159,24 @@ impl Parts {
         };
         let pool = self.router.pool().without_cluster();
         let Ok(offer) = call::predecessors().send(&pool, *addr, TIMEOUT).await else {
+            let addresses = servers.iter().map(|(_, _, addr)| *addr);
+            self.enrol_at_successor(addresses.collect()).await;
             return Ok(());
         };
         let homes = servers.iter().map(|(id, addr, _)| (*id, *addr));
         self.take(&offer, homes.collect()).await
+    }
+
+    /// Lets an enrolled client get a certificate that the successor accepts. The next round then
+    /// gets the offer.
+    async fn enrol_at_successor(&self, servers: Vec<SocketAddr>) {
+        let (Some(joiner), Some(own)) = (&self.joiner, self.membership.cluster()) else {
+            return;
+        };
+        let before = self.led().await;
+        sleep(ELECTION).await;
+        let has_leader = before.contains(&own) || self.led().await.contains(&own);
+        Box::pin(joiner.follow(&self.gossip, servers, has_leader)).await;
     }
 
     /// Acts on an offer. `homes` are servers of the cluster that made it.

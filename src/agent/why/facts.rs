@@ -14,7 +14,7 @@ use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::peers::Peers;
 use crate::agent::server::bootstrap::BootstrapDriver;
-use crate::enrol::Joiner;
+use crate::enrol::{Issuer, Joiner};
 use crate::gossip::Gossip;
 use crate::host::Host;
 use crate::raft::view::RaftView;
@@ -46,6 +46,7 @@ pub(crate) struct Inputs {
     pub(crate) bootstrap_expect: Option<u32>,
     pub(crate) host: Arc<dyn Host>,
     pub(crate) joiner: Option<Arc<Joiner>>,
+    pub(crate) issuer: Option<Arc<Issuer>>,
 }
 
 /// Collects the facts that determine whether the agent is ready. It remembers some earlier values,

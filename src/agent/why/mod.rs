@@ -237,7 +237,13 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
     let mut events = Events::new(&inputs);
     loop {
         let facts = gatherer.facts(&inputs);
-        let signs = signs::gather(&inputs);
+        let mut enrolment = None;
+        if let Some(joiner) = &inputs.joiner {
+            let (reason, warning) = joiner.failure().unzip();
+            inputs.why.warnings.set(WarningCode::NotEnrolled, warning);
+            enrolment = reason;
+        }
+        let signs = signs::gather(&inputs, enrolment);
         let (said, cause) = explain(decide(&facts), &facts, &signs);
         let said = inputs.why.with_auto_queries(said);
         let stall = signs.stall_warning();

@@ -7,13 +7,13 @@ use std::time::Duration;
 use super::Inputs;
 use crate::agent::common::members::{alive, alive_servers, holder, other_servers};
 use crate::raft::Status;
-use crate::types::{ClusterId, Member};
+use crate::types::{ClusterId, Member, Reason};
 use crate::why::{Signs, Stall};
 
 /// A disk with faster fsyncs cannot hold up an election or an entry for long enough to be reported.
 const SLOW_DISK: Duration = Duration::from_secs(1);
 
-pub(super) fn gather(inputs: &Inputs) -> Signs {
+pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
     let (own, members) = (inputs.gossip.own(), inputs.gossip.servers());
     let status = inputs.raft.as_ref().map(crate::raft::Raft::status);
     let servers = other_servers(&members, own.node_id).filter_map(|member| {
@@ -30,6 +30,7 @@ pub(super) fn gather(inputs: &Inputs) -> Signs {
         writes_keep_failing: inputs.peers.write_timeouts() > 1,
         foreign: foreign(inputs),
         warnings: inputs.why.warnings.now(),
+        enrolment,
         ..Signs::default()
     };
     if let Some((raft, status)) = inputs.raft.as_ref().zip(status) {

@@ -50,15 +50,15 @@ settings! {
     "secure_join.token_file" => enrolment.secure_join.token_file, flag("join-token-file");
 
     /// On servers: admit clients that have a join token.
-    "secure_join.allow_tokens" => enrolment.secure_join.allow_tokens, default("false");
+    "secure_join.allow_tokens" => enrolment.secure_join.allow_tokens, default("false"), reloaded;
 
     /// On servers: the platform identities that may join, such as { platform = "aws", account =
     /// "123456789012", role = "web" }.
-    "secure_join.rules" => enrolment.secure_join.rules = rules, nested;
+    "secure_join.rules" => enrolment.secure_join.rules = rules, reloaded, nested;
 
     /// On servers: how long the certificates of clients are valid: 72h, or less. Clients renew them
     /// after 50 to 70 % of that time.
-    "secure_join.certificate_ttl" => enrolment.secure_join.certificate_ttl = certificate_ttl;
+    "secure_join.certificate_ttl" => enrolment.secure_join.certificate_ttl = certificate_ttl, reloaded;
 
     /// On a client: get a certificate from the servers, with the agent token. Needs ca_file.
     "auto_encrypt.tls" => enrolment.auto_encrypt.tls, default("false");
@@ -70,7 +70,7 @@ settings! {
     "auto_encrypt.ip_san" => enrolment.auto_encrypt.ip_san = addresses;
 
     /// On servers: issue a certificate to every client whose token may write its node.
-    "auto_encrypt.allow_tls" => enrolment.auto_encrypt.allow_tls, default("false");
+    "auto_encrypt.allow_tls" => enrolment.auto_encrypt.allow_tls, default("false"), reloaded;
 
     /// On a client: get a certificate, the gossip keys and an agent token from the servers, with a
     /// JWT. Needs ca_file.
@@ -93,7 +93,7 @@ settings! {
 
     /// On servers: { enabled = true, static { ... } } admits clients with a JWT. `static` has the
     /// settings of a jwt auth method, claim_assertions and allow_reuse.
-    "auto_config.authorization" => enrolment.auto_config.authorization = authorization, nested;
+    "auto_config.authorization" => enrolment.auto_config.authorization = authorization, reloaded, nested;
 }
 
 impl Field for Platform {

@@ -356,6 +356,13 @@ impl Machine {
         Ok(())
     }
 
+    /// Broadcasts the same metadata under a new version.
+    pub(crate) fn announce_again(&mut self, now: Instant) {
+        let mut new = Announcement::clone(&self.own());
+        new.version = new.version.saturating_add(1);
+        self.with_table(now, |table| table.set_own(new));
+    }
+
     /// Announces that this agent is leaving. Idempotent.
     pub(crate) fn begin_leave(&mut self, now: Instant) -> LeavePlan {
         if self.detector.swim.phase() == Phase::Member {

@@ -72,6 +72,7 @@ sections! {
     Prepared = "prepared-queries" => prepared,
     // After `Acls`, whose section replaces the whole table.
     AclSource = "acl-source" => acls.source,
+    GivenCas = "given-cas" => given_cas,
 }
 
 /// Why a stored state cannot be read.

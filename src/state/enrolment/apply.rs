@@ -2,7 +2,7 @@
 
 use super::{
     Admission, Basis, CAS_MAX, Change, Decision, Digest, Enrolment, EnrolmentCommand, JoinToken,
-    PROOFS_MAX, Record, TOKENS_MAX,
+    PROOFS_MAX, Record, Replacement, TOKENS_MAX,
 };
 use crate::acl::Kind;
 use crate::state::{Applied, Changes, State, acl};
@@ -22,6 +22,22 @@ impl State {
         &self.enrolment
     }
 
+    /// The digests of the operator's CAs that a node was given, if that is known.
+    pub(crate) fn server_cas_of(&self, name: &str) -> Option<&[Digest]> {
+        self.given_cas
+            .0
+            .get(&name.to_lowercase())
+            .map(Vec::as_slice)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn with_records(records: impl IntoIterator<Item = Record>) -> Self {
+        let mut state = Self::default();
+        let named = records.into_iter().map(|it| (it.name.to_string(), it));
+        state.enrolment.records.extend(named);
+        state
+    }
+
     pub(in crate::state) fn apply_enrolment(
         &mut self,
         index: u64,
@@ -30,20 +46,47 @@ impl State {
     ) -> Applied {
         let former = match &*command.change {
             Change::Admit(admission) => self.enrolment.record(admission.record.name.as_str()),
+            Change::Replace(it) => self.enrolment.record(it.admission.record.name.as_str()),
             Change::Revoke(name) | Change::Forget(name) => self.enrolment.record(name),
             Change::AddCa { .. } | Change::AddToken(..) | Change::DeleteToken(_) => None,
         };
-        let former = former.cloned();
+        let mut former: Vec<Record> = former.cloned().into_iter().collect();
         let decision = match &*command.change {
             Change::Admit(admission) => self.admit(index, admission, changes),
+            Change::Replace(it) => {
+                former.retain(|old| !it.replaced.contains(old));
+                former.extend_from_slice(&it.replaced);
+                self.replace_records(index, it, changes)
+            }
             change => self.enrolment.change(change),
         };
         let pruned = self.prune_enrolment(command.now_ms);
         self.delete_node_tokens(index, former.iter().chain(&pruned), changes);
+        for old in former.iter().chain(&pruned) {
+            if self.enrolment.record(old.name.as_str()).is_none() {
+                self.given_cas.0.remove(&old.name.as_str().to_lowercase());
+            }
+        }
         decision.map_or_else(
             |reason| Applied::Refused(reason.to_owned()),
             |()| Applied::Done,
         )
+    }
+
+    fn replace_records(&mut self, index: u64, it: &Replacement, changes: &mut Changes) -> Decision {
+        let has_changed = |old: &Record| {
+            let now = self.enrolment.record(old.name.as_str());
+            now.is_some_and(|now| now != old)
+        };
+        if it.replaced.iter().any(has_changed) {
+            return Err("the record was changed meanwhile");
+        }
+        let rest = self.enrolment.without(&it.replaced);
+        rest.check(&it.admission)?;
+        self.enrolment = rest;
+        let name = it.admission.record.name.as_str().to_lowercase();
+        self.given_cas.0.insert(name, it.server_cas.clone());
+        self.admit(index, &it.admission, changes)
     }
 
     fn admit(&mut self, index: u64, admission: &Admission, changes: &mut Changes) -> Decision {
@@ -123,13 +166,16 @@ impl State {
 
     /// Lets what `current` knows win over a backup: a restore must not undo a revocation, revive a
     /// spent token, or lock out a node that enrolled later.
-    pub(in crate::state) fn keep_enrolment(&mut self, index: u64, current: &Enrolment) {
+    pub(in crate::state) fn keep_enrolment(&mut self, index: u64, current: &Self) {
+        self.given_cas.0.extend(current.given_cas.0.clone());
+        let current = &current.enrolment;
         let (restored, it) = (self.enrolment.records.clone(), &mut self.enrolment);
         it.tokens = current.tokens.clone();
         it.records.extend(current.records.clone());
-        if !current.cas.is_empty() {
-            it.cas.clone_from(&current.cas);
-        }
+        // The backup's CAs count as replaced, so its nodes have time to renew.
+        it.cas.retain(|ca| !current.cas.contains(ca));
+        it.cas.extend_from_slice(&current.cas);
+        it.cas.drain(..it.cas.len().saturating_sub(CAS_MAX));
         self.delete_node_tokens(index, restored.values(), &mut Changes::default());
     }
 }
@@ -153,7 +199,9 @@ impl Enrolment {
                 record.ok_or(UNKNOWN)?.is_revoked = true;
             }
             Change::Forget(name) => drop(self.records.remove(&name.to_lowercase()).ok_or(UNKNOWN)?),
-            Change::Admit(_) => return Err("an admission also changes the ACL tokens"),
+            Change::Admit(_) | Change::Replace(_) => {
+                return Err("an admission also changes the ACL tokens");
+            }
         }
         Ok(())
     }

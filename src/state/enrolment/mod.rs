@@ -118,6 +118,20 @@ pub(crate) struct Admission {
     pub(crate) is_name_in_use: bool,
 }
 
+/// An admission that first deletes the records in its way.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Replacement {
+    pub(crate) admission: Admission,
+    /// As the leader saw them. If one has changed since, the admission is refused.
+    pub(crate) replaced: Vec<Record>,
+    /// The digests of the operator's CAs that the node is given.
+    pub(crate) server_cas: Vec<Digest>,
+}
+
+/// Which of the operator's CAs each enrolled node was given, by node name in lower case.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct GivenCas(#[serde(with = "super::map")] OrdMap<String, Vec<Digest>>);
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "a command boxes its change")]
 pub(crate) enum Change {
@@ -131,6 +145,8 @@ pub(crate) enum Change {
     DeleteToken(Digest),
     Revoke(String),
     Forget(String),
+    /// Since version 0.4.
+    Replace(Box<Replacement>),
 }
 
 /// A change to the nodes that are enrolled. Only the leader creates one.
@@ -178,7 +194,20 @@ impl Enrolment {
         tokens.filter(move |(_, token)| now_ms < token.expires_ms)
     }
 
-    /// Decides whether a record may be written.
+    pub(crate) fn is_revoked(&self, name: &str) -> bool {
+        self.record(name).is_some_and(|it| it.is_revoked)
+    }
+
+    /// A copy that lacks these records.
+    pub(crate) fn without(&self, records: &[Record]) -> Self {
+        let mut rest = self.clone();
+        for record in records {
+            rest.records.remove(&record.name.as_str().to_lowercase());
+        }
+        rest
+    }
+
+    /// Decides whether a record may be written. Servers of every version must agree on this.
     ///
     /// # Errors
     /// The reason, which the joiner may see.
@@ -192,11 +221,7 @@ impl Enrolment {
             Basis::Record if !is_renewal => return Err(NO_RECORD),
             Basis::Verified | Basis::JoinToken(_) | Basis::Record => {}
         }
-        let shares_identity = |it: &&Record| {
-            it.public_key == new.public_key
-                || !new.instance.is_empty() && it.instance == new.instance
-        };
-        let same = || self.records().filter(shares_identity);
+        let same = || self.records().filter(|it| it.is_same_machine(new));
         if same().chain(old).any(|it| it.is_revoked) {
             return Err("the node is revoked");
         }
@@ -241,6 +266,11 @@ impl Enrolment {
 }
 
 impl Record {
+    pub(crate) fn is_same_machine(&self, new: &Self) -> bool {
+        self.public_key == new.public_key
+            || !new.instance.is_empty() && self.instance == new.instance
+    }
+
     fn is_renewed_by(&self, new: &Self) -> bool {
         self.public_key == new.public_key && self.method == new.method
     }

@@ -127,7 +127,7 @@ fn revocation_outlasts_a_restore_and_ends_when_the_node_is_forgotten() {
     admit(&mut state, "web", 1, |_| {}).unwrap();
     let mut restored = state.clone();
     apply(&mut state, 0, Change::Revoke("Web".to_owned())).unwrap();
-    restored.keep_enrolment(9, state.enrolment());
+    restored.keep_enrolment(9, &state);
     for mut state in [state, restored] {
         assert!(!has_token(&state, 1));
         for (name, key) in [("web", 1), ("web", 2), ("other", 1)] {
@@ -184,4 +184,46 @@ fn replaced_ca_is_trusted_for_three_days() {
     };
     assert_eq!(trusted(4 * DAY_MS - 1), [DAY_MS, 0]);
     assert_eq!(trusted(4 * DAY_MS), [DAY_MS]);
+}
+
+#[test]
+fn replacement_deletes_the_former_token_unless_the_record_has_changed() {
+    let mut state = State::default();
+    admit(&mut state, "old", 1, |_| {}).unwrap();
+    let change = Change::Replace(Box::new(Replacement {
+        admission: admission("new", 2),
+        replaced: state.enrolment().records().cloned().collect(),
+        server_cas: vec![[7; 32]],
+    }));
+    let mut revoked = state.clone();
+    apply(&mut revoked, 0, Change::Revoke("old".to_owned())).unwrap();
+    apply(&mut revoked, 0, change.clone()).unwrap_err();
+    assert!(revoked.enrolment().is_revoked("old"));
+    apply(&mut state, 0, change).unwrap();
+    assert_eq!([1, 2].map(|key| has_token(&state, key)), [false, true]);
+    assert_eq!(state.server_cas_of("NEW").unwrap(), [[7; 32]]);
+    apply(&mut state, 0, Change::Forget("new".to_owned())).unwrap();
+    assert_eq!(state.server_cas_of("new"), None);
+}
+
+#[test]
+fn restore_keeps_the_cas_of_both_states() {
+    let [mut backup, current] = [0, 9 * DAY_MS].map(|created_ms| {
+        let ca = NodeCa {
+            certificate: Vec::new(),
+            key: Vec::new(),
+            created_ms,
+        };
+        let (mut state, is_first) = (State::default(), true);
+        apply(&mut state, 0, Change::AddCa { ca, is_first }).unwrap();
+        state
+    });
+    backup.keep_enrolment(9, &current);
+    let trusted = backup.enrolment().cas(10 * DAY_MS).map(|ca| ca.created_ms);
+    assert_eq!(trusted.collect::<Vec<_>>(), [9 * DAY_MS, 0]);
+}
+
+#[test]
+fn bytes_of_the_given_cas_are_pinned() {
+    crate::formats::pin::<GivenCas>("given-cas");
 }

@@ -8,10 +8,10 @@ use futures_util::future::BoxFuture;
 
 use super::local::Local;
 use crate::acl::{ApiCaller, Authorizer};
-use crate::agent::protocol::Response;
+use crate::agent::protocol::{Response, upgrade};
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
-use crate::enrol::Server;
+use crate::enrol::{Issuer, Server};
 use crate::rpc::Enrolments;
 use crate::state::{Applied, Command};
 use crate::tls::Channel;
@@ -20,6 +20,10 @@ impl Server for Local {
     fn authorize(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError> {
         self.replica().fetch_soon(caller);
         self.guard().authorizer(caller)
+    }
+
+    fn is_upgraded(&self) -> bool {
+        self.writes.all_run(upgrade::V0_4)
     }
 
     async fn commit(&self, command: Command) -> Result<Applied, NodeError> {
@@ -38,6 +42,10 @@ impl Enrolments for Local {
 }
 
 impl Local {
+    pub(crate) const fn issuer(&self) -> &Arc<Issuer> {
+        &self.issuer
+    }
+
     pub(super) async fn enrolment(&self, operation: &Operation) -> Response {
         match self.issuer.operate(self, operation).await {
             Ok(json) => Response::Enrolment(json.to_string().as_str().into()),

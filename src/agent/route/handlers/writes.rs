@@ -32,6 +32,11 @@ impl Writes {
         }
     }
 
+    /// Whether all servers run at least `version`.
+    pub(super) fn all_run(&self, version: upgrade::Version) -> bool {
+        upgrade::all_run(version, &self.gossip.members(), &self.raft.status().peers)
+    }
+
     /// Writes a command, and responds when it is applied.
     pub(super) async fn write(&self, command: &Command) -> Response {
         let _turns = if upgrade::is_universal(command) {

@@ -85,6 +85,9 @@ fn missing(
             if holder.is_some_and(|it| it != id && it != NodeId::default()) {
                 return None;
             }
+            if member.says.server().is_none() && state.enrolment().is_revoked(name) {
+                return None;
+            }
             let health = match member.status {
                 MemberStatus::Alive | MemberStatus::Leaving => Health::Passing,
                 MemberStatus::Failed if holder.is_some() => Health::Critical,

@@ -37,6 +37,7 @@ pub(super) async fn run(inputs: &Inputs) {
             (WarningCode::Unencrypted, unencrypted(inputs, &own)),
             (WarningCode::CertificateExpiring, expiring(inputs, &own)),
             (WarningCode::CaExpiring, ca_expiring(inputs)),
+            (WarningCode::NodesLackCa, lacking_ca(inputs)),
         ] {
             inputs.why.warnings.set(code, warning);
         }
@@ -129,6 +130,21 @@ fn unencrypted(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
             format!(
                 "Once all servers have certificates, set `verify_outgoing` on {name} and reload."
             ),
+        )
+    })
+}
+
+fn lacking_ca(inputs: &Inputs) -> Option<Warning> {
+    let names = inputs.issuer.as_ref()?.nodes_lacking_any();
+    (!names.is_empty()).then(|| {
+        Warning::new(
+            format!(
+                "enrolled nodes lack a CA that this server trusts: {}",
+                short_list(names)
+            ),
+            "Give no server a certificate from the new CA yet. Running nodes get it once the \
+             leader has it. Start the others, or run `quorate secure-join forget` for those that \
+             are gone; `quorate secure-join list` shows them all.",
         )
     })
 }

@@ -420,7 +420,7 @@ pub(super) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
         Request::Leader
         | Request::Peers
         | Request::Removal(_)
-        | Request::Enrolment(Operation::Roots)
+        | Request::Enrolment(Operation::Roots | Operation::HasOtherCas(..))
         | Request::Acl(Edit::Bootstrap(_) | Edit::Login { .. })
         | Request::Replication(Replication::Status)
         // It carries its own token, which decides how much it gets.
