@@ -3,6 +3,7 @@
 mod aws;
 mod azure;
 mod consul;
+mod life;
 mod platforms;
 mod stand_ins;
 mod tokens;

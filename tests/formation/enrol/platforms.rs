@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::*;
 
 /// An issuer with `OpenID` discovery.
-struct Issuer {
-    url: String,
+pub(super) struct Issuer {
+    pub(super) url: String,
     signer: Arc<Signer>,
     is_up: Arc<AtomicBool>,
 }
 
 impl Issuer {
-    async fn start() -> Self {
+    pub(super) async fn start() -> Self {
         let (signer, is_up) = (Arc::new(Signer::new()), Arc::new(AtomicBool::new(true)));
         let (keys, flag) = (signer.jwks(), Arc::clone(&is_up));
         let addr = mock(move |own, path, _| {
@@ -28,7 +28,7 @@ impl Issuer {
 
     /// Starts a metadata service that issues tokens with these claims, for the requested audience
     /// unless the claims have one. Returns the variables that lead to it.
-    async fn machine(&self, claims: Value) -> Env {
+    pub(super) async fn machine(&self, claims: Value) -> Env {
         let (signer, url) = (Arc::clone(&self.signer), self.url.clone());
         let addr = mock(move |_, _, query| {
             let mut claims = claims.clone();
