@@ -172,7 +172,7 @@ impl Platform {
                 "resource_group",
                 "scale_set",
             ],
-            Self::Gce => &["audience", "issuer"],
+            Self::Gce => &["audience", "issuer", "public_key_file"],
             Self::Kubernetes => &["audience", "host", "ca_file", "token_file"],
         }
     }

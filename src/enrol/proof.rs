@@ -23,10 +23,13 @@ pub(super) async fn of_platform(
     challenge: &str,
     now_ms: u64,
 ) -> Result<Proof, String> {
-    let platform = match (settings.platform, detect_cloud(io).await) {
-        (Some(platform), _) => platform,
-        (None, Some("ecs")) => Platform::Aws,
-        (None, detected) => Platform::parse(detected.unwrap_or_default()).map_err(|_other| {
+    let platform = match settings.platform {
+        Some(platform) => platform,
+        None => match detect_cloud(io).await {
+            Some("ecs") => Ok(Platform::Aws),
+            detected => Platform::parse(detected.unwrap_or_default()),
+        }
+        .map_err(|_other| {
             "this machine is not in AWS, Azure, Google Cloud or Kubernetes; set \
              secure_join.platform, or use a join token"
         })?,

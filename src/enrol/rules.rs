@@ -229,7 +229,15 @@ fn verifier_config(rule: &JoinRule) -> Result<(&'static str, Value), String> {
                 "/google/compute_engine/instance_id": "id",
                 "/google/compute_engine/instance_name": "name",
             });
-            ("jwt", jwt("https://accounts.google.com", mappings))
+            let mut config = jwt("https://accounts.google.com", mappings);
+            if let (Some(path), Some(fields)) =
+                (rule.get("public_key_file"), config.as_object_mut())
+            {
+                let issuer = fields.remove("OIDCDiscoveryURL");
+                fields.insert("BoundIssuer".to_owned(), issuer.into());
+                fields.insert("JWTValidationPubKeys".to_owned(), json!([read(path)?]));
+            }
+            ("jwt", config)
         }
         Platform::Kubernetes => {
             let path = |name, file| {

@@ -18,6 +18,9 @@ pub const DAY_MS: i64 = 24 * HOUR_MS;
 /// The error of the clock of the computer that runs now.
 static CURRENT_ERROR_MS: AtomicI64 = AtomicI64::new(0);
 
+/// The time that has passed without being simulated.
+static SKIPPED_MS: AtomicI64 = AtomicI64::new(0);
+
 /// A computer's wall clock. Clones share state.
 #[derive(Debug, Clone, Default)]
 pub struct Clock(Arc<AtomicI64>);
@@ -41,7 +44,17 @@ impl Clock {
 
 /// The time on the clock that was entered last, in Unix milliseconds.
 pub fn now_ms() -> i64 {
-    EPOCH_MS + story::now() as i64 + CURRENT_ERROR_MS.load(Ordering::Relaxed)
+    true_ms() + CURRENT_ERROR_MS.load(Ordering::Relaxed)
+}
+
+/// The time on a clock that is right.
+pub fn true_ms() -> i64 {
+    EPOCH_MS + story::now() as i64 + SKIPPED_MS.load(Ordering::Relaxed)
+}
+
+/// Moves all wall clocks ahead.
+pub fn skip(ms: i64) {
+    SKIPPED_MS.fetch_add(ms, Ordering::Relaxed);
 }
 
 /// Overrides libc's `clock_gettime`. All other clocks than the wall clock read the machine's

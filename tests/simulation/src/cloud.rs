@@ -1,8 +1,10 @@
 //! A simulated cloud API. It imitates Hetzner's server list, one of the simplest, and lists the
-//! servers that are currently visible to the calling computer. At times it throttles.
+//! servers that are currently visible to the calling computer. At times it throttles. It is also
+//! the metadata service of a machine that has an identity.
 
 use std::fmt::Write as _;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_providers::{BoxFuture, Http, HttpError, Reply, Request};
@@ -10,6 +12,7 @@ use rand::RngExt as _;
 use tokio::time::sleep;
 
 use crate::net::Net;
+use crate::platform::{self, Platform};
 
 /// The `retry_join` entry for this API.
 pub const JOIN: &str = "provider=hetzner api_token=simulated";
@@ -51,18 +54,35 @@ impl Quota {
 pub struct Cloud {
     net: Net,
     ip: IpAddr,
+    identity: Option<Identity>,
 }
+
+/// A platform, and the number of a machine there.
+pub type Identity = (Arc<Platform>, usize);
 
 impl Cloud {
     /// The API as an address sees it.
-    pub fn new(net: Net, ip: IpAddr) -> Self {
-        Self { net, ip }
+    pub fn new(net: Net, ip: IpAddr, identity: Option<Identity>) -> Self {
+        Self { net, ip, identity }
     }
 }
 
 impl Http for Cloud {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
         Box::pin(async move {
+            if request.url.host_str() == Some(platform::HOST) {
+                let (platform, instance) = self.identity.as_ref().unwrap();
+                let mut pairs = request.url.query_pairs();
+                let (_, audience) = pairs.find(|(name, _)| name == "audience").unwrap();
+                let mut headers = http::HeaderMap::new();
+                headers.insert("metadata-flavor", http::HeaderValue::from_static("Google"));
+                let body = platform.token(*instance, &audience).into_bytes();
+                return Ok(Reply {
+                    status: 200,
+                    headers,
+                    body,
+                });
+            }
             let thinks = rand::rng().random_range(THINKS_MS);
             sleep(Duration::from_millis(thinks)).await;
             let (is_throttled, now) = (self.net.is_throttled(), self.net.now());

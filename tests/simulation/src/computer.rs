@@ -68,6 +68,8 @@ pub struct Computer {
     pub has_service: bool,
     /// The join token that a secured client was given. It works once.
     pub join_token: Arc<Mutex<Option<String>>>,
+    /// Its number at the platform, if it is a secured client that enrols with that identity.
+    pub instance: Option<usize>,
     life: Option<Life>,
     pause: Option<Pause>,
 }
@@ -165,6 +167,11 @@ impl Running {
         self.send(Method::PUT, token, path, body.to_string()).await
     }
 
+    /// Like [`Self::get`], for a DELETE request.
+    pub async fn delete(&self, token: &str, path: &str) -> Result<Value, u16> {
+        self.send(Method::DELETE, token, path, String::new()).await
+    }
+
     async fn send(
         &self,
         verb: Method,
@@ -195,6 +202,7 @@ impl Computer {
             has_writers: true,
             has_service: true,
             join_token: Arc::default(),
+            instance: None,
             life: None,
             pause: None,
         }
@@ -275,6 +283,7 @@ impl Computer {
             host,
             role: self.role.clone(),
             join_token: Arc::clone(&self.join_token),
+            instance: self.instance,
             clock: self.clock.clone(),
             is_copy: self.is_copy,
         };
@@ -363,6 +372,7 @@ struct Service {
     host: SimHost,
     role: Role,
     join_token: Arc<Mutex<Option<String>>>,
+    instance: Option<usize>,
     clock: Clock,
     is_copy: bool,
 }
@@ -380,7 +390,9 @@ impl Service {
             let is_excused = || self.is_copy || self.host.disk.is_full() || self.clock.is_wrong();
             let was_excused = is_excused();
             let host = Arc::new(self.host.clone());
-            match Agent::start_with(host, self.host.discovery(), config.clone()).await {
+            let platform = self.role.security.as_ref().map(|it| it.platform());
+            let io = self.host.discovery(platform.zip(self.instance));
+            match Agent::start_with(host, io, config.clone()).await {
                 Ok(mut agent) => {
                     process.set(Some(&agent));
                     let in_use = Arc::downgrade(&process.agent().unwrap().node);
@@ -430,6 +442,8 @@ impl Service {
             words.push("--server".to_owned());
             words.push(format!("--bootstrap-expect={expect}"));
             words.extend(role.security.iter().flat_map(|it| it.server_words()));
+        } else if let (Some(security), Some(_)) = (&role.security, self.instance) {
+            words.extend(security.platform_words());
         } else if let Some(security) = &role.security {
             let mut token = self.join_token.lock().unwrap();
             *token = token.take().or_else(|| security.take_join_token());

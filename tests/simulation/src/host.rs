@@ -11,10 +11,10 @@ use futures_util::future::BoxFuture;
 use quorate::host::{Datagrams, Host, Listener, Store, Stream};
 use quorate_providers::{Dns, DnsError, Environment, Found, Io};
 
-use crate::clock;
-use crate::cloud::Cloud;
+use crate::cloud::{Cloud, Identity};
 use crate::disk::Disk;
 use crate::net::Net;
+use crate::{clock, platform};
 
 /// A simulated computer's network card, clock and disk.
 #[derive(Debug, Clone)]
@@ -29,13 +29,14 @@ pub struct SimHost {
 
 impl SimHost {
     /// What DNS names resolve to here, and what a cloud's API lists.
-    pub fn discovery(&self) -> Io {
+    pub fn discovery(&self, identity: Option<Identity>) -> Io {
         let view = View {
             net: self.net.clone(),
             ip: self.ip,
         };
-        let cloud = Cloud::new(self.net.clone(), self.ip);
-        Io::new(Environment::fixed([]), view).with_http(cloud)
+        let cloud = Cloud::new(self.net.clone(), self.ip, identity);
+        let environment = Environment::fixed([("GCE_METADATA_HOST", platform::HOST)]);
+        Io::new(environment, view).with_http(cloud)
     }
 }
 

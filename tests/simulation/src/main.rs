@@ -22,6 +22,7 @@ mod host;
 mod isolation;
 mod net;
 mod oracle;
+mod platform;
 mod reasons;
 mod season;
 mod security;

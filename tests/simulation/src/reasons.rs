@@ -41,7 +41,9 @@ const fn causes(reason: Reason) -> &'static [Fault] {
         Reason::Throttled => &[Throttling],
         Reason::PeersUnreachable | Reason::NoServers => &[Network, ServerDown, PartialList],
         Reason::Looking => &[Network, ServerDown, Throttling],
-        Reason::PortUnreached | Reason::ServersSilent => &[Network, ServerDown],
+        Reason::PortUnreached => &[Network, ServerDown],
+        // Servers also refuse a client whose certificate they cannot verify.
+        Reason::ServersSilent => &[Network, ServerDown, Clock],
         Reason::WaitingForServers | Reason::WaitingUnknownPeers | Reason::WaitingForProposer => {
             &[Network, ServerDown, PartialList, Throttling]
         }
@@ -50,7 +52,8 @@ const fn causes(reason: Reason) -> &'static [Fault] {
         | Reason::QuorumLost
         | Reason::NoLeader => &[Network, ServerDown, Disk],
         Reason::Joining | Reason::Formed => &[Network, ServerDown, Disk, Duplicate],
-        Reason::TlsMismatch | Reason::Credentials => &[Clock, Duplicate, OtherCluster],
+        Reason::TlsMismatch => &[Clock, OtherCluster],
+        Reason::Credentials => &[Clock, Duplicate, OtherCluster],
         Reason::NodeIdConflict | Reason::NameConflict => &[Duplicate],
         Reason::KeyMismatch | Reason::ClusterConflict | Reason::AmbiguousCluster => &[OtherCluster],
         _ => &[],

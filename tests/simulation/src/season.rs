@@ -1,5 +1,6 @@
 //! A season: one run whose agents and faults are all derived from the seed.
 
+mod credentials;
 mod happen;
 mod kinds;
 mod operations;

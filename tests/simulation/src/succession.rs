@@ -1,6 +1,6 @@
 //! A cluster is replaced while the servers and clients of the old one still run, or after all its
 //! servers are lost. The oracle checks throughout that no member list or raft configuration mixes
-//! the two.
+//! the two. Half of the runs are secured, and begin with a client that is off for days.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -8,7 +8,9 @@ use std::time::Duration;
 use quorate::types::ClusterId;
 use rand::RngExt as _;
 
+use crate::clock::{self, DAY_MS};
 use crate::computer::{Computer, Role, Running};
+use crate::security::{MANAGEMENT, Security};
 use crate::story;
 use crate::world::World;
 
@@ -25,6 +27,7 @@ const WATCH_MS: u64 = 15_000;
 /// Runs the scenario of a seed.
 pub fn run(seed: u64) {
     let mut world = World::new();
+    let security = (seed % 4 >= 2).then(|| Security::new(0));
     for at in 0..NEW.end {
         let family = if NEW.contains(&at) { 'y' } else { 'x' };
         let role = Role {
@@ -33,10 +36,14 @@ pub fn run(seed: u64) {
             expect: (!CLIENTS.contains(&at)).then_some(3),
             reconnect: Duration::from_hours(72),
             words: vec!["--retry-join=servers.example".to_owned()],
-            security: None,
+            security: security.clone(),
         };
         let ip = world.new_ip();
         world.add(role, ip);
+        world.computers[at].instance = security
+            .as_ref()
+            .map(|_| at)
+            .filter(|_| CLIENTS.contains(&at));
         // The history of a family's writes does not carry over to another cluster.
         world.computers[at].has_writers = !CLIENTS.contains(&at);
         // A client that follows the successor gives up its session and its place in DNS.
@@ -51,6 +58,9 @@ pub fn run(seed: u64) {
     let Some(old) = cluster(&world.computers[0]) else {
         return;
     };
+    if security.is_some() {
+        long_time_off(&mut world);
+    }
     if seed.is_multiple_of(2) {
         beside_a_live_cluster(&mut world, old);
     } else {
@@ -60,6 +70,28 @@ pub fn run(seed: u64) {
         let new = cluster(&world.computers[NEW.start]);
         let follows = |at: usize| cluster(&world.computers[at]) == new;
         new != Some(old) && are_ready(world, CLIENTS.start..NEW.end) && CLIENTS.clone().all(follows)
+    });
+}
+
+/// A client returns after all certificates have expired. Its record is deleted by hand, because a
+/// server believes a jump of its clock only after a day.
+fn long_time_off(world: &mut World) {
+    let at = world.rng.random_range(CLIENTS);
+    world.computers[at].cut_power(&world.net);
+    clock::skip(5 * DAY_MS);
+    let path = format!("/v1/secure-join/node/{}", world.computers[at].role.name);
+    let server = &world.computers[OLD.start];
+    if let Some(agent) = server.agent() {
+        server.spawn(async move {
+            if let Err(status) = agent.delete(MANAGEMENT, &path).await {
+                story::fail(&format!("{path}: status {status}"));
+            }
+        });
+    }
+    world.run_until(world.now + 8_000);
+    world.start(at);
+    until(world, "the clients have new certificates", |it| {
+        are_ready(it, 0..CLIENTS.end)
     });
 }
 

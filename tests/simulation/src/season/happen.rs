@@ -117,6 +117,8 @@ impl Season {
             Kind::AddClient => drop(self.launch(None, None)),
             Kind::RemoveClient => self.remove_client(at),
             Kind::ReplaceClient => drop(self.replace(at)),
+            Kind::RenameClient => self.rename(at),
+            Kind::CloneClient => self.launch_from(at),
         }
     }
 
@@ -131,7 +133,11 @@ impl Season {
     fn victim(&mut self, kind: Kind) -> Option<usize> {
         let is_scaling = matches!(
             kind,
-            Kind::AddClient | Kind::RemoveClient | Kind::ReplaceClient
+            Kind::AddClient
+                | Kind::RemoveClient
+                | Kind::ReplaceClient
+                | Kind::RenameClient
+                | Kind::CloneClient
         );
         let (servers, clients): (Vec<_>, Vec<_>) = self
             .running()
@@ -162,6 +168,12 @@ impl Season {
             // A token that is created with a wrong clock has a wrong expiry.
             Kind::ClockJump => self.security.as_ref().is_none_or(|it| it.is_set_up()),
             Kind::AddClient | Kind::ReplaceClient | Kind::Wipe => self.spare_tokens > 0,
+            Kind::RenameClient => self.world.computers[at].instance.is_some(),
+            Kind::CloneClient => {
+                self.security.is_some()
+                    && self.spare_tokens > 0
+                    && self.world.computers[at].is_ready()
+            }
             _ => true,
         }
     }
@@ -177,6 +189,7 @@ impl Season {
         self.world.see_all(ip, role.family);
         let at = self.world.add_from(of, role, ip);
         let join_token = self.world.computers[of].join_token.clone();
+        self.world.computers[at].instance = self.world.computers[of].instance;
         let copy = &mut self.world.computers[at];
         (copy.is_copy, copy.join_token) = (true, join_token);
         if is_renamed {

@@ -1,7 +1,7 @@
 //! The kinds of fault.
 
 /// All kinds of fault. Each season uses a subset.
-pub(super) const KINDS: [Kind; 25] = [
+pub(super) const KINDS: [Kind; 27] = [
     Kind::Partition,
     Kind::LongCut,
     Kind::OneWay,
@@ -27,6 +27,8 @@ pub(super) const KINDS: [Kind; 25] = [
     Kind::AddClient,
     Kind::RemoveClient,
     Kind::ReplaceClient,
+    Kind::RenameClient,
+    Kind::CloneClient,
 ];
 
 /// A kind of fault.
@@ -82,6 +84,10 @@ pub(super) enum Kind {
     RemoveClient,
     /// A client is replaced, maybe under its name or at its address.
     ReplaceClient,
+    /// A client with a platform identity starts under another name.
+    RenameClient,
+    /// A new client starts from an image of an enrolled client's disk.
+    CloneClient,
 }
 
 impl Kind {
@@ -103,6 +109,8 @@ impl Kind {
                 | AddClient
                 | RemoveClient
                 | ReplaceClient
+                | RenameClient
+                | CloneClient
         )
     }
 }

@@ -10,12 +10,14 @@ use crate::security::MANAGEMENT;
 use crate::story;
 
 /// All operations. Half of the seasons end with one.
-pub(super) const OPERATIONS: [Operation; 5] = [
+pub(super) const OPERATIONS: [Operation; 7] = [
     Operation::ElectOnSlowDisks,
     Operation::HangLeaderDisk,
     Operation::RestartWithLeave,
     Operation::ReplaceServers,
     Operation::GrowAndShrink,
+    Operation::RevokeClient,
+    Operation::ReplaceCa,
 ];
 
 /// How soon a write must succeed after a server is gone, in milliseconds.
@@ -38,6 +40,10 @@ pub(super) enum Operation {
     ReplaceServers,
     /// Two servers with a higher `bootstrap_expect` are added, and terminated again.
     GrowAndShrink,
+    /// In a secured cluster, a client is revoked.
+    RevokeClient,
+    /// In a secured cluster, the operator's CA is replaced.
+    ReplaceCa,
 }
 
 impl Season {
@@ -50,6 +56,8 @@ impl Season {
         let servers: Vec<usize> = servers.map(|(at, _)| at).collect();
         match operation {
             Operation::ElectOnSlowDisks => self.elect_on_slow_disks(&servers),
+            Operation::RevokeClient => self.revoke_client(),
+            Operation::ReplaceCa => self.replace_ca(&servers),
             Operation::HangLeaderDisk => self.hang_leader_disk(),
             Operation::RestartWithLeave => self.restart_with_leave(&servers),
             Operation::ReplaceServers => servers.iter().take(3).try_for_each(|old| {
@@ -157,7 +165,12 @@ impl Season {
     }
 
     /// Lets time pass until a condition holds, and fails the run if that takes too long.
-    fn expect(&mut self, within_ms: u64, lack: &str, is_so: impl Fn(&Self) -> bool) -> Option<()> {
+    pub(super) fn expect(
+        &mut self,
+        within_ms: u64,
+        lack: &str,
+        is_so: impl Fn(&Self) -> bool,
+    ) -> Option<()> {
         let until = self.world.now + within_ms;
         while !story::has_failed() && !is_so(self) {
             if self.world.now >= until {

@@ -43,6 +43,9 @@ impl Season {
             None => self.world.add(role, ip),
         };
         self.world.computers[at].has_writers = has_writers;
+        if self.security.is_some() && expect.is_none() && self.world.rng.random_bool(0.75) {
+            self.world.computers[at].instance = Some(at);
+        }
         self.world.computers[at]
             .disk
             .set_write_ms(0..=self.slowest_ms);
