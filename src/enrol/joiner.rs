@@ -270,7 +270,7 @@ impl Joiner {
             if servers.is_empty() || servers == asked_at {
                 continue;
             }
-            let count = u32::try_from(gossip.members().len()).unwrap_or(u32::MAX);
+            let count = u32::try_from(gossip.roster().len()).unwrap_or(u32::MAX);
             sleep(SPREAD.saturating_mul(count).mul_f64(rand::random())).await;
             let Some(held) = lock(&self.stored).held.clone() else {
                 continue;

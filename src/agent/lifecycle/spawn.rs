@@ -91,7 +91,7 @@ pub(super) fn renewal(parts: &Arc<Parts>, tasks: &Tasks) {
         tasks.spawn("renewal", Arc::clone(joiner).renew(parts.gossip.clone()));
         let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
         let ask = move |operation| {
-            let is_too_old = upgrade::has_server_before(upgrade::V0_4, &gossip.members());
+            let is_too_old = upgrade::has_server_before(upgrade::V0_4, &gossip.servers());
             let router = Arc::clone(&router);
             async move {
                 if is_too_old {

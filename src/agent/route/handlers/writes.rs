@@ -34,7 +34,7 @@ impl Writes {
 
     /// Whether all servers run at least `version`.
     pub(super) fn all_run(&self, version: upgrade::Version) -> bool {
-        upgrade::all_run(version, &self.gossip.members(), &self.raft.status().peers)
+        upgrade::all_run(version, &self.gossip.servers(), &self.raft.status().peers)
     }
 
     /// Writes a command, and responds when it is applied.
