@@ -144,7 +144,8 @@ pub(crate) fn tls(tls: &Tls, members: &Roster, is_caller: bool) -> Option<Said> 
         .iter()
         .filter(|one| one.is_caller == is_caller && tls.is_mismatch(&one.fault));
     // A client's certificate keeps no server from being ready.
-    let last = troubles.find(|one| !is_caller || !has_only_clients(one.addr.ip(), members.iter()))?;
+    let last =
+        troubles.find(|one| !is_caller || !has_only_clients(one.addr.ip(), members.iter()))?;
     let is_it = |member: &&Member| {
         let server = member.says.server();
         server.is_some_and(|server| server.rpc_addr == last.addr)

@@ -324,3 +324,19 @@ async fn enrolled_clients_follow_a_successor_that_restores_an_older_backup() {
         fleet.serves(client).await;
     }
 }
+
+#[tokio::test]
+#[ignore = "waits for servers to fail"]
+async fn enrolled_clients_follow_a_recovery_from_one_disk() {
+    let mut fleet = Fleet::start(1, "").await;
+    let clients = [fleet.admitted(2).await, fleet.admitted_by_token(3).await];
+    fleet.cluster.servers[0].kill().await;
+    let dir = format!("-data-dir={}", fleet.cluster.world.path("data-1").display());
+    let recover = ["operator", "raft", "recover", &dir, "--apply"];
+    fleet.cluster.run(&recover).await;
+    fleet.cluster.servers[0].restart();
+    for client in &clients {
+        client.logged("following the successor").await;
+        fleet.serves(client).await;
+    }
+}
