@@ -3,7 +3,7 @@
 //! The servers have a list of addresses, and the client knows one server. With the `aws` feature,
 //! the first server finds the second through a simulated EC2 API instead. Each line is a change that
 //! an agent noticed. With `--ui`, the agents keep running and serve their web pages until Ctrl-C.
-//! With `--secure`, a client joins a secured cluster with only a join token; that needs Linux.
+//! With `--secure`, it follows the manual to a secured cluster from one secret; that needs Linux.
 //! With `--wan`, datacenters in two simulated clouds find each other.
 
 #![expect(clippy::print_stdout, reason = "an example talks to a person")]
@@ -14,6 +14,8 @@
     reason = "the tests use more of the stand-in than this example"
 )]
 mod ec2;
+#[path = "../tests/support/manual.rs"]
+mod manual;
 #[path = "form_three/secure.rs"]
 mod secure;
 #[path = "form_three/wan.rs"]

@@ -1,99 +1,107 @@
-//! With `--secure`: a client that holds only a join token joins a cluster with mutual TLS, gossip
-//! encryption and ACLs that deny by default.
+//! With `--secure`: follows the manual's page on deployment, command by command. Three servers start
+//! from one secret file, and a client that holds only a join token serves a service in DNS.
 //!
-//! To show the commands of an operator, the example starts itself as the program `quorate`.
+//! To run the commands of an operator, the example starts itself as the program `quorate`.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use tokio::process::Command;
+use hickory_proto::op::{Message, Query};
+use hickory_proto::rr::{Name, RecordType};
+use tokio::net::UdpSocket;
+use tokio::process::{Child, Command};
 
+use super::manual::{Shell, Step, steps};
 use super::{FORMATION_TIMEOUT, Failure, log};
 
 /// Makes this example act as the program `quorate`.
 pub(super) const AS_PROGRAM: &str = "FORM_THREE_IS_QUORATE";
-const MANAGEMENT_TOKEN: &str = "6f1c3a52-9d0e-4b7a-8c21-5e4d7f90ab13";
-
-const SERVER: &str = r#"
-server = true
-bootstrap_expect = 3
-secure_join { allow_tokens = true }
-tls { defaults {
-  ca_file = "consul-agent-ca.pem"
-  cert_file = "dc1-server-consul-0.pem"
-  key_file = "dc1-server-consul-0-key.pem"
-  verify_incoming = true
-  verify_server_hostname = true
-} }
-"#;
-
-fn server_settings(gossip_key: &str) -> String {
-    format!(
-        "{SERVER}encrypt = {gossip_key:?}\nacl {{\n enabled = true\n default_policy = \"deny\"\n \
-         tokens {{ initial_management = {MANAGEMENT_TOKEN:?} }}\n}}"
-    )
-}
+const PAGE: &str = include_str!("../../src/docs/deploy.md");
+const RETRY: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), Failure> {
-    let command = |words: &str| {
-        let mut command = Command::new(std::env::current_exe()?);
-        command
-            .args(words.split(' '))
-            .current_dir(dir)
-            .kill_on_drop(true);
-        command
-            .env(AS_PROGRAM, "1")
-            .env("QUORATE_HTTP_TOKEN", MANAGEMENT_TOKEN);
-        command.env("QUORATE_HTTP_ADDR", format!("{}:8500", ip(1)));
-        Ok::<_, Failure>(command)
+    let [a, b, c, _] = ip(1).octets();
+    let mut shell = Shell {
+        program: std::env::current_exe()?,
+        dir: dir.to_owned(),
+        env: vec![
+            (AS_PROGRAM.to_owned(), "1".to_owned()),
+            ("QUORATE_HTTP_ADDR".to_owned(), format!("{}:8500", ip(1))),
+        ],
+        replacements: vec![
+            ("/etc/consul.d", ".".to_owned()),
+            ("10.0.0.", format!("{a}.{b}.{c}.")),
+        ],
     };
-    // Repeats a command until it succeeds and prints `wanted`.
-    let until = async |words: &str, wanted: &str| {
-        let (started, mut tick) = (
-            Instant::now(),
-            tokio::time::interval(Duration::from_millis(100)),
-        );
-        while started.elapsed() < FORMATION_TIMEOUT {
-            tick.tick().await;
-            let output = command(words)?.output().await?;
-            let text = String::from_utf8(output.stdout)?;
-            if output.status.success() && text.contains(wanted) {
-                return Ok::<_, Failure>(text.trim().to_owned());
+    let started = Some(Instant::now());
+    let (mut file, mut agents) = (String::new(), Vec::new());
+    for step in steps(PAGE) {
+        match step {
+            Step::File(text) => file = shell.localise(&text),
+            Step::Command(line) if line.starts_with("sudo systemctl") => {
+                for n in if agents.is_empty() { 1..=3 } else { 4..=4 } {
+                    log(started, &format!("starting node-{n} at {}", ip(n)));
+                    agents.push(start(&shell, n, ip(n), &file)?);
+                }
+                until(async || shell.run("quorate info -why").await.map_err(Failure::from)).await?;
+            }
+            Step::Command(line) if line.starts_with("dig ") => {
+                let name = line.rsplit(' ').next().unwrap_or_default();
+                let address = until(async || look_up(ip(4), name).await).await?;
+                log(started, &format!("the client resolves {name} to {address}"));
+            }
+            Step::Command(line) => {
+                log(started, &line);
+                shell.run(&line).await?;
             }
         }
-        Err(format!("`quorate {words}` did not succeed").into())
-    };
-    let agent = |n: u8, name: &str, flag: &str| {
-        let (own, seed) = (ip(n), ip(1));
-        let words = format!(
-            "agent -node={name} -data-dir={name} -bind={own} -client={own} -retry-join={seed} {flag}"
-        );
-        Ok::<_, Failure>(command(&words)?.stdout(Stdio::null()).spawn()?)
-    };
-
-    until("tls ca create", "").await?;
-    until("tls cert create -server", "").await?;
-    let settings = server_settings(&until("keygen", "").await?);
-    std::fs::write(dir.join("server.hcl"), settings)?;
-    let started = Some(Instant::now());
-    log(started, "starting servers with TLS, a gossip key and ACLs");
-    let servers = (1..=3).map(|n| agent(n, &format!("server-{n}"), "-config-file=server.hcl"));
-    let mut agents = servers.collect::<Result<Vec<_>, _>>()?;
-    let token = until("secure-join token create", "").await?;
-    log(
-        started,
-        "`quorate secure-join token create` has printed a token for one use",
-    );
-    agents.push(agent(4, "client", &format!("-join-token={token}"))?);
-    log(started, "starting a client with that token and one address");
-    for (words, wanted) in [("catalog nodes", "client"), ("secure-join list", "client")] {
-        let text = until(words, wanted).await?;
-        log(started, &format!("quorate {words}\n{text}"));
     }
+    let nodes = shell.run("quorate secure-join list").await?;
+    log(started, &format!("quorate secure-join list\n{nodes}"));
     for agent in &mut agents {
         agent.kill().await?;
     }
     Ok(())
+}
+
+/// Starts the n-th agent with a file of the page.
+fn start(shell: &Shell, n: u8, own: Ipv4Addr, file: &str) -> Result<Child, Failure> {
+    std::fs::write(shell.dir.join(format!("{n}.hcl")), file)?;
+    let flags = format!(
+        "agent -config-file={n}.hcl -node=node-{n} -data-dir=node-{n} -bind={own} -client={own}"
+    );
+    let mut command = Command::new(&shell.program);
+    command.args(flags.split(' '));
+    command.env(AS_PROGRAM, "1").current_dir(&shell.dir);
+    Ok(command.stdout(Stdio::null()).kill_on_drop(true).spawn()?)
+}
+
+/// Repeats an attempt until it succeeds.
+async fn until(
+    mut attempt: impl AsyncFnMut() -> Result<String, Failure>,
+) -> Result<String, Failure> {
+    let (started, mut tick) = (Instant::now(), tokio::time::interval(RETRY));
+    loop {
+        tick.tick().await;
+        let result = attempt().await;
+        if result.is_ok() || started.elapsed() > FORMATION_TIMEOUT {
+            return result;
+        }
+    }
+}
+
+/// Does what `dig` does, which may not be installed.
+async fn look_up(agent: Ipv4Addr, name: &str) -> Result<String, Failure> {
+    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    socket.connect((agent, 8600)).await?;
+    let mut question = Message::query();
+    question.add_query(Query::query(Name::from_ascii(name)?, RecordType::A));
+    socket.send(&question.to_vec()?).await?;
+    let mut bytes = Vec::with_capacity(512);
+    tokio::time::timeout(RETRY * 10, socket.recv_buf(&mut bytes)).await??;
+    let answer = Message::from_vec(&bytes)?;
+    let record = answer.answers.first().ok_or("the name has no address")?;
+    Ok(record.data.to_string())
 }

@@ -12,6 +12,7 @@
 
 mod authorizer;
 mod caller;
+mod node_rights;
 mod object;
 mod rule;
 pub(crate) mod template;
@@ -20,6 +21,7 @@ mod tests;
 
 pub(crate) use authorizer::{Authorizer, DefaultPolicy, Denial, Grant, Holder, Source};
 pub(crate) use caller::{AgentTokens, ApiCaller, Secret, TokenSetting};
+pub(crate) use node_rights::NodeRights;
 pub(crate) use object::{
     ANONYMOUS_ID, AuthMethod, BindingRule, Body, Identity, Kind, Link, Links, MANAGEMENT_ID,
     Object, Policy, Role, Token,

@@ -26,6 +26,14 @@ pub(crate) enum Operation {
     /// Asks whether the node with this name, which has the CAs with these digests, should renew to
     /// get the leader's. Since version 0.4.
     HasOtherCas(String, Vec<[u8; 32]>),
+    /// Like `CreateToken`, with rights for the nodes that it admits. Since version 0.4.
+    CreateGrantingToken {
+        ttl: Duration,
+        uses: u32,
+        name: String,
+        is_prefix: bool,
+        rights: crate::acl::NodeRights,
+    },
 }
 
 impl Operation {
@@ -36,6 +44,14 @@ impl Operation {
                 Ok(serde_json::json!({ "ActiveRootID": "", "TrustDomain": "", "Roots": [] }))
             }
             _ => Err(super::NodeError::Failed(reason.to_owned())),
+        }
+    }
+
+    /// What a new join token grants.
+    pub(crate) const fn rights(&self) -> Option<&crate::acl::NodeRights> {
+        match self {
+            Self::CreateGrantingToken { rights, .. } => Some(rights),
+            _ => None,
         }
     }
 

@@ -84,6 +84,18 @@ pub(super) struct Create {
     #[arg(long, value_name = "PREFIX")]
     node_prefix: Option<String>,
 
+    /// Let the node register this service from its configuration files; may be repeated
+    #[arg(long = "service", value_name = "NAME")]
+    services: Vec<String>,
+
+    /// Add the ACL policy with this name to the node's token; may be repeated
+    #[arg(long = "policy", value_name = "NAME")]
+    policies: Vec<String>,
+
+    /// Let the node answer DNS queries for all services and nodes
+    #[arg(long)]
+    dns: bool,
+
     #[command(flatten)]
     agent: AgentOptions,
 }
@@ -124,9 +136,7 @@ impl Cluster {
                 return list(client, TOKENS, &columns).await;
             }
             Self::Token(Token::Create(it)) => {
-                let body = json!({
-                    "TTL": it.ttl, "Uses": it.uses, "Node": it.node, "NodePrefix": it.node_prefix,
-                });
+                let body = it.body();
                 let created = client.put(TOKENS, "", &[], body.to_string().into()).await?;
                 cell(created.json::<Value>()?.get("Token"))
             }
@@ -152,6 +162,20 @@ impl Cluster {
             }
         };
         Ok(vec![line])
+    }
+}
+
+impl Create {
+    fn body(&self) -> Value {
+        let mut body = json!({
+            "TTL": self.ttl, "Uses": self.uses, "Node": self.node, "NodePrefix": self.node_prefix,
+            "Services": self.services, "Policies": self.policies, "DNS": self.dns,
+        });
+        // Agents of version 0.3 refuse the last three.
+        if let Some(fields) = body.as_object_mut() {
+            fields.retain(|_, value| *value != json!([]) && *value != json!(false));
+        }
+        body
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::Texts;
-use crate::acl::Secret;
+use crate::acl::{NodeRights, Secret};
 use crate::types::{JoinTokenText, Loose, LooseError};
 
 /// The blocks `auto_encrypt`, `auto_config` and `secure_join`.
@@ -41,6 +41,9 @@ pub(crate) struct AutoConfig {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct SecureJoin {
     pub(crate) enabled: bool,
+    pub(crate) ca_digests: CaDigests,
+    /// Whether the client has no `node_name`, and so takes the name that its rule gives.
+    pub(crate) takes_name: bool,
     pub(crate) platform: Option<Platform>,
     pub(crate) audience: Option<String>,
     pub(crate) azure_client_id: Option<String>,
@@ -51,6 +54,24 @@ pub(crate) struct SecureJoin {
     pub(crate) allow_tokens: bool,
     pub(crate) rules: Vec<JoinRule>,
     pub(crate) certificate_ttl: Option<Duration>,
+}
+
+/// The SHA-256 digests of the certificates of the servers' CAs.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct CaDigests(pub(crate) Vec<[u8; 32]>);
+
+impl CaDigests {
+    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+        let digest = |word: &str| {
+            let digits = word.trim().strip_prefix("sha256:")?;
+            let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(digits.as_bytes());
+            <[u8; 32]>::try_from(bytes.ok()?).ok()
+        };
+        let digests: Option<Vec<_>> = text.split(',').map(digest).collect();
+        digests.map(Self).ok_or(
+            "is not sha256: and 64 hex digits; `quorate secure-join show ca-digest` prints it",
+        )
+    }
 }
 
 /// How a client proves that it may enrol.
@@ -74,6 +95,7 @@ impl EnrolmentConfig {
             (it.enabled, ProofKind::Platform),
             (self.auto_config.enabled, ProofKind::IntroToken),
             (self.auto_encrypt.tls, ProofKind::AclToken),
+            (!it.ca_digests.0.is_empty(), ProofKind::Platform),
         ];
         kinds
             .into_iter()
@@ -200,12 +222,14 @@ pub(crate) fn is_platform_audience(audience: &str) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct JoinRule {
     pub(crate) platform: Platform,
+    pub(crate) rights: NodeRights,
     fields: BTreeMap<&'static str, String>,
 }
 
 impl JoinRule {
     pub(super) fn parse(block: Value) -> Result<Self, String> {
         let mut block = Loose::new(block).map_err(|error| error.to_string())?;
+        let rights = NodeRights::take_from(&mut block)?;
         let mut text = |name| block.text(name).map_err(|error| error.to_string());
         let platform = Platform::parse(&text("platform")?);
         let platform = platform.map_err(|reason| format!("`platform` {reason}"))?;
@@ -222,7 +246,11 @@ impl JoinRule {
         if let Some(name) = block.left().next() {
             return Err(format!("`{name}` is unknown for {}", platform.as_str()));
         }
-        let rule = Self { platform, fields };
+        let rule = Self {
+            platform,
+            rights,
+            fields,
+        };
         rule.check().map(|()| rule)
     }
 
@@ -256,6 +284,24 @@ impl JoinRule {
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         let value = self.fields.get(name).map(String::as_str);
         value.filter(|value| !value.is_empty())
+    }
+
+    /// The name that the rule gives to a machine, as a template.
+    pub(crate) fn name_template(&self) -> String {
+        let prefixed = || {
+            format!(
+                "{}${{instance_name}}",
+                self.get("name_prefix").unwrap_or_default()
+            )
+        };
+        self.get("name").map_or_else(prefixed, str::to_owned)
+    }
+
+    /// Whether a node name has the beginning and the end that the rule demands.
+    pub(crate) fn may_name(&self, name: &str) -> bool {
+        let (template, name) = (self.name_template().to_lowercase(), name.to_lowercase());
+        name.starts_with(template.split("${").next().unwrap_or_default())
+            && name.ends_with(template.rsplit('}').next().unwrap_or_default())
     }
 
     /// Names the rule by its claims, as in `aws account=1 role=web`.

@@ -10,6 +10,7 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::duties::lacks;
 use super::{Issuer, Server};
+use crate::acl::NodeRights;
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
 use crate::raft::Freshness;
@@ -46,7 +47,10 @@ impl Issuer {
             Operation::HasOtherCas(name, cas) => {
                 return Ok((server.is_upgraded() && self.has_other_cas(name, cas)).into());
             }
-            Operation::Tokens => return Ok(tokens().map(show_token).collect()),
+            Operation::Tokens => {
+                let show = |(digest, token)| show_token(digest, token, state.granted_by(digest));
+                return Ok(tokens().map(show).collect());
+            }
             Operation::Revoke(name) => {
                 let revoked = done(self.change(server, Change::Revoke(name.clone())).await?)?;
                 return self.deregister_revoked(server).await.map(|()| revoked);
@@ -63,6 +67,13 @@ impl Issuer {
                 uses,
                 name,
                 is_prefix,
+            }
+            | Operation::CreateGrantingToken {
+                ttl,
+                uses,
+                name,
+                is_prefix,
+                ..
             } => {
                 if ttl.is_zero() || *ttl > TOKEN_TTL_MAX || *uses == 0 || name.len() > 128 {
                     return Err(invalid(
@@ -76,7 +87,7 @@ impl Issuer {
                     name: name.to_lowercase(),
                     is_prefix: *is_prefix,
                 };
-                return self.create_token(server, token).await;
+                return self.create_token(server, token, operation.rights()).await;
             }
         };
         done(self.change(server, change).await?)
@@ -101,7 +112,11 @@ impl Issuer {
         &self,
         server: &impl Server,
         token: JoinToken,
+        rights: Option<&NodeRights>,
     ) -> Result<Value, NodeError> {
+        rights
+            .map_or(Ok(()), NodeRights::check)
+            .map_err(NodeError::Invalid)?;
         if !self.policy.load().settings.secure_join.allow_tokens {
             return Err(invalid("set secure_join.allow_tokens on the servers first"));
         }
@@ -113,8 +128,12 @@ impl Issuer {
             pin: sha256(&ca),
         };
         let digest = sha256(&text.secret);
-        let mut shown = show_token((&digest, &token));
-        done(self.change(server, Change::AddToken(digest, token)).await?)?;
+        let mut shown = show_token(&digest, &token, rights);
+        let change = match rights {
+            Some(rights) => Change::AddGrantingToken(digest, token, rights.clone()),
+            None => Change::AddToken(digest, token),
+        };
+        done(self.change(server, change).await?)?;
         if let Some(fields) = shown.as_object_mut() {
             fields.insert("Token".to_owned(), text.reveal().into());
         }
@@ -152,13 +171,17 @@ fn id_of(digest: &Digest) -> String {
     HEXLOWER.encode(digest.get(..8).unwrap_or_default())
 }
 
-fn show_token((digest, token): (&Digest, &JoinToken)) -> Value {
+fn show_token(digest: &Digest, token: &JoinToken, rights: Option<&NodeRights>) -> Value {
+    let rights = rights.cloned().unwrap_or_default();
     json!({
         "ID": id_of(digest),
         "ExpirationTime": rfc3339(token.expires_ms),
         "Uses": token.uses,
         "Node": if token.is_prefix { "" } else { &token.name },
         "NodePrefix": if token.is_prefix { &token.name } else { "" },
+        "Services": rights.services,
+        "Policies": rights.policies,
+        "DNS": rights.dns,
     })
 }
 

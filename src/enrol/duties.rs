@@ -1,7 +1,7 @@
 //! What a server does about enrolled nodes between their enrolments: it judges their connections,
 //! keeps revoked ones out of the catalog, and spreads the operator's CAs.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::time::sleep;
@@ -45,6 +45,7 @@ impl Issuer {
     #[expect(clippy::infinite_loop, reason = "the agent's stop cancels the task")]
     pub(crate) async fn run(&self, server: &impl Server) {
         let mut announced = self.server_cas();
+        let mut aligned = (0, self.policy.load_full());
         loop {
             sleep(INTERVAL).await;
             let cas = self.server_cas();
@@ -56,6 +57,14 @@ impl Issuer {
             let is_leader = self.raft.view().borrow().is_leader;
             if is_leader && let Err(error) = self.deregister_revoked(server).await {
                 debug!(target: "agent.server", %error, "cannot deregister a revoked node, will retry");
+            }
+            let now = (
+                self.raft.shared_state().acls().index(),
+                self.policy.load_full(),
+            );
+            let has_changed = now.0 != aligned.0 || !Arc::ptr_eq(&now.1, &aligned.1);
+            if is_leader && has_changed && self.align_tokens(server).await.is_ok() {
+                aligned = now;
             }
         }
     }

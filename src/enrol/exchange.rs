@@ -22,7 +22,7 @@ use crate::acl::Secret;
 use crate::config::{AgentConfig, ProofKind};
 use crate::host::{Host, Stream};
 use crate::tls::Tls;
-use crate::types::{Address, Announcement, JoinTokenText, Reason};
+use crate::types::{Address, Announcement, JoinTokenText, NodeName, Reason};
 
 /// Timeout for a TCP connection, and for the handshake on it. It allows one lost packet.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -78,6 +78,8 @@ pub(crate) struct Client {
     pub(crate) tls: Tls,
     /// Set once the agent has loaded its tokens, before it joins.
     pub(crate) tokens: OnceLock<Box<dyn AgentToken>>,
+    /// The name under which a rule would admit this machine.
+    pub(crate) offered_name: OnceLock<NodeName>,
 }
 
 impl Client {
@@ -164,6 +166,11 @@ impl Client {
                 JoinFailure::new(Reason::NoLeader, "the servers have no leader")
             }
             Response::Unavailable(reason) => JoinFailure::new(Reason::DiscoveryFailed, reason),
+            Response::OtherName(name, reason) => {
+                let error = format!("refused: {reason}; a rule admits it as {name}");
+                self.offered_name.get_or_init(|| name);
+                JoinFailure::new(Reason::Credentials, error)
+            }
             Response::Refused(reason) => {
                 JoinFailure::new(Reason::Credentials, format!("refused: {reason}"))
             }
@@ -179,9 +186,9 @@ impl Client {
         let broken =
             |error: &dyn ToString| JoinFailure::new(Reason::PeersUnreachable, error.to_string());
         let token = self.join_token().await.map_err(JoinFailure::local)?;
-        let dial = self
-            .tls
-            .dial_enrolment(stream, token.as_ref().map(|it| it.pin));
+        let mut pins = self.config.enrolment.secure_join.ca_digests.0.clone();
+        pins.extend(token.as_ref().map(|it| it.pin));
+        let dial = self.tls.dial_enrolment(stream, pins);
         let channel = timeout(HANDSHAKE_TIMEOUT, dial)
             .await
             .map_err(|it| broken(&it))?;

@@ -1,6 +1,7 @@
 //! The server's side of an enrolment. Only the leader decides; the others point to it.
 
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -43,6 +44,8 @@ const SPACING: Duration = Duration::from_millis(5);
 const LEADER_WAIT: Duration = Duration::from_secs(3);
 /// How long a name counts as in use after an enrolment, until gossip knows the node.
 const JOINING_MS: u64 = 60_000;
+/// How many hosts that wait for the bootstrap are remembered: the largest supported cluster.
+const WAITING_MAX: usize = 10_000;
 /// Maximum number of further names and addresses in a certificate.
 const SANS_MAX: usize = 64;
 
@@ -70,6 +73,8 @@ pub(crate) struct Issuer {
     connections: Semaphore,
     next_turn: Mutex<Instant>,
     refusals: Mutex<LogLimiter<String>>,
+    /// The hosts that have asked to enrol while this server was in no cluster.
+    waiting: Mutex<BTreeSet<IpAddr>>,
 }
 
 /// Whom the servers admit. A reload replaces it.
@@ -115,6 +120,7 @@ impl Issuer {
             connections: Semaphore::new(CONNECTIONS_MAX),
             next_turn: Mutex::new(Instant::now()),
             refusals: Mutex::default(),
+            waiting: Mutex::default(),
         });
         issuer.admit_nodes()?;
         Ok(issuer)
@@ -140,6 +146,20 @@ impl Issuer {
     pub(super) fn lifetime_ms(&self) -> u64 {
         let lifetime = self.policy.load().settings.secure_join.certificate_ttl();
         lifetime.as_millis().try_into().unwrap_or_default()
+    }
+
+    /// Whether a client on this host has asked to enrol before the bootstrap. It has no gossip key
+    /// until then, so it seems to have a wrong one.
+    pub(crate) fn is_awaited_by(&self, host: IpAddr) -> bool {
+        lock(&self.waiting).contains(&host.to_canonical())
+    }
+
+    fn note_waiting(&self, host: IpAddr) {
+        let is_blank = self.gossip.own().cluster.is_none();
+        let mut waiting = lock(&self.waiting);
+        if is_blank && waiting.len() < WAITING_MAX {
+            waiting.insert(host.to_canonical());
+        }
     }
 
     /// Serves one enrolment.
@@ -177,6 +197,7 @@ impl Issuer {
         challenge: &[u8; 32],
         caller: Caller,
     ) -> Response {
+        self.note_waiting(caller.addr.ip());
         let mut view = self.raft.view();
         let led = timeout(LEADER_WAIT, view.wait_for(|view| view.leader.is_some())).await;
         match led
@@ -197,8 +218,11 @@ impl Issuer {
         if self.raft.read_barrier(Freshness::Lease).await.is_err() {
             return Response::NoLeader;
         }
-        let Denial { failure, detail } = match self.enrol(server, request, challenge, caller).await
-        {
+        let Denial {
+            failure,
+            detail,
+            other_name,
+        } = match self.enrol(server, request, challenge, caller).await {
             Ok(grant) => return Response::Granted(Box::new(grant)),
             Err(denial) => denial,
         };
@@ -208,9 +232,11 @@ impl Issuer {
             let (member, error) = (request.name.as_str(), failure.to_string());
             warn!(target: "agent.server", member, addr = %caller.addr, error, detail, "node not enrolled");
         }
-        match failure {
-            Failure::Refused(reason) => Response::Refused(reason),
-            Failure::Unavailable(reason) => Response::Unavailable(reason),
+        // Clients of version 0.3 cannot read a name.
+        match (failure, other_name.filter(|_| caller.generation.is_some())) {
+            (Failure::Refused(reason), Some(name)) => Response::OtherName(name, reason),
+            (Failure::Refused(reason), None) => Response::Refused(reason),
+            (Failure::Unavailable(reason), _) => Response::Unavailable(reason),
         }
     }
 
@@ -230,7 +256,7 @@ impl Issuer {
         let method = admitted.method.clone();
         let mut admission = Admission {
             is_name_in_use: false,
-            token: has_token.then(|| node_token(request, own.datacenter.as_str(), now_ms)),
+            token: None,
             basis,
             record: Record {
                 name: request.name.clone(),
@@ -243,6 +269,8 @@ impl Issuer {
                 is_revoked: false,
             },
         };
+        let links = has_token.then(|| self.links_for(&admission.record, basis));
+        admission.token = links.map(|links| node_token(request, links, now_ms));
         // A stranger must not be able to fill the log with refusals.
         let state = self.raft.shared_state();
         let holder = |name: &NodeName| self.holder(name, (request, caller), &method);
@@ -519,19 +547,11 @@ pub(super) fn check_form(
     Ok(())
 }
 
-fn node_token(request: &Request, datacenter: &str, now_ms: u64) -> Object {
+fn node_token(request: &Request, links: acl::Links, now_ms: u64) -> Object {
     let uuid = || NodeId::random(rand::random()).to_string();
-    let identity = acl::Identity {
-        template: "builtin/node".to_owned(),
-        name: request.name.to_string(),
-        datacenters: vec![datacenter.to_owned()],
-    };
     let token = acl::Token {
         secret: uuid().as_str().into(),
-        links: acl::Links {
-            nodes: vec![identity],
-            ..acl::Links::default()
-        },
+        links,
         is_local: true,
         created: now_ms.saturating_mul(1_000_000),
         ..acl::Token::default()

@@ -166,6 +166,11 @@ impl Joiner {
         self.client.kind != ProofKind::AclToken && lock(&self.stored).held.is_none()
     }
 
+    /// The name under which a rule would admit this machine, once a server has refused its own.
+    pub(crate) fn offered_name(&self) -> Option<&NodeName> {
+        self.client.offered_name.get()
+    }
+
     /// Connects the agent's token, and gives it the one that is stored.
     pub(crate) fn link(&self, tokens: Box<dyn AgentToken>) {
         self.client.tokens.get_or_init(|| tokens);

@@ -18,6 +18,7 @@ mod joiner;
 mod message;
 pub(crate) mod proof;
 mod response;
+mod rights;
 mod rules;
 #[cfg(test)]
 mod tests;

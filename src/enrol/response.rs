@@ -15,6 +15,8 @@ pub(crate) enum Response {
     /// The proof could not be checked now.
     Unavailable(String),
     Refused(String),
+    /// Like `Refused`, with a name that a rule would admit. Since version 0.4.
+    OtherName(crate::types::NodeName, String),
 }
 
 /// What an enrolled node receives.

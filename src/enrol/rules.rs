@@ -8,6 +8,7 @@ use crate::config::{Authorization, EnrolmentConfig, JoinRule, Platform, azure_ap
 use crate::login::{Claims, Failure, Verifier};
 use crate::state::enrolment::{Digest, Method};
 use crate::tls::sha256;
+use crate::types::NodeName;
 
 /// Where a pod finds the credentials of its service account.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -27,12 +28,17 @@ pub(super) struct Denial {
     pub(super) failure: Failure,
     /// What only the log shows: the content of the rules.
     pub(super) detail: String,
+    /// A name under which a rule would admit the joiner.
+    pub(super) other_name: Option<NodeName>,
 }
 
 impl From<Failure> for Denial {
     fn from(failure: Failure) -> Self {
-        let detail = String::new();
-        Self { failure, detail }
+        Self {
+            failure,
+            detail: String::new(),
+            other_name: None,
+        }
     }
 }
 
@@ -137,6 +143,7 @@ impl Rules {
         let challenge = (platform != Platform::Kubernetes).then_some(challenge);
         let mut denial = refused(format!("no rule is for {}", platform.as_str()));
         let (mut unavailable, mut mismatches) = (None, Vec::new());
+        let mut other_name = None;
         for group in self.groups.iter().filter(|it| it.platform == platform) {
             let claims = group.verifier.verify(bearer, challenge).await;
             let identity = match claims.and_then(|claims| Identity::new(platform, claims)) {
@@ -158,11 +165,12 @@ impl Rules {
                         proof: challenge.is_none().then(|| digest_of(bearer)),
                     });
                 };
+                other_name = other_name.or_else(|| identity.name_by(rule));
                 mismatches.push(format!("{}: {mismatch}", rule.describe()));
             }
             denial = refused(format!("no rule admits {} as {name}", identity.describe()));
         }
-        denial.detail = mismatches.join("; ");
+        (denial.detail, denial.other_name) = (mismatches.join("; "), other_name);
         Err(unavailable.unwrap_or(denial))
     }
 }
@@ -319,6 +327,13 @@ impl Identity {
         let names = self.platform.claims().iter().chain(&["instance_name"]);
         let claim = |text, name: &&str| format!("{text} {name}={}", self.claims.get(name));
         names.fold(self.platform.as_str().to_owned(), claim)
+    }
+
+    /// The name that `rule` gives to this identity, if it admits it.
+    fn name_by(&self, rule: &JoinRule) -> Option<NodeName> {
+        let name = self.claims.interpolate(&rule.name_template()).ok()?;
+        let name = self.mismatch(rule, &name).is_none().then_some(name)?;
+        name.parse().ok()
     }
 
     /// Says what keeps `rule` from admitting this identity as the node `name`.

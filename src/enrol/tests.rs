@@ -283,6 +283,7 @@ fn bytes_of_an_enrolment_are_pinned() {
         Response::NoLeader,
         Response::Unavailable("8".to_owned()),
         Response::Refused("9".to_owned()),
+        Response::OtherName("a".parse().unwrap(), "b".to_owned()),
     ];
     let lines = responses.map(|it| HEXLOWER.encode(&postcard::to_stdvec(&it).unwrap()) + "\n");
     crate::formats::pin_lines("enrolment-response", &lines.concat());

@@ -81,6 +81,8 @@ pub struct State {
     #[serde(skip)]
     given_cas: enrolment::GivenCas,
     #[serde(skip)]
+    granted: enrolment::Granted,
+    #[serde(skip)]
     prepared: prepared::Queries,
 }
 

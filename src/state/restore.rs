@@ -136,6 +136,7 @@ impl State {
             acls,
             enrolment: _,
             given_cas: _,
+            granted: _,
             prepared,
         } = self;
         let Tables {

@@ -37,27 +37,28 @@ pub(crate) fn sha256(bytes: &[u8]) -> [u8; 32] {
 
 impl Tls {
     /// Starts TLS for an enrolment. The server needs a certificate for its role from a CA that this
-    /// agent trusts. Or it presents the CA that has signed it, and that has the digest `pin`.
+    /// agent trusts. Or it presents the CA that has signed it, and whose digest is in `pins`.
     ///
     /// # Errors
     /// The server is not authenticated, or does not enrol nodes.
     pub(crate) async fn dial_enrolment(
         &self,
         stream: Stream,
-        pin: Option<[u8; 32]>,
+        pins: impl IntoIterator<Item = [u8; 32]>,
     ) -> Result<Channel, Fault> {
+        let pins: Vec<_> = pins.into_iter().collect();
         let material = self.material.load_full();
         let failed = |reason: &str| Fault::Handshake(reason.to_owned());
         let ring = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ClientConfig::builder_with_provider(ring)
             .with_protocol_versions(&[&version::TLS13])
             .map_err(|error| failed(&error.to_string()))?;
-        let builder = match (&material.roots, pin) {
-            (Some(roots), None) => builder.with_root_certificates(Arc::clone(roots)),
-            (roots, Some(pin)) => builder
+        let builder = match (&material.roots, pins.is_empty()) {
+            (Some(roots), true) => builder.with_root_certificates(Arc::clone(roots)),
+            (roots, false) => builder
                 .dangerous()
-                .with_custom_certificate_verifier(Arc::new(Verifier::Pinned(pin, roots.clone()))),
-            (None, None) => return Err(failed("this agent has no ca_file")),
+                .with_custom_certificate_verifier(Arc::new(Verifier::Pinned(pins, roots.clone()))),
+            (None, true) => return Err(failed("this agent has no ca_file")),
         };
         let mut config = builder.with_no_client_auth();
         config.resumption = Resumption::disabled();

@@ -33,8 +33,8 @@ pub(super) enum Verifier {
         name: Option<ServerName<'static>>,
     },
     /// Accepts a certificate for the host name if the server also presents the CA that signed it,
-    /// and that CA's certificate has this SHA-256 digest; or if one of the roots has signed it.
-    Pinned([u8; 32], Option<Arc<RootCertStore>>),
+    /// and that CA's certificate has one of these SHA-256 digests; or if one of the roots has signed it.
+    Pinned(Vec<[u8; 32]>, Option<Arc<RootCertStore>>),
 }
 
 impl ServerCertVerifier for Verifier {
@@ -49,12 +49,14 @@ impl ServerCertVerifier for Verifier {
         match self {
             Self::AnyCertificate => {}
             Self::AnyName(roots) => verify_chain(end_entity, intermediates, roots, now)?,
-            Self::Pinned(pin, roots) => {
+            Self::Pinned(pins, roots) => {
                 let mut roots = roots
                     .as_deref()
                     .cloned()
                     .unwrap_or_else(RootCertStore::empty);
-                let pinned = intermediates.iter().filter(|ca| super::sha256(ca) == *pin);
+                let pinned = intermediates
+                    .iter()
+                    .filter(|ca| pins.contains(&super::sha256(ca)));
                 roots.add_parsable_certificates(pinned.cloned());
                 verify_chain(end_entity, intermediates, &roots, now)?;
                 verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;

@@ -419,7 +419,8 @@ fn silent_addresses(said: &Said, _facts: &Facts, _signs: &Signs) -> Explained {
     (said.reason == Reason::WaitingUnknownPeers && !addresses.is_empty()).then(|| {
         let advice = format!(
             "Start the agents at {addresses} and open that gossip port for TCP and UDP, or take \
-             addresses that are gone for good off the list."
+             addresses that are gone for good off the list. If they are no servers, give the \
+             servers a tag of their own, or set `bootstrap_safety = \"open\"` for the first start."
         );
         (said.clone(), WarningCode::GossipPortClosed, advice)
     })

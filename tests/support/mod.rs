@@ -15,6 +15,7 @@ mod eventually;
 mod gate;
 mod listing;
 mod manager;
+pub(crate) mod manual;
 mod names;
 mod netns;
 mod preload;

@@ -1,28 +1,71 @@
-//! Lets an enrolled client follow the servers: it guards its own API by their default policy, and
-//! uses its token for DNS and for the services of its files if they have granted that.
+//! Lets an enrolled client follow the servers: it takes the name that its rule gives, guards its own
+//! API by their default policy, and uses its token for DNS and for the services of its files if
+//! they have granted that.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::acl::{ApiCaller, Authorizer, DefaultPolicy, Grant, Level, Resource};
-use crate::agent::common::chain;
+use crate::agent::common::{End, chain};
 use crate::agent::protocol::call;
 use crate::agent::running::Parts;
 use crate::agent::running::tokens::Inherited;
 use crate::config::{AgentConfig, ProofKind};
 use crate::datadir::DataDir;
+use crate::types::NodeName;
 use crate::why::{Warning, WarningCode};
 
 /// The name of the record in the data directory.
 const RECORD: &str = "inherited";
+/// The record with a host name, and the node name that a rule gave to that host. So a copy of the
+/// data directory on another host does not run under that name.
+const NAME_RECORD: &str = "given-name";
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest pause between two questions while ACLs keep the agent from its work, and the pause
 /// otherwise. 10,000 clients then send at most 170 and 17 requests a second.
 const PAUSE_DENIED: Duration = Duration::from_mins(1);
 const PAUSE: Duration = Duration::from_mins(10);
+
+/// The name under which the agent runs.
+pub(super) async fn name(config: &AgentConfig, dir: &DataDir) -> NodeName {
+    if config.enrolment.secure_join.takes_name
+        && let Ok(Some([host, given])) =
+            dir.work(|dir| dir.load::<[NodeName; 2]>(NAME_RECORD)).await
+        && host == config.node_name
+    {
+        return given;
+    }
+    config.node_name.clone()
+}
+
+/// Restarts a client without `node_name` under the name that a server offers.
+pub(super) async fn take_name(parts: Arc<Parts>, host: NodeName) {
+    if !parts.config.enrolment.secure_join.takes_name {
+        return;
+    }
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let Some(name) = parts.joiner.as_ref().and_then(|it| it.offered_name()) else {
+            continue;
+        };
+        let record = [host.clone(), name.clone()];
+        if let Err(error) = parts
+            .dir
+            .work(move |dir| dir.store(NAME_RECORD, &record))
+            .await
+        {
+            warn!(target: "agent", error = %chain(&error), "cannot store the node name, will retry");
+            sleep(PAUSE_DENIED).await;
+            continue;
+        }
+        info!(target: "agent", member = %name, "taking the node name that the servers' rule gives");
+        let _already_ending = parts.end.try_send(End::Restart);
+        return;
+    }
+}
 
 /// What the last run had learnt; `None` unless this agent gets a token from the servers.
 ///

@@ -72,7 +72,10 @@ async fn supervise(
             if end != End::Restart {
                 manager.stopping(&describe_end(&end));
             }
+            // The next start looks up again whether a rule has given another name.
+            let name = config.node_name.clone();
             config.clone_from(&settings.now());
+            config.node_name = name;
             return finish(agent, end).await;
         }
         () = reloading => 1,

@@ -24,6 +24,7 @@ use crate::agent::running::Parts;
 use crate::config::AgentConfig;
 use crate::host::open_regular;
 use crate::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls};
+use crate::types::Reason;
 
 /// How long `secret_command` may run. Chosen: a cloud's command line tool with a few retries.
 const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
@@ -92,7 +93,8 @@ pub(super) fn load_tls(config: &AgentConfig, now_ms: u64) -> Result<(Tls, Tls), 
 }
 
 /// Signs a new certificate every hour, and after the clock has jumped. Runs until the agent stops.
-async fn renew(parts: &Parts, secret: &ClusterSecret) {
+async fn renew(parts: &Parts, secret: Option<&ClusterSecret>) {
+    let Some(secret) = secret else { return };
     let (name, mut signed_ms) = (parts.config.tls_of_rpc().server_name, parts.host.now_ms());
     while !parts.end.is_closed() {
         sleep(POLL_INTERVAL).await;
@@ -111,24 +113,28 @@ async fn renew(parts: &Parts, secret: &ClusterSecret) {
     }
 }
 
-/// The background work of a server with a secret file.
+/// The background work of a server that has a secret file or admits nodes.
 ///
 /// It stands between the join sources and the bootstrap, which learns of an address only after that
 /// was asked for its gossip keys. Otherwise new servers with a retired key would take the old ones
-/// for unreachable, and could outvote them.
+/// for unreachable, and could outvote them. It also tells the bootstrap which addresses are clients
+/// that wait to enrol.
 pub(super) struct Upkeep {
-    secret: ClusterSecret,
+    secret: Option<ClusterSecret>,
     found: watch::Receiver<Evidence>,
     asked: watch::Sender<Evidence>,
 }
 
 impl Upkeep {
-    /// Replaces `evidence` with a receiver of what was asked. `None` without a secret file.
+    /// Replaces `evidence` with a receiver of what was asked.
     pub(super) fn new(
         config: &AgentConfig,
         evidence: &mut watch::Receiver<Evidence>,
     ) -> Option<Self> {
-        let secret = config.secret.content.clone()?;
+        let secret = config.secret.content.clone();
+        if secret.is_none() && !config.enrolment.admits_nodes() {
+            return None;
+        }
         let (asked, delayed) = watch::channel(evidence.borrow().clone());
         let found = std::mem::replace(evidence, delayed);
         Some(Self {
@@ -143,15 +149,39 @@ impl Upkeep {
         let (mut found, asked) = (self.found, self.asked);
         let relay = async {
             while !matches!(timeout(POLL_INTERVAL, found.changed()).await, Ok(Err(_))) {
-                let evidence = found.borrow_and_update().clone();
-                Box::pin(fetch_keys(&parts, &evidence)).await;
+                let mut evidence = found.borrow_and_update().clone();
+                if self.secret.is_some() {
+                    Box::pin(fetch_keys(&parts, &evidence)).await;
+                }
+                let clients = waiting_clients(&parts, &evidence);
+                evidence.reached.extend(clients);
                 if *asked.borrow() != evidence {
                     asked.send_replace(evidence);
                 }
             }
         };
-        tokio::join!(relay, renew(&parts, &self.secret));
+        tokio::join!(relay, renew(&parts, self.secret.as_ref()));
     }
+}
+
+/// The listed addresses at which an agent with another gossip key answers, if their host has asked
+/// to enrol and is listed only once. Servers never enrol.
+fn waiting_clients(parts: &Parts, evidence: &Evidence) -> Vec<SocketAddr> {
+    let Some(local) = parts
+        .router
+        .local()
+        .filter(|_| parts.membership.cluster().is_none())
+    else {
+        return Vec::new();
+    };
+    let is_client = |addr: &SocketAddr| {
+        let host = SocketAddr::new(addr.ip(), 0)..=SocketAddr::new(addr.ip(), u16::MAX);
+        local.issuer().is_awaited_by(addr.ip()) && evidence.listed.range(host).count() == 1
+    };
+    let refused = parts.why.sources().into_iter().flat_map(|it| it.refused);
+    let refused = refused.filter(|it| it.reason == Reason::KeyMismatch);
+    let addresses = refused.filter_map(|it| it.address.parse::<SocketAddr>().ok());
+    addresses.filter(is_client).collect()
 }
 
 /// Asks the listed hosts that gossip does not reach for their keys, if this server may lack them.

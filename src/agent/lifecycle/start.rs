@@ -69,14 +69,17 @@ pub(crate) async fn start(
 ) -> Result<Agent, AgentError> {
     let sources = Sources::parse(&config)?.with_servers(&config)?;
     // A reload compares the settings as they are written, without the content of the secret file.
-    let written = Box::new(config.clone());
-    let config = Box::pin(secret::load(config)).await?;
+    let mut written = Box::new(config.clone());
+    let mut config = Box::pin(secret::load(config)).await?;
     let (tls, https) = secret::load_tls(&config, host.now_ms())?;
     let rules = Rules::new(&config.enrolment).map_err(AgentError::Enrolment)?;
     let api = http::open(&config, &https).await?;
     let dns = dns::open(&config).await?;
     check_addresses(&*host, &config)?;
-    let base = open_base(host, &config, tls.clone()).await?;
+    let dir = open_dir(&*host, &config).await?;
+    config.node_name = inherit::name(&config, &dir).await;
+    let host_name = std::mem::replace(&mut written.node_name, config.node_name.clone());
+    let base = open_base(host, dir, &config, tls.clone()).await?;
     let server = match config.mode {
         Mode::Server => Some(server::open(&config, &base).await?),
         Mode::Client => None,
@@ -180,6 +183,7 @@ pub(crate) async fn start(
     }
     if let Some(inherited) = inherited {
         tasks.spawn("inherit", inherit::run(Arc::clone(&parts), inherited));
+        tasks.spawn("name", inherit::take_name(Arc::clone(&parts), host_name));
     }
     let reader = Reader::new(Arc::new(AgentNode::new(Arc::clone(&parts))));
     let (api, http_addr) = http::serve(api, &parts, reader.clone(), &tasks);
@@ -224,6 +228,7 @@ async fn open_joiner(
         io: io.clone(),
         tls: tls.clone(),
         tokens: std::sync::OnceLock::new(),
+        offered_name: std::sync::OnceLock::new(),
     };
     let joiner = Joiner::open(client, base.dir.clone(), https.clone()).await;
     Ok(Some(Arc::new(joiner.map_err(AgentError::Enrolment)?)))
@@ -249,10 +254,10 @@ async fn services(config: &Config, base: &Base, gossip: &Gossip) -> Services {
 
 async fn open_base(
     host: Arc<dyn Host>,
+    dir: DataDir,
     config: &AgentConfig,
     tls: Tls,
 ) -> Result<Base, AgentError> {
-    let dir = open_dir(&*host, config).await?;
     let (node_id, now_ms) = (config.node_id, host.now_ms());
     let derives_id = node_id.is_none() && !config.disable_host_node_id;
     let (rejoins, mode) = (config.rejoin_after_leave, config.mode);

@@ -12,6 +12,7 @@ use std::net::SocketAddr;
 
 use super::Request;
 use crate::agent::common::members::{alive_servers, has_raft_id};
+use crate::api::enrolment::Operation;
 use crate::http::NodeError;
 use crate::raft::PeerStatus;
 use crate::state::acl::Change;
@@ -35,6 +36,9 @@ pub(crate) const V0_4: Version = (0, 4);
 
 /// The first version that understands a request. What it carries may need a later one.
 pub(crate) const fn request_since(request: &Request) -> Version {
+    if let Request::Enrolment(Operation::CreateGrantingToken { .. }) = request {
+        return V0_4;
+    }
     match request {
         Request::Raft(_)
         | Request::Founding(_)
@@ -70,7 +74,14 @@ pub(crate) const fn request_since(request: &Request) -> Version {
 const fn command_since(command: &Command) -> Version {
     match command {
         Command::Acl(change) if matches!(*change.0, Change::Replicate(_)) => V0_4,
-        Command::Enrolment(it) if matches!(*it.change, enrolment::Change::Replace(_)) => V0_4,
+        Command::Enrolment(it)
+            if matches!(
+                *it.change,
+                enrolment::Change::Replace(_) | enrolment::Change::AddGrantingToken(..)
+            ) =>
+        {
+            V0_4
+        }
         Command::Restore {
             step: RestoreStep::Append(_),
             ..

@@ -132,8 +132,8 @@ async fn dns(parts: &Parts) -> Option<Warning> {
     Some(Warning::new(
         format!("a DNS lookup found nothing because of ACLs: {why}"),
         if parts.joiner.is_some() && parts.access.tokens.issued().is_some() {
-            "Add `dns = true` to the servers' rule for this machine, or enrol it with a join token \
-             that has -dns."
+            "Add `dns = true` to the servers' rule for this machine, or run `quorate secure-join \
+             forget` for it and give it a join token with -dns."
         } else {
             "Create a token with `quorate acl token create -templated-policy=builtin/dns`, and set \
              it with `quorate acl set-agent-token dns`."

@@ -194,7 +194,10 @@ impl Settings {
 
     /// Reads and validates everything, without applying it.
     fn read(&self, reload: &Reloader) -> Result<Loaded, String> {
-        let next = (reload.load)()?;
+        let (mut next, before) = ((reload.load)()?, self.now());
+        if next.enrolment.secure_join.takes_name && before.enrolment.secure_join.takes_name {
+            next.node_name.clone_from(&before.node_name);
+        }
         let keys = gossip_keys::of(&next).map_err(|error| error.to_string())?;
         let https = next.load_https();
         let https = https.map_err(|error| error.to_string())?;

@@ -111,7 +111,7 @@ impl Gatherer {
             servers,
             gone: gone(&members),
             told: inputs.peers.reason().borrow().clone(),
-            sources: inputs.why.sources(),
+            sources: sources(inputs),
         }
     }
 
@@ -204,6 +204,26 @@ fn voters(status: &Status, members: &[Member]) -> Vec<Voter> {
         .collect();
     voters.sort();
     voters
+}
+
+/// The join sources. A client that waits to enrol has no gossip key yet, which is no mistake.
+fn sources(inputs: &Inputs) -> Vec<crate::why::Source> {
+    let mut sources = inputs.why.sources();
+    let Some(issuer) = inputs
+        .issuer
+        .as_ref()
+        .filter(|_| inputs.membership.cluster().is_none())
+    else {
+        return sources;
+    };
+    for source in &mut sources {
+        source.refused.retain(|it| {
+            let addr = it.address.parse::<std::net::SocketAddr>();
+            it.reason != crate::types::Reason::KeyMismatch
+                || !addr.is_ok_and(|addr| issuer.is_awaited_by(addr.ip()))
+        });
+    }
+    sources
 }
 
 #[cfg(test)]

@@ -171,7 +171,7 @@ impl Why {
             .fold(said, with_auto_query)
     }
 
-    fn sources(&self) -> Vec<Source> {
+    pub(crate) fn sources(&self) -> Vec<Source> {
         let statuses = self.source_statuses.borrow();
         statuses.iter().map(SourceStatus::now).collect()
     }

@@ -110,12 +110,15 @@ impl Bootstrap {
         };
         let body = json!({ "BootstrapSecret": secret.trim() });
         let api = Api::new(&self.common, "Failed ACL bootstrapping", world)?;
-        print::one(
-            Kind::Token,
-            &api.put("bootstrap", &body).await?,
-            &self.common,
-            world,
-        )
+        let token = api.put("bootstrap", &body).await.map_err(|failure| {
+            Failure::new(format!(
+                "{}\nIf the management token is lost: `quorate secure-join show management-token` \
+                 prints that of a secret file. Otherwise write the reset index into the file \
+                 acl-bootstrap-reset in the leader's data directory, and try again.",
+                failure.text
+            ))
+        })?;
+        print::one(Kind::Token, &token, &self.common, world)
     }
 }
 

@@ -10,7 +10,8 @@ use super::field::Field;
 use super::joining::sources;
 use super::reader::{Reader, duration};
 use crate::config::enrolment::{
-    Authorization, CERTIFICATE_TTL_MAX, JoinRule, Platform, ProofKind, is_platform_audience,
+    Authorization, CERTIFICATE_TTL_MAX, CaDigests, JoinRule, Platform, ProofKind,
+    is_platform_audience,
 };
 use crate::config::{ConfigError, Mode, mask};
 use crate::types::{JoinTokenText, NodeId};
@@ -20,8 +21,15 @@ const CERTIFICATE_TTL_MIN: Duration = Duration::from_secs(4);
 
 settings! {
     /// On a client: prove this machine's identity in AWS, Azure, Google Cloud or Kubernetes to the
-    /// servers, and get a certificate, the gossip keys and an agent token. Needs ca_file.
+    /// servers, and get a certificate, the gossip keys and an agent token. Needs ca_digest or
+    /// ca_file.
     "secure_join.enabled" => enrolment.secure_join.enabled, flag("secure-join"), default("false");
+
+    /// On a client: the digest of the servers' CA from `quorate secure-join init`, or several with
+    /// commas between them. It is public, and replaces ca_file. Without another method, it implies
+    /// secure_join.enabled.
+    "secure_join.ca_digest" => enrolment.secure_join.ca_digests = |it| it.parse(CaDigests::parse),
+        flag("ca-digest");
 
     /// The platform whose identity is used: aws, azure, gce or k8s. By default it is detected.
     "secure_join.platform" => enrolment.secure_join.platform = |it| it.parse(Platform::parse);
@@ -53,7 +61,7 @@ settings! {
     "secure_join.allow_tokens" => enrolment.secure_join.allow_tokens, default("false"), reloaded;
 
     /// On servers: the platform identities that may join, such as { platform = "aws", account =
-    /// "123456789012", role = "web" }.
+    /// "123456789012", role = "web" }. A rule may grant services, policies and dns.
     "secure_join.rules" => enrolment.secure_join.rules = rules, reloaded, nested;
 
     /// On servers: how long the certificates of clients are valid: 72h, or less. Clients renew them
@@ -109,6 +117,15 @@ impl Field for JoinTokenText {
 
     fn show(&self) -> Value {
         mask::HIDDEN.into()
+    }
+}
+
+impl Field for CaDigests {
+    const KIND: Kind = Kind::Text;
+
+    fn show(&self) -> Value {
+        let show = |it: &[u8; 32]| format!("sha256:{}", data_encoding::HEXLOWER.encode(it));
+        self.0.iter().map(show).collect::<Vec<_>>().join(",").into()
     }
 }
 
@@ -188,7 +205,11 @@ fn authorization(it: &mut Reader<'_>) -> Option<Authorization> {
 pub(super) fn check(it: &mut Reader<'_>) {
     ignore_unusable(it);
     let (tls, is_server) = (it.config.tls_of_rpc(), it.config.mode == Mode::Server);
+    let settings = &mut it.config.enrolment;
+    settings.secure_join.takes_name =
+        settings.proof_kind() == Some(ProofKind::Platform) && it.merged.text("node_name").is_none();
     let settings = &it.config.enrolment;
+    let has_ca = tls.ca_file.is_some() || !settings.secure_join.ca_digests.0.is_empty();
     for (text, instead) in settings.secure_join.flaws() {
         it.report.warn(format!("{text}: {instead}"));
     }
@@ -209,9 +230,9 @@ pub(super) fn check(it: &mut Reader<'_>) {
             "give servers secure_join.secret_file",
         ),
         (
-            kind.is_some_and(|it| it != ProofKind::JoinToken) && tls.ca_file.is_none(),
+            kind.is_some_and(|it| it != ProofKind::JoinToken) && !has_ca,
             "this agent cannot authenticate the servers before it enrols",
-            "set ca_file in tls.defaults, or use a join token",
+            "set secure_join.ca_digest, or ca_file in tls.defaults, or use a join token",
         ),
         (
             has_two_methods,
@@ -234,7 +255,8 @@ pub(super) fn check(it: &mut Reader<'_>) {
 /// cause only a warning.
 pub(super) fn ignore_unusable(it: &mut Reader<'_>) {
     let (tls, is_server) = (it.config.tls_of_rpc(), it.config.mode == Mode::Server);
-    let can_enrol = !is_server && tls.ca_file.is_some();
+    let has_digest = !it.config.enrolment.secure_join.ca_digests.0.is_empty();
+    let can_enrol = !is_server && (tls.ca_file.is_some() || has_digest);
     let has_files = tls.ca_file.is_some() && tls.cert_file.is_some();
     let can_admit = is_server && (has_files || it.config.secret.is_set());
     let (settings, report) = (&mut it.config.enrolment, &mut *it.report);

@@ -101,6 +101,11 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     // `sample` generates its value.
     ("secure_join.secret", "", ""),
     ("secure_join.enabled", "true", "true"),
+    (
+        "secure_join.ca_digest",
+        "\"sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef\"",
+        "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef",
+    ),
     ("secure_join.platform", "\"gce\"", ""),
     ("secure_join.audience", "\"api://a\"", ""),
     (

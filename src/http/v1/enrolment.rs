@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::http::Method;
 use serde_json::Value;
 
+use crate::acl::NodeRights;
 use crate::api::enrolment::Operation;
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
@@ -69,22 +70,37 @@ pub(in crate::http) async fn tokens(context: Context, request: ApiRequest) -> Ha
     let params = request.params.clone();
     let mut body = request.into_object().await?;
     let has_both = body.has("Node") && body.has("NodePrefix");
-    let operation = new_token(&mut body).map_err(|error| Refusal::decode(&error))?;
+    let rights = NodeRights::take_from(&mut body).map_err(Refusal::bad)?;
+    let operation = new_token(&mut body, rights).map_err(|error| Refusal::decode(&error))?;
     // A misspelt limit would make a token that admits more than was meant.
     if has_both || body.left().next().is_some() {
         return Err(Refusal::bad(
-            "the fields are TTL, Uses, and either Node or NodePrefix",
+            "the fields are TTL, Uses, Services, Policies, DNS, and either Node or NodePrefix",
         ));
     }
     Reply::json(&params, &context.reader.enrolment(operation).await?)
 }
 
-fn new_token(body: &mut Loose) -> Result<Operation, LooseError> {
+fn new_token(body: &mut Loose, rights: NodeRights) -> Result<Operation, LooseError> {
     let (name, prefix) = (body.text("Node")?, body.text("NodePrefix")?);
-    Ok(Operation::CreateToken {
-        ttl: body.duration("TTL")?.unwrap_or(TOKEN_TTL),
-        uses: body.number("Uses")?.unwrap_or(1),
-        is_prefix: name.is_empty(),
-        name: if name.is_empty() { prefix } else { name },
+    let ttl = body.duration("TTL")?.unwrap_or(TOKEN_TTL);
+    let (uses, is_prefix) = (body.number("Uses")?.unwrap_or(1), name.is_empty());
+    let name = if is_prefix { prefix } else { name };
+    // Servers of version 0.3 know only the first.
+    Ok(if rights.is_empty() {
+        Operation::CreateToken {
+            ttl,
+            uses,
+            name,
+            is_prefix,
+        }
+    } else {
+        Operation::CreateGrantingToken {
+            ttl,
+            uses,
+            name,
+            is_prefix,
+            rights,
+        }
     })
 }

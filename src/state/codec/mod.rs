@@ -73,6 +73,7 @@ sections! {
     // After `Acls`, whose section replaces the whole table.
     AclSource = "acl-source" => acls.source,
     GivenCas = "given-cas" => given_cas,
+    Granted = "granted" => granted,
 }
 
 /// Why a stored state cannot be read.

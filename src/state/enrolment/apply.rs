@@ -48,8 +48,12 @@ impl State {
             Change::Admit(admission) => self.enrolment.record(admission.record.name.as_str()),
             Change::Replace(it) => self.enrolment.record(it.admission.record.name.as_str()),
             Change::Revoke(name) | Change::Forget(name) => self.enrolment.record(name),
-            Change::AddCa { .. } | Change::AddToken(..) | Change::DeleteToken(_) => None,
+            Change::AddCa { .. }
+            | Change::AddToken(..)
+            | Change::AddGrantingToken(..)
+            | Change::DeleteToken(_) => None,
         };
+        let named = former.cloned();
         let mut former: Vec<Record> = former.cloned().into_iter().collect();
         let decision = match &*command.change {
             Change::Admit(admission) => self.admit(index, admission, changes),
@@ -60,7 +64,11 @@ impl State {
             }
             change => self.enrolment.change(change),
         };
+        if decision.is_ok() {
+            self.granted.note(&command.change, named.as_ref());
+        }
         let pruned = self.prune_enrolment(command.now_ms);
+        self.granted.prune(&self.enrolment);
         self.delete_node_tokens(index, former.iter().chain(&pruned), changes);
         for old in former.iter().chain(&pruned) {
             if self.enrolment.record(old.name.as_str()).is_none() {
@@ -168,6 +176,7 @@ impl State {
     /// spent token, or lock out a node that enrolled later.
     pub(in crate::state) fn keep_enrolment(&mut self, index: u64, current: &Self) {
         self.given_cas.0.extend(current.given_cas.0.clone());
+        self.granted.keep(&current.granted, &current.enrolment);
         let current = &current.enrolment;
         let (restored, it) = (self.enrolment.records.clone(), &mut self.enrolment);
         it.tokens = current.tokens.clone();
@@ -189,10 +198,14 @@ impl Enrolment {
                 return Err("the CA was rotated too often in three days");
             }
             Change::AddCa { ca, .. } => self.cas.push(ca.clone()),
-            Change::AddToken(..) if self.tokens.len() >= TOKENS_MAX => {
+            Change::AddToken(..) | Change::AddGrantingToken(..)
+                if self.tokens.len() >= TOKENS_MAX =>
+            {
                 return Err("there are too many join tokens");
             }
-            Change::AddToken(digest, token) => drop(self.tokens.insert(*digest, token.clone())),
+            Change::AddToken(digest, token) | Change::AddGrantingToken(digest, token, _) => {
+                self.tokens.insert(*digest, token.clone());
+            }
             Change::DeleteToken(digest) => drop(self.tokens.remove(digest)),
             Change::Revoke(name) => {
                 let record = self.records.get_mut(&name.to_lowercase());

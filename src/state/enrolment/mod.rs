@@ -4,6 +4,7 @@
 //! for are decided here: who gets a name, and who spends a token.
 
 mod apply;
+mod rights;
 #[cfg(test)]
 mod tests;
 
@@ -12,8 +13,9 @@ use std::fmt;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use crate::acl::Object;
+use crate::acl::{NodeRights, Object};
 use crate::types::NodeName;
+pub(crate) use rights::Granted;
 
 const DAY_MS: u64 = 86_400_000;
 /// How long a replaced CA is still trusted: the longest life of a certificate.
@@ -147,6 +149,8 @@ pub(crate) enum Change {
     Forget(String),
     /// Since version 0.4.
     Replace(Box<Replacement>),
+    /// Like `AddToken`, with rights for the nodes that it admits. Since version 0.4.
+    AddGrantingToken(Digest, JoinToken, NodeRights),
 }
 
 /// A change to the nodes that are enrolled. Only the leader creates one.

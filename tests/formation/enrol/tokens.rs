@@ -223,7 +223,7 @@ async fn certificate_is_renewed_while_running_and_after_its_expiry() {
     client.logged("Starting server").await;
     let expiry = || async {
         let (_, metrics) = client
-            .try_get("/v1/agent/metrics?format=prometheus")
+            .try_get(&format!("/v1/agent/metrics?format=prometheus&token={ROOT}"))
             .await?;
         let is_over = |line: &str| line.contains("agent_tls_cert_expiry") && line.ends_with(" 0");
         metrics.lines().any(is_over).then_some(())

@@ -8,6 +8,7 @@ mod moved;
 mod refresh;
 mod replacement;
 mod rounds;
+mod secured;
 mod services;
 
 /// Limits how many tests start or move agents at once, which is their only CPU-heavy phase.

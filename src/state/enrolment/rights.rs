@@ -1,0 +1,81 @@
+//! What join tokens grant. A node keeps the rights of the token that admitted it, because it renews
+//! without that token.
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+
+use super::{Basis, Change, Digest, Enrolment, Record};
+use crate::acl::NodeRights;
+use crate::state::State;
+
+/// A table of its own, because the encoding of [`Enrolment`] is released.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Granted {
+    /// By the digest of the secret.
+    #[serde(with = "crate::state::map")]
+    tokens: OrdMap<Digest, NodeRights>,
+    /// By node name in lower case.
+    #[serde(with = "crate::state::map")]
+    nodes: OrdMap<String, NodeRights>,
+}
+
+impl State {
+    /// The rights that join tokens give the node of a record, which `basis` is about to write.
+    pub(crate) fn granted(&self, record: &Record, basis: Basis) -> Option<&NodeRights> {
+        let former = self.enrolment.record(record.name.as_str());
+        self.granted.of(record, basis, former)
+    }
+
+    /// The rights that a join token grants.
+    pub(crate) fn granted_by(&self, digest: &Digest) -> Option<&NodeRights> {
+        self.granted.tokens.get(digest)
+    }
+}
+
+impl Granted {
+    fn of(&self, record: &Record, basis: Basis, former: Option<&Record>) -> Option<&NodeRights> {
+        match basis {
+            _ if former.is_some_and(|it| it.is_renewed_by(record)) => {
+                self.nodes.get(&record.name.as_str().to_lowercase())
+            }
+            Basis::JoinToken(digest) => self.tokens.get(&digest),
+            Basis::Verified | Basis::Record => None,
+        }
+    }
+
+    /// Follows a change that has succeeded. `former` is the record that it has replaced.
+    pub(super) fn note(&mut self, change: &Change, former: Option<&Record>) {
+        if let Change::AddGrantingToken(digest, _, rights) = change {
+            self.tokens.insert(*digest, rights.clone());
+        } else if let Change::Replace(it) = change {
+            let (it, name) = (
+                &it.admission,
+                it.admission.record.name.as_str().to_lowercase(),
+            );
+            match self.of(&it.record, it.basis, former).cloned() {
+                Some(rights) => self.nodes.insert(name, rights),
+                None => self.nodes.remove(&name),
+            };
+        }
+    }
+
+    /// Deletes the rights of tokens and records that are gone.
+    pub(super) fn prune(&mut self, it: &Enrolment) {
+        let Self { tokens, nodes } = self.clone();
+        for digest in tokens.keys().filter(|key| !it.tokens.contains_key(*key)) {
+            self.tokens.remove(digest);
+        }
+        for name in nodes.keys().filter(|key| !it.records.contains_key(*key)) {
+            self.nodes.remove(name);
+        }
+    }
+
+    /// Lets the current tokens and records win over those of a backup, together with their rights.
+    pub(super) fn keep(&mut self, current: &Self, records: &Enrolment) {
+        self.tokens = current.tokens.clone();
+        for name in records.records.keys() {
+            self.nodes.remove(name);
+        }
+        self.nodes.extend(current.nodes.clone());
+    }
+}
