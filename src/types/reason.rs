@@ -211,7 +211,7 @@ reasons! {
         "Start a server. If servers are running, make `retry_join` list them: add their addresses, or tag them and add `tag_key` and `tag_value` to `provider=auto`.";
     ServersSilent, Serving, "servers-silent",
         "servers are alive in gossip, but none answers this client on its server port",
-        "Open the servers' port 8300 for this client.";
+        "Open the servers' port 8300 for this client. If it is full, raise their limit of open files.";
     Removed, Serving, "removed",
         "this server was removed from its cluster",
         "To bring it back, move its data directory aside and start it. It stops by itself, and does \

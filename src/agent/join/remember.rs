@@ -3,8 +3,6 @@
 //! This module does no I/O. Failed servers are kept too: an agent that crashes while the servers
 //! are down has to find them again, and may have no other source. Members that left are not kept.
 
-use std::net::SocketAddr;
-
 use crate::datadir::Home;
 use crate::types::{Member, MemberStatus, NodeId};
 
@@ -55,6 +53,8 @@ fn rank(member: &Member) -> Option<u8> {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use std::net::SocketAddr;
+
     use super::*;
     use crate::http::fake;
     use crate::types::Role;
