@@ -16,12 +16,10 @@ const SMALL_FLEET: usize = 8;
 /// returning servers are still found within seconds.
 const FLEET_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The mean delay after one throttled lookup. It doubles with each further one.
-const THROTTLED_FIRST: Duration = Duration::from_secs(10);
-
-/// The longest such delay. At this value, 5,000 clients that know nothing of each other stay below
-/// the 1,200 calls a minute of EC2.
-const THROTTLED_MAX: Duration = Duration::from_secs(320);
+/// The mean delay after none, one, two and more throttled lookups. At the last value, 5,000 clients
+/// that know nothing of each other stay below the 1,200 calls a minute of EC2. With gentler steps
+/// they settle exactly at the quota, and leave nothing for others.
+const THROTTLED_SECONDS: [u64; 4] = [0, 10, 40, 320];
 
 /// How long a restarted client tries its stored addresses before it calls an API.
 const STORED_FIRST: Window = Window {
@@ -88,10 +86,8 @@ impl Budget {
     }
 
     fn mean(&self, source: &Source) -> Duration {
-        let throttled = source.throttled.checked_sub(1).map(|doublings| {
-            let factor = 2_u32.saturating_pow(doublings);
-            THROTTLED_FIRST.saturating_mul(factor).min(THROTTLED_MAX)
-        });
-        self.spread.max(throttled.unwrap_or_default())
+        let steps = THROTTLED_SECONDS.into_iter();
+        let seconds = steps.take(source.throttled.saturating_add(1)).max();
+        self.spread.max(Duration::from_secs(seconds.unwrap_or(0)))
     }
 }

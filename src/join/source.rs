@@ -116,7 +116,7 @@ pub struct Source {
     /// TTL.
     fresh: u32,
     /// How many lookups were throttled since a leader was last found.
-    pub(super) throttled: u32,
+    pub(super) throttled: usize,
     /// Whether an attempt was put off, so that nobody should wait for its result.
     was_put_off: bool,
     token: Token,

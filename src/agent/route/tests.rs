@@ -351,13 +351,13 @@ async fn client_probes_all_servers_then_only_preferred() {
     let (peers, prober) = Peers::new(gossip.clone(), Pool::new(identity(100)));
     prefer(&peers, &servers[0]);
     tokio::spawn(prober.run_client(watch::channel(false).1));
-    within(servers[0].asked().wait_for(|asked| *asked >= 3))
+    within(servers[0].asked().wait_for(|asked| *asked >= 4))
         .await
         .unwrap();
-    assert_eq!(servers[1].count(), 1);
+    assert_eq!(servers[1].count(), 2, "to connect, and to measure");
     // A new server makes it rank all of them again.
     let _new = FakeServer::acting(3, &gossip, IS_LED).await;
-    within(servers[1].asked().wait_for(|asked| *asked >= 2))
+    within(servers[1].asked().wait_for(|asked| *asked >= 3))
         .await
         .unwrap();
 }

@@ -121,7 +121,7 @@ impl Catalogue for AgentCatalog {
     }
 
     fn agents(&self) -> usize {
-        self.gossip.roster().len()
+        self.gossip.roster().alive()
     }
 
     fn ready(&self) -> BoxFuture<'_, ()> {

@@ -188,9 +188,12 @@ fn throttling_brings_clients_that_know_nobody_below_the_quota() {
     let mut fleet = Fleet::new(5_000, 1, false);
     fleet.spent_until = Some(0);
     fleet.all(&[Event::Started]);
-    let counts = fleet.minutes(40);
+    let counts = fleet.minutes(30);
     println!("{counts:?}");
-    assert!(counts[30..].iter().sum::<usize>() < 12_000, "{counts:?}");
+    assert!(
+        counts[10..].iter().sum::<usize>() < 20 * 1_100,
+        "{counts:?}"
+    );
     fleet.all(&[Event::Met, Event::LeaderKnown]);
     assert_eq!(fleet.engines[0].sources()[0].throttled, 0);
 }
