@@ -13,6 +13,7 @@
 
 mod access;
 mod chromium;
+mod datacenters;
 mod editor;
 #[path = "../support/eventually.rs"]
 mod eventually;
