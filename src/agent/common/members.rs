@@ -34,8 +34,3 @@ pub(crate) fn holder<'a>(
     let claiming = members.iter().filter(|member| has_raft_id(member, id));
     claiming.max_by_key(|member| claim(member.status, &member.says.name, listed))
 }
-
-/// Whether no other member is alive.
-pub(crate) fn is_alone(members: &[Member], own: NodeId) -> bool {
-    alive(members).all(|member| member.says.node_id == own)
-}

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{error, info};
 
 use crate::agent::common::AgentError;
-use crate::agent::common::members::{alive, is_alone};
+use crate::agent::common::members::alive;
 use crate::agent::membership::evidence::Evidence;
 use crate::agent::membership::gossip_keys;
 use crate::agent::protocol::call;
@@ -186,11 +186,11 @@ fn waiting_clients(parts: &Parts, evidence: &Evidence) -> Vec<SocketAddr> {
 
 /// Asks the listed hosts that gossip does not reach for their keys, if this server may lack them.
 async fn fetch_keys(parts: &Parts, evidence: &Evidence) {
-    let (members, own) = (parts.gossip.members(), parts.gossip.own());
     let cluster = parts.membership.cluster();
-    if cluster.is_some() && !is_alone(&members, own.node_id) {
+    if cluster.is_some() && !parts.gossip.is_alone() {
         return;
     }
+    let members = parts.gossip.members();
     let is_alive = |addr: &SocketAddr| alive(&members).any(|it| it.says.gossip_addr == *addr);
     let listed = evidence.listed.iter().copied();
     let mut targets: Vec<SocketAddr> = listed.filter(|addr| !is_alive(addr)).collect();

@@ -4,7 +4,6 @@
 use data_encoding::BASE64;
 use tracing::{info, warn};
 
-use crate::agent::common::members::alive;
 use crate::agent::common::{AgentError, chain};
 use crate::agent::protocol::KeyOffer;
 use crate::config::{AgentConfig, Config, GossipKey, Mode};
@@ -81,7 +80,7 @@ pub(crate) fn offer(gossip: &Gossip, cluster: Option<ClusterId>) -> KeyOffer {
     let keys = keys.iter().flat_map(Keys::all);
     KeyOffer {
         cluster,
-        alive: alive(&gossip.members()).count(),
+        alive: gossip.roster().alive(),
         keys: keys
             .map(|key| BASE64.encode(key.secret()).as_str().into())
             .collect(),
