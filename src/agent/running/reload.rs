@@ -257,6 +257,7 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
         gossip_lan: before.gossip_lan,
         acl,
         secret: before.secret.clone(),
+        wan: before.wan.clone(),
         enrolment,
     }
 }
