@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::sharing::SlotKey;
 use super::upstream::Upstream;
-use super::{NodeError, Options, Reading};
+use super::{ErrorKind, NodeError, Options, Reading};
 use crate::host::lock;
 
 /// Maximum number of entries, and their maximum size on the wire. A new entry evicts others.
@@ -155,6 +155,11 @@ impl Cache {
     }
 }
 
+/// Whether an entry must not outlive this error: its caller is refused, or its datacenter is gone.
+fn is_final(error: &NodeError) -> bool {
+    error.is_refusal() || error.kind() == ErrorKind::NotFound
+}
+
 /// Keeps an entry current until it is idle.
 async fn refresh(cache: Weak<Cache>, upstream: Upstream, latest: watch::Sender<Latest>) {
     let slot = upstream.slot();
@@ -166,7 +171,7 @@ async fn refresh(cache: Weak<Cache>, upstream: Upstream, latest: watch::Sender<L
     loop {
         let index = latest.borrow().reading.index;
         let polled = upstream.poll(&slot, index, WAIT).0.outcome().await;
-        if polled.as_ref().is_err_and(NodeError::is_refusal) {
+        if polled.as_ref().is_err_and(is_final) {
             return evict();
         }
         let reading = if let Ok(polled) = polled {
@@ -179,7 +184,7 @@ async fn refresh(cache: Weak<Cache>, upstream: Upstream, latest: watch::Sender<L
                 let (current, ()) = tokio::join!(upstream.current(None), sleep(RETRY_DELAY / 10));
                 match current {
                     Ok(reading) => break reading,
-                    Err(error) if error.is_refusal() => return evict(),
+                    Err(error) if is_final(&error) => return evict(),
                     Err(_reported_as_age) => sleep(RETRY_DELAY).await,
                 }
             }

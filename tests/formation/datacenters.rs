@@ -146,7 +146,13 @@ async fn name_belongs_to_one_cluster_until_an_operator_gives_it_to_another() {
     assert_eq!(second.read("who").await.1, "second");
 
     second.write("who?dc=dc1", "second").await;
+    let cached = "/v1/kv/who?dc=dc2&cached";
+    assert_eq!(one.get(cached).await.0, 200);
     assert_eq!(run(&one, &["force-leave", "-wan", "*.dc2"]).await, "");
+    eventually("the cache drops what dc2 has answered", || async {
+        (one.get(cached).await.0 == 500).then_some(())
+    })
+    .await;
     assert_eq!(second.get("/v1/kv/who?dc=dc1").await.0, 500);
     warns(&second, &["datacenter-refused", "removed"]).await;
     lists(&one, json!(["dc1"])).await;

@@ -229,7 +229,12 @@ fn conclude(
             (after_failure(request, to, &error), trouble)
         }
     };
-    if matches!(tried, Attempt::Retry(_)) {
+    let is_passed_over = match &tried {
+        // A stale read succeeded, but another server may have newer data.
+        Attempt::Answer(Response::Selected(reading)) => !reading.known_leader,
+        tried => matches!(tried, Attempt::Retry(_)),
+    };
+    if is_passed_over {
         wan.table(|table| table.pass_over(&name, to));
     }
     if let Some((kind, cause)) = trouble {
