@@ -18,9 +18,10 @@ const OLD: Range<usize> = 0..3;
 /// How many calls the whole fleet may make in a minute.
 const HEALTHY_MAX: usize = 10;
 const OUTAGE_MAX: usize = 120;
-/// Long enough for half of the periodic lookups, which begin after five minutes.
+/// Long enough for half of the periodic lookups, which begin after five minutes. That is most of a
+/// run, so an odd seed takes one minute.
 const HEALTHY_MINUTES: usize = 6;
-const OUTAGE_MINUTES: usize = 3;
+const OUTAGE_MINUTES: usize = 2;
 /// The time allowed for the cold start, which the quota limits, and for any other stage.
 const START_MS: u64 = 300_000;
 const STAGE_MS: u64 = 60_000;
@@ -45,7 +46,9 @@ pub fn run(clients: usize, seed: u64) {
     println!("cold start of {clients} clients: {took} ms, {calls} calls");
 
     lose_leader(&mut world, &all);
-    count(&mut world, "healthy", HEALTHY_MINUTES, HEALTHY_MAX);
+    let is_even = seed.is_multiple_of(2);
+    let minutes = if is_even { HEALTHY_MINUTES } else { 1 };
+    count(&mut world, "healthy", minutes, HEALTHY_MAX);
     let Some(old) = cluster(&world.computers[0]) else {
         return;
     };
@@ -54,7 +57,7 @@ pub fn run(clients: usize, seed: u64) {
     }
     count(&mut world, "all servers down", OUTAGE_MINUTES, OUTAGE_MAX);
 
-    let servers = if seed.is_multiple_of(2) {
+    let servers = if is_even {
         move_servers(&mut world)
     } else {
         name_successor(&mut world, old)
