@@ -29,7 +29,7 @@ fn most_specific_rule_decides() {
         ("a/b/*", Read),
         ("a/b/c", List),
     ];
-    let it = keys(DefaultPolicy::Allow, &rules);
+    let authorizer = keys(DefaultPolicy::Allow, &rules);
     for (key, highest) in [
         ("x", None),
         ("a/x", Some(Write)),
@@ -40,7 +40,7 @@ fn most_specific_rule_decides() {
     ] {
         let mut levels = [Write, List, Read].into_iter();
         assert_eq!(
-            levels.find(|level| it.allows(Key, *level, key)),
+            levels.find(|level| authorizer.allows(Key, *level, key)),
             highest,
             "{key}"
         );
@@ -51,8 +51,8 @@ fn most_specific_rule_decides() {
 fn deny_holds_under_default_allow_for_every_resource() {
     for resource in Resource::ALL {
         let rules = [Write, Deny, Read].map(|level| Rule::new(resource, "", level));
-        let it = with_rules(DefaultPolicy::Allow, rules.into());
-        assert!(!it.allows(resource, Read, "") && !it.reads_all(resource));
+        let authorizer = with_rules(DefaultPolicy::Allow, rules.into());
+        assert!(!authorizer.allows(resource, Read, "") && !authorizer.reads_all(resource));
         let without = with_rules(DefaultPolicy::Allow, Vec::new());
         assert_eq!(without.allows(resource, Write, ""), resource != Acl);
     }
@@ -69,8 +69,9 @@ fn mesh_follows_operator_unless_it_has_a_rule() {
 #[test]
 fn recursive_delete_stays_inside_the_prefix_rule() {
     let rules = [("a/*", Write), ("a/x/keep", Read), ("b", Write)];
-    let it = keys(DefaultPolicy::Deny, &rules);
-    let allowed = ["", "a", "a/", "a/x/", "a/y/", "b"].map(|tree| it.require_tree(tree).is_ok());
+    let authorizer = keys(DefaultPolicy::Deny, &rules);
+    let allowed =
+        ["", "a", "a/", "a/x/", "a/y/", "b"].map(|tree| authorizer.require_tree(tree).is_ok());
     assert_eq!(allowed, [false, false, false, false, true, false]);
 }
 
@@ -87,8 +88,8 @@ fn denial_text_matches_consul() {
 fn quotes_in_a_node_name_add_no_rule() {
     let name = "n\" { policy = \"write\" } acl = \"write\" #";
     let rules = template::find(template::NODE).unwrap().rules(name);
-    let it = with_rules(DefaultPolicy::Deny, rules);
-    assert!(it.allows(Resource::Node, Write, name) && !it.allows(Acl, Read, ""));
+    let authorizer = with_rules(DefaultPolicy::Deny, rules);
+    assert!(authorizer.allows(Resource::Node, Write, name) && !authorizer.allows(Acl, Read, ""));
 }
 
 #[test]
@@ -119,19 +120,19 @@ proptest! {
             is_prefix, name, level: [Read, List, Write, Deny][level],
         };
         let rules: Vec<Rule> = rules.into_iter().map(rule).collect();
-        let it = with_rules(DefaultPolicy::Deny, rules.clone());
+        let authorizer = with_rules(DefaultPolicy::Deny, rules.clone());
         let rules: Vec<Rule> = rules.into_iter().filter(|rule| rule.resource == Key).collect();
         let matches = |it: &&Rule| it.name == key || (it.is_prefix && key.starts_with(&it.name));
         let rank = |it: &&Rule| (!it.is_prefix, it.name.len(), it.level);
         let expected = rules.iter().filter(matches).max_by_key(rank).cloned();
-        prop_assert_eq!(it.deciding_rule(Key, &key), expected);
+        prop_assert_eq!(authorizer.deciding_rule(Key, &key), expected);
 
         // No rule has a "z", so these names stand for all that no exact rule covers.
         let names = rules.iter().map(|rule| &rule.name).chain([&key]);
         let names = names.flat_map(|name| [name.clone(), format!("{name}z")]);
         let mut below = names.clone().filter(|name| name.starts_with(&key));
-        prop_assert!(it.require_tree(&key).is_err() || below.all(|name| it.allows(Key, Write, &name)));
+        prop_assert!(authorizer.require_tree(&key).is_err() || below.all(|name| authorizer.allows(Key, Write, &name)));
         let mut all = names.chain(["z".to_owned()]);
-        prop_assert!(!it.reads_all(Key) || all.all(|name| it.allows(Key, Read, &name)));
+        prop_assert!(!authorizer.reads_all(Key) || all.all(|name| authorizer.allows(Key, Read, &name)));
     }
 }

@@ -123,11 +123,11 @@ impl Selection {
         Self::new(Subject::Plain(query))
     }
 
-    /// Checks that `it` may read this at all. `guards_lists` is `acl.enable_key_list_policy`.
-    pub(crate) fn permit(&self, it: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
+    /// Checks that `authorizer` may read this at all. `guards_lists` is `acl.enable_key_list_policy`.
+    pub(crate) fn permit(&self, authorizer: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
         match &self.subject {
-            Subject::Query(query) | Subject::Plain(query) => query.permit(it, guards_lists),
-            Subject::Usage => it.require(Resource::Operator, Level::Read, ""),
+            Subject::Query(query) | Subject::Plain(query) => query.permit(authorizer, guards_lists),
+            Subject::Usage => authorizer.require(Resource::Operator, Level::Read, ""),
             Subject::ServiceTags
             | Subject::Registrations(_)
             | Subject::NodeServices(_)
@@ -135,25 +135,25 @@ impl Selection {
         }
     }
 
-    /// Checks that `it` could see anything in this list.
-    pub(crate) fn check_visible(&self, it: &Authorizer) -> Result<(), Denial> {
+    /// Checks that `authorizer` could see anything in this list.
+    pub(crate) fn check_visible(&self, authorizer: &Authorizer) -> Result<(), Denial> {
         let query = self.query();
         let mut filters = query.filters().into_iter().flatten();
         filters.try_for_each(|(resource, name)| match name {
-            Some(name) => it.require(resource, Level::Read, name),
-            None => it.require_any(resource),
+            Some(name) => authorizer.require(resource, Level::Read, name),
+            None => authorizer.require_any(resource),
         })
     }
 
-    /// Returns `it` if the result for it can differ from that without ACLs.
-    pub(crate) fn filtering<'a>(&self, it: &'a Authorizer) -> Option<&'a Authorizer> {
-        let is_filtered = it.is_enforced()
+    /// Returns `authorizer` if the result for it can differ from that without ACLs.
+    pub(crate) fn filtering<'a>(&self, authorizer: &'a Authorizer) -> Option<&'a Authorizer> {
+        let is_filtered = authorizer.is_enforced()
             && match &self.subject {
-                Subject::Query(query) | Subject::Plain(query) => query.is_filtered_for(it),
+                Subject::Query(query) | Subject::Plain(query) => query.is_filtered_for(authorizer),
                 Subject::Usage => false,
-                _ => self.query().is_filtered_for(it),
+                _ => self.query().is_filtered_for(authorizer),
             };
-        is_filtered.then_some(it)
+        is_filtered.then_some(authorizer)
     }
 
     /// The name or id of the prepared query that this runs.
@@ -267,8 +267,13 @@ impl Selection {
     }
 
     /// Estimates the rows that [`Self::run`] visits, counting no further than about `limit`.
-    pub(crate) fn rows(&self, state: &State, it: Option<&Authorizer>, limit: usize) -> usize {
-        let sees_nodes = View::new(it).shows_all(Resource::Node);
+    pub(crate) fn rows(
+        &self,
+        state: &State,
+        authorizer: Option<&Authorizer>,
+        limit: usize,
+    ) -> usize {
+        let sees_nodes = View::new(authorizer).shows_all(Resource::Node);
         let mut rows = match &self.subject {
             Subject::ServiceTags if self.is_unfiltered() && sees_nodes => {
                 state.rows_of_service_tags()
@@ -283,16 +288,16 @@ impl Selection {
         filter::cost(&self.criteria.filter, rows)
     }
 
-    /// Computes the result, without what is hidden from `it`.
+    /// Computes the result, without what is hidden from `authorizer`.
     ///
     /// # Errors
     /// `Invalid`, for a wrong filter.
     pub(crate) fn run(
         &self,
         state: &State,
-        it: Option<&Authorizer>,
+        authorizer: Option<&Authorizer>,
     ) -> Result<Arc<Selected>, NodeError> {
-        let view = View::new(it);
+        let view = View::new(authorizer);
         let done = |data| Ok(Selected::seen(data, &view));
         let sees_nodes = view.shows_all(Resource::Node);
         let instances = |name: Option<&str>| {
@@ -326,8 +331,9 @@ impl Selection {
                 status @ (None | Some(Health::Passing)),
             ))) if !self.criteria.filter.is_empty() => {
                 let text = &self.criteria.filter;
-                let needs_services =
-                    it.is_some() || text.contains("ServiceName") || text.contains("ServiceTags");
+                let needs_services = authorizer.is_some()
+                    || text.contains("ServiceName")
+                    || text.contains("ServiceTags");
                 Answer::Checks(filter::apply(text, fields::check, |matches| {
                     state.checks_where(needs_services, |it| {
                         status.is_none_or(|own| own == it.check.status)

@@ -117,13 +117,13 @@ pub(super) async fn hide<T>(
     subject: impl for<'a> Fn(&'a T) -> (Resource, &'a str),
 ) -> Result<bool, Refusal> {
     let (authorizer, len) = (context.authorizer().await?, items.len());
-    let check = |it: &Authorizer, item: &T| {
+    let check = |authorizer: &Authorizer, item: &T| {
         let (resource, name) = subject(item);
-        it.require(resource, Level::Read, name)
+        authorizer.require(resource, Level::Read, name)
     };
     items.retain(|item| check(&authorizer, item).is_ok());
-    rehearse(&authorizer, |it| {
-        items.iter().try_for_each(|item| check(it, item))
+    rehearse(&authorizer, |authorizer| {
+        items.iter().try_for_each(|item| check(authorizer, item))
     });
     Ok(items.len() < len && context.reader.caller().learns_of_hiding())
 }

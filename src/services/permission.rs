@@ -11,14 +11,20 @@ use crate::state::SERF_HEALTH;
 
 impl Services {
     /// Requires write access to the services that have this id. The catalog ignores case.
-    pub(crate) fn permit_service_id(&self, id: &str, it: &Authorizer) -> Result<(), Denial> {
+    pub(crate) fn permit_service_id(
+        &self,
+        id: &str,
+        authorizer: &Authorizer,
+    ) -> Result<(), Denial> {
         if id.eq_ignore_ascii_case(SERVER_SERVICE) {
-            it.require(Resource::Service, Write, SERVER_SERVICE)?;
+            authorizer.require(Resource::Service, Write, SERVER_SERVICE)?;
         }
         self.read(|table| {
             let rows = table.services.iter();
             let mut same = rows.filter(|(own, _)| own.eq_ignore_ascii_case(id));
-            same.try_for_each(|(_, row)| it.require(Resource::Service, Write, &row.service.name))
+            same.try_for_each(|(_, row)| {
+                authorizer.require(Resource::Service, Write, &row.service.name)
+            })
         })
     }
 
@@ -28,7 +34,7 @@ impl Services {
         &self,
         id: &str,
         service_id: &str,
-        it: &Authorizer,
+        authorizer: &Authorizer,
     ) -> Result<(), Denial> {
         let lower = id.to_ascii_lowercase();
         let maintained = lower.strip_prefix(SERVICE_MAINTENANCE);
@@ -38,13 +44,13 @@ impl Services {
         self.read(|table| {
             let node = table.node.name.as_str();
             if is_reserved {
-                it.require_check(node, None)?;
+                authorizer.require_check(node, None)?;
             }
             let rows = table.checks.iter();
             let mut same = rows.filter(|(own, _)| own.eq_ignore_ascii_case(id));
             same.try_for_each(|(_, row)| {
                 let service = table.services.get(&row.check.service_id);
-                it.require_check(node, service.map(|row| &*row.service))
+                authorizer.require_check(node, service.map(|row| &*row.service))
             })
         })
     }

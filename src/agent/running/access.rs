@@ -128,7 +128,9 @@ pub(crate) async fn guard_aliases(parts: Arc<super::Parts>) {
     let resolve = |caller| async move {
         match access.authorizer(caller, Resolution::Cached).await {
             // `acl.down_policy` must not make a check fail.
-            Ok(it) => (it.accessor().is_some() || !it.is_enforced()).then_some(it),
+            Ok(authorizer) => {
+                (authorizer.accessor().is_some() || !authorizer.is_enforced()).then_some(authorizer)
+            }
             Err(error) => error.is_refusal().then(|| {
                 let nothing = Grant::new(Holder::Unresolved, Some(DefaultPolicy::Deny));
                 Arc::new(Authorizer::new(&nothing))

@@ -117,13 +117,14 @@ async fn dns(parts: &Parts) -> Option<Warning> {
     let why = match parts.access.authorizer(caller, Resolution::Confirmed).await {
         Err(error) if error.is_refusal() => format!("acl.tokens.dns is refused: {error}"),
         Err(_no_server) => return None,
-        Ok(it) => {
+        Ok(authorizer) => {
             // With access to the service, what is missing is access to its nodes.
             let nodes = || {
-                (!it.reads_all(Resource::Node)).then(|| Rule::new(Resource::Node, "", Level::Read))
+                (!authorizer.reads_all(Resource::Node))
+                    .then(|| Rule::new(Resource::Node, "", Level::Read))
             };
             let missing = selection
-                .check_visible(&it)
+                .check_visible(&authorizer)
                 .err()
                 .map(|denial| denial.missing);
             format!("acl.tokens.dns needs the rule {}", missing.or_else(nodes)?)

@@ -60,13 +60,17 @@ impl Context {
         level: Level,
     ) -> Result<(), Refusal> {
         let authorizer = self.reader.authorizer(Resolution::Confirmed).await?;
-        Ok(enforce(&authorizer, |it| it.require(resource, level, ""))?)
+        Ok(enforce(&authorizer, |authorizer| {
+            authorizer.require(resource, level, "")
+        })?)
     }
 
     /// Whether diagnosis may name machines and addresses to the caller.
     pub(in crate::http) async fn shows_details(&self) -> bool {
         let authorizer = self.reader.authorizer(Resolution::Quick).await;
-        authorizer.is_ok_and(|it| it.allows(Resource::Agent, Level::Read, self.own.name.as_str()))
+        authorizer.is_ok_and(|authorizer| {
+            authorizer.allows(Resource::Agent, Level::Read, self.own.name.as_str())
+        })
     }
 
     async fn require(&self, resource: Resource, level: Level) -> Result<(), Refusal> {
@@ -75,7 +79,8 @@ impl Context {
         } else {
             ""
         };
-        self.enforce(|it| it.require(resource, level, name)).await
+        self.enforce(|authorizer| authorizer.require(resource, level, name))
+            .await
     }
 }
 

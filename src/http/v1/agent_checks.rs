@@ -42,10 +42,12 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
     if service.is_some() || check.service_id.is_empty() {
         let node = context.own.name.as_str();
         context
-            .enforce(|it| it.require_check(node, service.as_deref()))
+            .enforce(|authorizer| authorizer.require_check(node, service.as_deref()))
             .await?;
     }
-    let permit = |it: &Authorizer| services.permit_check_id(&check.id, &check.service_id, it);
+    let permit = |authorizer: &Authorizer| {
+        services.permit_check_id(&check.id, &check.service_id, authorizer)
+    };
     context.enforce(permit).await?;
     services.register_check(check).await?;
     Ok(reply_after_sync(&services).await)
@@ -62,10 +64,10 @@ pub(in crate::http) async fn deregister(context: Context, request: ApiRequest) -
 /// Requires write access to the check that has this id. An absent one needs only a valid token.
 async fn require_write(context: &Context, id: &str) -> Result<(), Refusal> {
     let check = context.services()?.check(id);
-    let permit = |it: &Authorizer| {
+    let permit = |authorizer: &Authorizer| {
         check
             .iter()
-            .try_for_each(|old| it.require_check(&old.node, old.service.as_deref()))
+            .try_for_each(|old| authorizer.require_check(&old.node, old.service.as_deref()))
     };
     context.enforce(permit).await
 }
@@ -136,7 +138,7 @@ pub(in crate::http) async fn health_by_name(
 ) -> HandlerResult {
     let name = request.require_rest("service Name")?;
     context
-        .enforce(|it| it.require(Resource::Service, Level::Read, name))
+        .enforce(|authorizer| authorizer.require(Resource::Service, Level::Read, name))
         .await?;
     let services = context.services()?.services();
     let named = services.values().filter(|it| it.name == request.rest);

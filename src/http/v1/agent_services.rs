@@ -102,11 +102,11 @@ pub(in crate::http) async fn register(context: Context, request: ApiRequest) -> 
         return Err(Refusal::bad(text));
     }
     let services = context.services()?;
-    let permit = |it: &Authorizer| {
+    let permit = |authorizer: &Authorizer| {
         let (id, mut checks) = (&definition.service.id, definition.checks.iter());
-        it.require_service(&definition.service)?;
-        services.permit_service_id(id, it)?;
-        checks.try_for_each(|check| services.permit_check_id(&check.id, id, it))
+        authorizer.require_service(&definition.service)?;
+        services.permit_service_id(id, authorizer)?;
+        checks.try_for_each(|check| services.permit_check_id(&check.id, id, authorizer))
     };
     context.enforce(permit).await?;
     services.register(definition, replaces).await?;
@@ -159,9 +159,9 @@ pub(super) async fn require(
     service: Option<&Service>,
     level: Level,
 ) -> Result<(), Refusal> {
-    let permit = |it: &Authorizer| {
+    let permit = |authorizer: &Authorizer| {
         service.map_or(Ok(()), |service| {
-            it.require(Resource::Service, level, &service.name)
+            authorizer.require(Resource::Service, level, &service.name)
         })
     };
     context.enforce(permit).await

@@ -16,7 +16,8 @@ pub(in crate::http) async fn empty_list(context: Context, request: ApiRequest) -
 /// The proxies or gateways of a service. There are none, but Consul requires access to the service.
 pub(in crate::http) async fn proxies(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("service name")?;
-    let permit = context.enforce(|it| it.require(Resource::Service, Level::Read, name));
+    let permit =
+        context.enforce(|authorizer| authorizer.require(Resource::Service, Level::Read, name));
     permit.await?;
     nothing(context, request).await
 }

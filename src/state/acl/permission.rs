@@ -16,43 +16,47 @@ use crate::types::{Check, NodeId, Service, SessionId};
 type Decision = Result<(), Denial>;
 
 impl State {
-    /// Checks that `it` may send a command. A transaction gives its first denial.
-    pub(crate) fn permit(&self, command: &Command, it: &Authorizer) -> Decision {
+    /// Checks that `authorizer` may send a command. A transaction gives its first denial.
+    pub(crate) fn permit(&self, command: &Command, authorizer: &Authorizer) -> Decision {
         match command {
             Command::KvSet { key, .. }
             | Command::KvDelete { key, .. }
-            | Command::KvLock { key, .. } => it.require(Resource::Key, Write, key),
-            Command::KvDeleteTree { prefix } => it.require_tree(prefix),
-            Command::RegisterNode(node) => self.permit_node(node.name.as_str(), Some(node.id), it),
+            | Command::KvLock { key, .. } => authorizer.require(Resource::Key, Write, key),
+            Command::KvDeleteTree { prefix } => authorizer.require_tree(prefix),
+            Command::RegisterNode(node) => {
+                self.permit_node(node.name.as_str(), Some(node.id), authorizer)
+            }
             Command::DeregisterNode { id } => {
                 let name = self.nodes.name_of(*id);
                 let name = name.and_then(|name| self.stored_name(name.as_str()));
-                it.require(Resource::Node, Write, name.unwrap_or_default())
+                authorizer.require(Resource::Node, Write, name.unwrap_or_default())
             }
-            Command::Register(all) => all.iter().try_for_each(|one| self.permit_register(one, it)),
-            Command::Deregister(what) => self.permit_deregister(what, it),
+            Command::Register(all) => all
+                .iter()
+                .try_for_each(|one| self.permit_register(one, authorizer)),
+            Command::Deregister(what) => self.permit_deregister(what, authorizer),
             Command::SetCoordinates(all) => {
                 let mut names = all.iter().map(|(node, _)| node);
-                names.try_for_each(|node| self.permit_node(node, None, it))
+                names.try_for_each(|node| self.permit_node(node, None, authorizer))
             }
             Command::BeginSession(session) => {
                 let stored = self.stored_name(&session.node);
                 let mut names = std::iter::once(session.node.as_str()).chain(stored);
-                names.try_for_each(|node| it.require(Resource::Session, Write, node))
+                names.try_for_each(|node| authorizer.require(Resource::Session, Write, node))
             }
-            Command::EndSession(id) => self.permit_session(*id, it),
+            Command::EndSession(id) => self.permit_session(*id, authorizer),
             Command::Txn(ops) => {
-                let first = self.denials(ops, it).into_iter().next();
+                let first = self.denials(ops, authorizer).into_iter().next();
                 first.map_or(Ok(()), |(_, denial)| Err(denial))
             }
-            Command::Prepared(write) => self.permit_prepared(&write.0, it),
-            Command::FireEvent(event) => it.require(Resource::Event, Write, &event.name),
+            Command::Prepared(write) => self.permit_prepared(&write.0, authorizer),
+            Command::FireEvent(event) => authorizer.require(Resource::Event, Write, &event.name),
             Command::SetAutopilot { .. } | Command::RemoveServer(_) => {
-                it.require(Resource::Operator, Write, "")
+                authorizer.require(Resource::Operator, Write, "")
             }
             // A backup holds all secrets.
             Command::Restore { .. } | Command::Acl(_) | Command::Enrolment(_) => {
-                it.require(Resource::Acl, Write, "")
+                authorizer.require(Resource::Acl, Write, "")
             }
         }
     }
@@ -69,11 +73,11 @@ impl State {
         self.permit(command, &READER).is_ok()
     }
 
-    /// Checks that `it` may renew or destroy a session. An absent one needs no permission.
-    pub(crate) fn permit_session(&self, id: SessionId, it: &Authorizer) -> Decision {
+    /// Checks that `authorizer` may renew or destroy a session. An absent one needs no permission.
+    pub(crate) fn permit_session(&self, id: SessionId, authorizer: &Authorizer) -> Decision {
         let entry = self.tables.sessions.get(id);
         entry.map_or(Ok(()), |entry| {
-            it.require(Resource::Session, Write, &entry.session.node)
+            authorizer.require(Resource::Session, Write, &entry.session.node)
         })
     }
 
@@ -82,28 +86,33 @@ impl State {
     }
 
     /// Requires write access to a node, and to the node that has its id now.
-    fn permit_node(&self, name: &str, id: Option<NodeId>, it: &Authorizer) -> Decision {
-        it.require(Resource::Node, Write, name)?;
+    fn permit_node(&self, name: &str, id: Option<NodeId>, authorizer: &Authorizer) -> Decision {
+        authorizer.require(Resource::Node, Write, name)?;
         let renamed = id.and_then(|id| self.nodes.name_of(id));
         let replaced =
             std::iter::once(name).chain(renamed.as_ref().map(crate::state::key::Key::as_str));
         let mut stored = replaced.filter_map(|name| self.stored_name(name));
-        stored.try_for_each(|name| it.require(Resource::Node, Write, name))
+        stored.try_for_each(|name| authorizer.require(Resource::Node, Write, name))
     }
 
     /// Requires write access to the instance that has this id now.
-    fn permit_stored_service(&self, node: &str, id: &str, it: &Authorizer) -> Decision {
+    fn permit_stored_service(&self, node: &str, id: &str, authorizer: &Authorizer) -> Decision {
         let stored = self.service(node, id);
         stored.map_or(Ok(()), |old| {
-            it.require(Resource::Service, Write, &old.name)
+            authorizer.require(Resource::Service, Write, &old.name)
         })
     }
 
     /// Requires write access to a check's service. Without a service, it is a check of the node.
-    fn permit_owner(&self, node: &str, service: Option<&Service>, it: &Authorizer) -> Decision {
+    fn permit_owner(
+        &self,
+        node: &str,
+        service: Option<&Service>,
+        authorizer: &Authorizer,
+    ) -> Decision {
         match service {
-            Some(_) => it.require_check(node, service),
-            None => self.permit_node(node, None, it),
+            Some(_) => authorizer.require_check(node, service),
+            None => self.permit_node(node, None, authorizer),
         }
     }
 
@@ -114,58 +123,64 @@ impl State {
         node: &str,
         check: &Check,
         beside: Option<&Service>,
-        it: &Authorizer,
+        authorizer: &Authorizer,
     ) -> Decision {
         if let Some(old) = self.tables.catalog.check(&lower(node), &check.id) {
-            self.permit_owner(node, old.service.as_deref(), it)?;
+            self.permit_owner(node, old.service.as_deref(), authorizer)?;
         }
         let stored = self.service(node, &check.service_id);
         let beside = beside.filter(|service| service.id == check.service_id);
         let owner = beside.or(stored.as_deref());
-        self.permit_owner(node, owner.filter(|_| !check.service_id.is_empty()), it)
+        self.permit_owner(
+            node,
+            owner.filter(|_| !check.service_id.is_empty()),
+            authorizer,
+        )
     }
 
-    fn permit_register(&self, what: &Registration, it: &Authorizer) -> Decision {
+    fn permit_register(&self, what: &Registration, authorizer: &Authorizer) -> Decision {
         let node = what.node.name.as_str();
         if let Some(service) = &what.service {
-            it.require_service(service)?;
-            self.permit_stored_service(node, &service.id, it)?;
+            authorizer.require_service(service)?;
+            self.permit_stored_service(node, &service.id, authorizer)?;
         }
         // A node that stays as it is needs no permission.
         let is_kept = |stored: &NodeEntry| {
             what.skip_node_update || self.catalog_node(stored.clone()).info == what.node
         };
-        if let Err(denial) = self.permit_node(node, what.node.id, it)
+        if let Err(denial) = self.permit_node(node, what.node.id, authorizer)
             && !self.nodes.get(node).is_some_and(is_kept)
         {
             return Err(denial);
         }
         let mut checks = what.checks.iter();
-        checks.try_for_each(|check| self.permit_check(node, check, what.service.as_ref(), it))
+        checks
+            .try_for_each(|check| self.permit_check(node, check, what.service.as_ref(), authorizer))
     }
 
     /// Write access to a node allows removing everything on it.
-    fn permit_deregister(&self, what: &Deregistration, it: &Authorizer) -> Decision {
-        self.permit_node(&what.node, None, it).or_else(|denial| {
-            let service = match (&what.service_id, &what.check_id) {
-                (Some(id), _) => self.service(&what.node, id),
-                (None, Some(id)) => {
-                    let check = self.tables.catalog.check(&lower(&what.node), id);
-                    check.and_then(|check| check.service)
-                }
-                (None, None) => None,
-            };
-            it.require(Resource::Service, Write, &service.ok_or(denial)?.name)
-        })
+    fn permit_deregister(&self, what: &Deregistration, authorizer: &Authorizer) -> Decision {
+        self.permit_node(&what.node, None, authorizer)
+            .or_else(|denial| {
+                let service = match (&what.service_id, &what.check_id) {
+                    (Some(id), _) => self.service(&what.node, id),
+                    (None, Some(id)) => {
+                        let check = self.tables.catalog.check(&lower(&what.node), id);
+                        check.and_then(|check| check.service)
+                    }
+                    (None, None) => None,
+                };
+                authorizer.require(Resource::Service, Write, &service.ok_or(denial)?.name)
+            })
     }
 
-    /// The operations of a transaction that `it` may not send, with their positions.
-    pub(crate) fn denials(&self, ops: &[TxnOp], it: &Authorizer) -> Vec<(u64, Denial)> {
+    /// The operations of a transaction that `authorizer` may not send, with their positions.
+    pub(crate) fn denials(&self, ops: &[TxnOp], authorizer: &Authorizer) -> Vec<(u64, Denial)> {
         // An operation is judged by what the earlier ones leave, such as a service for its check.
         let mut state = self.clone();
         let mut denials = Vec::new();
         for (at, op) in (0..).zip(ops) {
-            if let Err(denial) = state.permit_op(op, it) {
+            if let Err(denial) = state.permit_op(op, authorizer) {
                 denials.push((at, denial));
             } else if !matches!(op, TxnOp::Kv { .. }) {
                 state.apply(state.last_index() + 1, &Command::Txn(vec![op.clone()]));
@@ -174,29 +189,29 @@ impl State {
         denials
     }
 
-    fn permit_op(&self, op: &TxnOp, it: &Authorizer) -> Decision {
+    fn permit_op(&self, op: &TxnOp, authorizer: &Authorizer) -> Decision {
         use TxnVerb::{Cas, Get, Set};
         match op {
             TxnOp::Kv { verb, key, .. } => match verb {
                 // Their results are filtered.
                 KvVerb::GetOrEmpty | KvVerb::GetTree => Ok(()),
                 KvVerb::Get | KvVerb::CheckIndex | KvVerb::CheckSession => {
-                    it.require(Resource::Key, Read, key)
+                    authorizer.require(Resource::Key, Read, key)
                 }
-                KvVerb::DeleteTree => it.require_tree(key),
+                KvVerb::DeleteTree => authorizer.require_tree(key),
                 KvVerb::Set
                 | KvVerb::Cas
                 | KvVerb::Lock
                 | KvVerb::Unlock
                 | KvVerb::CheckNotExists
                 | KvVerb::Delete
-                | KvVerb::DeleteCas => it.require(Resource::Key, Write, key),
+                | KvVerb::DeleteCas => authorizer.require(Resource::Key, Write, key),
             },
             // See `Self::refuse_txn`.
             TxnOp::Node { verb: Get, .. }
             | TxnOp::Service { verb: Get, .. }
             | TxnOp::Check { verb: Get, .. } => Ok(()),
-            TxnOp::Node { node, .. } => self.permit_node(node.name.as_str(), node.id, it),
+            TxnOp::Node { node, .. } => self.permit_node(node.name.as_str(), node.id, authorizer),
             TxnOp::Service {
                 verb,
                 node,
@@ -204,19 +219,19 @@ impl State {
                 ..
             } => {
                 if matches!(verb, Set | Cas) || self.service(node, &service.id).is_none() {
-                    it.require_service(service)?;
+                    authorizer.require_service(service)?;
                 }
-                self.permit_stored_service(node, &service.id, it)
+                self.permit_stored_service(node, &service.id, authorizer)
             }
             TxnOp::Check {
                 verb, node, check, ..
             } => match self.tables.catalog.check(&lower(node), &check.id) {
                 Some(old) if !matches!(verb, Set | Cas) => {
-                    self.permit_owner(node, old.service.as_deref(), it)
+                    self.permit_owner(node, old.service.as_deref(), authorizer)
                 }
-                _ => self.permit_check(node, check, None, it),
+                _ => self.permit_check(node, check, None, authorizer),
             },
-            TxnOp::EndSession(id) => self.permit_session(*id, it),
+            TxnOp::EndSession(id) => self.permit_session(*id, authorizer),
         }
     }
 }

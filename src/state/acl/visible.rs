@@ -20,18 +20,20 @@ use crate::state::{
 type Filter<'a> = (Resource, Option<&'a str>);
 
 impl Query {
-    /// Checks that `it` may run this query. `guards_lists` is `acl.enable_key_list_policy`.
-    pub(crate) fn permit(&self, it: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
+    /// Checks that `authorizer` may run this query. `guards_lists` is `acl.enable_key_list_policy`.
+    pub(crate) fn permit(&self, authorizer: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
         match self {
-            Self::KvGet { key } | Self::Key { key } => it.require(Key, Read, key),
+            Self::KvGet { key } | Self::Key { key } => authorizer.require(Key, Read, key),
             Self::KvList { prefix } | Self::KvKeys { prefix, .. } | Self::Tree { prefix }
                 if guards_lists =>
             {
-                it.require(Key, List, prefix)
+                authorizer.require(Key, List, prefix)
             }
-            Self::Autopilot => it.require(Operator, Read, ""),
-            Self::Coordinates { node: Some(node) } => it.require(Node, Read, node),
-            Self::Acl(query) if !matches!(*query.0, Lookup::Secret(_)) => it.require(Acl, Read, ""),
+            Self::Autopilot => authorizer.require(Operator, Read, ""),
+            Self::Coordinates { node: Some(node) } => authorizer.require(Node, Read, node),
+            Self::Acl(query) if !matches!(*query.0, Lookup::Secret(_)) => {
+                authorizer.require(Acl, Read, "")
+            }
             _ => Ok(()),
         }
     }
@@ -67,17 +69,17 @@ impl Query {
         }
     }
 
-    /// Whether the result for `it` can differ from that without ACLs.
-    pub(crate) fn is_filtered_for(&self, it: &Authorizer) -> bool {
+    /// Whether the result for `authorizer` can differ from that without ACLs.
+    pub(crate) fn is_filtered_for(&self, authorizer: &Authorizer) -> bool {
         match self {
-            Self::Txn(_) => it.is_enforced(),
-            Self::Prepared(read) => read.0.is_filtered_for(it),
+            Self::Txn(_) => authorizer.is_enforced(),
+            Self::Prepared(read) => read.0.is_filtered_for(authorizer),
             Self::Acl(query) => {
-                !matches!(*query.0, Lookup::Secret(_)) && !it.allows(Acl, Write, "")
+                !matches!(*query.0, Lookup::Secret(_)) && !authorizer.allows(Acl, Write, "")
             }
             _ => {
                 let mut filters = self.filters().into_iter().flatten();
-                filters.any(|(resource, _)| !it.reads_all(resource))
+                filters.any(|(resource, _)| !authorizer.reads_all(resource))
             }
         }
     }
@@ -111,13 +113,14 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn shows_all(&self, resource: Resource) -> bool {
-        self.authorizer.is_none_or(|it| it.reads_all(resource))
+        self.authorizer
+            .is_none_or(|authorizer| authorizer.reads_all(resource))
     }
 
     pub(crate) fn shows(&self, resource: Resource, name: &str) -> bool {
         let shows = self
             .authorizer
-            .is_none_or(|it| it.allows(resource, Read, name));
+            .is_none_or(|authorizer| authorizer.allows(resource, Read, name));
         if !shows {
             self.is_filtered.set(true);
             self.missing.get_or_init(|| Rule::new(resource, name, Read));
@@ -244,12 +247,12 @@ impl State {
         answer
     }
 
-    /// The result of a transaction that `it` may not run. Getting a hidden node, service or check
+    /// The result of a transaction that `authorizer` may not run. Getting a hidden node, service or check
     /// fails as if there were none.
-    pub(crate) fn refuse_txn(&self, ops: &[TxnOp], it: &Authorizer) -> Option<Applied> {
-        let denials = self.denials(ops, it).into_iter();
+    pub(crate) fn refuse_txn(&self, ops: &[TxnOp], authorizer: &Authorizer) -> Option<Applied> {
+        let denials = self.denials(ops, authorizer).into_iter();
         let mut errors: Vec<_> = denials.map(|(at, why)| (at, why.to_string())).collect();
-        let (view, is_permitted) = (View::new(Some(it)), errors.is_empty());
+        let (view, is_permitted) = (View::new(Some(authorizer)), errors.is_empty());
         for (at, op) in (0..).zip(ops).filter(|_| is_permitted) {
             if let Some(text) = absence(op)
                 && let Answer::Txn(Applied::Txn(done)) = self.answer(&Query::Txn(vec![op.clone()]))

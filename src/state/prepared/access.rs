@@ -17,12 +17,12 @@ impl State {
     pub(in crate::state) fn permit_prepared(
         &self,
         write: &PreparedWrite,
-        it: &Authorizer,
+        authorizer: &Authorizer,
     ) -> Result<(), Denial> {
         let (id, new) = write.parts();
         let queries = new.into_iter().chain(self.prepared_query(id));
         let mut names = queries.filter_map(|query| query.known_as());
-        names.try_for_each(|name| it.require(Resource::Query, Write, name))
+        names.try_for_each(|name| authorizer.require(Resource::Query, Write, name))
     }
 
     /// The token of the query that serves this name, if it has one.
@@ -62,13 +62,13 @@ impl State {
 }
 
 impl PreparedRead {
-    /// Whether the result for `it` can differ from that without ACLs.
-    pub(in crate::state) fn is_filtered_for(&self, it: &Authorizer) -> bool {
+    /// Whether the result for `authorizer` can differ from that without ACLs.
+    pub(in crate::state) fn is_filtered_for(&self, authorizer: &Authorizer) -> bool {
         match self {
             Self::Execute { .. } => {
-                !it.reads_all(Resource::Service) || !it.reads_all(Resource::Node)
+                !authorizer.reads_all(Resource::Service) || !authorizer.reads_all(Resource::Node)
             }
-            _ => !it.allows(Resource::Acl, Write, ""),
+            _ => !authorizer.allows(Resource::Acl, Write, ""),
         }
     }
 }

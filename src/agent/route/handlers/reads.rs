@@ -164,7 +164,9 @@ impl Reads {
             // Without a hidden result, the transaction has failed to get a part of a node.
             let nodes = || Rule::new(Resource::Node, "", Level::Read);
             let missing = then.missing.clone().unwrap_or_else(nodes);
-            crate::api::rehearse(&authorizer, |it| Err(it.denial(missing.clone())));
+            crate::api::rehearse(&authorizer, |authorizer| {
+                Err(authorizer.denial(missing.clone()))
+            });
         })
     }
 
@@ -381,13 +383,13 @@ fn refresh(
     slot: &Slot,
     selection: &Selection,
     state: &State,
-    it: Option<&Authorizer>,
+    authorizer: Option<&Authorizer>,
 ) -> Result<Versioned, NodeError> {
     let (index, is_versioned) = (selection.index(state), selection.is_versioned());
     let data = match slot.latest() {
         Some((at, old)) if at == index && is_versioned => old,
         latest => {
-            let new = selection.run(state, it)?;
+            let new = selection.run(state, authorizer)?;
             latest
                 .map(|(_, old)| old)
                 .filter(|old| old.equals(&new))

@@ -15,7 +15,7 @@ const SCHEMA: &str = r#"{"type":"object","properties":{"name":{"type":"string","
 async fn permit(context: &Context) -> Result<(), Refusal> {
     context.acls()?;
     context
-        .enforce(|it| it.require(Resource::Acl, Level::Read, ""))
+        .enforce(|authorizer| authorizer.require(Resource::Acl, Level::Read, ""))
         .await
 }
 

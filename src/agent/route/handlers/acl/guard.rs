@@ -303,7 +303,7 @@ impl Guard {
         &self,
         caller: &ApiCaller,
         request: &Request,
-        it: &Authorizer,
+        authorizer: &Authorizer,
     ) -> Result<(), Rejection> {
         let plain;
         let selection = match request {
@@ -316,7 +316,7 @@ impl Guard {
         };
         let is_acl = matches!(request, Request::Acl(_)) || selection.is_some_and(Selection::is_acl);
         if is_acl
-            && !it.is_enforced()
+            && !authorizer.is_enforced()
             && !(self.config.enabled && self.is_initial_management(caller))
         {
             return Err(failed(self.disabled()));
@@ -324,45 +324,46 @@ impl Guard {
         if matches!(
             request,
             Request::Write(Command::Acl(_) | Command::Enrolment(_))
-        ) || (it.is_enforced() && matches!(request, Request::Write(Command::RemoveServer(_))))
+        ) || (authorizer.is_enforced()
+            && matches!(request, Request::Write(Command::RemoveServer(_))))
         {
             let text = format!("{DENIED}: only the leader creates this command");
             return Err(failed(NodeError::Failed(text)));
         }
-        if !it.is_enforced() {
+        if !authorizer.is_enforced() {
             return Ok(());
         }
         if let Request::Write(Command::Txn(ops)) = request
-            && let Some(refused) = self.raft.shared_state().refuse_txn(ops, it)
+            && let Some(refused) = self.raft.shared_state().refuse_txn(ops, authorizer)
         {
             return Err(Response::Written(refused));
         }
-        enforce(it, |it| self.permit(request, it)).map_err(failed)?;
+        enforce(authorizer, |authorizer| self.permit(request, authorizer)).map_err(failed)?;
         if let Some(selection) = selection {
-            rehearse(it, |it| selection.check_visible(it));
+            rehearse(authorizer, |authorizer| selection.check_visible(authorizer));
         }
         Ok(())
     }
 
     /// The permission that each request needs.
-    fn permit(&self, request: &Request, it: &Authorizer) -> Result<(), Denial> {
+    fn permit(&self, request: &Request, authorizer: &Authorizer) -> Result<(), Denial> {
         let state = || self.raft.shared_state();
         match request {
-            Request::Write(command) => state().permit(command, it),
-            Request::Select(select) => self.permit_read(&select.selection, it),
-            Request::Read(read) => read.query.permit(it, self.config.guards_key_lists),
-            Request::RenewSession(id) => state().permit_session(*id, it),
+            Request::Write(command) => state().permit(command, authorizer),
+            Request::Select(select) => self.permit_read(&select.selection, authorizer),
+            Request::Read(read) => read.query.permit(authorizer, self.config.guards_key_lists),
+            Request::RenewSession(id) => state().permit_session(*id, authorizer),
             Request::RaftConfiguration { .. } | Request::Autopilot => {
-                it.require(Operator, Read, "")
+                authorizer.require(Operator, Read, "")
             }
             Request::RemovePeer(_) | Request::RemoveServer { .. } | Request::TransferLeader(_) => {
-                it.require(Operator, Write, "")
+                authorizer.require(Operator, Write, "")
             }
-            Request::Why => it
+            Request::Why => authorizer
                 .require(Agent, Read, &self.node)
-                .or_else(|_| it.require(Operator, Read, "")),
-            Request::Enrolment(operation) if !operation.is_change() => it.require(Acl, Read, ""),
-            Request::Resolve(Some(_)) => it.require(Acl, Read, ""),
+                .or_else(|_| authorizer.require(Operator, Read, "")),
+            Request::Enrolment(operation) if !operation.is_change() => authorizer.require(Acl, Read, ""),
+            Request::Resolve(Some(_)) => authorizer.require(Acl, Read, ""),
             // A token may see its own rules, and delete itself.
             Request::Resolve(None) | Request::Acl(Edit::Logout) => Ok(()),
             // A snapshot holds all secrets, and enrolment decides who gets a token.
@@ -384,21 +385,21 @@ impl Guard {
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)
-            | Request::From(_) => it.require(Acl, Write, ""),
+            | Request::From(_) => authorizer.require(Acl, Write, ""),
         }
     }
 
     pub(in crate::agent::route) fn permit_read(
         &self,
         selection: &Selection,
-        it: &Authorizer,
+        authorizer: &Authorizer,
     ) -> Result<(), Denial> {
-        selection.permit(it, self.config.guards_key_lists)
+        selection.permit(authorizer, self.config.guards_key_lists)
     }
 
     /// Whether the caller may know more about this server's readiness than its reason code.
     pub(crate) fn shows_details(&self, caller: &ApiCaller) -> bool {
-        let permits = |it: Arc<Authorizer>| self.permit(&Request::Why, &it).is_ok();
+        let permits = |authorizer: Arc<Authorizer>| self.permit(&Request::Why, &authorizer).is_ok();
         caller.is_server || self.authorizer(caller).is_ok_and(permits)
     }
 

@@ -77,7 +77,7 @@ impl Replica {
         let rights = caller.and_then(|it| self.guard.authorizer(&ApiCaller::with_token(it)).ok());
         let allows = |level| {
             let rights = rights.as_deref();
-            rights.is_some_and(|it| it.allows(Resource::Acl, level, ""))
+            rights.is_some_and(|authorizer| authorizer.allows(Resource::Acl, level, ""))
         };
         pull.scope.min(if allows(Level::Write) {
             Scope::Tokens
