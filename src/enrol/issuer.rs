@@ -104,8 +104,10 @@ impl From<NodeError> for Denial {
 impl Issuer {
     /// Creates the issuer. If the settings admit nodes, `tls` accepts them from now on.
     pub(crate) fn new(
-        (settings, rules): (EnrolmentConfig, Rules),
-        (raft, gossip): (Raft, Gossip),
+        settings: EnrolmentConfig,
+        rules: Rules,
+        raft: Raft,
+        gossip: Gossip,
         clock: Arc<Clock>,
         tls: Tls,
         predecessors: watch::Receiver<Predecessors>,

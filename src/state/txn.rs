@@ -202,19 +202,19 @@ impl State {
                 verb,
                 node,
                 index: cas,
-            } => self.operate_on_node(index, (*verb, *cas), node, changes),
+            } => self.operate_on_node(index, *verb, *cas, node, changes),
             TxnOp::Service {
                 verb,
                 node,
                 service,
                 index: cas,
-            } => self.operate_on_service(index, (*verb, *cas), (node, service), changes),
+            } => self.operate_on_service(index, *verb, *cas, node, service, changes),
             TxnOp::Check {
                 verb,
                 node,
                 check,
                 index: cas,
-            } => self.operate_on_check(index, (*verb, *cas), (node, check), changes),
+            } => self.operate_on_check(index, *verb, *cas, node, check, changes),
             TxnOp::EndSession(id) => {
                 self.end_session(index, *id, changes);
                 Ok(Vec::new())
@@ -357,7 +357,8 @@ impl State {
     fn operate_on_node(
         &mut self,
         index: u64,
-        (verb, cas): (TxnVerb, u64),
+        verb: TxnVerb,
+        cas: u64,
         node: &NodeInfo,
         changes: &mut Changes,
     ) -> Outcome {
@@ -389,8 +390,10 @@ impl State {
     fn operate_on_service(
         &mut self,
         index: u64,
-        (verb, cas): (TxnVerb, u64),
-        (node_name, service): (&str, &Service),
+        verb: TxnVerb,
+        cas: u64,
+        node_name: &str,
+        service: &Service,
         changes: &mut Changes,
     ) -> Outcome {
         let node = lower(node_name);
@@ -423,8 +426,10 @@ impl State {
     fn operate_on_check(
         &mut self,
         index: u64,
-        (verb, cas): (TxnVerb, u64),
-        (node_name, check): (&str, &Check),
+        verb: TxnVerb,
+        cas: u64,
+        node_name: &str,
+        check: &Check,
         changes: &mut Changes,
     ) -> Outcome {
         let node = lower(node_name);

@@ -104,11 +104,13 @@ pub(crate) async fn start(
     let raft = server.as_ref().map(|server| server.raft.clone());
     let raft_view = spawn::raft_view(raft.clone(), end.clone(), &tasks);
     let issuer = raft.clone().map(|raft| {
-        let (rules, clock) = ((config.enrolment.clone(), rules), Arc::clone(&base.clock));
+        let clock = Arc::clone(&base.clock);
         let predecessors = base.membership.watch_predecessors();
         Issuer::new(
+            config.enrolment.clone(),
             rules,
-            (raft, gossip.clone()),
+            raft,
+            gossip.clone(),
             clock,
             tls.clone(),
             predecessors,
@@ -117,14 +119,16 @@ pub(crate) async fn start(
     let issuer = issuer.transpose()?;
     let (settings, reload_requests) = Settings::new(
         *written,
-        (tls.clone(), https),
+        tls.clone(),
+        https,
         gossip.clone(),
         why.warnings.clone(),
         issuer.clone(),
     );
-    let local = raft.clone().zip(issuer).map(|raft_and_issuer| {
+    let local = raft.clone().zip(issuer).map(|(raft, issuer)| {
         Local::new(
-            raft_and_issuer,
+            raft,
+            issuer,
             gossip.clone(),
             Arc::clone(&base.clock),
             tasks.stopping(),

@@ -248,9 +248,9 @@ impl Router {
             return Box::pin(self.attempt_as_client(caller, request, deadline)).await;
         };
         if caller.datacenter.is_some() {
-            return Box::pin(self.attempt_remote(local, (caller, request), deadline)).await;
+            return Box::pin(self.attempt_remote(local, caller, request, deadline)).await;
         } else if let Request::Wan(request) = request {
-            return Box::pin(self.attempt_wan(local, (caller, request), deadline)).await;
+            return Box::pin(self.attempt_wan(local, caller, request, deadline)).await;
         }
         match local.answer(caller, request).await {
             Response::NotLeader => {}
@@ -258,7 +258,7 @@ impl Router {
         }
         match local.leader() {
             Some(leader) => {
-                Box::pin(self.ask_leader(local, leader, (caller, request), deadline)).await
+                Box::pin(self.ask_leader(local, leader, caller, request, deadline)).await
             }
             None => Attempt::Retry(NodeError::NoLeader),
         }
@@ -268,12 +268,13 @@ impl Router {
         &self,
         local: &Local,
         leader: SocketAddr,
-        (caller, request): (&ApiCaller, &Request),
+        caller: &ApiCaller,
+        request: &Request,
         deadline: Instant,
     ) -> Attempt {
         // Reads are safe to retry, so abandon this attempt as soon as the leader changes.
         tokio::select! {
-            tried = self.send(&leader, (caller, request), true, deadline) => tried,
+            tried = self.send(&leader, caller, request, true, deadline) => tried,
             () = local.leader_changed(Some(leader)), if !request.is_change() => {
                 Attempt::Retry(NodeError::NoLeader)
             }
@@ -295,7 +296,7 @@ impl Router {
         // probes. Reads are safe to retry.
         let is_read = !request.is_change();
         let tried = tokio::select! {
-            tried = self.send(&server.addr, (caller, request), false, deadline) => tried,
+            tried = self.send(&server.addr, caller, request, false, deadline) => tried,
             () = self.gone(server.addr), if is_read => Attempt::Retry(NodeError::NoLeader),
             () = self.silent(server), if is_read => Attempt::Retry(NodeError::NoLeader),
         };
@@ -383,7 +384,8 @@ impl Router {
     fn encode_for(
         &self,
         to: SocketAddr,
-        (caller, request): (&ApiCaller, &Request),
+        caller: &ApiCaller,
+        request: &Request,
         is_last_hop: bool,
     ) -> Result<Bytes, NodeError> {
         // A server of version 0.1 refuses the requests of 0.2 itself.
@@ -408,11 +410,12 @@ impl Router {
     async fn send(
         &self,
         to: &SocketAddr,
-        (caller, request): (&ApiCaller, &Request),
+        caller: &ApiCaller,
+        request: &Request,
         is_last_hop: bool,
         deadline: Instant,
     ) -> Attempt {
-        let payload = match self.encode_for(*to, (caller, request), is_last_hop) {
+        let payload = match self.encode_for(*to, caller, request, is_last_hop) {
             Ok(payload) => payload,
             // Raft can name a leader's address before or after gossip does. That is no old version.
             Err(_) if caller.needs_acls && !self.servers().contains(to) => {

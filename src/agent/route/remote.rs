@@ -42,7 +42,8 @@ impl Router {
     pub(super) async fn attempt_remote(
         &self,
         local: &Local,
-        (caller, request): (&ApiCaller, &Request),
+        caller: &ApiCaller,
+        request: &Request,
         deadline: Instant,
     ) -> Attempt {
         let name = caller.datacenter.as_deref().unwrap_or_default();
@@ -97,7 +98,8 @@ impl Router {
     pub(super) async fn attempt_wan(
         &self,
         local: &Local,
-        (caller, request): (&ApiCaller, &WanRequest),
+        caller: &ApiCaller,
+        request: &WanRequest,
         deadline: Instant,
     ) -> Attempt {
         match (request, self.datacenters()) {
@@ -124,7 +126,7 @@ impl Router {
         let tried = if local.addr() == Some(at) {
             classify(local.answer(&anyone, &request).await)
         } else if self.servers().contains(&at) {
-            self.send(&at, (&anyone, &request), true, deadline).await
+            self.send(&at, &anyone, &request, true, deadline).await
         } else {
             Attempt::Retry(NodeError::NoLeader)
         };

@@ -78,7 +78,8 @@ impl Settings {
     /// the server port, and `https` those of the API.
     pub(crate) fn new(
         config: AgentConfig,
-        (tls, https): (Tls, Tls),
+        tls: Tls,
+        https: Tls,
         gossip: Gossip,
         warnings: Warnings,
         issuer: Option<Arc<Issuer>>,

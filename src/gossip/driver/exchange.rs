@@ -94,12 +94,7 @@ pub(super) async fn request(
         .map_err(|source| GossipError::Connect { addr, source })?;
     let (request, encryption) = driver.step(|it, _| (make(it), it.encryption().clone()));
     let request = request.ok_or(GossipError::Stopped)?;
-    let writing = write(
-        driver,
-        &mut stream,
-        (&encryption, Side::ApiCaller),
-        &request,
-    );
+    let writing = write(driver, &mut stream, &encryption, Side::ApiCaller, &request);
     let written = timeout_at(deadline, writing)
         .await
         .map_err(late(Step::Write))?;
@@ -109,9 +104,11 @@ pub(super) async fn request(
         let header = read_header(&mut stream).await?;
         read(
             driver,
-            (&mut stream, addr),
+            &mut stream,
+            addr,
             header,
-            (&encryption, Side::Listener),
+            &encryption,
+            Side::Listener,
         )
         .await
     };
@@ -127,7 +124,8 @@ pub(super) async fn request(
 pub(super) async fn write(
     driver: &Driver,
     stream: &mut Stream,
-    (encryption, side): (&Encryption, Side),
+    encryption: &Encryption,
+    side: Side,
     message: &Message,
 ) -> Result<(), StreamError> {
     let cluster = match message.list() {
@@ -147,9 +145,11 @@ pub(super) async fn write(
 /// reports which key.
 pub(super) async fn read(
     driver: &Driver,
-    (stream, addr): (&mut Stream, SocketAddr),
+    stream: &mut Stream,
+    addr: SocketAddr,
     header: Header,
-    (encryption, side): (&Encryption, Side),
+    encryption: &Encryption,
+    side: Side,
 ) -> Result<(Message, Option<Fingerprint>), StreamError> {
     let keys = encryption.keys_for(header.is_encrypted());
     let body = read_body(stream, header, keys, side).await?;

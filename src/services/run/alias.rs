@@ -19,7 +19,8 @@ pub(super) async fn follow(
     services: &Services,
     run: u64,
     id: &str,
-    (node, service): (&str, &str),
+    node: &str,
+    service: &str,
     catalog: &CatalogFor,
 ) {
     let mut seen = None;

@@ -144,14 +144,7 @@ async fn repeat(
     resources: Arc<Resources>,
 ) {
     if let Probe::Alias { node, service } = &check.probe {
-        return alias::follow(
-            &services,
-            run,
-            &check.id,
-            (node, service),
-            &resources.catalog,
-        )
-        .await;
+        return alias::follow(&services, run, &check.id, node, service, &resources.catalog).await;
     }
     let jitter = || rand::rng().random::<f64>();
     let soon = check.interval.min(FIRST_RUN_DELAY_MAX).mul_f64(jitter());

@@ -150,9 +150,9 @@ impl Season {
             season.server_image = Some(season.make_image(Some(expect)));
             season.client_image = Some(season.make_image(None));
         }
-        season.cast(FAMILY, (servers, expect), clients, seed);
+        season.cast(FAMILY, servers, expect, clients, seed);
         if seed.is_multiple_of(6) || season.kinds.contains(&Kind::Reuse) {
-            season.cast('y', (3, 3), 0, seed);
+            season.cast('y', 3, 3, 0, seed);
         }
         season
     }
@@ -179,7 +179,7 @@ impl Season {
 
     /// Adds the computers of one cluster. They start at random times and gradually appear in each
     /// other's DNS.
-    fn cast(&mut self, family: char, (servers, expect): (u32, u32), clients: u32, seed: u64) {
+    fn cast(&mut self, family: char, servers: u32, expect: u32, clients: u32, seed: u64) {
         let spread = if seed.is_multiple_of(2) {
             1_000
         } else {

@@ -57,7 +57,8 @@ impl Local {
     /// Creates the handler. Once `stopping` is cancelled, blocking reads return `NotLeader`, so
     /// that the sender retries on another server.
     pub(crate) fn new(
-        (raft, issuer): (Raft, Arc<Issuer>),
+        raft: Raft,
+        issuer: Arc<Issuer>,
         gossip: Gossip,
         clock: Arc<Clock>,
         stopping: CancellationToken,

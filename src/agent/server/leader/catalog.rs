@@ -52,7 +52,7 @@ impl Catalog {
         let is_known = |node| gossip.knows(node);
         let stale = &mut self.stale_nodes;
         let has_removed = stale
-            .sweep((raft, state), &self.due, &members, is_known, &mut is_gone)
+            .sweep(raft, state, &self.due, &members, is_known, &mut is_gone)
             .await;
         let may_write = upgrade::all_run(upgrade::V0_2, roster.servers(), &raft.status().peers);
         let has_written = may_write && self.member_nodes.sweep(raft, &members, &mut is_gone).await;

@@ -39,7 +39,8 @@ impl StaleNodes {
     /// Returns `false` if the same names have to be swept again.
     pub(crate) async fn sweep(
         &mut self,
-        (raft, state): (&Raft, &State),
+        raft: &Raft,
+        state: &State,
         names: &BTreeSet<String>,
         members: &[Member],
         is_known: impl Fn(NodeId) -> bool,
@@ -159,7 +160,7 @@ mod tests {
             is_gone: bool,
         ) {
             let (state, names) = (raft.state(), catalog(raft).into_iter().collect());
-            self.sweep((raft, &state), &names, members, |_| is_known, |_| is_gone)
+            self.sweep(raft, &state, &names, members, |_| is_known, |_| is_gone)
                 .await;
         }
     }

@@ -88,10 +88,10 @@ impl AclAdmin {
                 bearer,
                 meta,
             } => {
-                let place = (self.guard.datacenter.as_str(), now);
+                let datacenter = self.guard.datacenter.as_str();
                 let token = self
                     .logins
-                    .log_in(acls, (&method, &bearer), &meta, place)
+                    .log_in(acls, &method, &bearer, &meta, datacenter, now)
                     .await;
                 let mut object = token.map_err(failed)?;
                 if let Body::Token(token) = &mut object.body {

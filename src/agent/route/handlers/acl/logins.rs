@@ -46,9 +46,11 @@ impl Logins {
     pub(super) async fn log_in(
         &self,
         acls: &Acls,
-        (name, bearer): (&str, &Secret),
+        name: &str,
+        bearer: &Secret,
         meta: &BTreeMap<String, String>,
-        (datacenter, now): (&str, u64),
+        datacenter: &str,
+        now: u64,
     ) -> Result<Object, NodeError> {
         let (object, method) = method_of(acls, name).ok_or_else(|| {
             NodeError::Failed(format!("{NOT_FOUND}: auth method {name:?} not found"))
