@@ -94,7 +94,7 @@ pub(super) async fn request(
         .map_err(|source| GossipError::Connect { addr, source })?;
     let (request, encryption) = driver.step(|it, _| (make(it), it.encryption().clone()));
     let request = request.ok_or(GossipError::Stopped)?;
-    let writing = write(driver, &mut stream, &encryption, Side::ApiCaller, &request);
+    let writing = write(driver, &mut stream, &encryption, Side::Caller, &request);
     let written = timeout_at(deadline, writing)
         .await
         .map_err(late(Step::Write))?;

@@ -47,7 +47,7 @@ async fn send(
     write_message(
         &mut stream,
         (keys.map(Keys::own), None),
-        Side::ApiCaller,
+        Side::Caller,
         &bytes,
     )
     .await?;

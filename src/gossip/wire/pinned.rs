@@ -132,7 +132,7 @@ async fn frame_bytes_are_pinned() {
         "51470100000000000000000778",
     );
     let mut out = Vec::new();
-    write_message(&mut out, (None, CLUSTER), Side::ApiCaller, b"x")
+    write_message(&mut out, (None, CLUSTER), Side::Caller, b"x")
         .await
         .unwrap();
     for mismatch in [Mismatch::WrongKey, Mismatch::Unencrypted, Mismatch::NoKey] {

@@ -51,7 +51,7 @@ pub(crate) enum Mismatch {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
     /// The agent that opened the connection.
-    ApiCaller,
+    Caller,
     /// The agent that accepted the connection.
     Listener,
 }

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-const SIDE: Side = Side::ApiCaller;
+const SIDE: Side = Side::Caller;
 
 fn key(byte: u8) -> Key {
     Key::new(&[byte; 16]).unwrap()
