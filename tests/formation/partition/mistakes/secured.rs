@@ -74,8 +74,12 @@ impl Scene<'_, '_> {
     async fn new_join_token(&mut self) {
         let root = format!("-token={ROOT}");
         let words = ["secure-join", "token", "create", root.as_str()];
-        let created = quorate(&words, Some(self.agents[0].url(""))).await;
-        assert_eq!(created.code, Some(0), "{}: {created:?}", self.name);
+        // A busy machine may be between two leaders.
+        let created = eventually("a join token is created", || async {
+            let created = quorate(&words, Some(self.agents[0].url(""))).await;
+            (created.code == Some(0)).then_some(created)
+        })
+        .await;
         let token = format!("-join-token={}", created.stdout.trim());
         self.lane.set(&[4], "-join-token", &token);
     }
