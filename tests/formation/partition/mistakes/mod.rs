@@ -199,28 +199,29 @@ async fn try_out(mistake: &Mistake, mut lane: Lane<'_>) -> Option<String> {
 #[ignore = "needs root and `ip`: just netns"]
 async fn misconfiguration_is_diagnosed_within_15_s() {
     let name = "misconfiguration_is_diagnosed_within_15_s";
-    try_all(name, &table::MISTAKES, MISSES_MAX).await;
+    try_all(name, &table::MISTAKES, LANES, MISSES_MAX).await;
 }
 
 #[tokio::test]
 #[ignore = "needs root and `ip`: just netns"]
 async fn mistake_in_a_secured_cluster_is_diagnosed_within_15_s() {
     let name = "mistake_in_a_secured_cluster_is_diagnosed_within_15_s";
-    try_all(name, secured::MISTAKES, 0).await;
+    // TLS without optimisation takes much CPU time.
+    try_all(name, secured::MISTAKES, LANES / 2, 0).await;
 }
 
-async fn try_all(test: &str, mistakes: &[Mistake], misses_max: usize) {
-    let Some(net) = Net::enter(module_path!(), test, LANES * 4) else {
+async fn try_all(test: &str, mistakes: &[Mistake], lanes: u8, misses_max: usize) {
+    let Some(net) = Net::enter(module_path!(), test, lanes * 4) else {
         return;
     };
-    for n in 1..=LANES * 4 {
+    for n in 1..=lanes * 4 {
         // Otherwise the kernel passes large segments through the switch unsplit.
         net.ip_on(n, "link set eth0 gso_max_segs 1");
         // Like Docker's bridge, which has this address on every machine.
         net.ip_on(n, "addr add 172.17.0.1/32 dev lo");
     }
     let (net, left) = (&net, &Mutex::new(mistakes.iter()));
-    let lanes = (0..LANES).map(|lane| async move {
+    let lanes = (0..lanes).map(|lane| async move {
         let mut wrong = Vec::new();
         let take = || left.lock().unwrap().next();
         while let Some(mistake) = take() {
