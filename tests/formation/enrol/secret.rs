@@ -291,9 +291,7 @@ async fn server_signs_a_new_certificate_as_its_clock_advances() {
     let flags = ["-server", "-bootstrap", &format!("-secret-file={path}")];
     let server = world.agent_in(1, &flags, month_ago);
     says(&server, "ready", "").await;
-    let token = world.write("token", "proof").display().to_string();
-    let platform =
-        format!("-hcl=secure_join {{ platform = \"k8s\" kubernetes_token_file = {token:?} }}");
+    let platform = any_proof(&world);
     let client = |n, digest: &str| {
         let digest = format!("-ca-digest={digest}");
         world.agent(n, &[&digest, &platform, &world.list([1])[0], EAGER])
@@ -307,22 +305,31 @@ async fn server_signs_a_new_certificate_as_its_clock_advances() {
 }
 
 #[tokio::test]
-async fn listed_clients_that_wait_to_enrol_do_not_block_the_bootstrap() {
+async fn listed_client_that_waits_to_enrol_does_not_block_the_bootstrap() {
     let world = World::new();
     let (path, digest) = init(&world, "cluster.secret").await;
-    let token = world.write("token", "proof").display().to_string();
-    let platform =
-        format!("-hcl=secure_join {{ platform = \"k8s\" kubernetes_token_file = {token:?} }}");
-    let (list, digest) = (world.list(1..=3), format!("-ca-digest={digest}"));
-    let agent = |n, more: [&str; 3]| {
-        let flags = list.iter().map(String::as_str).chain(more);
-        world.agent(n, &flags.collect::<Vec<_>>())
-    };
-    let clients = [2, 3].map(|n| agent(n, [&digest, &platform, EAGER]));
-    for client in &clients {
-        client.logged("agent running").await;
-    }
-    let secret = format!("-secret-file={path}");
-    let server = agent(1, ["-server", "-bootstrap-expect=1", &secret]);
+    // A server knows the client by the source of its connection, which on loopback is this address.
+    let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
+    let addr = free.unwrap();
+    let mut flags = world.flags(2);
+    flags.retain(|flag| !flag.starts_with("-bind="));
+    flags.extend([
+        format!("-bind={}", addr.ip()),
+        format!("-serf-lan-port={}", addr.port()),
+        format!("-retry-join={}:8301", world.addr(1)),
+        format!("-ca-digest={digest}"),
+        any_proof(&world),
+        EAGER.to_owned(),
+    ]);
+    let client = Agent::start(world.addr(2), flags);
+    client.logged("agent running").await;
+    let (secret, join) = (format!("-secret-file={path}"), format!("-retry-join={addr}"));
+    let server = world.agent(1, &["-server", "-bootstrap-expect=1", &secret, &join]);
     says(&server, "ready", "").await;
+}
+
+/// The settings of a client with a proof that no rule admits.
+fn any_proof(world: &World) -> String {
+    let token = world.write("token", "proof").display().to_string();
+    format!("-hcl=secure_join {{ platform = \"k8s\" kubernetes_token_file = {token:?} }}")
 }
