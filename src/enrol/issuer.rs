@@ -30,7 +30,7 @@ use crate::state::enrolment::{
 };
 use crate::state::{Applied, Command, EnrolmentCommand, SERF_HEALTH};
 use crate::tls::{self, Channel, NodeCertificate, Tls, sha256};
-use crate::types::{Announcement, Health, MemberStatus, NodeId, NodeName};
+use crate::types::{Announcement, ClusterId, Health, MemberStatus, NodeId, NodeName};
 
 /// Maximum number of open enrolments. Each may hold 64 KiB.
 const CONNECTIONS_MAX: usize = 512;
@@ -75,6 +75,8 @@ pub(crate) struct Issuer {
     refusals: Mutex<LogLimiter<String>>,
     /// The hosts that have asked to enrol while this server was in no cluster.
     waiting: Mutex<BTreeSet<IpAddr>>,
+    /// The last other cluster that a joiner said it belongs to, and when.
+    stranger: Mutex<Option<(ClusterId, Instant)>>,
 }
 
 /// Whom the servers admit. A reload replaces it.
@@ -123,6 +125,7 @@ impl Issuer {
             next_turn: Mutex::new(Instant::now()),
             refusals: Mutex::default(),
             waiting: Mutex::default(),
+            stranger: Mutex::default(),
         });
         issuer.admit_nodes()?;
         Ok(issuer)
@@ -156,8 +159,19 @@ impl Issuer {
         lock(&self.waiting).contains(&host.to_canonical())
     }
 
-    fn note_waiting(&self, host: IpAddr) {
-        let is_blank = self.gossip.own().cluster.is_none();
+    /// The cluster of a client that has asked to enrol `within` this time, unless this cluster
+    /// replaces it. If the gossip keys differ, nothing else shows that cluster's id.
+    pub(crate) fn other_cluster(&self, within: Duration) -> Option<ClusterId> {
+        let (cluster, at) = (*lock(&self.stranger))?;
+        (at.elapsed() < within && !self.predecessors.borrow().contains(cluster)).then_some(cluster)
+    }
+
+    fn note_joiner(&self, request: &Request, host: IpAddr) {
+        let own = self.gossip.own();
+        if self.origin(request, &own) == Origin::Elsewhere {
+            *lock(&self.stranger) = request.cluster.zip(Some(Instant::now()));
+        }
+        let is_blank = own.cluster.is_none();
         let mut waiting = lock(&self.waiting);
         if is_blank && waiting.len() < WAITING_MAX {
             waiting.insert(host.to_canonical());
@@ -199,7 +213,7 @@ impl Issuer {
         challenge: &[u8; 32],
         caller: Caller,
     ) -> Response {
-        self.note_waiting(caller.addr.ip());
+        self.note_joiner(request, caller.addr.ip());
         let mut view = self.raft.view();
         let led = timeout(LEADER_WAIT, view.wait_for(|view| view.leader.is_some())).await;
         match led

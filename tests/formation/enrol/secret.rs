@@ -323,7 +323,10 @@ async fn listed_client_that_waits_to_enrol_does_not_block_the_bootstrap() {
     ]);
     let client = Agent::start(world.addr(2), flags);
     client.logged("agent running").await;
-    let (secret, join) = (format!("-secret-file={path}"), format!("-retry-join={addr}"));
+    let (secret, join) = (
+        format!("-secret-file={path}"),
+        format!("-retry-join={addr}"),
+    );
     let server = world.agent(1, &["-server", "-bootstrap-expect=1", &secret, &join]);
     says(&server, "ready", "").await;
 }

@@ -28,7 +28,7 @@ pub(super) async fn run(inputs: &Inputs) {
             ),
             (
                 WarningCode::OtherCluster,
-                other_cluster(inputs, &own, &members),
+                other_cluster(inputs, &own, &members).or_else(|| enrolling_stranger(inputs)),
             ),
             (
                 WarningCode::SeveralBootstrap,
@@ -104,6 +104,18 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
         other.addr
     );
     Some(Warning::new(line, advice))
+}
+
+fn enrolling_stranger(inputs: &Inputs) -> Option<Warning> {
+    let theirs = inputs.issuer.as_ref()?.other_cluster(FRESH)?;
+    Some(Warning::new(
+        format!("a client that asks to enrol says that it belongs to another cluster, {theirs}"),
+        format!(
+            "If this cluster replaces that one, run `quorate operator raft replace-cluster \
+             {theirs}` here. Otherwise correct that client's join addresses; the leader's log \
+             names it."
+        ),
+    ))
 }
 
 fn several_bootstrap(members: &[Member]) -> Option<Warning> {
