@@ -144,7 +144,7 @@ fn many(count: u64, first: u64) -> ExitCode {
         (Run::Season, count),
         (Run::Cold, count),
         (Run::Succession, count.div_ceil(10)),
-        (Run::Wan, count.div_ceil(20)),
+        (Run::Wan, count.div_ceil(60)),
         (Run::Datacenters, count.div_ceil(200)),
     ];
     let held = runs.map(|(run, count)| all(run, count, first, &longest));

@@ -113,7 +113,7 @@ pub fn run(seed: u64) {
         Fault::Cut(other, one),
         Fault::Isolate(one),
     ];
-    let lost = FAMILIES[(seed / 2 % 3) as usize];
+    let lost = FAMILIES[(seed % 3) as usize];
     for fault in [apart[world.rng.random_range(0..3)], Fault::Lose(lost)] {
         check_new_token(&mut world);
         endure(&mut world, &paths, fault);
