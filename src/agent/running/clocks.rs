@@ -18,7 +18,7 @@ use crate::why::{Warning, WarningCode};
 
 /// How often an agent looks at its own clock, and a server asks the other voters.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// A client asks one server this rarely, because there may be thousands. It also asks when its own
+/// A client asks its own server this rarely, because there may be thousands. It also asks when its own
 /// clock has jumped.
 const CLIENT_EVERY: Duration = Duration::from_mins(5);
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -37,11 +37,11 @@ pub(crate) async fn run(parts: Arc<Parts>) {
         if let Some(raft) = &parts.raft {
             warn(parts.compare_with_voters(&raft.status()).await);
         } else if Instant::now() >= due
-            && let Some(server) = parts.router.servers().first()
+            && let Some(server) = parts.peers.table(|table, _| table.servers().next())
         {
-            let agreed = parts.ask_origin(*server, |time| time.agreed_ms).await;
+            let agreed = parts.ask_origin(server.addr, |time| time.agreed_ms).await;
             warn(agreed.and_then(|agreed| parts.check_own_clock(agreed)));
-            due = Instant::now() + CLIENT_EVERY;
+            due = Instant::now() + CLIENT_EVERY.mul_f64(rand::random_range(0.75..=1.0));
         }
         sleep(POLL_INTERVAL).await;
     }

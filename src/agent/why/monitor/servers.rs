@@ -10,13 +10,17 @@ use super::Inputs;
 use crate::agent::common::members::other_servers;
 use crate::agent::peers::loses_large;
 use crate::peers::{Probe, Question};
-use crate::types::short_list;
+use crate::types::{FleetInterval, short_list};
 use crate::why::{Warning, WarningCode};
 
 /// The interval at which a server asks others for their status.
 const ASK_EVERY: Duration = Duration::from_secs(2);
-/// The interval at which a server sends a large request to the other servers.
-const LARGE_EVERY: Duration = Duration::from_secs(5);
+/// The interval at which a server sends a large request to the other servers. For clients it grows
+/// with the fleet, because each request opens a connection.
+const LARGE_EVERY: FleetInterval = FleetInterval {
+    least: Duration::from_secs(5),
+    per_second: 200,
+};
 /// A client sends one only in every so many intervals (5 min), because there may be thousands. It
 /// uses every interval while it warns.
 const CLIENT_INTERVALS: u8 = 60;
@@ -82,7 +86,13 @@ pub(super) async fn send_large(inputs: &Inputs) {
     let own = inputs.gossip.own();
     let (mut schedule, mut is_raised) = (ClientSchedule::default(), false);
     loop {
-        sleep(LARGE_EVERY).await;
+        let pause = if own.server().is_some() {
+            LARGE_EVERY.least
+        } else {
+            let jitter = rand::random_range(0.75..=1.0);
+            LARGE_EVERY.at(inputs.peers.fleet()).mul_f64(jitter)
+        };
+        sleep(pause).await;
         let is_due = schedule.tick(inputs.peers.write_timeouts() > 0);
         if own.server().is_none() && !is_due && !is_raised {
             continue;
