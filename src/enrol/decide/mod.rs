@@ -59,7 +59,10 @@ pub(super) fn admit(
         .record(new.name.as_str())
         .is_some_and(|it| it.public_key == new.public_key && it.instance == new.instance);
     let is_in_the_way = |old: &&Record| old.name.is_same(&new.name) || old.is_same_machine(new);
-    let is_unused = |old: &Record| is_renewal || holder(&old.name) != Holder::Other;
+    // The check refuses the requested name if that is in use.
+    let is_unused = |old: &Record| {
+        is_renewal || old.name.is_same(&new.name) || holder(&old.name) != Holder::Other
+    };
     let others = enrolment.records().filter(is_in_the_way);
     let replaced = others.filter(|old| yields(old, new) && is_unused(old));
     let replaced: Vec<Record> = replaced.cloned().collect();

@@ -328,9 +328,17 @@ async fn enrolled_clients_follow_a_successor_that_restores_an_older_backup() {
 #[tokio::test]
 #[ignore = "waits for servers to fail"]
 async fn enrolled_clients_follow_a_recovery_from_one_disk() {
-    let mut fleet = Fleet::start(1, "").await;
-    let clients = [fleet.admitted(2).await, fleet.admitted_by_token(3).await];
-    fleet.cluster.servers[0].kill().await;
+    let mut fleet = Fleet::start(3, "").await;
+    let clients = [fleet.admitted(4).await, fleet.admitted_by_token(5).await];
+    eventually("the first server has both records", || async {
+        let path = format!("/v1/catalog/node/n5?stale&token={ROOT}");
+        let node = fleet.cluster.servers[0].get_json(&path).await;
+        node.get("Node").map(drop)
+    })
+    .await;
+    for server in &mut fleet.cluster.servers {
+        server.kill().await;
+    }
     let dir = format!("-data-dir={}", fleet.cluster.world.path("data-1").display());
     let recover = ["operator", "raft", "recover", &dir, "--apply"];
     fleet.cluster.run(&recover).await;

@@ -221,9 +221,14 @@ async fn certificate_is_renewed_while_running_and_after_its_expiry() {
     // Without a server it starts with what it has stored.
     client.restart();
     client.logged("Starting server").await;
+    // Without a server it knows no other token.
+    let recovery = cluster.world.path("data-2/agent-recovery-token");
+    let token = std::fs::read_to_string(recovery).unwrap();
     let expiry = || async {
         let (_, metrics) = client
-            .try_get(&format!("/v1/agent/metrics?format=prometheus&token={ROOT}"))
+            .try_get(&format!(
+                "/v1/agent/metrics?format=prometheus&token={token}"
+            ))
             .await?;
         let is_over = |line: &str| line.contains("agent_tls_cert_expiry") && line.ends_with(" 0");
         metrics.lines().any(is_over).then_some(())
