@@ -44,8 +44,8 @@ const PER_WORLD: u8 = 250;
 const PATIENCE: Duration = Duration::from_mins(2);
 /// How often the catalog is read. Each read counts as traffic.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Gossip is quiet once an agent sends fewer bytes than this in a second. An idle one sends half.
-const QUIET_BYTES: f64 = 2_000.0;
+/// Gossip is quiet once an agent sends fewer bytes than this in a second. One with news sends more.
+const QUIET_BYTES: f64 = 3_000.0;
 /// The servers log which members they have marked as failed.
 const LOG: &str = "-log-level=info";
 
