@@ -30,7 +30,7 @@ const CLUSTERS_MAX: usize = 4;
 
 /// If a member list teaches more than this, which is one datagram's worth, this agent was behind
 /// and the others know it all already. So it gossips none of it.
-const TAUGHT_MAX: usize = 16;
+pub(super) const TAUGHT_MAX: usize = 16;
 
 /// For how many seconds a client that is down stays in the lists that are sent. Every agent has
 /// exchanged lists ten times by then.

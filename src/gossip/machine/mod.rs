@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use self::push_pull::PushPull;
 use self::report::Report;
 use self::schedule::Schedule;
-use super::admission::{Admission, Scope};
+use super::admission::{Admission, Scope, TAUGHT_MAX};
 use super::call::Call;
 use super::config::Tuning;
 use super::conflict_log::SeenConflict;
@@ -296,13 +296,16 @@ impl Machine {
     /// a member list exchange (push/pull).
     pub(crate) fn push_pull<T>(&mut self, now: Instant, work: impl FnOnce(PushPull<'_>) -> T) -> T {
         self.step(now, |this| {
-            work(PushPull {
+            let before = this.detector.swim.size();
+            let result = work(PushPull {
                 now,
                 phase: this.detector.swim.phase(),
                 table: &mut this.table.lock(),
                 admission: &mut this.admission,
                 report: &mut this.report,
-            })
+            });
+            this.schedule.was_behind |= this.detector.swim.size() > before + TAUGHT_MAX;
+            result
         })
     }
 

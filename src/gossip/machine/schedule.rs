@@ -62,6 +62,8 @@ pub(super) struct Schedule {
     next_unknown: Instant,
     /// How many new broadcasts have arrived since this agent last began an exchange.
     pub(super) heard: usize,
+    /// Whether a member list has taught this agent many members since then.
+    pub(super) was_behind: bool,
 }
 
 impl Schedule {
@@ -76,6 +78,7 @@ impl Schedule {
             followed_up: Vec::new(),
             next_unknown: now,
             heard: 0,
+            was_behind: false,
             rng,
         }
     }
@@ -115,15 +118,16 @@ impl Schedule {
         list.get(*node_id).filter(|_| is_turn).map(Entry::identity)
     }
 
-    /// Requests an exchange after a burst of joins. Call this when gossip has calmed down.
+    /// Requests an exchange after a burst of joins, or after its own. Call this when gossip has calmed down.
     ///
     /// Only those who were members before it gossip a join. If the cluster has grown fast since,
-    /// they were too few to reach everybody.
+    /// they were too few to reach everybody. And news that was on its way when this agent joined is
+    /// neither in the list that it got, nor sent to it.
     pub(super) fn after_burst(&mut self, list: &List) -> Option<Call> {
-        if self.heard < BURST + list.size() / BURST {
+        if !self.was_behind && self.heard < BURST + list.size() / BURST {
             return None;
         }
-        self.heard = 0;
+        (self.heard, self.was_behind) = (0, false);
         self.random_alive(list).map(Call::Exchange)
     }
 
@@ -146,7 +150,7 @@ impl Schedule {
         let doublings = size.div_ceil(PUSH_PULL_SCALE).next_power_of_two().ilog2();
         let interval = self.push_pull.saturating_mul(doublings + 1);
         self.next_push_pull = now + interval.mul_f64(self.rng.random_range(0.9..1.1));
-        self.heard = 0;
+        (self.heard, self.was_behind) = (0, false);
         self.random_alive(list).map(Call::Exchange)
     }
 

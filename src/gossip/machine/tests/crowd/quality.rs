@@ -128,6 +128,12 @@ fn verdict_alone(seed: u64, was_late: bool) -> Duration {
 }
 
 #[test]
+fn agent_learns_of_joins_that_overlapped_with_its_own() {
+    // Without the second exchange of a new agent, one member is missing for this seed.
+    assert!(Crowd::of(CROWD, 15).all_see_all());
+}
+
+#[test]
 fn killed_process_is_detected_within_4_s() {
     find(1..=3, Life::Killed).all_below("process killed", Duration::from_secs(4));
 }
