@@ -123,7 +123,7 @@ async fn compatibility_page_lists_all_commands_and_flags() {
     page.extend(limited);
     page.push_str(&absent_table().await);
     page.push('\n');
-    crate::config::tests::generated::check("compatibility.md", "the commands in src/cli", &page);
+    crate::config::tests::generated::check("commands.md", "the commands in src/cli", &page);
 }
 
 /// The table of absent commands. Each is run to check its answer.

@@ -113,7 +113,7 @@ fn compatibility_page_lists_all_consul_settings() {
         }
     });
     check(
-        "compatibility.md",
+        "consul-settings.md",
         &format!("{works}{refused}{missing}{idle}\n"),
     );
 }
