@@ -18,7 +18,7 @@ const HEAD: &str = "\
 Real output: each block is what the lookup beside it says, written here by a test. `quorate
 discover` prints addresses on standard output and all else on standard error, and ends with code 0
 for a complete answer, also an empty one, 1 for an error, 3 for an answer with gaps. An agent says
-the same words. What stands in brackets is not printed: it says what happens next.
+the same words. The line in parentheses is not printed: it says what happens next.
 ";
 
 /// Formats an error as the command-line tool prints it, with one cause per line.
@@ -47,9 +47,9 @@ fn contact_list(outcome: &Result<Answer, ResolveError>) -> String {
         Err(error) => {
             writeln!(text, "{}", chain("Error resolving", error)).unwrap();
             let retry = match error.retry() {
-                Retry::Never => "not tried again".to_owned(),
-                Retry::Backoff => "tried again with growing pauses".to_owned(),
-                Retry::After(time) => format!("tried again after {time:?}, and not sooner"),
+                Retry::Never => "not retried".to_owned(),
+                Retry::Backoff => "retried with backoff".to_owned(),
+                Retry::After(time) => format!("retried after {time:?}, and not sooner"),
             };
             writeln!(text, "({retry})").unwrap();
         }

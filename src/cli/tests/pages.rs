@@ -107,6 +107,12 @@ async fn compatibility_page_lists_all_commands_and_flags() {
                 continue;
             };
             if let Some(help) = arg.get_help().filter(|_| arg.is_hide_set()) {
+                // The ACL commands share their flags, so the help of these describes another command.
+                let help = match arg.get_long() {
+                    Some("self" | "expanded") => "Ignored: it applies only to tokens".to_owned(),
+                    Some("method") => "Ignored: only tokens and binding rules have one".to_owned(),
+                    _ => help.to_string(),
+                };
                 limited.insert(format!("| {flag} | {help} |\n"));
             }
             let shown = if arg.is_hide_set() {

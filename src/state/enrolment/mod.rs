@@ -234,7 +234,7 @@ impl Enrolment {
         }
         let Some(old) = old else {
             if self.records.len() >= RECORDS_MAX {
-                return Err("too many nodes are enrolled");
+                return Err("too many nodes are enrolled: the limit is 50,000");
             }
             return admission.check_name_is_free();
         };

@@ -85,7 +85,7 @@ fn matching_expect_forms_one_cluster() {
 
 #[test]
 fn partial_knowledge_forms_one_cluster() {
-    holds("four that expect two, half blind");
+    holds("four that expect two, least knowledge");
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn partitions_form_one_cluster() {
     holds("two that expect two, cut");
     holds("three that expect two, cut");
     holds("three that expect three, cut");
-    holds("four that expect three, cut, calm");
+    holds("four that expect three, cut, no restarts");
     holds("four that expect two, cut, strict");
 }
 
@@ -141,7 +141,7 @@ fn no_bootstrap_beside_existing_cluster() {
 
 #[test]
 fn bootstrap_flag_forms_one_cluster() {
-    holds("bootstrap and two that were told nothing");
+    holds("bootstrap and two without bootstrap_expect");
 }
 
 #[test]

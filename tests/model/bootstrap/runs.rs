@@ -166,7 +166,7 @@ pub(super) const SMALL: [(&str, Setup); 27] = [
         },
     ),
     (
-        "four that expect three, cut, calm",
+        "four that expect three, cut, no restarts",
         Setup {
             servers: 4,
             knowledge: Knowledge::Cut,
@@ -174,7 +174,7 @@ pub(super) const SMALL: [(&str, Setup); 27] = [
             ..THREE
         },
     ),
-    ("four that expect two, half blind", BLIND),
+    ("four that expect two, least knowledge", BLIND),
     (
         "four that expect two, cut, strict",
         Setup {
@@ -284,7 +284,7 @@ pub(super) const SMALL: [(&str, Setup); 27] = [
     ),
     ("bootstrap beside a cluster of one", BOOTSTRAP),
     (
-        "bootstrap and two that were told nothing",
+        "bootstrap and two without bootstrap_expect",
         Setup {
             servers: 3,
             expects: ONE_ALONE,

@@ -148,7 +148,7 @@ pub(super) enum Lie {
     TwoPromises,
     /// Rule 8: a member's promise is taken for granted.
     MemberUnheard,
-    /// Rule 8: `initialize` comes before "founded" is on disk.
+    /// Rule 8: raft is initialised before the new cluster is on disk.
     FoundedUnwritten,
     /// Rule 8: a proposer that has bootstrapped reports its proposal as abandoned.
     FoundedIsOver,
