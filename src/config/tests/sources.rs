@@ -50,13 +50,16 @@ fn empty_command_line_gives_defaults() {
                 "tls_min_version": null, "verify_incoming": null
             }
         },
+        "primary_datacenter": null,
         "acl": {
             "enabled": false, "default_policy": "allow", "down_policy": "extend-cache",
             "token_ttl": "30s", "policy_ttl": "30s", "role_ttl": "0s",
             "enable_key_list_policy": false, "enable_token_persistence": false,
+            "enable_token_replication": false,
             "tokens": {
                 "master": null, "initial_management": null, "default": null, "agent": null, "dns": null,
-                "agent_master": null, "agent_recovery": null, "config_file_service_registration": null
+                "agent_master": null, "agent_recovery": null, "config_file_service_registration": null,
+                "replication": null
             }
         },
         "bind_addr": "0.0.0.0", "advertise_addr": "10.0.0.7",
