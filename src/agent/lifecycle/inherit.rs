@@ -148,3 +148,18 @@ fn derive(known: Inherited, grant: &Grant, has_services: bool) -> Inherited {
         serves_files: writes || !has_services,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_of_the_inherited_record_are_pinned() {
+        let record = Inherited {
+            policy: Some(DefaultPolicy::Deny),
+            serves_dns: true,
+            serves_files: false,
+        };
+        assert_eq!(postcard::to_stdvec(&record).unwrap(), [1, 1, 1, 0]);
+    }
+}

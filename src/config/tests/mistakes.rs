@@ -126,6 +126,7 @@ fn invalid_value_is_rejected_by_every_validated_setting() {
             || key.starts_with("acl.tokens.")
             || matches!(key, "secure_join.audience" | "auto_config.intro_token")
             || key.ends_with("token_file")
+            || key.starts_with("secure_join.secret_")
             // As in Consul, an invalid address is only a warning. The servers check the names.
             || key.trim_end_matches('s').ends_with("_san")
             || (key.starts_with("tls.") && key.ends_with("_file"))

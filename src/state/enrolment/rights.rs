@@ -79,3 +79,24 @@ impl Granted {
         self.nodes.extend(current.nodes.clone());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_of_granted_rights_are_pinned() {
+        let rights = NodeRights {
+            services: vec!["s".to_owned()],
+            policies: vec!["p".to_owned()],
+            dns: true,
+        };
+        let granted = Granted {
+            tokens: OrdMap::unit([7; 32], NodeRights::default()),
+            nodes: OrdMap::unit("n".to_owned(), rights),
+        };
+        let rest = b"\0\0\0\x01\x01n\x01\x01s\x01\x01p\x01";
+        let wanted = [[1].as_slice(), &[7; 32], rest].concat();
+        assert_eq!(postcard::to_stdvec(&granted).unwrap(), wanted);
+    }
+}
