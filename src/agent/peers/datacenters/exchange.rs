@@ -295,6 +295,10 @@ impl Datacenters {
             _ => TroubleKind::Refused,
         };
         let (kind, cause) = match failure {
+            Failure::Call(CallError::Rpc(error @ RpcError::Refused { .. })) => {
+                let cause = format!("{}; a server before 0.4 links no datacenters", chain(&error));
+                (TroubleKind::Refused, cause)
+            }
             Failure::Call(CallError::Rpc(error)) => (kind_of(&error), chain(&error)),
             Failure::Call(error) => (TroubleKind::Unreachable, chain(&error)),
             Failure::Misplaced(name) => {
@@ -303,7 +307,7 @@ impl Datacenters {
             }
             Failure::Theirs(name, why) => (
                 kind(why),
-                format!("{name} refuses this {}: {why}", self.own),
+                format!("{name} refuses {}: {why}", self.own),
             ),
             Failure::Ours(claim, why) => {
                 let cause = format!("this server refuses its cluster {}: {why}", claim.cluster);
@@ -326,8 +330,6 @@ pub(crate) fn kind_of(error: &RpcError) -> TroubleKind {
             source: HelloError::Tls(fault),
             ..
         } if *fault != Fault::Interrupted => TroubleKind::Refused,
-        // A server of an earlier version cannot decode the request.
-        RpcError::Refused { .. } => TroubleKind::Refused,
         _ => TroubleKind::Unreachable,
     }
 }
