@@ -28,7 +28,7 @@ settings! {
     "start_join_wan" => wan.start_join = sources, flag("join-wan");
 
     /// Maximum delay between attempts for each retry_join_wan entry. Early retries come sooner.
-    "retry_interval_wan" => wan.retry_interval = |it| positive(it),
+    "retry_interval_wan" => wan.retry_interval = positive,
         flag("retry-interval-wan"), default("30s");
 
     /// How long a datacenter stays listed while none of its servers answers. At least 8h.
@@ -39,9 +39,13 @@ settings! {
     "translate_wan_addrs" => wan.translates, default("false");
 }
 
-/// Any other duration leaves the default.
-fn positive(it: &Reader<'_>) -> Option<Duration> {
-    duration(it.text()?).ok().filter(|time| !time.is_zero())
+/// Zero leaves the default, and so does an invalid duration, with a warning.
+fn positive(it: &mut Reader<'_>) -> Option<Duration> {
+    let (key, read) = (it.setting.key, duration(it.text()?));
+    if let Err(why) = &read {
+        it.report.warn(format!("{key} is ignored: it {why}"));
+    }
+    read.ok().filter(|time| !time.is_zero())
 }
 
 /// Reads a list of sources, and leaves out with a warning those that cannot be used.

@@ -88,6 +88,8 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("acl.role_ttl", "\"1m\"", ""),
     ("acl.enable_key_list_policy", "true", ""),
     ("acl.enable_token_persistence", "true", ""),
+    ("primary_datacenter", "\"dc2\"", ""),
+    ("acl.enable_token_replication", "true", ""),
     ("acl.tokens.master", "\"t\"", ""),
     ("acl.tokens.initial_management", "\"t\"", ""),
     ("acl.tokens.default", "\"t\"", ""),
@@ -96,6 +98,7 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("acl.tokens.agent_recovery", "\"t\"", ""),
     ("acl.tokens.config_file_service_registration", "\"t\"", ""),
     ("acl.tokens.dns", "\"t\"", ""),
+    ("acl.tokens.replication", "\"t\"", ""),
     ("secure_join.secret_file", "\"s\"", "s"),
     ("secure_join.secret_command", "[\"s\"]", ""),
     // `sample` generates its value.

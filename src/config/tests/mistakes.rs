@@ -126,6 +126,9 @@ fn invalid_value_is_rejected_by_every_validated_setting() {
             || key.starts_with("acl.tokens.")
             || matches!(key, "secure_join.audience" | "auto_config.intro_token")
             || key.ends_with("token_file")
+            // Earlier versions ignored these, so no value of theirs stops the agent.
+            || key == "primary_datacenter"
+            || (key.ends_with("_wan") && key != "advertise_addr_wan")
             || key.starts_with("secure_join.secret_")
             // As in Consul, an invalid address is only a warning. The servers check the names.
             || key.trim_end_matches('s').ends_with("_san")
@@ -446,7 +449,8 @@ fn consequential_errors_are_suppressed() {
 
 #[test]
 fn empty_duration_is_refused() {
-    for setting in SETTINGS.iter().filter(|it| it.kind == Kind::Duration) {
+    let checked = SETTINGS.iter().filter(|it| !it.key.ends_with("_wan"));
+    for setting in checked.filter(|it| it.kind == Kind::Duration) {
         let told = mistakes(&[DATA, &format!("--hcl={} = \"\"", setting.key)]);
         assert!(told[0].contains("invalid duration: is empty"), "{told:?}");
     }

@@ -296,7 +296,10 @@ impl Datacenters {
         };
         let (kind, cause) = match failure {
             Failure::Call(CallError::Rpc(error @ RpcError::Refused { .. })) => {
-                let cause = format!("{}; a server before 0.4 links no datacenters", chain(&error));
+                let cause = format!(
+                    "{}; a server before 0.4 links no datacenters",
+                    chain(&error)
+                );
                 (TroubleKind::Refused, cause)
             }
             Failure::Call(CallError::Rpc(error)) => (kind_of(&error), chain(&error)),
@@ -305,10 +308,9 @@ impl Datacenters {
                 let cause = format!("a server of {name} answers there");
                 (TroubleKind::Unreachable, cause)
             }
-            Failure::Theirs(name, why) => (
-                kind(why),
-                format!("{name} refuses {}: {why}", self.own),
-            ),
+            Failure::Theirs(name, why) => {
+                (kind(why), format!("{name} refuses {}: {why}", self.own))
+            }
             Failure::Ours(claim, why) => {
                 let cause = format!("this server refuses its cluster {}: {why}", claim.cluster);
                 (kind(why), cause)
