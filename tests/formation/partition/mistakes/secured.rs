@@ -146,7 +146,7 @@ pub(super) const MISTAKES: &[Mistake] = &[
                 scene.agent(n).kill().await;
                 std::fs::remove_dir_all(scene.lane.world.path(&format!("data-{n}"))).unwrap();
             }
-            scene.agent(4).logged("no-servers").await;
+            for n in SERVERS { scene.agent(4).logged(&format!("EventMemberFailed: n{n}")).await; }
             for n in SERVERS { *scene.agent(n) = scene.lane.start(n); }
         }),
         &[(1, &["cluster-gone", "replace-cluster"])]),
