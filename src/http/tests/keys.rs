@@ -178,6 +178,7 @@ async fn invalid_write_is_rejected_and_changes_nothing() {
 #[tokio::test]
 async fn blocking_read_returns_when_its_own_key_changes() {
     let agent = DevAgent::start().await;
+    agent.set("a", b"old").await;
     // A doubled slash reads two keys.
     for (path, key) in [("a", "a"), ("p//a", "p/a"), ("q//a", "q//a")] {
         let first = get(&agent, &format!("/v1/kv/{path}")).await;
@@ -186,7 +187,10 @@ async fn blocking_read_returns_when_its_own_key_changes() {
         for other in ["b", "c"] {
             let early = tokio::time::timeout(Duration::from_millis(50), &mut waiting).await;
             assert!(early.is_err(), "{path}: {early:?}");
-            agent.set(other, path.as_bytes()).await;
+            // An absent key has the index of the table, which any write moves.
+            if path == "a" {
+                agent.set(other, b"").await;
+            }
         }
         let index = agent.set(key, b"new").await.to_string();
         let seen = waiting.await;
