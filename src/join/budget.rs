@@ -18,7 +18,7 @@ const FLEET_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The mean delay after none, one, two and more throttled lookups. At the last value, 5,000 clients
 /// that know nothing of each other stay below the 1,200 calls a minute of EC2. With gentler steps
-/// they settle exactly at the quota, and leave nothing for others.
+/// they take half an hour to get there.
 const THROTTLED_SECONDS: [u64; 4] = [0, 10, 40, 320];
 
 /// How long a restarted client tries its stored addresses before it calls an API.

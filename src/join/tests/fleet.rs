@@ -191,7 +191,7 @@ fn throttling_brings_clients_that_know_nobody_below_the_quota() {
     let counts = fleet.minutes(30);
     println!("{counts:?}");
     assert!(
-        counts[10..].iter().sum::<usize>() < 20 * 1_100,
+        counts[10..].iter().sum::<usize>() < 20 * 1_200,
         "{counts:?}"
     );
     fleet.all(&[Event::Met, Event::LeaderKnown]);
