@@ -235,11 +235,11 @@ mod tests {
 
     /// Whether a server with the file `verifier` accepts one with the file `signer`.
     fn accepts(verifier: &ClusterSecret, signer: &ClusterSecret, at_ms: u64) -> bool {
-        let signed = |it: &ClusterSecret| it.sign_server("server.dc1.consul", NOW_MS).unwrap();
+        let issue = |it: &ClusterSecret| it.sign_server("server.dc1.consul", NOW_MS).unwrap();
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(signed(verifier).server_cas.into_iter().map(Into::into));
+        roots.add_parsable_certificates(issue(verifier).server_cas.into_iter().map(Into::into));
         let at = UnixTime::since_unix_epoch(Duration::from_millis(at_ms));
-        verify_chain(&signed(signer).certificate.into(), &[], &roots, at).is_ok()
+        verify_chain(&issue(signer).certificate.into(), &[], &roots, at).is_ok()
             && verifier
                 .server_tokens()
                 .contains(&signer.server_tokens()[0])
