@@ -50,7 +50,7 @@ pub(super) async fn run(
         }),
         set_log_level: Box::new(move |to| log_level.set(level(to))),
     };
-    let ended = crate::agent::run_agent(config, reload).await;
+    let ended = Box::pin(crate::agent::run_agent(config, reload)).await;
     ended.map_err(|failure| Failure::new(format!("==> Error starting agent: {}", chain(&failure))))
 }
 

@@ -14,7 +14,7 @@ use crate::tls::{ClusterSecret, Rotation};
 pub(super) enum SecretFile {
     /// Create the secret file, from which servers take all their credentials
     ///
-    /// Prints the digest of its CA, which is public: it is the secure_join.ca_digest of clients.
+    /// Prints the digest of its CA, which is public: it is the `secure_join.ca_digest` of clients.
     Init(Place),
     /// Print a part of the secret file, such as the management token
     Show {
@@ -26,7 +26,7 @@ pub(super) enum SecretFile {
     },
     /// Replace the credentials in the secret file, in three steps
     ///
-    /// Restart all servers with the file after each step. Prints the secure_join.ca_digest for new
+    /// Restart all servers with the file after each step. Prints the `secure_join.ca_digest` for new
     /// clients.
     Rotate {
         /// The step to take
@@ -48,7 +48,7 @@ pub(super) struct Place {
 pub(super) enum Part {
     /// The ACL token that may do everything
     ManagementToken,
-    /// The secure_join.ca_digest of clients
+    /// The `secure_join.ca_digest` of clients
     CaDigest,
     /// The certificate of the CA that signs the servers, in PEM
     Ca,

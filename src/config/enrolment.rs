@@ -39,6 +39,7 @@ pub(crate) struct AutoConfig {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct SecureJoin {
     pub(crate) enabled: bool,
     pub(crate) ca_digests: CaDigests,

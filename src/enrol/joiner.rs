@@ -57,6 +57,9 @@ struct Held {
     is_certificate_only: bool,
 }
 
+/// Why an attempt failed, the warning about it, and when.
+type FailedAttempt = (Reason, Warning, Instant);
+
 /// Gets and keeps a client's certificate, gossip keys and agent token.
 pub(crate) struct Joiner {
     client: Client,
@@ -68,7 +71,7 @@ pub(crate) struct Joiner {
     /// Whether the leader has other CAs than those that it gave this client.
     has_other_cas: AtomicBool,
     /// The last attempt, if it failed in a way that an operator can repair.
-    failure: Mutex<Option<(Reason, Warning, Instant)>>,
+    failure: Mutex<Option<FailedAttempt>>,
     /// Held during an enrolment, so that several join sources cause only one. Has the earliest time
     /// of the next attempt at a successor, and the pause after that.
     turn: tokio::sync::Mutex<(Instant, Duration)>,
@@ -360,7 +363,7 @@ impl Joiner {
     }
 
     /// Adds what this machine knows to a failure, and chooses the advice.
-    fn explain(&self, failure: &mut JoinFailure) -> Option<(Reason, Warning, Instant)> {
+    fn explain(&self, failure: &mut JoinFailure) -> Option<FailedAttempt> {
         let (config, is_enrolled) = (&self.client.config, lock(&self.stored).held.is_some());
         let (name, port) = (&config.node_name, config.ports.server);
         let former = self

@@ -250,7 +250,7 @@ impl Gossip {
     /// Raises the version of this agent's announcement, to tell the members that something has
     /// changed which the announcement has no field for.
     pub(crate) fn announce_again(&self) {
-        self.driver.step(|machine, now| machine.announce_again(now));
+        self.driver.step(Machine::announce_again);
     }
 
     /// This agent's announcement.

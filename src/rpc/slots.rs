@@ -16,13 +16,16 @@ use crate::host::{Refused, lock};
 /// for each other server.
 const RESERVE_MAX: usize = 512;
 
+/// The caller of a handshake, and the token that ends it.
+type Handshake = (IpAddr, CancellationToken);
+
 /// The connections of one listener.
 #[derive(Debug)]
 pub(super) struct Slots {
     clients: Semaphore,
     clients_max: usize,
-    /// The handshakes under way, oldest first, each with the token that ends it.
-    handshakes: Mutex<BTreeMap<u64, (IpAddr, CancellationToken)>>,
+    /// The handshakes under way, oldest first.
+    handshakes: Mutex<BTreeMap<u64, Handshake>>,
     refused: Mutex<Refused>,
 }
 

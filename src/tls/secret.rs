@@ -58,6 +58,9 @@ pub(crate) struct Generation {
     server_token: Secret,
 }
 
+/// Both in DER.
+type CertificateAndKey = (Vec<u8>, Vec<u8>);
+
 /// A step of a rotation. All servers must have one step before any gets the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rotation {
@@ -96,7 +99,7 @@ impl Generation {
     }
 
     /// Returns a certificate for `name` and its new key. `None` if the CA or its key is damaged.
-    fn sign(&self, name: &str, now_ms: u64) -> Option<(Vec<u8>, Vec<u8>)> {
+    fn sign(&self, name: &str, now_ms: u64) -> Option<CertificateAndKey> {
         let ca_key = PrivatePkcs8KeyDer::from_pem_slice(self.ca_key.expose().as_bytes()).ok()?;
         let (ca, key) = (self.ca_der(), KeyPair::generate().ok()?);
         let certificate = NodeCertificate {

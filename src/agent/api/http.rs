@@ -239,10 +239,9 @@ mod tests {
             let agent = Agent::start(config).await.unwrap();
             for addr in [agent.http_addr().unwrap(), agent.dns_addr().unwrap()] {
                 assert_eq!(addr.ip().to_string(), first);
-                for host in ["127.0.0.1", "::1"] {
-                    let stream = tokio::net::TcpStream::connect((host, addr.port())).await;
-                    stream.unwrap();
-                }
+                let connect = |host| tokio::net::TcpStream::connect((host, addr.port()));
+                connect("127.0.0.1").await.unwrap();
+                connect("::1").await.unwrap();
             }
             agent.stop().await;
         }

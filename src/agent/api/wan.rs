@@ -33,7 +33,7 @@ impl Parts {
         for addr in found.addresses {
             let alias = address
                 .port()
-                .map_or(Some(addr.port()), |_| self.config.wan.port);
+                .map_or_else(|| Some(addr.port()), |_| self.config.wan.port);
             joined = table
                 .join(server_port(addr, alias, table.addr().port()))
                 .await;

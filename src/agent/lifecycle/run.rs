@@ -24,7 +24,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 /// # Errors
 /// When the agent cannot start; nothing is left running then.
 pub async fn run(config: Config, reload: Reload) -> Result<u8, AgentError> {
-    run_agent(config.into(), reload.into()).await
+    Box::pin(run_agent(config.into(), reload.into())).await
 }
 
 /// Like [`run`], with all settings.

@@ -465,10 +465,13 @@ pub(crate) fn encode_request_to(
     encode(&(envelope, request))
 }
 
+/// A request, with its prefixes: the datacenter that it is for, and its caller.
+type Decoded = (Option<Target>, ApiCaller, Envelope);
+
 /// Reads what [`encode_request`] wrote.
 pub(crate) fn decode_request(
     payload: &[u8],
-) -> Result<(Option<Target>, ApiCaller, Envelope), WireError> {
+) -> Result<Decoded, WireError> {
     let (mut envelope, mut rest): (Envelope, _) =
         postcard::take_from_bytes(payload).map_err(WireError)?;
     let mut target = None;

@@ -82,13 +82,18 @@ pub(super) fn check(it: &mut Reader<'_>) {
         let (text, from) = (text.to_owned(), hint.to_owned());
         it.report.error(ConfigError::Conflict { text, from });
     }
-    if config.acl.default_policy() != Some(DefaultPolicy::Deny) {
+    warn_of_overrides(it);
+}
+
+/// Warns of settings that keep a part of the secret file from taking effect.
+fn warn_of_overrides(it: &mut Reader<'_>) {
+    if it.config.acl.default_policy() != Some(DefaultPolicy::Deny) {
         it.report.warn(
             "the secret file does not turn on default deny, because acl.enabled or \
              acl.default_policy says otherwise",
         );
     }
-    if config.tls_of_rpc().cert_file.is_some() {
+    if it.config.tls_of_rpc().cert_file.is_some() {
         it.report.warn(
             "the server port shows cert_file, and no certificate from the secret file; a \
              certificate that is meant for the API belongs into tls.https",

@@ -339,7 +339,7 @@ impl Detector {
             return None;
         }
         let is_due = suspicion.take_check(now, &timeouts);
-        self.swim.ping(suspect, current);
+        self.swim.ping(suspect, current.as_ref());
         self.timers
             .set(now + PING_INTERVAL, Due::Suspicion(suspect));
         is_due.then_some(Call::CheckSuspect(suspect))

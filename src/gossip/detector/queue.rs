@@ -6,10 +6,13 @@ use std::sync::Arc;
 /// The transmissions that an update has left, and its number in the order of arrival.
 type Rank = (u32, u64);
 
+/// An encoded update with its key.
+type Update<K> = (K, Arc<[u8]>);
+
 /// Encoded updates, at most one for each key.
 #[derive(Debug, Default)]
 pub(super) struct Queue<K> {
-    by_rank: BTreeMap<Rank, (K, Arc<[u8]>)>,
+    by_rank: BTreeMap<Rank, Update<K>>,
     ranks: BTreeMap<K, Rank>,
     added: u64,
 }

@@ -277,8 +277,8 @@ impl Swim {
     }
 
     /// Sends a ping outside the cycle of probes. It can carry one state.
-    pub(super) fn ping(&mut self, dst: Identity, state: Option<Member<Identity>>) {
-        self.send_with(dst, Message::Ping(0), state.as_slice());
+    pub(super) fn ping(&mut self, dst: Identity, state: Option<&Member<Identity>>) {
+        self.send_with(dst, Message::Ping(0), state.cloned().as_slice());
     }
 
     /// Contacts a member that was declared failed. If the member is still running, it learns that

@@ -35,6 +35,9 @@ struct Attempts {
     trouble: Option<Trouble>,
 }
 
+/// Where an address came from, and the datacenter that is expected there.
+type Lead<'a> = (Origin, Option<&'a Datacenter>);
+
 #[derive(Debug, Clone, Default)]
 pub(super) struct Hints {
     pause_max: Duration,
@@ -124,7 +127,7 @@ impl Table {
     }
 
     /// The addresses that could lead to something new, with the datacenter that is expected there.
-    fn wanted(&self) -> BTreeMap<SocketAddr, (Origin, Option<&Datacenter>)> {
+    fn wanted(&self) -> BTreeMap<SocketAddr, Lead<'_>> {
         let mut wanted = BTreeMap::new();
         for mention @ (name, cluster, addr) in self.hints.reports.values().flatten() {
             let is_new = *name != self.own && !self.is_removed(*cluster);

@@ -90,16 +90,16 @@ impl WanLookup {
     }
 
     /// Tells the engine when the first datacenter answers or the last falls silent, and the reverse.
-    fn follow_table(&mut self, (had_answer, had_silence): &mut (bool, bool)) {
+    fn follow_table(&mut self, (last_answer, last_silence): &mut (bool, bool)) {
         let (has_answer, has_silence) = self.datacenters.table(|table| table.reach());
-        if std::mem::replace(had_silence, has_silence) != has_silence {
+        if std::mem::replace(last_silence, has_silence) != has_silence {
             self.handle(if has_silence {
                 Event::LeaderLost
             } else {
                 Event::LeaderKnown
             });
         }
-        if std::mem::replace(had_answer, has_answer) != has_answer {
+        if std::mem::replace(last_answer, has_answer) != has_answer {
             self.handle(if has_answer {
                 Event::Met
             } else {

@@ -70,11 +70,14 @@ pub(crate) struct Inputs {
     pub(crate) host: Arc<dyn Host>,
 }
 
+/// A server's WAN address, and the digest of its listing.
+type Listing = (SocketAddr, u64);
+
 /// The other servers of this cluster.
 #[derive(Debug, Default)]
 struct Neighbours {
-    /// Those that were asked, each with its WAN address and the digest of its listing.
-    asked: BTreeMap<NodeId, Option<(SocketAddr, u64)>>,
+    /// Those that were asked, each with its answer.
+    asked: BTreeMap<NodeId, Option<Listing>>,
     /// Whether one has said that it has something to share.
     has_invited: bool,
     turn: usize,
@@ -272,7 +275,6 @@ impl Datacenters {
     }
 
     /// Keeps the record current. This is a task of its own, so that no probe waits for the disk.
-    #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     pub(crate) async fn keep_stored(self: Arc<Self>) {
         loop {
             sleep(ROUND).await;
@@ -284,7 +286,6 @@ impl Datacenters {
     }
 
     /// Probes until the agent stops. A server that knows no other datacenter sends nothing.
-    #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     pub(crate) async fn run(self: Arc<Self>, warnings: Warnings) {
         let mut rounds = interval(ROUND);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -180,6 +180,7 @@ impl Local {
     }
 
     /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
+    #[expect(clippy::cognitive_complexity, reason = "one arm for each request")]
     pub(crate) async fn answer(&self, caller: &ApiCaller, request: &Request) -> Response {
         if let Some(fetching) = self.replica().fetch(caller, request) {
             fetching.await;

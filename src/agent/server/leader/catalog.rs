@@ -50,8 +50,8 @@ impl Catalog {
             is_gone
         };
         let is_known = |node| gossip.knows(node);
-        let stale = &mut self.stale_nodes;
-        let has_removed = stale
+        let sweeper = &mut self.stale_nodes;
+        let has_removed = sweeper
             .sweep(raft, state, &self.due, &members, is_known, &mut is_gone)
             .await;
         let may_write = upgrade::all_run(upgrade::V0_2, roster.servers(), &raft.status().peers);

@@ -60,7 +60,7 @@ impl StaleNodes {
             .collect();
         let status = |id: NodeId| statuses.get(&id).copied();
         // The ids under which the catalog has the names of live members.
-        let named: BTreeSet<_> = alive(members)
+        let taken_over: BTreeSet<_> = alive(members)
             .filter_map(|it| state.node_id(it.says.name.as_str()))
             .collect();
         self.observe(nodes.iter().map(|node| node.id), |id| status(id).is_none());
@@ -68,7 +68,7 @@ impl StaleNodes {
             let id = node.id;
             let reason = match status(id) {
                 Some(MemberStatus::Left) => "left",
-                Some(MemberStatus::Failed) | None if named.contains(&id) && is_known(id) => {
+                Some(MemberStatus::Failed) | None if taken_over.contains(&id) && is_known(id) => {
                     "replaced"
                 }
                 None if self.is_stale(state, node) => "reaped",
