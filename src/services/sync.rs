@@ -159,7 +159,10 @@ impl Services {
     }
 
     /// Synchronises until the future is dropped.
-    #[expect(clippy::cognitive_complexity, reason = "`select!` expands to many branches")]
+    #[expect(
+        clippy::cognitive_complexity,
+        reason = "`select!` expands to many branches"
+    )]
     pub(super) async fn synchronise(&self, catalog_for: &CatalogFor) {
         let catalog = catalog_for(ApiCaller::default());
         let _idle_after = IdleOnDrop(self);

@@ -112,7 +112,7 @@ impl Agent {
     pub(crate) async fn with_flags(flags: &[&str]) -> Self {
         let matches = crate::config::command().get_matches_from([&["agent"], flags].concat());
         let loaded = crate::config::load_agent(&matches, |_| Ok(())).unwrap();
-        let started = start::start(Arc::new(Real), Io::real(), loaded.config).await;
+        let started = Self::start_with(Arc::new(Real), Io::real(), loaded.config).await;
         // Nothing here serves reloads, so let them fail instead of wait.
         Self {
             reload_requests: None,

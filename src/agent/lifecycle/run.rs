@@ -9,8 +9,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinError;
 use tracing::{error, info};
 
+use super::Agent;
 use super::systemd::Manager;
-use super::{Agent, start};
 use crate::agent::common::{AgentError, End};
 use crate::agent::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
 use crate::config::{AgentConfig, Config};
@@ -33,7 +33,7 @@ pub(crate) async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Resu
     let reload = Arc::new(reload);
     let manager = Manager::of_process();
     loop {
-        let agent = start::start(Arc::new(Real), Io::real(), config.clone()).await?;
+        let agent = Agent::start_with(Arc::new(Real), Io::real(), config.clone()).await?;
         let running = crate::telemetry::wording("Quorate agent running!", "Consul agent running!");
         info!(target: "agent", "{running}");
         if let Some(code) = supervise(agent, &mut config, &reload, &manager, &mut signals).await {

@@ -61,7 +61,11 @@ pub(crate) struct Base {
     pub(crate) remembered: Vec<Home>,
 }
 
-#[expect(clippy::too_many_lines, clippy::cognitive_complexity, reason = "one sequence whose order matters")]
+#[expect(
+    clippy::too_many_lines,
+    clippy::cognitive_complexity,
+    reason = "one sequence whose order matters"
+)]
 pub(crate) async fn start(
     host: Arc<dyn Host>,
     io: Io,

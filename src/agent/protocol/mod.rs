@@ -469,9 +469,7 @@ pub(crate) fn encode_request_to(
 type Decoded = (Option<Target>, ApiCaller, Envelope);
 
 /// Reads what [`encode_request`] wrote.
-pub(crate) fn decode_request(
-    payload: &[u8],
-) -> Result<Decoded, WireError> {
+pub(crate) fn decode_request(payload: &[u8]) -> Result<Decoded, WireError> {
     let (mut envelope, mut rest): (Envelope, _) =
         postcard::take_from_bytes(payload).map_err(WireError)?;
     let mut target = None;

@@ -277,8 +277,8 @@ fn worlds() -> Vec<World> {
 }
 
 /// Returns the first broken rule.
-fn search(flaw: Flaw) -> Result<(), (&'static str, World)> {
-    let check = |world: World| world.check(0, flaw).map_err(|rule| (rule, world));
+fn search(flaw: Flaw) -> Result<(), (&'static str, Box<World>)> {
+    let check = |world: World| world.check(0, flaw).map_err(|rule| (rule, Box::new(world)));
     worlds().into_iter().try_for_each(check)
 }
 

@@ -7,12 +7,14 @@ use super::*;
 
 const MINUTE_MS: u64 = 60_000;
 
+/// When a sleep ends, whose it is, and its token's source and number.
+type PendingSleep = (u64, usize, Option<SourceId>, u64);
+
 /// Clients whose API lists one server, which does not answer.
 struct Fleet {
     engines: Vec<Engine>,
     now_ms: u64,
-    /// The pending sleeps: when, whose, and the token's source and number.
-    asleep: BTreeSet<(u64, usize, Option<SourceId>, u64)>,
+    asleep: BTreeSet<PendingSleep>,
     /// When each lookup was made.
     lookups: Vec<u64>,
     /// The time until which the quota is spent, if the API throttles like EC2.

@@ -102,6 +102,7 @@ async fn secondaries_follow_the_primary_and_outlast_it() {
 }
 
 /// Checks that changes made on either side count in a secondary.
+#[expect(clippy::cognitive_complexity, reason = "assertions count as branches")]
 async fn follows(primary: &Agent, secondary: &Agent) {
     for home in [primary, secondary] {
         let token = Token::create(home, "key_prefix a write; agent_prefix * read").await;

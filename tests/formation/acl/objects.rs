@@ -69,13 +69,13 @@ async fn generated_ids_are_the_same_on_every_server() {
 #[tokio::test]
 async fn expiration_time_keeps_the_offset_that_was_sent() {
     let world = World::new();
-    let server = super::server(&world, "deny").await;
+    let server = server(&world, "deny").await;
     for zone in ["+02:00", "-03:30", ".000000001+23:59", "Z"] {
         let time = format!("2100-01-01T00:00:00{zone}");
-        let made = super::put(&server, "acl/token", json!({"ExpirationTime": time})).await;
+        let made = put(&server, "acl/token", json!({"ExpirationTime": time})).await;
         let path = format!("acl/token/{}", made["AccessorID"].as_str().unwrap());
-        super::put(&server, &path, json!({"Description": "changed"})).await;
-        let read = super::get(&server, ROOT, &path).await.json();
+        put(&server, &path, json!({"Description": "changed"})).await;
+        let read = get(&server, ROOT, &path).await.json();
         assert_eq!(read["ExpirationTime"], time);
         assert!(read["CreateTime"].as_str().unwrap().len() <= 24, "{read}");
     }

@@ -41,7 +41,7 @@ fn signed_data(content: &str, signed: &str, certificate: &[u8]) -> String {
     let key = KeyPair::from_pem(RSA_KEY).unwrap();
     let signature = der(4, &[&key.sign(signed.as_bytes()).unwrap()]);
     let (version, serial) = ([2_u8, 1, 1], [0x30_u8, 5, 0x30, 0, 2, 1, 1]);
-    let signer = der(
+    let signer_info = der(
         0x30,
         &[&version, &serial, &algorithm(11), &algorithm(1), &signature],
     );
@@ -53,7 +53,7 @@ fn signed_data(content: &str, signed: &str, certificate: &[u8]) -> String {
             &der(0x31, &[&algorithm(11)]),
             &der(0x30, &[&pkcs(7, 1), &content]),
             &der(0xa0, &[certificate]),
-            &der(0x31, &[&signer]),
+            &der(0x31, &[&signer_info]),
         ],
     );
     STANDARD.encode(der(0x30, &[&pkcs(7, 2), &der(0xa0, &[&data])]))
