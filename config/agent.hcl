@@ -139,6 +139,32 @@ gossip_lan {
 }
 
 
+### Other datacenters
+
+ports {
+  # Consul's port for WAN gossip. Nothing listens there: a WAN address with this port, or with
+  # none, means ports.server. -1 closes this server to other datacenters. Flag: -serf-wan-port.
+  serf_wan = 8302
+}
+
+# Servers of other datacenters to link with: addresses, DNS names, or `provider=... key=value`
+# strings. Only for servers. May be repeated. Flag: -retry-join-wan.
+#retry_join_wan = ["192.0.2.1"]
+
+# Alias for retry_join_wan. May be repeated. Flag: -join-wan.
+#start_join_wan = ["192.0.2.1"]
+
+# Maximum delay between attempts for each retry_join_wan entry. Early retries come sooner. Flag:
+# -retry-interval-wan.
+retry_interval_wan = "30s"
+
+# How long a datacenter stays listed while none of its servers answers. At least 8h.
+reconnect_timeout_wan = "72h"
+
+# In HTTP and DNS, show the wan addresses of nodes and services in other datacenters.
+translate_wan_addrs = false
+
+
 ### TLS between agents
 
 tls {
@@ -254,6 +280,16 @@ acl {
   # Keep tokens that are set through the API in the data directory. They win over these
   # settings.
   enable_token_persistence = false
+}
+
+# The datacenter that holds the policies, roles and global tokens of all. By default each
+# datacenter has its own.
+#primary_datacenter = "dc2"
+
+acl {
+  # In a secondary datacenter, copy all global tokens, not only those that are used there. A
+  # secret file turns it on.
+  enable_token_replication = false
 
   tokens {
     # Former name of acl.tokens.initial_management.
@@ -281,6 +317,11 @@ acl {
 
     # The token for all DNS queries. Reloadable.
     #dns = "..."
+
+    # The token with which the servers of a secondary datacenter copy all policies and roles. It
+    # needs acl:write in the primary. Defaults to the management token of a secret file.
+    # Reloadable.
+    #replication = "..."
   }
 }
 
@@ -288,10 +329,26 @@ acl {
 ### Secure join
 
 secure_join {
+  # On servers: the file from `quorate secure-join init`. It turns on mutual TLS, gossip
+  # encryption, default deny and join tokens. It is read at the start. Flag: -secret-file.
+  #secret_file = "s"
+
+  # Instead of secret_file: a program and its arguments. It prints that file, such as from a
+  # secret store.
+  #secret_command = ["s"]
+
+  # Instead of secret_file: the text of that file.
+  #secret = "..."
+
   # On a client: prove this machine's identity in AWS, Azure, Google Cloud or Kubernetes to the
-  # servers, and get a certificate, the gossip keys and an agent token. Needs ca_file. Flag:
-  # -secure-join.
+  # servers, and get a certificate, the gossip keys and an agent token. Needs ca_digest or
+  # ca_file. Flag: -secure-join.
   enabled = false
+
+  # On a client: the digest of the servers' CA from `quorate secure-join init`, or several with
+  # commas between them. It is public, and replaces ca_file. Without another method, it implies
+  # secure_join.enabled. Flag: -ca-digest.
+  #ca_digest = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
   # The platform whose identity is used: aws, azure, gce or k8s. By default it is detected.
   #platform = "gce"
@@ -320,15 +377,15 @@ secure_join {
   # Flag: -join-token-file.
   #token_file = "t"
 
-  # On servers: admit clients that have a join token.
+  # On servers: admit clients that have a join token. Reloadable.
   allow_tokens = false
 
   # On servers: the platform identities that may join, such as { platform = "aws", account =
-  # "123456789012", role = "web" }.
+  # "123456789012", role = "web" }. A rule may grant services, policies and dns. Reloadable.
   #rules = [{ platform = "aws" account = 123456789012 role = "a" }]
 
   # On servers: how long the certificates of clients are valid: 72h, or less. Clients renew them
-  # after 50 to 70 % of that time.
+  # after 50 to 70 % of that time. Reloadable.
   #certificate_ttl = "1h"
 }
 
@@ -342,7 +399,7 @@ auto_encrypt {
   # More IP addresses for that certificate.
   #ip_san = ["10.0.0.1"]
 
-  # On servers: issue a certificate to every client whose token may write its node.
+  # On servers: issue a certificate to every client whose token may write its node. Reloadable.
   allow_tls = false
 }
 
@@ -367,7 +424,7 @@ auto_config {
   #ip_sans = ["10.0.0.1"]
 
   # On servers: { enabled = true, static { ... } } admits clients with a JWT. `static` has the
-  # settings of a jwt auth method, claim_assertions and allow_reuse.
+  # settings of a jwt auth method, claim_assertions and allow_reuse. Reloadable.
   #authorization = { enabled = true static { claim_assertions = ["a"] } }
 }
 
