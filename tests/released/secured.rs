@@ -109,7 +109,10 @@ async fn assert_rights(agent: &Agent, tokens: &Value) {
 #[tokio::test]
 async fn data_directories_of_version_0_3_open_whole() {
     let world = World::new();
-    let recorded = unpacked(&world, "b9d64a6a", "responses.json").await;
+    let mut recorded = unpacked(&world, "b9d64a6a", "responses.json").await;
+    // Version 0.3 did not record which CAs a client has, so the client soon renews to say so.
+    let record = recorded["enrolment"]["/v1/secure-join/nodes"][0].as_object_mut();
+    record.unwrap().remove("RenewTime").unwrap();
     // The client's certificate lasts three days, so the agents go on when they were stopped.
     let now = i64::try_from(UNIX_EPOCH.elapsed().unwrap().as_secs()).unwrap();
     let env = Clock::new(&world).env(recorded["stopped_at"].as_i64().unwrap() + 10 - now);
