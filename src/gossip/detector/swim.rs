@@ -134,8 +134,12 @@ impl Swim {
             if is_for_node {
                 self.table.lock().pending.unknown_sender = Some(src.addr);
             }
-            // A new member probes before all have heard of it, and would suspect those.
-            if let (Message::Ping(number), true) = (&header.message, is_for_process) {
+            // A new member probes before all have heard of it, and would suspect those. A process
+            // that another has replaced gets no answer, so that it finds out.
+            let is_replaced = (self.table.lock().list.get(src.node_id))
+                .is_some_and(|it| it.says.generation >= src.life.generation);
+            if let (Message::Ping(number), true) = (&header.message, is_for_process && !is_replaced)
+            {
                 self.send_with(src, Message::Ack(*number), &[]);
             }
             return Err(Rejected::UnknownSender);
