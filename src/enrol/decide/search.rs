@@ -276,8 +276,11 @@ fn worlds() -> Vec<World> {
     all
 }
 
+/// A broken rule, and the state that breaks it.
+type Violation = (&'static str, Box<World>);
+
 /// Returns the first broken rule.
-fn search(flaw: Flaw) -> Result<(), (&'static str, Box<World>)> {
+fn search(flaw: Flaw) -> Result<(), Violation> {
     let check = |world: World| world.check(0, flaw).map_err(|rule| (rule, Box::new(world)));
     worlds().into_iter().try_for_each(check)
 }

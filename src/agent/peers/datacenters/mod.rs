@@ -275,6 +275,7 @@ impl Datacenters {
     }
 
     /// Keeps the record current. This is a task of its own, so that no probe waits for the disk.
+    #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     pub(crate) async fn keep_stored(self: Arc<Self>) {
         loop {
             sleep(ROUND).await;
