@@ -42,8 +42,9 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 const SPACING: Duration = Duration::from_millis(5);
 /// How long a request waits for an election, so that new clients need no backoff.
 const LEADER_WAIT: Duration = Duration::from_secs(3);
-/// How long a name counts as in use after an enrolment, until gossip knows the node.
-const JOINING_MS: u64 = 60_000;
+/// How long a name counts as in use after an enrolment, until gossip knows the node. A machine that
+/// lost the response and then changed its name waits this long too, and then for its backoff.
+const JOINING_MS: u64 = 20_000;
 /// How many hosts that wait for the bootstrap are remembered: the largest supported cluster.
 const WAITING_MAX: usize = 10_000;
 /// Maximum number of further names and addresses in a certificate.
