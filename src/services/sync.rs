@@ -259,7 +259,11 @@ impl Services {
         state.waits_for_upgrade = catalog.enter_as_before().await?;
         if state.waits_for_upgrade {
             self.0.is_listed.send_replace(true);
-            state.compare_at = Some(next_comparison(catalog.agents()));
+            // The leader also refuses while gossip has not told it a server's version. That passes
+            // in seconds, so the first wait is short.
+            let (now, next) = (Instant::now(), next_comparison(catalog.agents()));
+            let soon = now + next.saturating_duration_since(now) / 8;
+            state.compare_at = Some(if waited { next } else { soon });
             if !waited {
                 warn!(target: "agent.anti_entropy",
                     "cannot sync services and checks until all servers are upgraded");
