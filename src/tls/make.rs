@@ -159,15 +159,6 @@ impl Wish {
     }
 }
 
-/// Generates the text of a secret file for `secure_join.secret`, as `quorate secure-join init` does.
-/// It is JSON, with the management token at `active.management_token`.
-///
-/// # Errors
-/// The operating system provides no random numbers.
-pub fn cluster_secret() -> Result<String, TlsError> {
-    Ok(super::ClusterSecret::new()?.reveal())
-}
-
 fn params(common_name: &str, days: u32) -> Result<CertificateParams, TlsError> {
     if days == 0 || days > DAYS_MAX {
         return Err(TlsError::Make(format!(

@@ -266,7 +266,7 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
 /// The value of a sample in a file. A secret file is generated, so that no key is in the sources.
 pub(super) fn sample(key: &str, in_file: &str) -> String {
     match key {
-        "secure_join.secret" => format!("{:?}", crate::tls::make::cluster_secret().unwrap()),
+        "secure_join.secret" => format!("{:?}", crate::tls::ClusterSecret::new().unwrap().reveal()),
         _ => in_file.to_owned(),
     }
 }
