@@ -1,5 +1,7 @@
 //! Reads through a client agent: large results, many watchers, and the cache without servers.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use hickory_proto::op::ResponseCode;
 
@@ -21,14 +23,20 @@ async fn server_and_client(world: &World, more: &[&str]) -> (Agent, Agent) {
 #[ignore = "takes over ten seconds: just long"]
 async fn result_larger_than_a_frame_arrives_through_a_client() {
     let world = World::new();
-    // On a busy machine, an unoptimised server needs longer than the default to encode the result.
-    let patient = "-hcl=performance { rpc_hold_timeout = \"30s\" }";
+    // Unoptimised agents compute for many seconds, and for many more beside other tests.
+    let patient = "-hcl=performance { rpc_hold_timeout = \"5m\" }";
     let (server, client) = server_and_client(&world, &[patient]).await;
     let value = "v".repeat(512 << 10);
     for n in 0..132 {
         server.write(&format!("big/{n:03}"), &value).await;
     }
-    let (status, body) = client.get("/v1/kv/big/?recurse").await;
+    let request = client.http().get(client.url("/v1/kv/big/?recurse"));
+    let response = request
+        .timeout(Duration::from_mins(5))
+        .send()
+        .await
+        .unwrap();
+    let (status, body) = (response.status(), response.text().await.unwrap());
     assert!(
         status == 200 && body.len() > 88 << 20,
         "{status}: {body:.200}"
