@@ -5,8 +5,9 @@
 //! writes a command only if all servers are new enough for it.
 //!
 //! Servers announce their version by gossip. A failed server is judged by the version that it last
-//! announced, because it will come back and read the log. A server that gossip has never seen is
-//! treated as too old.
+//! announced, because it will come back and read the log. Gossip may not know a server at all, for
+//! example if it was down while the others restarted. Such a server is judged by the state: if the
+//! state holds a session, then every server must be able to read sessions already.
 
 use std::net::SocketAddr;
 
@@ -16,9 +17,10 @@ use crate::api::enrolment::Operation;
 use crate::http::NodeError;
 use crate::raft::PeerStatus;
 use crate::state::acl::Change;
+use crate::state::codec::Section;
 use crate::state::enrolment;
 use crate::state::{
-    Answer, CatalogNode, Command, LockedEntry, NodeInfo, Query, RestoreStep, TxnOp,
+    Answer, CatalogNode, Command, LockedEntry, NodeInfo, Query, RestoreStep, State, TxnOp,
 };
 use crate::types::{Announcement, ErrorKind, Member, MemberStatus, NodeName, RaftId};
 
@@ -139,8 +141,13 @@ pub(crate) fn is_universal(command: &Command) -> bool {
 }
 
 /// Whether all raft peers run at least `version`.
-pub(crate) fn all_run(version: Version, members: &[Member], peers: &[PeerStatus]) -> bool {
-    outdated(version, members, peers).is_empty()
+pub(crate) fn all_run(
+    version: Version,
+    members: &[Member],
+    peers: &[PeerStatus],
+    state: &State,
+) -> bool {
+    outdated(version, members, peers, state).is_empty()
 }
 
 /// Checks that all raft peers can apply a command.
@@ -151,14 +158,15 @@ pub(crate) fn check(
     command: &Command,
     members: &[Member],
     peers: &[PeerStatus],
+    state: &State,
 ) -> Result<(), NodeError> {
-    let mut names = outdated(command_since(command), members, peers);
+    let mut names = outdated(command_since(command), members, peers, state);
     if has_new_kind_of_name(command) {
         // Older clients could not decode a list of nodes either.
         let present = members.iter().filter(|it| it.status != MemberStatus::Left);
         let old = present.filter(|member| !runs(V0_3, &member.says));
-        names = outdated(V0_3, members, peers);
-        names.extend(old.map(|member| member.says.name.as_str()));
+        names = outdated(V0_3, members, peers, state);
+        names.extend(old.map(|member| member.says.name.to_string()));
         names.sort_unstable();
         names.dedup();
     }
@@ -237,11 +245,37 @@ pub(crate) fn from_older(answer: Answer) -> Answer {
     }
 }
 
-/// Returns the names of the raft peers whose version is unknown or before `version`.
-fn outdated<'a>(version: Version, members: &[Member], peers: &'a [PeerStatus]) -> Vec<&'a str> {
-    let is_current = |id| last_announcement(members, id).is_some_and(|says| runs(version, says));
-    let outdated = peers.iter().filter(|peer| !is_current(peer.id));
-    outdated.map(|peer| peer.peer.name.as_str()).collect()
+/// Names the raft peers that may run a version before `version`.
+fn outdated(
+    version: Version,
+    members: &[Member],
+    peers: &[PeerStatus],
+    state: &State,
+) -> Vec<String> {
+    let describe = |peer: &PeerStatus| {
+        let name = &peer.peer.name;
+        match last_announcement(members, peer.id) {
+            Some(says) => (!runs(version, says)).then(|| name.clone()),
+            None => (state_since(state) < version)
+                .then(|| format!("{name} (or start it: its version is unknown)")),
+        }
+    };
+    peers.iter().filter_map(describe).collect()
+}
+
+/// The first version that can hold this state.
+fn state_since(state: &State) -> Version {
+    use Section::{AclSource, Acls, Catalog, Enrolment, GivenCas, Granted, Prepared, Sessions};
+    let uses = |sections: &[Section]| sections.iter().any(|section| section.is_used(state));
+    if uses(&[AclSource, GivenCas, Granted]) {
+        V0_4
+    } else if uses(&[Acls, Enrolment, Prepared]) {
+        V0_3
+    } else if uses(&[Catalog, Sessions]) {
+        V0_2
+    } else {
+        V0_1
+    }
 }
 
 /// The latest gossiped metadata, such as the version, of the server with this raft id.
@@ -272,6 +306,14 @@ mod tests {
         let mut member = server(number, &format!("s{number}"), status);
         Arc::make_mut(&mut member.says).build = build.to_owned();
         member
+    }
+
+    fn all_run(version: Version, members: &[Member], peers: &[PeerStatus]) -> bool {
+        super::all_run(version, members, peers, &State::default())
+    }
+
+    fn check(command: &Command, members: &[Member], peers: &[PeerStatus]) -> Result<(), NodeError> {
+        super::check(command, members, peers, &State::default())
     }
 
     fn end_session() -> Command {
@@ -347,9 +389,15 @@ mod tests {
     }
 
     #[test]
-    fn unknown_server_counts_as_old() {
-        let members = [running(1, "0.2.0", MemberStatus::Alive)];
-        assert!(!all_run(V0_2, &members, &[peer(1), peer(2)]));
+    fn unknown_server_is_as_new_as_the_state_requires() {
+        use crate::state::tests::{after, on_node, service};
+        let members = [running(1, "0.4.0", MemberStatus::Alive)];
+        let peers = [peer(1), peer(2)];
+        let refused = check(&end_session(), &members, &peers).unwrap_err();
+        assert!(refused.to_string().contains("version is unknown"));
+        let state = after(&[on_node("a", service("web", "web"), Vec::new())]);
+        super::check(&end_session(), &members, &peers, &state).unwrap();
+        assert!(!super::all_run(V0_3, &members, &peers, &state));
     }
 
     #[test]

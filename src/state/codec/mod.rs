@@ -33,7 +33,7 @@ macro_rules! sections {
             }
 
             /// Whether leaving this section out would lose data.
-            fn is_used(self, state: &State) -> bool {
+            pub(crate) fn is_used(self, state: &State) -> bool {
                 let empty = State::default();
                 match self {
                     $(Self::$name => state.$($field).+ != empty.$($field).+,)+

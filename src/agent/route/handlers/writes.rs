@@ -34,7 +34,8 @@ impl Writes {
 
     /// Whether all servers run at least `version`.
     pub(super) fn all_run(&self, version: upgrade::Version) -> bool {
-        upgrade::all_run(version, &self.gossip.servers(), &self.raft.status().peers)
+        let (peers, state) = (self.raft.status().peers, self.raft.shared_state());
+        upgrade::all_run(version, &self.gossip.servers(), &peers, &state)
     }
 
     /// Writes a command, and responds when it is applied.
@@ -80,7 +81,8 @@ impl Writes {
         } else {
             self.gossip.servers()
         };
-        upgrade::check(command, &members, &status.peers).map_err(failed)?;
+        upgrade::check(command, &members, &status.peers, &self.raft.shared_state())
+            .map_err(failed)?;
         let (mut turns, locks) = (Vec::new(), command.locks());
         let is_free = self.raft.shared_state().needs_no_write_access(command);
         if locks.is_empty() && !is_free && !returns_values(command) {

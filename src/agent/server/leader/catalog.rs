@@ -54,7 +54,8 @@ impl Catalog {
         let has_removed = sweeper
             .sweep(raft, state, &self.due, &members, is_known, &mut is_gone)
             .await;
-        let may_write = upgrade::all_run(upgrade::V0_2, roster.servers(), &raft.status().peers);
+        let may_write =
+            upgrade::all_run(upgrade::V0_2, roster.servers(), &raft.status().peers, state);
         let has_written = may_write && self.member_nodes.sweep(raft, &members, &mut is_gone).await;
         if has_removed && has_written {
             let open = waiting.into_iter().chain(self.stale_nodes.missing());
