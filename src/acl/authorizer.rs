@@ -317,16 +317,12 @@ impl Authorizer {
 
     /// Requires write access to every key that could exist under a prefix.
     pub(crate) fn require_tree(&self, prefix: &str) -> Result<(), Denial> {
-        let [exact, prefixes] = self.rules(Resource::Key);
+        let [_, prefixes] = self.rules(Resource::Key);
         let covers = match longest_prefix(prefixes, prefix) {
             Some(found) => found.level == Level::Write,
             None => self.allows_by_default(Resource::Key),
         };
-        let mut below = [exact, prefixes].into_iter().flat_map(|rules| {
-            let start = rules.partition_point(|it| it.name.as_str() < prefix);
-            let after = rules.iter().skip(start);
-            after.take_while(|it| it.name.starts_with(prefix))
-        });
+        let mut below = self.key_rules_below(prefix);
         if covers && below.all(|it| it.level == Level::Write) {
             return Ok(());
         }
@@ -334,6 +330,23 @@ impl Authorizer {
             is_prefix: true,
             ..Rule::new(Resource::Key, prefix, Level::Write)
         }))
+    }
+
+    /// The rules for keys whose names begin with `prefix`.
+    fn key_rules_below(&self, prefix: &str) -> impl Iterator<Item = &Merged> {
+        self.rules(Resource::Key)
+            .into_iter()
+            .flat_map(move |rules| {
+                let start = rules.partition_point(|it| it.name.as_str() < prefix);
+                let after = rules.iter().skip(start);
+                after.take_while(move |it| it.name.starts_with(prefix))
+            })
+    }
+
+    /// Whether the same rule, or none, decides about every key that begins with `prefix`.
+    pub(crate) fn treats_keys_alike(&self, prefix: &str) -> bool {
+        let mut below = self.key_rules_below(prefix);
+        below.all(|it| it.is_prefix && it.name.len() == prefix.len())
     }
 
     /// Requires what registering this instance takes. A proxy also speaks for its destination.

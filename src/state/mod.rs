@@ -285,7 +285,7 @@ impl State {
             Query::KvGet { key } => Answer::Entry(self.kv.get(key)),
             Query::KvList { prefix } => Answer::Entries(self.kv.list(prefix)),
             Query::KvKeys { prefix, separator } => {
-                Answer::Keys(self.kv.keys(prefix, separator.as_deref()))
+                Answer::Keys(self.kv.keys(prefix, separator.as_deref(), &View::default()))
             }
             Query::Nodes => Answer::Nodes(self.nodes.list()),
             Query::Autopilot => Answer::Autopilot(self.autopilot.entry().cloned()),
@@ -328,7 +328,7 @@ impl State {
     /// The index increases whenever the result changes, but may also increase without a change. It
     /// never decreases. It is at least 1, because clients treat 0 as "do not wait".
     ///
-    /// Does not build the result. Costs one lookup, or a scan of the keys under the query's prefix.
+    /// Does not build the result. Costs one lookup, or a scan of the keys under a prefix that is no large folder.
     pub fn index_of(&self, query: &Query) -> u64 {
         let index = match query {
             Query::KvGet { key } | Query::Key { key } => self.kv.index_of_key(key),

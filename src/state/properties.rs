@@ -250,6 +250,12 @@ proptest! {
             let bytes = postcard::to_allocvec(&(&state.nodes, state.tables())).unwrap();
             let (nodes, tables): (Nodes, Tables) = postcard::from_bytes(&bytes).unwrap();
             prop_assert_eq!((&nodes, &tables), (&state.nodes, state.tables()));
+            let kv: Kv = postcard::from_bytes(&postcard::to_allocvec(&state.kv).unwrap()).unwrap();
+            for folder in ["a/", "a/b/"] {
+                let found = state.kv.index_of_prefix(folder);
+                prop_assert_eq!(found, kv.index_of_prefix(folder));
+                prop_assert!(kv.list(folder).iter().all(|it| it.modify_index <= found));
+            }
         }
     }
 

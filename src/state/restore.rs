@@ -224,7 +224,7 @@ impl State {
     /// the index at which the restore takes effect.
     fn prepare_to_replace(mut self, old: &Self, at: u64) -> Self {
         let index = at.max(self.last_index().saturating_add(1));
-        for key in self.kv.keys("", None) {
+        for key in self.kv.keys("", None, &super::View::default()) {
             let query = Query::Key { key: key.clone() };
             let (before, after): ((u64, Answer), _) = (old.query(&query), self.query(&query));
             // Keys normally keep their modify index from the backup. However, a blocking query only

@@ -133,7 +133,7 @@ fn list_index(state: &State, prefix: &str) -> u64 {
 }
 
 fn keys(state: &State, prefix: &str, separator: &str) -> Vec<String> {
-    state.kv.keys(prefix, Some(separator))
+    state.kv.keys(prefix, Some(separator), &View::default())
 }
 
 #[test]
@@ -323,7 +323,7 @@ fn keys_are_cut_at_separator_after_prefix() {
         ["a", "a/", "a/b", "a/b/", "a/e", "f/g"]
     );
     assert_eq!(keys(&state, "", ""), names);
-    assert_eq!(state.kv.keys("", None), names);
+    assert_eq!(state.kv.keys("", None, &View::default()), names);
 }
 
 #[test]

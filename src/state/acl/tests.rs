@@ -42,6 +42,24 @@ fn authorizer(state: &State, number: u8) -> Authorizer {
 }
 
 #[test]
+fn folder_is_listed_if_any_of_its_keys_is_visible() {
+    use crate::state::tests::{after, set};
+    let keys = ["a/1", "a/2", "b/1", "b/2", "b/3", "c"];
+    let mut state = after(&keys.map(|key| set(key, "", None)));
+    let mut object = policy(1, "second");
+    if let Body::Policy(policy) = &mut object.body {
+        policy.rules = [Rule::new(Resource::Key, "b/2", Level::Read)].into();
+    }
+    put(&mut state, object, true);
+    put(&mut state, token(2, "second"), true);
+    let authorizer = authorizer(&state, 2);
+    let view = View::new(Some(&authorizer));
+    assert_eq!(state.kv.keys("", Some("/"), &view), ["b/"]);
+    assert!(view.is_filtered());
+    assert!(view.treats_keys_alike("a/") && !view.treats_keys_alike("b/"));
+}
+
+#[test]
 fn policy_link_follows_id_not_name() {
     let mut state = State::default();
     put(&mut state, policy(1, "a"), true);

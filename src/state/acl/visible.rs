@@ -9,7 +9,6 @@ use super::{AclObjects, Lookup};
 use crate::acl::Level::{List, Read, Write};
 use crate::acl::Resource::{Acl, Event, Key, Node, Operator, Service, Session};
 use crate::acl::{Authorizer, Body, Denial, HIDDEN, Resource, Rule};
-use crate::state::kv::{Row, folder};
 use crate::state::txn::absence;
 use crate::state::{
     Answer, Applied, Changes, CheckEntry, ChecksOf, Instance, KvVerb, NodeItems, Query, SessionsOf,
@@ -128,6 +127,12 @@ impl<'a> View<'a> {
         shows
     }
 
+    /// Whether [`Self::shows`] says the same about every key that begins with `prefix`.
+    pub(crate) fn treats_keys_alike(&self, prefix: &str) -> bool {
+        self.authorizer
+            .is_none_or(|authorizer| authorizer.treats_keys_alike(prefix))
+    }
+
     pub(crate) fn shows_instance(&self, it: &Instance) -> bool {
         self.shows(Service, &it.service.service.name)
             && self.shows(Node, it.node.info.name.as_str())
@@ -216,13 +221,7 @@ impl State {
         };
         let mut answer = match query {
             Query::KvKeys { prefix, separator } => {
-                let separator = separator.as_deref().filter(|it| !it.is_empty());
-                let keys = self.kv.below(prefix).map(Row::key);
-                let keys = keys.filter(|key| view.shows(Key, key));
-                let names = keys.map(|key| folder(key, prefix.len(), separator).unwrap_or(key));
-                let mut names: Vec<&str> = names.collect();
-                names.dedup();
-                Answer::Keys(names.into_iter().map(str::to_owned).collect())
+                Answer::Keys(self.kv.keys(prefix, separator.as_deref(), view))
             }
             Query::Services { node_meta } => Answer::Services(self.services(node_meta, view)),
             Query::Prepared(read) => Answer::Prepared(self.read_prepared_for(&read.0, view)),

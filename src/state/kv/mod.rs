@@ -1,30 +1,56 @@
 //! The key-value store. Its semantics match Consul's.
 
+mod folders;
 pub(super) mod row;
 pub(super) mod tombstones;
-
-use std::ops::Bound;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::acl::Resource;
+use crate::state::acl::View;
 use crate::state::key::Key;
-pub(super) use crate::state::kv::row::Row;
-use crate::state::kv::row::{Content, Rows};
+use crate::state::kv::folders::Folders;
+use crate::state::kv::row::{Content, Row, Rows};
 use crate::state::kv::tombstones::{TOMBSTONES_MAX, Tombstones};
+use crate::state::map::reindex_on_load;
 use crate::state::{Applied, KvEntry};
 
 /// The key-value store. It also records the raft index of each write and delete, so that blocking
 /// queries can detect changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub(super) struct Kv {
     rows: Rows,
     /// Raft index of the last change of any key.
     index: u64,
     tombstones: Tombstones,
+    #[serde(skip)]
+    folders: Folders,
 }
 
+reindex_on_load!(Kv);
+
 impl Kv {
+    fn reindexed(mut self) -> Self {
+        for row in &self.rows.0 {
+            let (key, index) = (row.key(), row.modify_index());
+            self.folders.record_write(&self.rows, key, index);
+        }
+        self
+    }
+
+    fn put(&mut self, row: Row) {
+        let index = row.modify_index();
+        self.rows.0.insert(row.clone());
+        self.folders.record_write(&self.rows, row.key(), index);
+    }
+
+    fn remove(&mut self, key: &str) {
+        self.rows.0.remove(key.as_bytes());
+        self.folders.record_delete(&self.rows, key);
+    }
+
     /// Writes a key. If the value and flags are unchanged, the modify index stays the same.
     pub(super) fn set(
         &mut self,
@@ -46,7 +72,7 @@ impl Kv {
             create_index: old.map_or(index, |row| row.create_index),
             modify_index: index,
         };
-        self.rows.0.insert(Row::new(key, &content));
+        self.put(Row::new(key, &content));
         self.index = index;
         Applied::Done
     }
@@ -59,7 +85,7 @@ impl Kv {
             create_index: entry.create_index,
             modify_index: entry.modify_index,
         };
-        self.rows.0.insert(Row::new(&entry.key, &content));
+        self.put(Row::new(&entry.key, &content));
         self.raise_index(entry.modify_index);
     }
 
@@ -76,7 +102,7 @@ impl Kv {
         if cas.is_some_and(|cas| old.modify_index != cas) {
             return Applied::Mismatch;
         }
-        self.rows.0.remove(key.as_bytes());
+        self.remove(key);
         self.index = index;
         self.tombstones.record_key(index, key);
         self.tombstones.prune(TOMBSTONES_MAX);
@@ -90,7 +116,7 @@ impl Kv {
             return keys;
         }
         for key in &keys {
-            self.rows.0.remove(key.as_str().as_bytes());
+            self.remove(key.as_str());
         }
         self.index = index;
         self.tombstones.record_tree(index, prefix);
@@ -103,8 +129,7 @@ impl Kv {
     pub(super) fn touch(&mut self, index: u64, key: &str) {
         if let Some(mut content) = self.content(key) {
             content.modify_index = index;
-            let row = Row::new(key, &content);
-            self.rows.0.insert(row);
+            self.put(Row::new(key, &content));
             self.index = index;
         }
     }
@@ -137,21 +162,29 @@ impl Kv {
     ///
     /// A non-empty `separator` makes this work like a directory listing. For example, with prefix
     /// `a/` and separator `/`, the keys `a/b/c` and `a/b/d` yield the single name `a/b/`.
-    pub(super) fn keys(&self, prefix: &str, separator: Option<&str>) -> Vec<String> {
+    /// A folder is listed if `view` shows a key in it.
+    pub(super) fn keys(
+        &self,
+        prefix: &str,
+        separator: Option<&str>,
+        view: &View<'_>,
+    ) -> Vec<String> {
         let separator = separator.filter(|text| !text.is_empty());
-        let mut names = Vec::new();
-        let mut rows = self.rows_from(prefix.as_bytes());
+        let mut names: Vec<String> = Vec::new();
+        let mut rows = self.rows.starting_at(prefix.as_bytes());
         while let Some(key) = rows.next().map(Row::key) {
             if !key.starts_with(prefix) {
                 break;
             }
-            let Some(folder) = folder(key, prefix.len(), separator) else {
-                names.push(key.to_owned());
-                continue;
-            };
-            names.push(folder.to_owned());
-            // No byte of UTF-8 is 0xFF, so this skips exactly the keys in the folder.
-            rows = self.rows_from(&[folder.as_bytes(), &[0xFF]].concat());
+            let folder = folder(key, prefix.len(), separator);
+            let name = folder.unwrap_or(key);
+            if view.shows(Resource::Key, key) && names.last().is_none_or(|last| last != name) {
+                names.push(name.to_owned());
+            }
+            if folder.is_some_and(|folder| view.treats_keys_alike(folder)) {
+                // No byte of UTF-8 is 0xFF, so this skips exactly the keys in the folder.
+                rows = self.rows.starting_at(&[name.as_bytes(), &[0xFF]].concat());
+            }
         }
         names
     }
@@ -170,25 +203,16 @@ impl Kv {
         if prefix.is_empty() {
             return self.index;
         }
-        let written = self
-            .below(prefix)
-            .map(|row| row.content().modify_index)
-            .max();
+        let written = self.folders.last_write(&self.rows, prefix);
         let deleted = self.tombstones.index_of_prefix(prefix);
-        match written.unwrap_or(0).max(deleted) {
+        match written.max(deleted) {
             0 => self.index,
             index => index.max(self.tombstones.forgotten()),
         }
     }
 
     pub(super) fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Row> {
-        let rows = self.rows_from(prefix.as_bytes());
-        rows.take_while(move |row| row.key_bytes().starts_with(prefix.as_bytes()))
-    }
-
-    fn rows_from<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Row> + use<'a> {
-        let from = (Bound::Included(key), Bound::Unbounded);
-        self.rows.0.range::<_, [u8]>(from)
+        self.rows.below(prefix)
     }
 
     /// Prunes the records of deleted keys if there are more than `limit`. This lets tests trigger
@@ -201,7 +225,7 @@ impl Kv {
 
 /// Truncates `key` just after the first separator, starting the search at byte `from`. For example,
 /// `folder("a/b/c", 2, Some("/"))` returns `a/b/`.
-pub(super) fn folder<'a>(key: &'a str, from: usize, separator: Option<&str>) -> Option<&'a str> {
+fn folder<'a>(key: &'a str, from: usize, separator: Option<&str>) -> Option<&'a str> {
     let separator = separator?;
     let at = key.get(from..)?.find(separator)?;
     key.get(..from + at + separator.len())

@@ -10,6 +10,7 @@
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::fmt;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -83,6 +84,10 @@ impl Row {
         content
     }
 
+    pub(super) fn modify_index(&self) -> u64 {
+        self.content().modify_index
+    }
+
     /// The row as queries return it. The value is shared, not copied.
     pub(in crate::state) fn entry(&self) -> KvEntry {
         let content = self.content();
@@ -137,6 +142,18 @@ impl PartialEq for Rows {
     fn eq(&self, other: &Self) -> bool {
         let ours = self.0.iter().map(|row| &row.0);
         ours.eq(other.0.iter().map(|row| &row.0))
+    }
+}
+
+impl Rows {
+    pub(super) fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Row> {
+        let rows = self.starting_at(prefix.as_bytes());
+        rows.take_while(move |row| row.key_bytes().starts_with(prefix.as_bytes()))
+    }
+
+    pub(super) fn starting_at<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = &'a Row> + use<'a> {
+        let from = (Bound::Included(key), Bound::Unbounded);
+        self.0.range::<_, [u8]>(from)
     }
 }
 
