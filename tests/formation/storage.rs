@@ -283,7 +283,11 @@ async fn torn_tail_is_dropped_and_lost_tail_is_rejected() {
     }
     server.kill().await;
     let log = wal(&world.path("data-1"));
-    let whole = fs::read(&log).unwrap();
+    let mut whole = fs::read(&log).unwrap();
+    // Zeros pad the file. The mark begins with the number of synced bytes.
+    let mark = fs::read(log.with_file_name("synced")).unwrap();
+    let synced = u64::from_be_bytes(*mark.first_chunk().unwrap());
+    whole.truncate(synced.try_into().unwrap());
 
     // Simulate a crash in the middle of writing an entry.
     fs::write(&log, [&whole[..], &[0, 0, 0, 1, 0, 0]].concat()).unwrap();

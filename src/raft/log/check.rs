@@ -34,6 +34,8 @@ pub(super) struct Examined {
     pub(super) tail: Option<LogFile>,
     /// The files after `tail`.
     incomplete: Vec<LogFile>,
+    /// Whether only zeros follow the last record of `tail`, like those that `writer` pads it with.
+    is_padded: bool,
 }
 
 impl Examined {
@@ -71,6 +73,9 @@ impl Examined {
             torn = replayed.map(|damage| damage.in_file(&file.path));
             found.contents.evict(u64::MAX);
             if is_complete {
+                let intact = found.contents.position().bytes.saturating_sub(file.begin);
+                let mut rest = bytes.iter().skip(intact.try_into().unwrap_or(usize::MAX));
+                found.is_padded = rest.all(|byte| *byte == 0);
                 found.incomplete.clear();
                 found.tail = Some(file);
             } else {
@@ -104,10 +109,11 @@ impl Examined {
         }
     }
 
-    /// Whether any bytes follow the last complete record.
+    /// Whether any bytes follow the last complete record, apart from padding.
     pub(super) fn is_torn(&self) -> bool {
         let end = self.contents.position().bytes;
-        let mut files = self.tail.iter().chain(&self.incomplete);
+        let tail = self.tail.iter().filter(|_| !self.is_padded);
+        let mut files = tail.chain(&self.incomplete);
         files.any(|file| file.len > 0 && file.end() > end)
     }
 
@@ -124,7 +130,9 @@ impl Examined {
         {
             let intact = end.bytes.saturating_sub(file.begin);
             rewrite(dir, file, intact)?;
-            report_truncation(file, intact, end);
+            if !self.is_padded {
+                report_truncation(file, intact, end);
+            }
         }
         Ok(())
     }

@@ -1,11 +1,15 @@
 //! The thread that writes the log's files. It syncs all writes that are waiting with one fsync.
 //!
+//! An fsync is much slower if the file has grown, because the file system must then commit its own
+//! journal. So the writer extends the last file with zeros, and small writes replace those. It cuts
+//! the zeros off when it closes the file. After a crash, the next start does that.
+//!
 //! Nothing is written after the first failed write or fsync, because data lost in a failed fsync
 //! cannot be recovered by a later one. All pending and future writes fail with that first error,
 //! and its message names the affected file. The process must then exit.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
+use std::io::{self, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,9 +18,15 @@ use std::sync::mpsc::Receiver;
 use tokio::sync::watch;
 
 use super::mark::{Mark, Position};
-use super::{SyncTimes, Waiter, files};
+use super::{SyncTimes, Waiter, files, offset};
 use crate::host::create_private;
 use crate::types::remedy;
+
+/// How many zeros follow a write that extends the file.
+const PADDING: usize = 64 * 1024;
+
+/// A larger write gets no padding, because the zeros would last for only a few more.
+const PADDED_WRITE_MAX: usize = PADDING / 8;
 
 /// A task for the writer.
 pub(super) enum Job {
@@ -34,6 +44,8 @@ pub(super) struct Writer {
     dir: PathBuf,
     path: PathBuf,
     file: File,
+    /// How many zeros follow the file's cursor.
+    padding: usize,
     mark: Mark,
     /// The records for the next write.
     buffer: Vec<u8>,
@@ -50,7 +62,9 @@ impl Writer {
     /// Continues the log at `end`, up to which it must be synced. `path` is its last file, if any.
     pub(super) fn open(dir: &Path, path: Option<PathBuf>, end: Position) -> io::Result<Self> {
         let (file, path) = if let Some(path) = path {
-            (OpenOptions::new().append(true).open(&path)?, path)
+            let mut file = OpenOptions::new().write(true).open(&path)?;
+            file.seek(SeekFrom::End(0))?;
+            (file, path)
         } else {
             let path = files::path(dir, end.bytes);
             (create_private(&path)?, path)
@@ -59,6 +73,7 @@ impl Writer {
             dir: dir.to_owned(),
             path,
             file,
+            padding: 0,
             // This also syncs the directory.
             mark: Mark::open(dir, end)?,
             buffer: Vec::new(),
@@ -78,7 +93,7 @@ impl Writer {
             self.waiters.extend(batch.filter_map(Job::into_waiter));
             done
         });
-        let Err(error) = written.and_then(|()| self.sync()) else {
+        let Err(error) = written.and_then(|()| self.finish_file()) else {
             return;
         };
         let (file, hint) = (self.path.display(), remedy(&error));
@@ -115,7 +130,28 @@ impl Writer {
     fn write(&mut self) -> io::Result<()> {
         // A disk that hangs can block a write as well as a sync.
         let _timer = self.sync_times.start();
-        self.file.write_all(&std::mem::take(&mut self.buffer))
+        let mut bytes = std::mem::take(&mut self.buffer);
+        let len = bytes.len();
+        if len <= self.padding || len > PADDED_WRITE_MAX {
+            self.padding = self.padding.saturating_sub(len);
+            return self.file.write_all(&bytes);
+        }
+        let cursor = self.file.stream_position()? + offset(len);
+        bytes.resize(len + PADDING, 0);
+        self.file.write_all(&bytes)?;
+        self.padding = PADDING;
+        self.file.seek(SeekFrom::Start(cursor)).map(drop)
+    }
+
+    /// Syncs the file, and ends it at its last record.
+    fn finish_file(&mut self) -> io::Result<()> {
+        self.sync()?;
+        if std::mem::take(&mut self.padding) > 0 {
+            let (_timer, len) = (self.sync_times.start(), self.file.stream_position()?);
+            self.file.set_len(len)?;
+            self.file.sync_data()?;
+        }
+        Ok(())
     }
 
     fn sync(&mut self) -> io::Result<()> {
@@ -132,7 +168,7 @@ impl Writer {
 
     fn start_file(&mut self) -> io::Result<()> {
         // Opening the log relies on this order: only the last file can be torn.
-        self.sync()?;
+        self.finish_file()?;
         let _timer = self.sync_times.start();
         self.path = files::path(&self.dir, self.end.bytes);
         self.file = create_private(&self.path)?;

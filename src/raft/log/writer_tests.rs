@@ -42,6 +42,27 @@ async fn nothing_blocks_while_the_disk_hangs() {
 }
 
 #[tokio::test]
+async fn small_writes_do_not_grow_the_file_and_survive_a_crash() {
+    let dir = tempfile::tempdir().unwrap();
+    let size = || files_in(dir.path()).values().map(Vec::len).sum::<usize>();
+    let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
+    append(&mut log, blanks(1, 0..1)).await;
+    let padded = size();
+    append(&mut log, blanks(1, 1..20)).await;
+    assert_eq!(size(), padded);
+    let crashed = put_down(&files_in(dir.path()));
+    close(log, closed).await;
+    assert!(size() < padded);
+
+    assert!(!Scan::read(crashed.path()).unwrap().is_torn);
+    let (mut log, closed) = LogStore::open(Some(crashed.path()), LOCAL).unwrap();
+    append(&mut log, blanks(1, 20..21)).await;
+    close(log, closed).await;
+    let (mut log, _closed) = LogStore::open(Some(crashed.path()), LOCAL).unwrap();
+    assert_eq!(log.try_get_log_entries(..).await.unwrap(), blanks(1, 0..21));
+}
+
+#[tokio::test]
 async fn backlog_holds_writes_before_it_holds_raft() {
     let (mut log, _closed) = Journal::hanging().open();
     let backlog = log.backlog();

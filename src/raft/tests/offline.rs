@@ -149,11 +149,11 @@ async fn torn_tail_is_reported_and_kept() {
         .iter()
         .rfind(|(path, _)| path.extension().is_some_and(|end| end == "wal"))
         .unwrap();
-    let zeros = [bytes, &[0; 5000][..]].concat();
-    std::fs::write(path, &zeros).unwrap();
+    let unfinished = [bytes, &[0, 0, 0, 1][..], &[0; 5000]].concat();
+    std::fs::write(path, &unfinished).unwrap();
     let torn = offline::look(&dir, id(1)).unwrap();
     assert!(torn.is_torn && !whole.is_torn, "{torn:?}");
-    assert_eq!(std::fs::read(path).unwrap(), zeros);
+    assert_eq!(std::fs::read(path).unwrap(), unfinished);
     // A synced tail may have been acknowledged, so it must not be dropped silently.
     let cut = &bytes[..bytes.len() - 1];
     std::fs::write(path, cut).unwrap();
@@ -166,7 +166,7 @@ async fn torn_tail_is_reported_and_kept() {
     assert!(matches!(damaged, OfflineError::Log(_)), "{damaged}");
 
     // A torn tail does not prevent recovery from the rest of the log.
-    std::fs::write(path, &zeros).unwrap();
+    std::fs::write(path, &unfinished).unwrap();
     offline::write_snapshot(&dir, id(1), &alone(1), Upto::Last).unwrap();
     offline::drop_covered(&dir, id(1)).unwrap();
     let last = cluster.start(id(1)).await;
