@@ -6,6 +6,10 @@ use std::time::Duration;
 
 use quorate::cli::{World, run};
 
+#[cfg(target_env = "musl")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// How long the exit waits for file operations that nobody awaits any more. Dropping the runtime
 /// would wait for ever on a disk that hangs.
 const EXIT_DEADLINE: Duration = Duration::from_secs(5);
