@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::{Catalogue, FileChange, Keeper, Rules, Services};
 use crate::state::{Answer, Applied, Command, NodeInfo, NodeItems, Query, State};
-use crate::types::NodeId;
+use crate::types::{ErrorKind, NodeId};
 
 /// Contents by directory and name.
 type Files = BTreeMap<(String, String), Vec<u8>>;
@@ -91,6 +91,8 @@ pub(super) struct FakeCatalog {
     pub(super) state: watch::Sender<(u64, State)>,
     /// The error that every request fails with, if set.
     pub(super) failure: Mutex<Option<String>>,
+    /// ACLs deny each write that mentions this text.
+    pub(super) denied: Mutex<Option<&'static str>>,
     /// Every command that was written.
     pub(super) written: Mutex<Vec<Command>>,
     /// How often a node was read.
@@ -102,6 +104,7 @@ impl Default for FakeCatalog {
         Self {
             state: watch::Sender::new((1, State::default())),
             failure: Mutex::default(),
+            denied: Mutex::default(),
             written: Mutex::default(),
             looks: Mutex::default(),
         }
@@ -169,6 +172,10 @@ impl Catalogue for FakeCatalog {
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>> {
         async move {
             self.check()?;
+            let denied = *self.denied.lock().unwrap();
+            if denied.is_some_and(|text| format!("{command:?}").contains(text)) {
+                return Err(ErrorKind::Denied.message(""));
+            }
             let bytes = postcard::to_stdvec(&command).unwrap().len();
             if bytes > 4 << 20 {
                 return Err(format!("a command of {bytes} bytes is too large"));

@@ -486,6 +486,29 @@ async fn rejected_write_is_an_error_until_it_is_repaired() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn denial_is_reported_behind_three_other_refusals() {
+    let world = World::new().await;
+    let names = ["a", "b", "c", "d"];
+    for name in names {
+        world.register(with_ttl(name)).await;
+    }
+    *world.catalog.denied.lock().unwrap() = Some("service:d");
+    for name in names {
+        world.catalog.apply(&Command::Deregister(Deregistration {
+            node: "n1".to_owned(),
+            service_id: Some(name.to_owned()),
+            check_id: None,
+        }));
+        let (services, check) = (&world.services, format!("service:{name}"));
+        let updated = services.update_ttl(&check, Health::Passing, "");
+        updated.await.unwrap();
+    }
+    world.services.synced().await.unwrap_err();
+    let (denied, _advice) = world.services.denied().unwrap();
+    assert!(denied.starts_with("check service:d"), "{denied}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn registration_that_cannot_be_stored_has_no_effect() {
     for folder in [files::SERVICES, files::CHECKS] {
         let world = World::new().await;

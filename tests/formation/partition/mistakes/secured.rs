@@ -96,6 +96,21 @@ impl Scene<'_, '_> {
         *self.agent(n) = self.lane.start(n);
     }
 
+    /// Replaces all servers by blank ones, after the client has seen them fail.
+    async fn replace_servers(&mut self) {
+        for n in SERVERS {
+            self.agent(n).kill().await;
+            std::fs::remove_dir_all(self.lane.world.path(&format!("data-{n}"))).unwrap();
+        }
+        for n in SERVERS {
+            let failed = format!("EventMemberFailed: n{n}");
+            self.agent(4).logged(&failed).await;
+        }
+        for n in SERVERS {
+            *self.agent(n) = self.lane.start(n);
+        }
+    }
+
     async fn put(&mut self, n: u8, path: &str, body: Value) -> Value {
         let path = format!("/v1/{path}?token={ROOT}");
         let (status, text) = self.agent(n).put(&path, &body.to_string()).await;
@@ -142,14 +157,21 @@ pub(super) const MISTAKES: &[Mistake] = &[
         &[(1, &["quorum-lost"]), (4, &["quorum-lost"])]),
     row("all servers lost", |scene| Box::pin(async move {
             scene.enrol().await;
-            for n in SERVERS {
-                scene.agent(n).kill().await;
-                std::fs::remove_dir_all(scene.lane.world.path(&format!("data-{n}"))).unwrap();
-            }
-            for n in SERVERS { scene.agent(4).logged(&format!("EventMemberFailed: n{n}")).await; }
-            for n in SERVERS { *scene.agent(n) = scene.lane.start(n); }
+            scene.replace_servers().await;
         }),
         &[(1, &["cluster-gone", "replace-cluster"])]),
+    row("successor without a record of the client", |scene| Box::pin(async move {
+            scene.enrol().await;
+            let own = scene.agent(1).get_json(&format!("/v1/agent/self?token={ROOT}")).await;
+            let old = own["Stats"]["quorate"]["cluster_id"].as_str().unwrap();
+            scene.replace_servers().await;
+            let recovery = format!("-token={RECOVERY}");
+            let words = ["operator", "raft", "replace-cluster", &recovery, old];
+            eventually("the successor is named", || async {
+                (quorate(&words, Some(scene.agents[0].url(""))).await.code == Some(0)).then_some(())
+            }).await;
+        }),
+        &[(4, &[NOT_READY, "secure-join token create"])]),
     row("new CA while a client is off", |scene| Box::pin(async move {
             scene.enrol().await;
             scene.agent(4).kill().await;
