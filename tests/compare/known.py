@@ -36,6 +36,7 @@ FORM: list[Row] = [
     ),
     ("the reset index", "bootstrap", r"reset index: \d+.* != .*reset index: \d+"),
     ("before `?node-meta` and `?tag`", "node-meta|tag=|acl/token", r'ACLs: "\(absent\)" != "true"'),
+    ("a token other than `anonymous`", "token=anonymous", r'ACLs: "true" != "\(absent\)"'),
     ("built-in and templated policies", "acl/", r"\.ExpandedPolicies\[\]\.|A built-in policy"),
     ("the agent that was asked", "expanded", r"\.(ResolvedByAgent|NamespaceDefault\w+): "),
     (
