@@ -290,7 +290,7 @@ impl Issuer {
         admission.token = links.map(|links| node_token(request, links, now_ms));
         // A stranger must not be able to fill the log with refusals.
         let state = self.raft.shared_state();
-        let holder = |name: &NodeName| self.holder(name, (request, caller), &method);
+        let holder = |name: &NodeName| self.holder(name, request, caller, &method);
         let origin = self.origin(request, &own);
         let replaced = decide::admit(state.enrolment(), &mut admission, origin, holder);
         let replaced = replaced.map_err(refused)?;
@@ -398,12 +398,7 @@ impl Issuer {
         }
     }
 
-    fn holder(
-        &self,
-        name: &NodeName,
-        (request, caller): (&Request, Caller),
-        by: &Method,
-    ) -> Holder {
+    fn holder(&self, name: &NodeName, request: &Request, caller: Caller, by: &Method) -> Holder {
         let (named, state) = (self.gossip.named(name.as_str()), self.raft.shared_state());
         let record = state.enrolment().record(name.as_str());
         // With `auto_encrypt` the joiner has the gossip key, and needs no enrolment to be a member.

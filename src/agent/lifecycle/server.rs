@@ -40,7 +40,8 @@ pub(super) async fn datacenters(
     role: Option<&ServerRole>,
     config: &AgentConfig,
     base: &Base,
-    (gossip, tls): (&Gossip, &Tls),
+    gossip: &Gossip,
+    tls: &Tls,
 ) -> Result<Option<Arc<Datacenters>>, AgentError> {
     let Some(role) = role else { return Ok(None) };
     let inputs = datacenters::Inputs {

@@ -91,7 +91,7 @@ pub(crate) async fn start(
     let joiner = Box::pin(open_joiner(&config, &base, &io, [&tls, &https])).await?;
     let role = server.as_ref().map(|it| &it.role);
     let gossip = gossip::start(&config, &base, role, joiner.as_deref()).await?;
-    let datacenters = server::datacenters(role, &config, &base, (&gossip, &tls)).await?;
+    let datacenters = server::datacenters(role, &config, &base, &gossip, &tls).await?;
     unless_disk_full(write_pid(&config), config.mode)?;
     let (tasks, panics) = Tasks::new();
     let (end, ends) = mpsc::channel(4);

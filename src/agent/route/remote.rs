@@ -91,7 +91,7 @@ impl Router {
                 return Attempt::Retry(NodeError::NoLeader);
             }
         };
-        conclude(wan, (name, to), request, answer)
+        conclude(wan, name, to, request, answer)
     }
 
     /// Serves a request that needs no leader, but other servers.
@@ -106,7 +106,7 @@ impl Router {
             (WanRequest::List, Some(wan)) => Attempt::Answer(Response::Datacenters(wan.listed())),
             (WanRequest::Relay(relay), _) => self.relay(local, **relay, deadline).await,
             (WanRequest::Failover(failover), Some(wan)) => {
-                match Box::pin(self.fail_over((local, wan), caller, failover)).await {
+                match Box::pin(self.fail_over(local, wan, caller, failover)).await {
                     Ok(found) => Attempt::Answer(Response::FailedOver(Box::new(found))),
                     Err(error) => classify(Response::Failed(error)),
                 }
@@ -142,7 +142,8 @@ impl Router {
     /// Runs a prepared query in other datacenters, until one has instances.
     async fn fail_over(
         &self,
-        (local, wan): (&Local, &Datacenters),
+        local: &Local,
+        wan: &Datacenters,
         caller: &ApiCaller,
         failover: &Failover,
     ) -> Result<FailedOver, NodeError> {
@@ -210,7 +211,8 @@ async fn definition(local: &Local, failover: &Failover) -> Option<PreparedQuery>
 /// Classifies what came back from another datacenter, and tells the table.
 fn conclude(
     wan: &Datacenters,
-    (name, to): (Datacenter, SocketAddr),
+    name: Datacenter,
+    to: SocketAddr,
     request: &Request,
     answer: Result<bytes::Bytes, RpcError>,
 ) -> Attempt {

@@ -78,7 +78,7 @@ impl Router {
             Payload::Local(data) => Some(data),
             Payload::Inline(bytes) => Some(Selected::from_wire(&bytes)?),
             Payload::Stored { at, id, len } => {
-                Some(Box::pin(self.fetch(caller, (at, id), len)).await?)
+                Some(Box::pin(self.fetch(caller, at, id, len)).await?)
             }
         }))
     }
@@ -86,7 +86,8 @@ impl Router {
     async fn fetch(
         &self,
         caller: &ApiCaller,
-        (at, id): (SocketAddr, u64),
+        at: SocketAddr,
+        id: u64,
         len: usize,
     ) -> Result<Arc<Selected>, NodeError> {
         let _held = self.workers.reserve(len)?;

@@ -238,7 +238,7 @@ fn serve(
             let cleaned = clean(rest).and_then(|cleaned| decode_path(&cleaned));
             let rest = path.strip_prefix(endpoint.path).unwrap_or_default();
             let ((head, body), rest) = (request.into_parts(), rest.to_owned());
-            let mut request = ApiRequest::new((&head, body), rest, params, rand::random());
+            let mut request = ApiRequest::new(&head, body, rest, params, rand::random());
             // The response reuses the request's header map, and hyper recycles that for the next
             // request. This saves the largest allocation. A blocking query frees its map instead.
             if !request.params.has("index") {

@@ -249,7 +249,8 @@ impl ApiRequest {
     /// Wraps a request for a handler. `rest` is the decoded path after the endpoint's prefix, such
     /// as `a/b` for `/v1/kv/a/b`.
     pub(in crate::http) fn new(
-        (parts, body): (&Parts, Body),
+        parts: &Parts,
+        body: Body,
         rest: String,
         params: Params,
         random: f64,

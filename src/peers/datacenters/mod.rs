@@ -313,8 +313,10 @@ impl Table {
     pub(crate) fn admit(
         &mut self,
         own: ClusterId,
-        (claim, listing): (&Claim, Option<&Listing>),
-        (now, now_ms): (Duration, u64),
+        claim: &Claim,
+        listing: Option<&Listing>,
+        now: Duration,
+        now_ms: u64,
     ) -> Result<(), Rejection> {
         self.judge(own, claim)?;
         let Some(listing) = listing else {

@@ -57,7 +57,7 @@ fn servers(name: u8, cluster: u8) -> Vec<Member> {
 }
 
 fn admit(table: &mut Table, claim: &Claim, listing: &Listing) -> Result<(), Rejection> {
-    table.admit(OWN, (claim, Some(listing)), (at(0), 1_000))
+    table.admit(OWN, claim, Some(listing), at(0), 1_000)
 }
 
 fn listing(name: u8, cluster: u8) -> Listing {
@@ -140,8 +140,8 @@ fn report_of_a_third_datacenter_is_only_tried_with_backoff_and_without_a_warning
 #[test]
 fn own_servers_share_pins_and_the_earlier_one_wins() {
     let (mut table, mut neighbour) = (linked(&[2]), linked(&[3]));
-    let earlier = (&claim(2, 9), Some(&listing(2, 9)));
-    neighbour.admit(OWN, earlier, (at(0), 999)).unwrap();
+    let earlier = neighbour.admit(OWN, &claim(2, 9), Some(&listing(2, 9)), at(0), 999);
+    earlier.unwrap();
     let (ours, theirs) = (
         table.listing(vec![], at(0)),
         neighbour.listing(vec![], at(0)),

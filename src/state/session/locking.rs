@@ -95,7 +95,7 @@ impl State {
                 count: old.count.saturating_add(1),
             },
         };
-        self.write_locked(index, (key, content), (old, lock), changes)
+        self.write_locked(index, (key, content), old, lock, changes)
     }
 
     /// Writes a key and releases its lock; `Mismatch` if the session does not hold the lock.
@@ -114,14 +114,15 @@ impl State {
             session: None,
             count: old.count,
         };
-        self.write_locked(index, (key, content), (old, free), changes)
+        self.write_locked(index, (key, content), old, free, changes)
     }
 
     fn write_locked(
         &mut self,
         index: u64,
         (key, content): KeyWrite<'_>,
-        (old, lock): (Lock, Lock),
+        old: Lock,
+        lock: Lock,
         changes: &mut Changes,
     ) -> Applied {
         self.kv.set(index, key, content, None);

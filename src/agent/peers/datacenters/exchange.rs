@@ -170,7 +170,8 @@ impl Datacenters {
     async fn exchange(
         &self,
         own: ClusterId,
-        (name, pool): (&Datacenter, &Pool),
+        name: &Datacenter,
+        pool: &Pool,
         to: &Contact,
     ) -> Result<(Met, SocketAddr), Failure> {
         let began = Instant::now();
@@ -188,7 +189,7 @@ impl Datacenters {
             if !is_trusted && !table.knows(&claim, to.addr) {
                 return Err(Rejection::Key);
             }
-            table.admit(own, (&claim, welcome.listing.as_ref()), (now, now_ms))
+            table.admit(own, &claim, welcome.listing.as_ref(), now, now_ms)
         });
         let met = Met {
             name: greeting.name,
@@ -212,7 +213,7 @@ impl Datacenters {
         };
         to.name = Some(name.clone());
         let pool = self.pools(&name).small;
-        Ok(self.exchange(own, (&name, &pool), to).await?.0)
+        Ok(self.exchange(own, &name, &pool, to).await?.0)
     }
 
     /// Exchanges tables, and records the outcome.
@@ -226,9 +227,7 @@ impl Datacenters {
     /// Exchanges tables with a server of this cluster, at its LAN address.
     pub(super) async fn ask_neighbour(&self, (id, to): (NodeId, Contact)) {
         let Some(own) = self.cluster() else { return };
-        let met = self
-            .exchange(own, (&self.own, &self.inputs.pool), &to)
-            .await;
+        let met = self.exchange(own, &self.own, &self.inputs.pool, &to).await;
         let mut neighbours = lock(&self.neighbours);
         let known = neighbours.asked.entry(id).or_default();
         if let Ok((met, addr)) = met {

@@ -102,7 +102,8 @@ impl Agreement {
         &self,
         own: Own,
         leader: SocketAddr,
-        (gossip, pool): (&Gossip, &Pool),
+        gossip: &Gossip,
+        pool: &Pool,
     ) -> Comparison {
         let (members, own_id) = (gossip.servers(), gossip.own().node_id);
         let before = lock(&self.others).clone();

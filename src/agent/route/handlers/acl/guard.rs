@@ -128,7 +128,7 @@ impl Guard {
             recorded: state.acls().default_policy(),
         };
         drop(state);
-        Some(self.agreement.compare(own, leader, (gossip, pool)).await)
+        Some(self.agreement.compare(own, leader, gossip, pool).await)
     }
 
     /// Whether another server enforces ACLs, if it has said so.

@@ -141,7 +141,7 @@ fn bind_all(acls: &Acls, method: &str, claims: &Claims, datacenter: &str) -> Lin
     for object in acls.all(Kind::BindingRule) {
         if let Body::BindingRule(rule) = &object.body
             && rule.auth_method.eq_ignore_ascii_case(method)
-            && let Err(error) = bind(acls, rule, (claims, datacenter), &mut links)
+            && let Err(error) = bind(acls, rule, claims, datacenter, &mut links)
         {
             warn!(target: "agent.acl", rule = object.id, error, "skipping binding rule");
         }
@@ -152,7 +152,8 @@ fn bind_all(acls: &Acls, method: &str, claims: &Claims, datacenter: &str) -> Lin
 fn bind(
     acls: &Acls,
     rule: &BindingRule,
-    (claims, datacenter): (&Claims, &str),
+    claims: &Claims,
+    datacenter: &str,
     links: &mut Links,
 ) -> Result<(), String> {
     if !claims.matches(&rule.selector)? {
