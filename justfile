@@ -156,6 +156,10 @@ life *ARGS:
 load *ARGS:
     cargo bench --profile dist {{small}} --bench load -- {{ARGS}}
 
+# Measure writes, reads and watchers beside etcd; needs Go: just etcd -quorate PATH -etcd PATH [-consul PATH] [-runs 3]
+etcd *ARGS:
+    go run -C tests/bench/etcd . {{ARGS}}
+
 # Measure large catalogs, thousands of watchers and large snapshots: just scale --size 20000 --only reads --beside PROGRAM
 scale *ARGS:
     cargo bench --profile dist {{small}} --bench scale -- {{ARGS}}
