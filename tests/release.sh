@@ -9,7 +9,9 @@ trap 'kill "${agents[@]}" 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
 out=$(realpath -m "${2:-$dir/out}")
 # Compressing a debug build would take minutes.
 [[ $# == 2 ]] || export DPKG_DEB_COMPRESSOR_TYPE=none
-strip -o "$dir/stripped" "${1:?the path of the program}"
+# shellcheck source=config/release/machine
+source "$(dirname "$0")/../config/release/machine" "${1:?the path of the program}"
+"${emulator:+$machine-linux-gnu-}strip" -o "$dir/stripped" "$1"
 read -r -d '' _ archive _ package < <("$(dirname "$0")/../config/release/pack" "$dir/stripped" "$out") || true
 
 cd "$out"
@@ -24,12 +26,12 @@ diff --recursive manual package/usr/share/doc/quorate/manual
 # Addresses of this run's own, so that the default ports are free.
 net=127.$((100 + $$ / 256 % 100)).$(($$ % 256))
 for n in 1 2 3; do
-    ./quorate agent -server -bootstrap-expect 3 -node "s$n" -data-dir "data$n" -bind "$net.$n" -client "$net.$n" -retry-join "$net.1" >"$n.log" 2>&1 &
+    "${emulator[@]}" ./quorate agent -server -bootstrap-expect 3 -node "s$n" -data-dir "data$n" -bind "$net.$n" -client "$net.$n" -retry-join "$net.1" >"$n.log" 2>&1 &
     agents+=($!)
 done
-until ./quorate kv put -http-addr "$net.2:8500" greeting hello 2>/dev/null; do
+until "${emulator[@]}" ./quorate kv put -http-addr "$net.2:8500" greeting hello 2>/dev/null; do
     ((SECONDS < 180)) || { tail ./*.log && exit 1; }
     sleep 0.2
 done
-[[ $(./quorate kv get -http-addr "$net.3:8500" greeting) == hello ]]
+[[ $("${emulator[@]}" ./quorate kv get -http-addr "$net.3:8500" greeting) == hello ]]
 echo "ok: $archive forms a cluster"
