@@ -222,10 +222,10 @@ mod tests {
 
     #[tokio::test]
     async fn ipv4_wildcard_serves_ipv6_loopback_and_all_of_ipv6_only_if_that_is_advertised() {
-        if TcpListener::bind("[::1]:0").await.is_err() {
-            return;
-        }
-        for (advertised, first) in [("127.0.0.1", "0.0.0.0"), ("::1", "::")] {
+        // On a machine without IPv6, the wildcard must still serve IPv4.
+        let has_ipv6 = TcpListener::bind("[::1]:0").await.is_ok();
+        let rows = [("127.0.0.1", "0.0.0.0")].into_iter();
+        for (advertised, first) in rows.chain(has_ipv6.then_some(("::1", "::"))) {
             let advertise = format!("--advertise={advertised}");
             let flags = [
                 "--bind=0.0.0.0",
@@ -241,7 +241,7 @@ mod tests {
                 assert_eq!(addr.ip().to_string(), first);
                 let connect = |host| tokio::net::TcpStream::connect((host, addr.port()));
                 connect("127.0.0.1").await.unwrap();
-                connect("::1").await.unwrap();
+                assert_eq!(connect("::1").await.is_ok(), has_ipv6);
             }
             agent.stop().await;
         }
