@@ -227,7 +227,8 @@ async fn corrupt_file_error_names_file_and_remedy() {
     for file in &files {
         let good = fs::read(file).unwrap();
         let mut flipped = good.clone();
-        let middle = flipped.len() / 2;
+        // Zeros pad the log of a server that was killed.
+        let middle = good.iter().rposition(|byte| *byte != 0).unwrap() / 2;
         flipped[middle] ^= 0x80;
         // Corrupt the log with a bit flip instead; log truncation is tested separately.
         let half = if *file == log {
