@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -75,7 +76,7 @@ func main() {
 		}
 		fmt.Println()
 	}
-	fmt.Printf("\nOne write and fsync of this disk: %.2f ms\n", syncMillis())
+	fmt.Printf("\nThe disk alone, for three servers: %.0f fsyncs/s\n", syncRate())
 }
 
 func key(n int) string { return fmt.Sprintf("load/%08d", n) }
@@ -137,18 +138,23 @@ func (c *cluster) wakeWatchers() float64 {
 	return median(times)
 }
 
-// syncMillis returns the median time of appending a value to a file and syncing it.
-func syncMillis() float64 {
-	file := must(os.CreateTemp("", "sync"))
-	defer os.Remove(file.Name())
-	var times []float64
-	for range 301 {
-		began := time.Now()
-		must(file.WriteString(value))
-		check(file.Sync())
-		times = append(times, time.Since(began).Seconds()*1e3)
+// syncRate returns how often per second this disk can sync a small write for each of three servers.
+// No program can serve a single caller faster.
+func syncRate() float64 {
+	var syncs atomic.Int64
+	var group sync.WaitGroup
+	for range 3 {
+		file := must(os.CreateTemp("", "sync"))
+		defer os.Remove(file.Name())
+		group.Go(func() {
+			for began := time.Now(); time.Since(began) < 2*window; syncs.Add(1) {
+				must(file.WriteAt([]byte(value), 0))
+				check(syscall.Fdatasync(int(file.Fd())))
+			}
+		})
 	}
-	return median(times)
+	group.Wait()
+	return float64(syncs.Load()) / 3 / (2 * window).Seconds()
 }
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
