@@ -1,15 +1,16 @@
 //! The three servers that many clients join. With `--secure`, the cluster has mutual TLS and a
 //! gossip key, and the clients enrol with a join token.
 
-use crate::rows::Program;
+use crate::rows::{Program, option};
 use crate::support::{self, Agent, World};
 
-/// The command prefix that gives servers the `Nice=` priority of `config/quorate-server.service`.
-const NICE: &str = "nice -n -10";
+/// The `Nice=` priority of `config/quorate-server.service`. `--nice` sets another.
+const NICE: &str = "-10";
 
 /// Three servers, as the unit in `config/` starts them. `log` replaces the flag with the log level.
 pub(crate) fn start_servers(world: &World, program: &Program, log: Option<&str>) -> Vec<Agent> {
     let secure = is_secure().then(|| secure_settings(world));
+    let nice = option("--nice");
     let start = |n| {
         let mut flags = world.flags(n);
         flags.retain(|flag| log.is_none() || !flag.starts_with("-log-level="));
@@ -17,8 +18,13 @@ pub(crate) fn start_servers(world: &World, program: &Program, log: Option<&str>)
         flags.extend(secure.clone());
         flags.extend(["-server", "-bootstrap-expect=3"].map(String::from));
         flags.extend(world.list(1..=3));
-        let nice = NICE.split(' ').chain([&*program.path]).map(String::from);
-        Agent::launch(nice.collect(), world.addr(n), flags, Vec::new())
+        let nice = ["nice", "-n", nice.as_deref().unwrap_or(NICE), &program.path];
+        Agent::launch(
+            nice.map(String::from).into(),
+            world.addr(n),
+            flags,
+            Vec::new(),
+        )
     };
     (1..=3).map(start).collect()
 }

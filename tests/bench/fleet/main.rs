@@ -30,7 +30,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Resource, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit, setpriority_process, setrlimit};
 use tokio::time::sleep;
 
 use player::Player;
@@ -46,6 +46,8 @@ const PATIENCE: Duration = Duration::from_mins(2);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Gossip is quiet once an agent sends fewer bytes than this in a second. One with news sends more.
 const QUIET_BYTES: f64 = 3_000.0;
+/// A shorter lull may be followed by the exchanges of lists that end a burst.
+const QUIET_FOR: Duration = Duration::from_secs(10);
 /// The servers log which members they have marked as failed.
 const LOG: &str = "-log-level=info";
 
@@ -98,6 +100,8 @@ async fn real(program: &Program, count: u32) -> Figures {
     let places = worlds
         .iter()
         .flat_map(|it| (1..=PER_WORLD).map(move |n| (it, n)));
+    // Otherwise the first clients would keep this program from starting the others.
+    setpriority_process(None, -15).unwrap();
     let (started, bytes_before) = (Instant::now(), loopback_bytes());
     let mut clients = Vec::new();
     for (number, (world, n)) in (0..count).zip(places) {
@@ -105,7 +109,13 @@ async fn real(program: &Program, count: u32) -> Figures {
         flags.retain(|flag| !flag.starts_with("-node="));
         flags.push(format!("-node=client-{number}"));
         flags.extend_from_slice(&joins);
-        clients.push(Agent::start_program(&program.path, world.addr(n), flags));
+        let usual_priority = ["nice", "-n", "15", &program.path].map(String::from);
+        clients.push(Agent::launch(
+            usual_priority.into(),
+            world.addr(n),
+            flags,
+            Vec::new(),
+        ));
         tokio::task::yield_now().await;
     }
     let mut listed = 0;
@@ -114,9 +124,20 @@ async fn real(program: &Program, count: u32) -> Figures {
         listed = listed.max(servers[0].catalog().await.len().saturating_sub(3));
     }
     let (took, agents) = (started.elapsed(), f64::from(count + 3));
-    while started.elapsed() < took + PATIENCE && bytes_per_second().await > QUIET_BYTES * agents {}
-    let (calm, bytes) = (started.elapsed(), loopback_bytes() - bytes_before);
-    let cpu: Duration = clients.iter().map(exact_cpu_time).sum();
+    let spent = || {
+        let cpu: Duration = clients.iter().map(exact_cpu_time).sum();
+        (started.elapsed(), loopback_bytes() - bytes_before, cpu)
+    };
+    let mut quiet = None;
+    while started.elapsed() < took + PATIENCE {
+        if bytes_per_second().await > QUIET_BYTES * agents {
+            quiet = None;
+        } else if quiet.get_or_insert_with(spent).0 + QUIET_FOR < started.elapsed() {
+            break;
+        }
+    }
+    let (calm, bytes, cpu) = quiet.unwrap_or_else(spent);
+    setpriority_process(None, 0).unwrap();
     let last = clients.last().unwrap();
     let rows = [
         ("in the catalog", number(listed)),
