@@ -14,12 +14,18 @@ const WORST: u8 = 8;
 /// the last survivor, which should report its peers as failed within about ten seconds.
 const WORST_BY_NETWORK: u8 = 3;
 
+/// The overload that slows probes by one period. One bad second stays below it.
+const OVERLOAD_STEP: u8 = 4;
+
 /// A score of self-doubt. Each second it rises by one if a timer fired late, if several members
 /// are silent and nobody else was heard, or if this agent had to refute an accusation. Otherwise it
 /// falls by one.
 #[derive(Debug, Default)]
 pub(super) struct Health {
     score: u8,
+    /// Rises in each second with a late timer or false suspicions, and otherwise falls more slowly.
+    overload: u8,
+    had_false_suspicions: bool,
     was_late: bool,
     has_heard: bool,
     /// This agent's renewal and incarnation at the last tick. Each refutation changes them.
@@ -31,8 +37,19 @@ impl Health {
         self.score
     }
 
+    /// How many times longer probes take. On overloaded machines, answers are late too, and the
+    /// false suspicions would add to the load.
+    pub(super) fn slowdown(&self) -> u32 {
+        1 + u32::from(self.overload / OVERLOAD_STEP)
+    }
+
     pub(super) fn note_delay(&mut self, delay: Duration) {
         self.was_late |= delay > LATE;
+    }
+
+    /// Records that several members have refuted suspicions within a second.
+    pub(super) const fn note_false_suspicions(&mut self) {
+        self.had_false_suspicions = true;
     }
 
     /// Records that something has arrived from another machine.
@@ -44,6 +61,15 @@ impl Health {
     pub(super) fn tick(&mut self, suspects: usize, refutations: (u32, u16)) {
         let is_cut_off = !std::mem::take(&mut self.has_heard) && suspects > 1;
         let was_accused = std::mem::replace(&mut self.refutations, refutations) != refutations;
+        let change = if std::mem::take(&mut self.had_false_suspicions) || self.was_late {
+            OVERLOAD_STEP.cast_signed() - 1
+        } else {
+            -1
+        };
+        self.overload = self
+            .overload
+            .saturating_add_signed(change)
+            .min(WORST * OVERLOAD_STEP);
         let step = if std::mem::take(&mut self.was_late) {
             1
         } else if is_cut_off || was_accused {
@@ -69,6 +95,21 @@ mod tests {
             }
             assert_eq!(health.score(), expected);
         }
+    }
+
+    #[test]
+    fn probes_slow_down_only_while_timers_keep_being_late() {
+        let mut health = Health::default();
+        let mut after = |seconds, delay| {
+            for _ in 0..seconds {
+                health.note_delay(delay);
+                health.tick(9, (0, 0));
+            }
+            health.slowdown()
+        };
+        assert_eq!(after(1, LATE * 2), 1);
+        assert_eq!(after(20, LATE * 2), u32::from(WORST) + 1);
+        assert_eq!(after(30, Duration::ZERO), 1);
     }
 
     #[test]

@@ -41,8 +41,11 @@ pub(crate) use payload::read_news;
 pub(crate) use suspicion::Check;
 pub(crate) use swim::{Phase, Rejected};
 
-/// How many failed servers an agent contacts when it rejoins: all voters of a usual cluster, and
-/// some that were replaced.
+/// From this many members on, gossip saves datagrams during a burst of joins or of false suspicions.
+pub(crate) const LARGE: usize = 64;
+
+/// How many servers an agent contacts at once: all voters of a usual cluster, and some that were
+/// replaced.
 const SERVERS_CONTACTED: usize = 8;
 
 /// The failure detector of one agent.
@@ -139,7 +142,7 @@ impl Detector {
             self.suspect(now, &silent);
         }
         self.timers
-            .set(now + self.tuning.probe_timeout, Due::IndirectProbe);
+            .set(now + self.probe_timeout(), Due::IndirectProbe);
         self.is_probing = false;
     }
 
@@ -154,7 +157,7 @@ impl Detector {
 
     /// Does the periodic work. Called once a second.
     pub(crate) fn tick(&mut self, now: Instant, is_probing: bool) {
-        let period = self.tuning.probe_period;
+        let period = self.probe_period();
         if period <= TICK || now >= self.ring_started + period {
             self.probe_ring(now, is_probing);
         }
@@ -162,6 +165,10 @@ impl Detector {
         let own = table.list.get(table.list.own().node_id);
         let refutations = own.map_or((0, 0), |own| (own.renewal, own.incarnation));
         drop(table);
+        let refuted = std::mem::take(&mut self.swim.refutations);
+        if refuted > 1 && self.swim.size() >= LARGE {
+            self.health.note_false_suspicions();
+        }
         self.health.tick(self.suspicions.len(), refutations);
         // A suspicion that has outlived every timeout was refuted unheard, and supports no verdict.
         let kept = self.tuning.hung.saturating_mul(2);
@@ -182,7 +189,7 @@ impl Detector {
             self.suspect(now, &member);
         }
         let is_suspect = |node_id| self.suspicions.contains_key(&node_id);
-        let retry = now + self.tuning.probe_timeout;
+        let retry = now + self.probe_timeout();
         self.ring = RingProbe::start(&self.table.lock().list, retry, is_suspect);
         if let Some(member) = self.ring.awaited() {
             self.swim.ping(member, None);
@@ -266,13 +273,13 @@ impl Detector {
         now: Instant,
         is_list_changed: bool,
     ) -> Vec<(SocketAddr, Vec<u8>)> {
-        if is_list_changed {
+        if is_list_changed && !self.swim.is_in_burst {
             self.swim.pace.start_quick_rounds();
         }
         self.swim.gossip_if_due(now);
         if !self.is_probing && self.swim.size() > 1 {
             self.is_probing = true;
-            self.timers.set(now + self.tuning.probe_period, Due::Probe);
+            self.timers.set(now + self.probe_period(), Due::Probe);
         }
         let mut payloads = std::mem::take(&mut self.swim.payloads);
         if let Some(coordinates) = &mut self.coordinates {
@@ -353,6 +360,14 @@ impl Detector {
             let down = Member::new(*member.id(), member.incarnation(), State::Down);
             self.swim.apply(&down);
         }
+    }
+
+    fn probe_period(&self) -> Duration {
+        self.tuning.probe_period * self.health.slowdown()
+    }
+
+    fn probe_timeout(&self) -> Duration {
+        self.tuning.probe_timeout * self.health.slowdown()
     }
 
     fn timeouts(&self) -> Timeouts {

@@ -27,10 +27,15 @@ const SHORTS_MAX: usize = 5;
 /// give only two transmissions, so one lost datagram could make a member miss the update.
 const TRANSMISSIONS_MIN: u32 = 10;
 
+/// Reaches nineteen members in twenty.
+const BULK_TRANSMISSIONS: u32 = 3;
+
 /// What it costs if a member misses an update. If every agent sends it `t` times, that happens to
 /// one member in `e^t`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Urgency {
+    /// Another client's announcement during a burst of joins, which ends with an exchange of lists.
+    Bulk,
     /// A client's announcement. These are most of all gossip, and the next exchange of lists
     /// supplies one that was missed.
     Low,
@@ -43,12 +48,11 @@ pub(super) enum Urgency {
 pub(super) fn transmissions(spread: &Spread, members: usize, urgency: Urgency) -> u32 {
     let doublings = members.checked_ilog2().unwrap_or(0);
     let usual = match urgency {
-        Urgency::Low => doublings + 2,
-        Urgency::High => doublings * 3,
+        Urgency::Bulk => BULK_TRANSMISSIONS,
+        Urgency::Low => (doublings + 2).max(TRANSMISSIONS_MIN),
+        Urgency::High => (doublings * 3).max(TRANSMISSIONS_MIN),
     };
-    let scaled = usual
-        .max(TRANSMISSIONS_MIN)
-        .saturating_mul(spread.retransmit_mult);
+    let scaled = usual.saturating_mul(spread.retransmit_mult);
     (scaled / Spread::default().retransmit_mult).clamp(1, u8::MAX.into())
 }
 

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::pace::{Pace, Urgency, transmissions};
 use super::payload::{PREFIX_BYTES, add_item, add_states, encode};
 use super::queue::Queue;
+use super::{LARGE, SERVERS_CONTACTED};
 use crate::gossip::config::Spread;
 use crate::gossip::identity::Identity;
 use crate::gossip::table::{Entry, SharedTable};
@@ -51,7 +52,12 @@ pub(crate) struct Swim {
     pub(super) payloads: Vec<(SocketAddr, Vec<u8>)>,
     /// Whether this agent has just rejoined after being declared down.
     pub(super) has_rejoined: bool,
+    /// How many refutations of other members this agent has heard since the detector last looked.
+    pub(super) refutations: usize,
     pub(super) pace: Pace,
+    /// Whether many clients are joining a large cluster. Their announcements are then relayed
+    /// slowly and only a few times.
+    pub(crate) is_in_burst: bool,
     table: SharedTable,
     rng: StdRng,
     spread: Spread,
@@ -75,7 +81,9 @@ impl Swim {
         Self {
             payloads: Vec::new(),
             has_rejoined: false,
+            refutations: 0,
             pace: Pace::new(now),
+            is_in_burst: false,
             table,
             rng,
             spread: Spread::default(),
@@ -297,6 +305,8 @@ impl Swim {
         if *update.id() != self.identity() {
             let is_new = self.table.lock().merge_state(update);
             if is_new {
+                self.refutations +=
+                    usize::from(update.state() == State::Alive && update.incarnation() > 0);
                 self.broadcast_state(update);
             }
             return;
@@ -338,11 +348,20 @@ impl Swim {
     pub(crate) fn broadcast_state(&mut self, state: &Member<Identity>) {
         let times = transmissions(&self.spread, self.size(), Urgency::High);
         self.states.add(state.id().node_id, encode(state), times);
+        if self.is_in_burst {
+            self.pace.start_quick_rounds();
+        }
     }
 
     /// Queues `news` to be gossiped.
     pub(crate) fn broadcast(&mut self, news: &News) {
+        let own = self.identity().node_id;
         let (key, urgency) = match news {
+            News::Says { says, .. }
+                if says.server().is_none() && self.is_in_burst && says.node_id != own =>
+            {
+                ((says.node_id, false), Urgency::Bulk)
+            }
             News::Says { says, .. } if says.server().is_none() => {
                 ((says.node_id, false), Urgency::Low)
             }
@@ -351,8 +370,31 @@ impl Swim {
         };
         if let Some(bytes) = encode_news(news) {
             let times = transmissions(&self.spread, self.size(), urgency);
+            if key == (own, false) && self.size() >= LARGE {
+                self.tell_servers(&bytes);
+            }
             self.news.add(key, bytes, times);
-            self.pace.start_quick_rounds();
+            if urgency != Urgency::Bulk {
+                self.pace.start_quick_rounds();
+            }
+        }
+    }
+
+    /// Sends news straight to the servers, which must not miss it during a burst.
+    fn tell_servers(&mut self, news: &[u8]) {
+        let table = self.table.lock();
+        let servers = table.list.servers().filter(|it| !it.is_down());
+        let servers: Vec<Identity> = servers
+            .map(Entry::identity)
+            .take(SERVERS_CONTACTED)
+            .collect();
+        drop(table);
+        let own = self.identity();
+        for server in servers.into_iter().filter(|it| *it != own) {
+            self.send_with(server, Message::Gossip, &[]);
+            if let Some((_, payload)) = self.payloads.last_mut() {
+                add_item(payload, news);
+            }
         }
     }
 

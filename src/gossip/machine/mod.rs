@@ -32,7 +32,7 @@ use super::call::Call;
 use super::config::Tuning;
 use super::conflict_log::SeenConflict;
 use super::counters::Counters;
-use super::detector::{Check, Detector, Phase, read_news};
+use super::detector::{Check, Detector, LARGE, Phase, read_news};
 use super::error::GossipError;
 use super::identity::Identity;
 use super::keys::{Keys, ShownKeys};
@@ -111,6 +111,8 @@ impl Machine {
     /// datagrams to send, is collected in `self.effects`.
     fn step<T>(&mut self, now: Instant, change: impl FnOnce(&mut Self) -> T) -> T {
         self.table.lock().set_now(now);
+        let size = self.detector.swim.size();
+        self.detector.swim.is_in_burst = size >= LARGE && self.schedule.is_in_burst(size);
         let result = change(self);
         while self.run_pending(now) {}
         let is_changed = self.table.lock().list.take_changed();
@@ -120,7 +122,7 @@ impl Machine {
         let payloads = self.detector.flush(now, is_changed);
         if !self.is_ambiguous(now) {
             if self.detector.swim.backlog() == 0 && self.detector.swim.phase() == Phase::Member {
-                let call = self.schedule.after_burst(&self.table.lock().list);
+                let call = self.schedule.after_burst(now, &self.table.lock().list);
                 self.effects.calls.extend(call);
             }
             for (to, payload) in payloads {
@@ -202,7 +204,7 @@ impl Machine {
                 .for_each(|it| self.admission.defer_news(it));
         }
         let changed = self.admission.apply_news(&mut self.table.lock(), news);
-        self.schedule.heard += changed.len();
+        self.schedule.hear(now, changed.len());
         for node_id in changed {
             self.detector.swim.broadcast_member(node_id);
         }
@@ -304,7 +306,10 @@ impl Machine {
                 admission: &mut this.admission,
                 report: &mut this.report,
             });
-            this.schedule.was_behind |= this.detector.swim.size() > before + TAUGHT_MAX;
+            if this.detector.swim.size() > before + TAUGHT_MAX {
+                this.schedule.was_behind = true;
+                this.schedule.hear(now, 1);
+            }
             result
         })
     }

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::gossip::call::{Call, FollowUps};
 use crate::gossip::config::TICK;
+use crate::gossip::detector::LARGE;
 use crate::gossip::identity::Identity;
 use crate::gossip::table::{Entry, List};
 use crate::types::MemberStatus;
@@ -32,6 +33,10 @@ const REJOINED_FOR: Duration = Duration::from_mins(1);
 
 /// A burst is this many broadcasts, and one more for each so many members.
 const BURST: usize = 8;
+
+/// In a large cluster, a burst has ended after a second without news for each so many members,
+/// but after 2 to 8 s.
+const MEMBERS_PER_CALM: usize = 160;
 
 /// An agent waits a second for each so many members between two exchanges with unknown senders.
 /// These are common while many agents join, and the cost of an exchange grows with the list.
@@ -61,7 +66,8 @@ pub(super) struct Schedule {
     followed_up: Vec<(SocketAddr, Instant)>,
     next_unknown: Instant,
     /// How many new broadcasts have arrived since this agent last began an exchange.
-    pub(super) heard: usize,
+    heard: usize,
+    last_heard: Instant,
     /// Whether a member list has taught this agent many members since then.
     pub(super) was_behind: bool,
 }
@@ -78,6 +84,7 @@ impl Schedule {
             followed_up: Vec::new(),
             next_unknown: now,
             heard: 0,
+            last_heard: now,
             was_behind: false,
             rng,
         }
@@ -118,13 +125,29 @@ impl Schedule {
         list.get(*node_id).filter(|_| is_turn).map(Entry::identity)
     }
 
+    /// Counts new broadcasts.
+    pub(super) fn hear(&mut self, now: Instant, count: usize) {
+        if count > 0 {
+            (self.heard, self.last_heard) = (self.heard + count, now);
+        }
+    }
+
+    /// Whether an exchange is due once gossip has calmed down.
+    pub(super) const fn is_in_burst(&self, size: usize) -> bool {
+        self.was_behind || self.heard >= BURST + size / BURST
+    }
+
     /// Requests an exchange after a burst of joins, or after its own. Call this when gossip has calmed down.
     ///
     /// Only those who were members before it gossip a join. If the cluster has grown fast since,
     /// they were too few to reach everybody. And news that was on its way when this agent joined is
     /// neither in the list that it got, nor sent to it.
-    pub(super) fn after_burst(&mut self, list: &List) -> Option<Call> {
-        if !self.was_behind && self.heard < BURST + list.size() / BURST {
+    pub(super) fn after_burst(&mut self, now: Instant, list: &List) -> Option<Call> {
+        // A large list costs as much as hundreds of datagrams, so a short lull is not enough.
+        let calm =
+            TICK * u32::try_from(list.size() / MEMBERS_PER_CALM).map_or(8, |it| it.clamp(2, 8));
+        let is_lull = list.size() >= LARGE && now < self.last_heard + calm;
+        if is_lull || !self.is_in_burst(list.size()) {
             return None;
         }
         (self.heard, self.was_behind) = (0, false);
@@ -134,6 +157,9 @@ impl Schedule {
     /// Takes the follow-ups that are due. An unknown sender may have to wait.
     pub(super) fn take_due(&mut self, now: Instant, all: &mut FollowUps, size: usize) -> FollowUps {
         let mut due = std::mem::take(all);
+        // The exchange after a burst will bring the unknown senders too.
+        due.unknown
+            .take_if(|_| size >= LARGE && self.is_in_burst(size));
         all.unknown = due.unknown.take_if(|_| now < self.next_unknown);
         if due.unknown.is_some() {
             self.next_unknown = now + TICK * u32::try_from(size / MEMBERS_PER_TICK).unwrap_or(1);

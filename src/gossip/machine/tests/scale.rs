@@ -71,6 +71,22 @@ fn bytes_per_agent_for_one_join_grow_at_most_with_the_logarithm() {
 }
 
 #[test]
+fn burst_of_joins_is_relayed_in_few_datagrams_and_completed_by_lists() {
+    let (before, after) = (70, 140);
+    let mut world = calm(before, before);
+    for n in before + 1..=after {
+        world.start(says(&format!("s{n}"), n));
+        world.exchange(addr(n), addr(1)).unwrap();
+        world.pass(Duration::from_millis(30));
+    }
+    world.pass(Duration::from_secs(8));
+    assert!(world.all_see_all());
+    let each = world.datagrams / u64::from(after);
+    println!("datagrams per agent: {each}");
+    assert!(each < 100, "{each}");
+}
+
+#[test]
 fn work_for_one_change_does_not_grow_with_the_cluster() {
     let [small, large] = [100, 10_000].map(|count| {
         let mut world = calm(2, count);
