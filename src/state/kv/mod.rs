@@ -40,7 +40,7 @@ impl Kv {
         self
     }
 
-    fn put(&mut self, row: Row) {
+    fn put(&mut self, row: &Row) {
         let index = row.modify_index();
         self.rows.0.insert(row.clone());
         self.folders.record_write(&self.rows, row.key(), index);
@@ -72,7 +72,7 @@ impl Kv {
             create_index: old.map_or(index, |row| row.create_index),
             modify_index: index,
         };
-        self.put(Row::new(key, &content));
+        self.put(&Row::new(key, &content));
         self.index = index;
         Applied::Done
     }
@@ -85,7 +85,7 @@ impl Kv {
             create_index: entry.create_index,
             modify_index: entry.modify_index,
         };
-        self.put(Row::new(&entry.key, &content));
+        self.put(&Row::new(&entry.key, &content));
         self.raise_index(entry.modify_index);
     }
 
@@ -129,7 +129,7 @@ impl Kv {
     pub(super) fn touch(&mut self, index: u64, key: &str) {
         if let Some(mut content) = self.content(key) {
             content.modify_index = index;
-            self.put(Row::new(key, &content));
+            self.put(&Row::new(key, &content));
             self.index = index;
         }
     }
