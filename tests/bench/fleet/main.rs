@@ -109,13 +109,8 @@ async fn real(program: &Program, count: u32) -> Figures {
         flags.retain(|flag| !flag.starts_with("-node="));
         flags.push(format!("-node=client-{number}"));
         flags.extend_from_slice(&joins);
-        let usual_priority = ["nice", "-n", "15", &program.path].map(String::from);
-        clients.push(Agent::launch(
-            usual_priority.into(),
-            world.addr(n),
-            flags,
-            Vec::new(),
-        ));
+        let words = ["nice", "-n", "15", &program.path].map(String::from).into();
+        clients.push(Agent::launch(words, world.addr(n), flags, Vec::new()));
         tokio::task::yield_now().await;
     }
     let mut listed = 0;
@@ -128,15 +123,7 @@ async fn real(program: &Program, count: u32) -> Figures {
         let cpu: Duration = clients.iter().map(exact_cpu_time).sum();
         (started.elapsed(), loopback_bytes() - bytes_before, cpu)
     };
-    let mut quiet = None;
-    while started.elapsed() < took + PATIENCE {
-        if bytes_per_second().await > QUIET_BYTES * agents {
-            quiet = None;
-        } else if quiet.get_or_insert_with(spent).0 + QUIET_FOR < started.elapsed() {
-            break;
-        }
-    }
-    let (calm, bytes, cpu) = quiet.unwrap_or_else(spent);
+    let (calm, bytes, cpu) = once_quiet(agents, spent).await;
     setpriority_process(None, 0).unwrap();
     let last = clients.last().unwrap();
     let rows = [
@@ -158,6 +145,24 @@ async fn real(program: &Program, count: u32) -> Figures {
     ];
     rows.map(|(what, value)| (format!("{count} real clients: {what}"), value))
         .into()
+}
+
+/// Returns what `spent` said when gossip became quiet, or after [`PATIENCE`].
+async fn once_quiet<T>(agents: f64, spent: impl Fn() -> T) -> T {
+    let (began, mut quiet) = (Instant::now(), None);
+    while began.elapsed() < PATIENCE {
+        if bytes_per_second().await > QUIET_BYTES * agents {
+            quiet = None;
+        } else if quiet
+            .get_or_insert_with(|| (Instant::now(), spent()))
+            .0
+            .elapsed()
+            > QUIET_FOR
+        {
+            break;
+        }
+    }
+    quiet.map_or_else(&spent, |(_, then)| then)
 }
 
 /// Measures three servers and one client among played clients: idle, and when the leader is killed.
