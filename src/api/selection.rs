@@ -273,13 +273,14 @@ impl Selection {
         authorizer: Option<&Authorizer>,
         limit: usize,
     ) -> usize {
-        let sees_nodes = View::new(authorizer).shows_all(Resource::Node);
+        let view = View::new(authorizer);
+        let sees_nodes = view.shows_all(Resource::Node);
         let mut rows = match &self.subject {
             Subject::ServiceTags if self.is_unfiltered() && sees_nodes => {
                 state.rows_of_service_tags()
             }
             Subject::Owners(_) if sees_nodes => return OWNERS_MAX,
-            Subject::Query(query) => state.rows_read(query, limit),
+            Subject::Query(query) => state.rows_read_for(query, &view, limit),
             _ => state.rows_read(&self.query(), limit),
         };
         if self.needs_nodes() || self.criteria.near.is_some() {

@@ -3,7 +3,7 @@
 //! Callers use this to keep large work away from the threads that run raft and gossip. Counting
 //! stops at the caller's `limit`, so that the estimate itself stays cheap.
 
-use super::acl::Lookup;
+use super::acl::{Lookup, View};
 use super::catalog::lower;
 use super::{ChecksOf, Command, KvVerb, Query, SessionsOf, State, TxnOp};
 use crate::types::Health;
@@ -57,6 +57,16 @@ impl State {
     /// The rows that [`Self::service_tags`] visits.
     pub(crate) fn rows_of_service_tags(&self) -> usize {
         self.tables.catalog.tag_count()
+    }
+
+    /// Like [`Self::rows_read`], for one caller. A listing of keys skips the folders in which the
+    /// caller's rights are the same throughout.
+    pub(crate) fn rows_read_for(&self, query: &Query, view: &View<'_>, limit: usize) -> usize {
+        let Query::KvKeys { prefix, separator } = query else {
+            return self.rows_read(query, limit);
+        };
+        let visited = self.kv.listing(prefix, separator.as_deref(), view);
+        visited.take(limit).count()
     }
 
     /// Like [`Self::rows_read`], for applying a command.

@@ -327,6 +327,20 @@ fn keys_are_cut_at_separator_after_prefix() {
 }
 
 #[test]
+fn listing_visits_one_key_of_each_folder() {
+    let keys = (0..100).map(|n| set(&format!("a/{}/{n}", n % 10), "", None));
+    let state = after(&keys.collect::<Vec<_>>());
+    let query = Query::KvKeys {
+        prefix: "a/".into(),
+        separator: Some("/".into()),
+    };
+    assert_eq!(
+        state.rows_read_for(&query, &View::default(), usize::MAX),
+        10
+    );
+}
+
+#[test]
 fn non_ascii_separator_is_handled() {
     let state = after(&[set("ä/ö/1", "1", None), set("ä/ö/2", "1", None)]);
     assert_eq!(keys(&state, "ä", "/"), ["ä/"]);

@@ -169,24 +169,36 @@ impl Kv {
         separator: Option<&str>,
         view: &View<'_>,
     ) -> Vec<String> {
+        let all = self.listing(prefix, separator, view);
+        let shown = all.filter(|(key, _)| view.shows(Resource::Key, key));
+        let mut names: Vec<&str> = shown.map(|(_, name)| name).collect();
+        names.dedup();
+        names.into_iter().map(str::to_owned).collect()
+    }
+
+    /// The keys that [`Self::keys`] has to look at, each with the name under which it is listed.
+    pub(super) fn listing<'a>(
+        &'a self,
+        prefix: &'a str,
+        separator: Option<&'a str>,
+        view: &'a View<'_>,
+    ) -> impl Iterator<Item = (&'a str, &'a str)> {
         let separator = separator.filter(|text| !text.is_empty());
-        let mut names: Vec<String> = Vec::new();
         let mut rows = self.rows.starting_at(prefix.as_bytes());
-        while let Some(key) = rows.next().map(Row::key) {
-            if !key.starts_with(prefix) {
-                break;
-            }
+        std::iter::from_fn(move || {
+            let key = rows
+                .next()
+                .map(Row::key)
+                .filter(|it| it.starts_with(prefix))?;
             let folder = folder(key, prefix.len(), separator);
-            let name = folder.unwrap_or(key);
-            if view.shows(Resource::Key, key) && names.last().is_none_or(|last| last != name) {
-                names.push(name.to_owned());
-            }
-            if folder.is_some_and(|folder| view.treats_keys_alike(folder)) {
+            if let Some(folder) = folder.filter(|it| view.treats_keys_alike(it)) {
                 // No byte of UTF-8 is 0xFF, so this skips exactly the keys in the folder.
-                rows = self.rows.starting_at(&[name.as_bytes(), &[0xFF]].concat());
+                rows = self
+                    .rows
+                    .starting_at(&[folder.as_bytes(), &[0xFF]].concat());
             }
-        }
-        names
+            Some((key, folder.unwrap_or(key)))
+        })
     }
 
     /// Returns the raft index at which `key` was last modified. If `key` does not exist, returns
