@@ -189,17 +189,10 @@ async fn server_down_during_rotation_rejoins_with_accepted_key() {
         reload(agent).await;
     }
     third.restart();
-    says(&third, "gossip-key-mismatch").await;
-    // Poll, because the first report omits the key if a peer's datagram arrives before the join
-    // fails.
-    eventually("the reason names the key", || async {
-        let why = third.get_json("/v1/agent/why").await;
-        why["Line"]
-            .as_str()?
-            .contains(&format!("(mine {old})"))
-            .then_some(())
-    })
-    .await;
+    // Its reason may name the key only briefly: it can still read the others, so it rejoins raft as
+    // soon as one of them calls.
+    let failed = third.logged(&format!("(mine {old})")).await;
+    assert!(failed.contains("reason=gossip-key-mismatch"), "{failed}");
     first.logged("gossip encryption key mismatch: ").await;
     // Correcting the file needs no restart.
     set(&world, 3, ROUNDS[2]);
