@@ -122,7 +122,7 @@ dist *ARGS:
 package *ARGS: (dist ARGS)
     config/debian/build "${CARGO_TARGET_DIR:-target}/dist/quorate" "${CARGO_TARGET_DIR:-target}/debian"
 
-# Build a static program, an archive, a Debian package and checksums into target/releases, and test them; needs musl-gcc and dpkg-deb.
+# Build a static program, an archive, a Debian package and checksums into target/releases, and test them; src/docs/install.md lists the tools.
 release *ARGS:
     config/release/build {{ARGS}}
 
