@@ -33,7 +33,12 @@ impl Watch {
     pub(super) fn begin(cluster: &Cluster) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let urls: Vec<String> = cluster.agents.iter().map(|agent| agent.url("")).collect();
-        let polling = tokio::spawn(poll(urls, Arc::clone(&stop)));
+        let requests = poll(urls, Arc::clone(&stop));
+        // On a thread of its own, because cutting the network blocks that of the test for seconds.
+        let polling = tokio::task::spawn_blocking(|| {
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            runtime.enable_all().build().unwrap().block_on(requests)
+        });
         Self { stop, polling }
     }
 
