@@ -109,8 +109,8 @@ async fn real(program: &Program, count: u32) -> Figures {
         flags.retain(|flag| !flag.starts_with("-node="));
         flags.push(format!("-node=client-{number}"));
         flags.extend_from_slice(&joins);
-        let words = ["nice", "-n", "15", &program.path].map(String::from).into();
-        clients.push(Agent::launch(words, world.addr(n), flags, Vec::new()));
+        let command = ["nice", "-n", "15", &program.path].map(String::from).into();
+        clients.push(Agent::launch(command, world.addr(n), flags, Vec::new()));
         tokio::task::yield_now().await;
     }
     let mut listed = 0;
