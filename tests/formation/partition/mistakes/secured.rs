@@ -159,7 +159,9 @@ pub(super) const MISTAKES: &[Mistake] = &[
             scene.enrol().await;
             scene.replace_servers().await;
         }),
-        &[(1, &["cluster-gone", "replace-cluster"])]),
+        // The cause is `cluster-gone` if the client reaches the new servers before they form a
+        // cluster, and otherwise `other-cluster`.
+        &[(1, &["quorate operator raft replace-cluster"])]),
     row("successor without a record of the client", |scene| Box::pin(async move {
             scene.enrol().await;
             let own = scene.agent(1).get_json(&format!("/v1/agent/self?token={ROOT}")).await;
