@@ -24,6 +24,7 @@ mod why;
 
 pub(crate) use common::chain;
 pub use common::error::{AgentError, End};
+pub(crate) use common::runtime::as_client;
 pub use lifecycle::Agent;
 #[cfg(test)]
 pub(crate) use lifecycle::dev::DevAgent;

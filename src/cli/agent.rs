@@ -5,7 +5,7 @@ use quorate_providers::Query;
 use tracing::warn;
 
 use super::{Failure, World};
-use crate::agent::{Reloader, chain};
+use crate::agent::{Reloader, as_client, chain};
 use crate::config::{self, AgentConfig, ConfigError, ConfigErrors, LogLevel, Mode};
 use crate::datadir::DataDir;
 use crate::host::{is_disk_full, raise_descriptor_limit};
@@ -50,7 +50,17 @@ pub(super) async fn run(
         }),
         set_log_level: Box::new(move |to| log_level.set(level(to))),
     };
-    let ended = Box::pin(crate::agent::run_agent(config, reload)).await;
+    let mode = config.mode;
+    let agent = Box::pin(crate::agent::run_agent(config, reload));
+    let ended = if mode == Mode::Server {
+        agent.await
+    } else {
+        // By default mimalloc returns freed pages only during later work. An idle client would keep
+        // those of the last exchange of member lists: 9 MiB with 10,000 members.
+        #[cfg(target_env = "musl")]
+        mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
+        as_client(agent).await
+    };
     ended.map_err(|failure| Failure::new(format!("==> Error starting agent: {}", chain(&failure))))
 }
 

@@ -6,6 +6,7 @@
 use std::sync::OnceLock;
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
+use tokio_util::context::TokioContext;
 
 /// The runtime for users' requests. All agents of a process share it.
 ///
@@ -13,20 +14,30 @@ use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 /// be started.
 pub(crate) fn for_users() -> Handle {
     static USERS: OnceLock<Option<Runtime>> = OnceLock::new();
+    let threads = Handle::current().metrics().num_workers();
+    shared(&USERS, "quorate-users", threads)
+}
+
+/// Runs a client with one thread for all tasks except users' requests.
+///
+/// These tasks handle one datagram or timer at a time. With more threads, tokio wakes a second one
+/// for many of them, which nearly doubles a client's CPU time while a fleet starts.
+pub(crate) fn as_client<F: Future>(client: F) -> TokioContext<F> {
+    static CLIENT: OnceLock<Option<Runtime>> = OnceLock::new();
+    // Started from here, it gets as many threads as the caller's runtime has.
+    for_users();
+    TokioContext::new(client, shared(&CLIENT, "quorate-client", 1))
+}
+
+fn shared(runtime: &OnceLock<Option<Runtime>>, name: &str, threads: usize) -> Handle {
     let current = Handle::current();
     if current.runtime_flavor() == RuntimeFlavor::CurrentThread {
         return current;
     }
-    let users = USERS.get_or_init(|| {
+    let runtime = runtime.get_or_init(|| {
         let mut builder = Builder::new_multi_thread();
-        builder.worker_threads(current.metrics().num_workers());
-        builder
-            .thread_name("quorate-users")
-            .enable_all()
-            .build()
-            .ok()
+        builder.worker_threads(threads).thread_name(name);
+        builder.enable_all().build().ok()
     });
-    users
-        .as_ref()
-        .map_or(current, |users| users.handle().clone())
+    runtime.as_ref().map_or(current, |it| it.handle().clone())
 }
