@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use super::LARGE_CLUSTER;
+
 /// If a timer is late by more than this, the agent considers itself overloaded. The value is half
 /// the default probe timeout.
 pub(super) const LATE: Duration = Duration::from_millis(250);
@@ -16,6 +18,10 @@ const WORST_BY_NETWORK: u8 = 3;
 
 /// The overload that slows probes by one period. One bad second stays below it.
 const OVERLOAD_STEP: u8 = 4;
+
+/// Packet loss and a few bad machines cause some false suspicions in any fleet. One a second is
+/// no sign of overload, nor is one more for each so many members.
+const MEMBERS_PER_USUAL_REFUTATION: usize = 500;
 
 /// A score of self-doubt. Each second it rises by one if a timer fired late, if several members
 /// are silent and nobody else was heard, or if this agent had to refute an accusation. Otherwise it
@@ -47,9 +53,10 @@ impl Health {
         self.was_late |= delay > LATE;
     }
 
-    /// Records that several members have refuted suspicions within a second.
-    pub(super) const fn note_false_suspicions(&mut self) {
-        self.had_false_suspicions = true;
+    /// Records how many other members have refuted suspicions in the last second.
+    pub(super) const fn note_refutations(&mut self, count: usize, members: usize) {
+        self.had_false_suspicions =
+            members >= LARGE_CLUSTER && count > 1 + members / MEMBERS_PER_USUAL_REFUTATION;
     }
 
     /// Records that something has arrived from another machine.
@@ -110,6 +117,25 @@ mod tests {
         assert_eq!(after(1, LATE * 2), 1);
         assert_eq!(after(20, LATE * 2), u32::from(WORST) + 1);
         assert_eq!(after(30, Duration::ZERO), 1);
+    }
+
+    #[test]
+    fn larger_fleet_needs_more_false_suspicions_to_slow_its_probes() {
+        let rows = [
+            (50, 10, false),
+            (400, 1, false),
+            (400, 2, true),
+            (5_000, 11, false),
+            (5_000, 12, true),
+        ];
+        for row @ (members, each_second, is_slowed) in rows {
+            let mut health = Health::default();
+            for _ in 0..10 {
+                health.note_refutations(each_second, members);
+                health.tick(0, (0, 0));
+            }
+            assert_eq!(health.slowdown() > 1, is_slowed, "{row:?}");
+        }
     }
 
     #[test]

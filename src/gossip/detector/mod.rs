@@ -42,7 +42,7 @@ pub(crate) use suspicion::Check;
 pub(crate) use swim::{Phase, Rejected};
 
 /// From this many members on, gossip saves datagrams during a burst of joins or of false suspicions.
-pub(crate) const LARGE: usize = 64;
+pub(crate) const LARGE_CLUSTER: usize = 64;
 
 /// How many servers an agent contacts at once: all voters of a usual cluster, and some that were
 /// replaced.
@@ -166,9 +166,7 @@ impl Detector {
         let refutations = own.map_or((0, 0), |own| (own.renewal, own.incarnation));
         drop(table);
         let refuted = std::mem::take(&mut self.swim.refutations);
-        if refuted > 1 && self.swim.size() >= LARGE {
-            self.health.note_false_suspicions();
-        }
+        self.health.note_refutations(refuted, self.swim.size());
         self.health.tick(self.suspicions.len(), refutations);
         // A suspicion that has outlived every timeout was refuted unheard, and supports no verdict.
         let kept = self.tuning.hung.saturating_mul(2);

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::pace::{Pace, Urgency, transmissions};
 use super::payload::{PREFIX_BYTES, add_item, add_states, encode};
 use super::queue::Queue;
-use super::{LARGE, SERVERS_CONTACTED};
+use super::{LARGE_CLUSTER, SERVERS_CONTACTED};
 use crate::gossip::config::Spread;
 use crate::gossip::identity::Identity;
 use crate::gossip::table::{Entry, SharedTable};
@@ -370,7 +370,7 @@ impl Swim {
         };
         if let Some(bytes) = encode_news(news) {
             let times = transmissions(&self.spread, self.size(), urgency);
-            if key == (own, false) && self.size() >= LARGE {
+            if key == (own, false) && self.size() >= LARGE_CLUSTER {
                 self.tell_servers(&bytes);
             }
             self.news.add(key, bytes, times);

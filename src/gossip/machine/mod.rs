@@ -32,7 +32,7 @@ use super::call::Call;
 use super::config::Tuning;
 use super::conflict_log::SeenConflict;
 use super::counters::Counters;
-use super::detector::{Check, Detector, LARGE, Phase, read_news};
+use super::detector::{Check, Detector, LARGE_CLUSTER, Phase, read_news};
 use super::error::GossipError;
 use super::identity::Identity;
 use super::keys::{Keys, ShownKeys};
@@ -112,7 +112,7 @@ impl Machine {
     fn step<T>(&mut self, now: Instant, change: impl FnOnce(&mut Self) -> T) -> T {
         self.table.lock().set_now(now);
         let size = self.detector.swim.size();
-        self.detector.swim.is_in_burst = size >= LARGE && self.schedule.is_in_burst(size);
+        self.detector.swim.is_in_burst = size >= LARGE_CLUSTER && self.schedule.is_in_burst(size);
         let result = change(self);
         while self.run_pending(now) {}
         let is_changed = self.table.lock().list.take_changed();

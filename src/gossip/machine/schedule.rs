@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::gossip::call::{Call, FollowUps};
 use crate::gossip::config::TICK;
-use crate::gossip::detector::LARGE;
+use crate::gossip::detector::LARGE_CLUSTER;
 use crate::gossip::identity::Identity;
 use crate::gossip::table::{Entry, List};
 use crate::types::MemberStatus;
@@ -36,7 +36,7 @@ const BURST: usize = 8;
 
 /// In a large cluster, a burst has ended after a second without news for each so many members,
 /// but after 2 to 8 s.
-const MEMBERS_PER_CALM: usize = 160;
+const MEMBERS_PER_QUIET_SECOND: usize = 160;
 
 /// An agent waits a second for each so many members between two exchanges with unknown senders.
 /// These are common while many agents join, and the cost of an exchange grows with the list.
@@ -144,9 +144,9 @@ impl Schedule {
     /// neither in the list that it got, nor sent to it.
     pub(super) fn after_burst(&mut self, now: Instant, list: &List) -> Option<Call> {
         // A large list costs as much as hundreds of datagrams, so a short lull is not enough.
-        let calm =
-            TICK * u32::try_from(list.size() / MEMBERS_PER_CALM).map_or(8, |it| it.clamp(2, 8));
-        let is_lull = list.size() >= LARGE && now < self.last_heard + calm;
+        let calm = TICK
+            * u32::try_from(list.size() / MEMBERS_PER_QUIET_SECOND).map_or(8, |it| it.clamp(2, 8));
+        let is_lull = list.size() >= LARGE_CLUSTER && now < self.last_heard + calm;
         if is_lull || !self.is_in_burst(list.size()) {
             return None;
         }
@@ -159,7 +159,7 @@ impl Schedule {
         let mut due = std::mem::take(all);
         // The exchange after a burst will bring the unknown senders too.
         due.unknown
-            .take_if(|_| size >= LARGE && self.is_in_burst(size));
+            .take_if(|_| size >= LARGE_CLUSTER && self.is_in_burst(size));
         all.unknown = due.unknown.take_if(|_| now < self.next_unknown);
         if due.unknown.is_some() {
             self.next_unknown = now + TICK * u32::try_from(size / MEMBERS_PER_TICK).unwrap_or(1);
