@@ -165,8 +165,13 @@ impl Pace {
         }
         sleep_until(timer.expires_at(self.timers, election_slot.turn)).await;
         if self.inbox.last_contact() == timer.heard {
-            timer.voted = Some(Instant::now());
-            if !self.inbox.disks.delays_election() {
+            let now = Instant::now();
+            if self.inbox.disks.delays_election() {
+                // The voters' intervals are multiples of each other. Without jitter, two voters
+                // that have split one vote would try again at the same moment, and split it again.
+                timer.voted = Some(now + self.timers.vote().mul_f64(rand::random_range(0.0..0.5)));
+            } else {
+                timer.voted = Some(now);
                 self.raft.trigger().elect(true).await.ok()?;
             }
         }
