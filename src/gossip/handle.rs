@@ -212,6 +212,11 @@ impl Gossip {
         self.driver.published.servers.subscribe()
     }
 
+    /// Subscribes to the time at which this agent last rejoined after being declared down.
+    pub(crate) fn watch_rejoins(&self) -> watch::Receiver<Option<Instant>> {
+        self.driver.rejoined_at.subscribe()
+    }
+
     /// Whether no other member is alive.
     pub(crate) fn is_alone(&self) -> bool {
         self.roster().is_alone(self.driver.published.own)

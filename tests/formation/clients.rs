@@ -104,3 +104,32 @@ async fn dead_client_is_failed_until_it_is_forced_to_leave() {
     let told = "agent: No node found with name 'nobody'";
     assert_eq!((status, text.as_str()), (500, told));
 }
+
+/// The periodic comparison with the catalog would come only after a minute.
+#[tokio::test]
+async fn client_that_was_deregistered_while_paused_registers_its_service_again() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap"]);
+    let client = world.agent(2, &[&format!("-retry-join={}", world.addr(1))]);
+    in_catalog(&server, "n2").await;
+    let has_instances = async |count| {
+        eventually(&format!("web has {count} instances"), || async {
+            let instances = server.get_json("/v1/catalog/service/web").await;
+            (instances.as_array()?.len() == count).then_some(())
+        })
+        .await;
+    };
+    let registered = client.put("/v1/agent/service/register", r#"{"Name": "web"}"#);
+    assert_eq!(registered.await.0, 200);
+    has_instances(1).await;
+
+    client.signal("STOP").await;
+    eventually("n2 is failed", || async {
+        (server.members(4).await == ["n2"]).then_some(())
+    })
+    .await;
+    assert_eq!(server.put("/v1/agent/force-leave/n2", "").await.0, 200);
+    has_instances(0).await;
+    client.signal("CONT").await;
+    has_instances(1).await;
+}

@@ -192,7 +192,8 @@ impl Catalogue for AgentCatalog {
 }
 
 /// Triggers a catalog sync when the servers, the leader or the settings change, and passes
-/// reloaded service definitions to `services`.
+/// reloaded service definitions to `services`. A rejoin triggers one too, because the leader may
+/// have deregistered this node while it was away.
 pub(crate) async fn sync_on_changes(
     parts: Arc<Parts>,
     mut settings: watch::Receiver<Arc<AgentConfig>>,
@@ -204,7 +205,8 @@ pub(crate) async fn sync_on_changes(
         servers
     };
     let mut members = parts.gossip.watch_servers();
-    let mut known = (servers(), view.borrow().leader);
+    let mut rejoins = parts.gossip.watch_rejoins();
+    let mut known = (servers(), view.borrow().leader, *rejoins.borrow());
     let mut due = None;
     loop {
         tokio::select! {
@@ -223,9 +225,10 @@ pub(crate) async fn sync_on_changes(
             }
             Ok(()) = members.changed() => {}
             Ok(()) = view.changed() => {}
+            Ok(()) = rejoins.changed() => {}
             else => return,
         }
-        let now = (servers(), view.borrow().leader);
+        let now = (servers(), view.borrow().leader, *rejoins.borrow());
         if now != known {
             known = now;
             let pause = SYNC_JITTER.at(parts.peers.fleet());

@@ -49,6 +49,8 @@ pub(crate) struct Driver {
     socket: Arc<dyn Datagrams>,
     pub(super) published: Published,
     conflicts: watch::Sender<Arc<[SeenConflict]>>,
+    /// When this agent last rejoined after being declared down.
+    pub(super) rejoined_at: watch::Sender<Option<Instant>>,
     calls: mpsc::Sender<Call>,
     timer_changed: Notify,
 }
@@ -73,6 +75,7 @@ impl Driver {
             socket,
             published,
             conflicts: watch::Sender::new(Arc::default()),
+            rejoined_at: watch::Sender::new(None),
             calls,
             timer_changed: Notify::new(),
         }
@@ -108,6 +111,9 @@ impl Driver {
         }
         if let Some(conflicts) = effects.conflicts {
             self.conflicts.send_replace(conflicts);
+        }
+        if *self.rejoined_at.borrow() != machine.detector.rejoined_at {
+            self.rejoined_at.send_replace(machine.detector.rejoined_at);
         }
         for call in effects.calls {
             if self.calls.try_send(call).is_err() {
