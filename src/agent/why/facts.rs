@@ -74,6 +74,7 @@ impl Gatherer {
     pub(super) fn facts(&mut self, inputs: &Inputs) -> Facts {
         let roster = inputs.gossip.roster();
         let members = Arc::clone(roster.servers());
+        let is_alone = roster.is_alone(self.own);
         let status = inputs.raft.as_ref().map(Raft::status);
         let is_led = status
             .as_ref()
@@ -85,7 +86,7 @@ impl Gatherer {
             leaving: inputs.why.leaving.borrow().clone(),
             removed: inputs.why.removed.borrow().clone(),
             cluster: inputs.membership.cluster(),
-            is_alone: roster.is_alone(self.own),
+            is_alone,
             is_led,
             is_current: self.is_current(status.as_ref(), is_registered),
             refusal: conflicts::refusal(&inputs.gossip),
@@ -95,7 +96,7 @@ impl Gatherer {
             tls_called: conflicts::tls(&inputs.tls, &roster, false),
             tls_caller: conflicts::tls(&inputs.tls, &roster, true),
             is_called_with_another_key: self
-                .is_called_with_another_key(inputs.gossip.counters().turned_key)
+                .is_called_with_another_key(inputs.gossip.counters().turned_key, is_alone)
                 && !inputs.joiner.as_ref().is_some_and(|it| it.awaits_keys()),
             founding: inputs.bootstrap.as_ref().map(|bootstrap| bootstrap.said()),
             voters: status
@@ -139,12 +140,14 @@ impl Gatherer {
     }
 
     /// Returns whether this agent recently refused another agent for using the wrong gossip key.
-    /// `total` is gossip's running count of such refusals.
-    fn is_called_with_another_key(&mut self, total: u64) -> bool {
+    /// `total` is gossip's running count of such refusals. Those from before it last had peers
+    /// are not why it is alone, for example the ones from before it enrolled.
+    fn is_called_with_another_key(&mut self, total: u64, is_alone: bool) -> bool {
         if total > self.key_mismatches {
             self.key_mismatches = total;
             self.key_mismatch_at = Some(Instant::now());
         }
+        self.key_mismatch_at.take_if(|_| !is_alone);
         self.key_mismatch_at
             .is_some_and(|at| at.elapsed() < KEY_MISMATCH_TTL)
     }
@@ -301,13 +304,22 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn key_mismatch_expires_after_last_contact() {
         let mut gatherer = gatherer();
-        assert!(!gatherer.is_called_with_another_key(0));
-        assert!(gatherer.is_called_with_another_key(1));
+        assert!(!gatherer.is_called_with_another_key(0, true));
+        assert!(gatherer.is_called_with_another_key(1, true));
         tokio::time::advance(KEY_MISMATCH_TTL.saturating_sub(Duration::from_secs(1))).await;
-        assert!(gatherer.is_called_with_another_key(2));
+        assert!(gatherer.is_called_with_another_key(2, true));
         tokio::time::advance(KEY_MISMATCH_TTL.saturating_sub(Duration::from_secs(1))).await;
-        assert!(gatherer.is_called_with_another_key(2));
+        assert!(gatherer.is_called_with_another_key(2, true));
         tokio::time::advance(Duration::from_secs(1)).await;
-        assert!(!gatherer.is_called_with_another_key(2));
+        assert!(!gatherer.is_called_with_another_key(2, true));
+    }
+
+    #[test]
+    fn key_mismatch_is_forgotten_once_the_agent_has_peers() {
+        let mut gatherer = gatherer();
+        assert!(gatherer.is_called_with_another_key(1, true));
+        assert!(!gatherer.is_called_with_another_key(1, false));
+        assert!(!gatherer.is_called_with_another_key(1, true));
+        assert!(gatherer.is_called_with_another_key(2, true));
     }
 }
