@@ -39,6 +39,8 @@ pub(crate) struct JoinFailure {
     pub(crate) server: Option<SocketAddr>,
     /// The addresses that accepted no connection.
     pub(crate) silent: Vec<SocketAddr>,
+    /// Whether this machine could not store its key.
+    pub(super) is_disk_fault: bool,
 }
 
 impl JoinFailure {
@@ -48,6 +50,7 @@ impl JoinFailure {
             error: error.to_string(),
             server: None,
             silent: Vec::new(),
+            is_disk_fault: false,
         }
     }
 

@@ -371,6 +371,10 @@ impl Joiner {
             .as_ref()
             .filter(|it| !is_enrolled && !it.is_same(name));
         let mut advice = match (failure.reason, self.client.kind) {
+            _ if failure.is_disk_fault => format!(
+                "Make the data directory of {name} writable, or free space on its disk. The agent \
+                 stores its key there before it enrols."
+            ),
             (Reason::Credentials, ProofKind::AclToken) => {
                 format!("Give {name} an agent token that may write its node.")
             }
@@ -416,7 +420,10 @@ impl Joiner {
             let record = self.former.as_ref().map_or(RECORD, |_| NEXT_RECORD);
             let key = stored.clone();
             let written = self.dir.work(move |dir| dir.store(record, &key)).await;
-            written.map_err(JoinFailure::local)?;
+            written.map_err(|error| JoinFailure {
+                is_disk_fault: true,
+                ..JoinFailure::local(error)
+            })?;
         }
         let grant = self
             .client

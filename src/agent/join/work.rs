@@ -244,6 +244,7 @@ fn not_enrolled(source: SourceId, token: Token, failure: JoinFailure) -> Done {
         error,
         server,
         silent,
+        ..
     } = failure;
     let refused = (reason != Reason::PeersUnreachable).then(|| Refused {
         address: server.map(|addr| addr.to_string()).unwrap_or_default(),
