@@ -31,7 +31,7 @@ const NOTE_EVERY: Duration = Duration::from_hours(1);
 /// For example, a machine without a clock battery boots with an old date and then syncs its time.
 /// With the old timestamp, the next start would conclude that the server had been offline for a
 /// long time.
-const POLL_INTERVAL: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Refuses to start a server that last ran too long ago. The check is skipped if the clock went
 /// back, or if the `last-seen` file is missing, as in data directories of older versions. Does
