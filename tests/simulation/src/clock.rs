@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::{Duration, SystemTime};
 
+use quorate_providers::{BoxFuture, SystemClock};
 use rustix::time::{ClockId, Timespec};
 
 use crate::story;
@@ -39,6 +41,28 @@ impl Clock {
     /// Makes this the clock of the whole process.
     pub fn enter(&self) {
         CURRENT_ERROR_MS.store(self.0.load(Ordering::Relaxed), Ordering::Relaxed);
+    }
+}
+
+/// The providers' clock. Their own measures deadlines in real time, which differs in every run.
+#[derive(Debug)]
+pub struct ForProviders;
+
+impl quorate_providers::Clock for ForProviders {
+    fn now(&self) -> SystemTime {
+        SystemClock.now()
+    }
+
+    fn elapsed(&self) -> Duration {
+        Duration::from_millis(story::now())
+    }
+
+    fn sleep(&self, pause: Duration) -> BoxFuture<'_, ()> {
+        SystemClock.sleep(pause)
+    }
+
+    fn chance(&self) -> f64 {
+        SystemClock.chance()
     }
 }
 

@@ -36,7 +36,9 @@ impl SimHost {
         };
         let cloud = Cloud::new(self.net.clone(), self.ip, identity);
         let environment = Environment::fixed([("GCE_METADATA_HOST", platform::HOST)]);
-        Io::new(environment, view).with_http(cloud)
+        Io::new(environment, view)
+            .with_http(cloud)
+            .with_clock(clock::ForProviders)
     }
 }
 
