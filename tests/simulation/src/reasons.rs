@@ -53,7 +53,8 @@ const fn causes(reason: Reason) -> &'static [Fault] {
         | Reason::NoLeader => &[Network, ServerDown, Disk],
         Reason::Joining | Reason::Formed => &[Network, ServerDown, Disk, Duplicate],
         Reason::TlsMismatch => &[Clock, OtherCluster],
-        Reason::Credentials => &[Clock, Duplicate, OtherCluster],
+        // A client stores its key before it enrols.
+        Reason::Credentials => &[Clock, Duplicate, OtherCluster, Disk],
         Reason::NodeIdConflict | Reason::NameConflict => &[Duplicate],
         Reason::KeyMismatch | Reason::ClusterConflict | Reason::AmbiguousCluster => &[OtherCluster],
         _ => &[],
@@ -91,6 +92,11 @@ impl Reasons {
             let view = net.view(it.ip);
             servers().any(|server| !view.contains(&server.ip))
         };
+        // A renamed client is refused while the servers may still hear from its former name.
+        let is_duplicate = |it: &Computer| {
+            let is_refused = it.role.name.ends_with("-renamed") && !it.is_ready();
+            it.is_on() && (it.is_copy || is_refused)
+        };
         let present = [
             (Fault::Network, !net.is_calm() || members().any(is_cut)),
             (Fault::ServerDown, servers().any(|it| !it.is_running())),
@@ -98,7 +104,7 @@ impl Reasons {
             (Fault::Throttling, net.is_throttled()),
             (Fault::Disk, members().any(|it| !it.disk.is_healthy())),
             (Fault::Clock, members().any(|it| it.clock.is_wrong())),
-            (Fault::Duplicate, all().any(|it| it.is_copy && it.is_on())),
+            (Fault::Duplicate, all().any(is_duplicate)),
         ];
         let now = story::now();
         let present = present.into_iter().filter(|(_, is_present)| *is_present);

@@ -275,7 +275,7 @@ impl Season {
                 self.world.net.heal();
             }
             Later::Reunite(side) => {
-                self.world.check_forgotten(&side);
+                self.world.await_forgotten(&side);
                 self.world.tell("the long cut is mended");
                 self.world.net.heal();
             }

@@ -95,6 +95,8 @@ pub fn run(seed: u64) {
             agent.put(APPLICATION, "/v1/kv/name", name).await.map(drop)
         });
     }
+    // Stale reads of these keys must find them on the followers too.
+    world.run_until(world.now + 1_000);
     if is_hub_and_spoke {
         watch(&mut world, &paths, Some(Fault::Cut('b', 'c')));
         let listed = act(&mut world, 'b', |agent| async move {

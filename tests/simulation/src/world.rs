@@ -225,25 +225,36 @@ impl World {
         self.is_whole(family) && self.members(family).all(|c| alive(c) == count)
     }
 
-    /// Fails if any agent still lists a member from the other side of a `LongCut`.
-    pub fn check_forgotten(&self, side: &[usize]) {
-        let number = |ip: IpAddr| self.computers.iter().rposition(|c| c.ip == ip);
-        for (at, computer) in self.computers.iter().enumerate() {
-            let members = computer.with(|node| node.members()).unwrap_or_default();
-            // A dead server that autopilot removed is marked as left, and stays listed for a day.
-            let listed = members
-                .into_iter()
-                .filter(|member| member.status != MemberStatus::Left);
-            for member in listed {
-                let other = number(member.says.gossip_addr.ip());
-                if other.is_some_and(|other| side.contains(&other) != side.contains(&at)) {
-                    story::fail(&format!(
-                        "reaping: {} still lists {} after the long cut",
-                        computer.role.name, member.says.name
-                    ));
-                }
+    /// Fails unless all agents forget the other side of a `LongCut`. An agent that is nearly alone
+    /// takes longer, because it has to probe each member itself.
+    pub fn await_forgotten(&mut self, side: &[usize]) {
+        let until = self.now + 1_000 * self.computers.len() as u64;
+        while let Some(listed) = self.listed_across(side) {
+            if self.now >= until {
+                return story::fail(&format!("reaping: {listed} after the long cut"));
             }
+            self.run_until(self.now + 500);
         }
+    }
+
+    fn listed_across(&self, side: &[usize]) -> Option<String> {
+        let number = |ip: IpAddr| self.computers.iter().rposition(|c| c.ip == ip);
+        self.computers
+            .iter()
+            .enumerate()
+            .find_map(|(at, computer)| {
+                let members = computer.with(|node| node.members())?;
+                // A dead server that autopilot removed is marked as left, and stays listed for a day.
+                let mut listed = members.iter().filter(|it| it.status != MemberStatus::Left);
+                let member = listed.find(|member| {
+                    let other = number(member.says.gossip_addr.ip());
+                    other.is_some_and(|other| side.contains(&other) != side.contains(&at))
+                })?;
+                Some(format!(
+                    "{} still lists {}",
+                    computer.role.name, member.says.name
+                ))
+            })
     }
 
     /// Waits for every family to recover, and fails with a diagnosis on timeout.

@@ -83,9 +83,15 @@ impl Season {
             self.world.computers[*at].disk.set_write_ms(ms..=ms);
         }
         let history = self.world.family(FAMILY).history.clone();
-        for _ in 0..8 {
+        for second in 0..8 {
             let since = self.world.now;
-            self.expect(2_000, "slow disks: no read", |_| history.has_read(since))?;
+            // The last fault may have begun an election, which the slow disks now hold up.
+            let within = if second == 0 {
+                WRITE_MS + 10 * ms
+            } else {
+                2_000
+            };
+            self.expect(within, "slow disks: no read", |_| history.has_read(since))?;
             self.pass_until(since + 1_000);
         }
         self.expect_write(WRITE_MS + 4 * ms, "the disks became slow")?;
