@@ -21,7 +21,7 @@ pub(crate) fn for_users() -> Handle {
 /// Runs a client with one thread for all tasks except users' requests.
 ///
 /// These tasks handle one datagram or timer at a time. With more threads, tokio wakes a second one
-/// for many of them, which nearly doubles a client's CPU time while a fleet starts.
+/// for many of them, which costs CPU time on every machine of a fleet.
 pub(crate) fn as_client<F: Future>(client: F) -> TokioContext<F> {
     static CLIENT: OnceLock<Option<Runtime>> = OnceLock::new();
     // Started from here, it gets as many threads as the caller's runtime has.
