@@ -55,10 +55,6 @@ pub(super) async fn run(
     let ended = if mode == Mode::Server {
         agent.await
     } else {
-        // By default mimalloc returns freed pages only during later work. An idle client would keep
-        // those of the last exchange of member lists: 9 MiB with 10,000 members.
-        #[cfg(target_env = "musl")]
-        mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
         as_client(agent).await
     };
     ended.map_err(|failure| Failure::new(format!("==> Error starting agent: {}", chain(&failure))))
