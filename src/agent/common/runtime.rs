@@ -24,7 +24,7 @@ pub(crate) fn for_users() -> Handle {
 /// for many of them, which costs CPU time on every machine of a fleet.
 pub(crate) fn as_client<F: Future>(client: F) -> TokioContext<F> {
     static CLIENT: OnceLock<Option<Runtime>> = OnceLock::new();
-    // Started from here, it gets as many threads as the caller's runtime has.
+    // The users' runtime copies the number of threads from where it is first asked for.
     for_users();
     TokioContext::new(client, shared(&CLIENT, "quorate-client", 1))
 }

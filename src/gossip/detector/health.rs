@@ -19,8 +19,8 @@ const WORST_BY_NETWORK: u8 = 3;
 /// The overload that slows probes by one period. One bad second stays below it.
 const OVERLOAD_STEP: u8 = 4;
 
-/// Packet loss and a few bad machines cause some false suspicions in any fleet. One a second is
-/// no sign of overload, nor is one more for each so many members.
+/// Packet loss and a few bad machines cause some false suspicions in any fleet. Overload begins
+/// above one a second, plus one for every 500 members: above 11 a second among 5,000.
 const MEMBERS_PER_USUAL_REFUTATION: usize = 500;
 
 /// A score of self-doubt. Each second it rises by one if a timer fired late, if several members

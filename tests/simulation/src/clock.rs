@@ -44,7 +44,8 @@ impl Clock {
     }
 }
 
-/// The providers' clock. Their own measures deadlines in real time, which differs in every run.
+/// The providers' clock. `SystemClock` would measure their deadlines in real time, which differs in
+/// every run.
 #[derive(Debug)]
 pub struct ForProviders;
 
