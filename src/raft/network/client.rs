@@ -6,14 +6,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+use futures_util::stream::{BoxStream, Stream};
 use openraft::OptionalSend;
 use openraft::error::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
-use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
+use openraft::network::{
+    RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential,
+};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::time::Instant;
 
@@ -25,7 +29,7 @@ use super::address_book::AddressBook;
 use super::link::Link;
 use super::message::{Envelope, Reply, Request, decode, encode};
 use super::quorum::Quorum;
-use super::{Transport, TransportError};
+use super::{Transport, TransportError, commit_notice};
 use crate::types::RaftId;
 
 pub(super) type Rpc<T> = Result<T, RPCError<TypeConfig>>;
@@ -286,6 +290,17 @@ impl RaftNetworkV2<TypeConfig> for Client {
             let _timing = crate::telemetry::series::RAFT_APPEND_ENTRIES.time();
             self.send_entries(rpc).await
         }
+    }
+
+    fn stream_append<S>(
+        &mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'_, Rpc<BoxStream<'_, Rpc<StreamAppendResult<TypeConfig>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        stream_append_sequential(self, Box::pin(commit_notice::merged(input)), option)
     }
 
     async fn vote(

@@ -7,6 +7,7 @@
 mod address_book;
 mod assembly;
 mod client;
+mod commit_notice;
 mod inbox;
 mod link;
 mod message;
