@@ -51,7 +51,7 @@ impl Disk {
         }
         let mut writer = Writer::open(dir, last_file, contents.position()).map_err(fail)?;
         contents.claim(own).map_err(fail)?;
-        let claim = Job::Write(contents.take_pending(), contents.position());
+        let claim = Job::Write(contents.take_pending(), contents.position(), None);
         writer.run_batch([claim].into_iter()).map_err(fail)?;
 
         let (jobs, queue) = mpsc::channel();
@@ -73,12 +73,11 @@ impl Disk {
 
     /// Queues the pending records and, if someone waits, a sync.
     pub(super) fn submit(&self, contents: &mut Contents, waiter: Option<Waiter>) -> io::Result<()> {
-        self.send(Job::Write(contents.take_pending(), contents.position()))?;
+        let (records, is_synced) = (contents.take_pending(), waiter.is_some());
+        self.send(Job::Write(records, contents.position(), waiter))?;
         contents.evict(self.synced.load(Ordering::Acquire));
-        let Some(waiter) = waiter else { return Ok(()) };
-        self.send(Job::Sync(waiter))?;
         // After a sync that is due anyway, so that the new file costs only that of the directory.
-        if contents.needs_file() {
+        if is_synced && contents.needs_file() {
             self.send(Job::StartFile)?;
             contents.start_file(contents.position().bytes);
             contents.write_checkpoint()?;

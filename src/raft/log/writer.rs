@@ -30,10 +30,9 @@ const PADDED_WRITE_MAX: usize = PADDING / 8;
 
 /// A task for the writer.
 pub(super) enum Job {
-    /// Appends records, after which the log ends at the position.
-    Write(Vec<u8>, Position),
-    /// Syncs all earlier records.
-    Sync(Waiter),
+    /// Appends records, after which the log ends at the position, and syncs it if someone waits. As
+    /// two jobs, these would wake the thread twice.
+    Write(Vec<u8>, Position, Option<Waiter>),
     /// Continues in a new file.
     StartFile,
     /// Removes the file that begins at this byte.
@@ -108,15 +107,15 @@ impl Writer {
     pub(super) fn run_batch(&mut self, jobs: impl Iterator<Item = Job>) -> io::Result<()> {
         for job in jobs {
             match job {
-                Job::Write(bytes, end) => {
+                Job::Write(bytes, end, waiter) => {
                     if self.buffer.is_empty() {
                         self.buffer = bytes;
                     } else {
                         self.buffer.extend(bytes);
                     }
                     self.end = end;
+                    self.waiters.extend(waiter);
                 }
-                Job::Sync(waiter) => self.waiters.push(waiter),
                 Job::StartFile => self.start_file()?,
                 Job::Remove(begin) => self.remove(begin)?,
             }
@@ -187,8 +186,8 @@ impl Writer {
 impl Job {
     fn into_waiter(self) -> Option<Waiter> {
         match self {
-            Self::Sync(waiter) => Some(waiter),
-            Self::Write(..) | Self::StartFile | Self::Remove(_) => None,
+            Self::Write(.., waiter) => waiter,
+            Self::StartFile | Self::Remove(_) => None,
         }
     }
 }
