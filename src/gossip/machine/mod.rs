@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use self::push_pull::PushPull;
 use self::report::Report;
 use self::schedule::Schedule;
-use super::admission::{Admission, Scope, TAUGHT_MAX};
+use super::admission::{Admission, Scope};
 use super::call::Call;
 use super::config::Tuning;
 use super::conflict_log::SeenConflict;
@@ -298,7 +298,7 @@ impl Machine {
     /// a member list exchange (push/pull).
     pub(crate) fn push_pull<T>(&mut self, now: Instant, work: impl FnOnce(PushPull<'_>) -> T) -> T {
         self.step(now, |this| {
-            let before = this.detector.swim.size();
+            let (before, exchanges) = (this.detector.swim.size(), this.report.counters.exchanges);
             let result = work(PushPull {
                 now,
                 phase: this.detector.swim.phase(),
@@ -306,9 +306,9 @@ impl Machine {
                 admission: &mut this.admission,
                 report: &mut this.report,
             });
-            if this.detector.swim.size() > before + TAUGHT_MAX {
-                this.schedule.was_behind = true;
-                this.schedule.hear(now, 1);
+            let size = this.detector.swim.size();
+            if this.report.counters.exchanges > exchanges {
+                this.schedule.learn(now, size.saturating_sub(before), size);
             }
             result
         })

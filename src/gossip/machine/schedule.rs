@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use tokio::time::Instant;
 
+use crate::gossip::admission::TAUGHT_MAX;
 use crate::gossip::call::{Call, FollowUps};
 use crate::gossip::config::TICK;
 use crate::gossip::detector::LARGE_CLUSTER;
@@ -69,7 +70,9 @@ pub(super) struct Schedule {
     heard: usize,
     last_heard: Instant,
     /// Whether a member list has taught this agent many members since then.
-    pub(super) was_behind: bool,
+    was_behind: bool,
+    /// Whether the exchange after a burst in a large cluster has yet to bring a list.
+    is_catching_up: bool,
 }
 
 impl Schedule {
@@ -86,6 +89,7 @@ impl Schedule {
             heard: 0,
             last_heard: now,
             was_behind: false,
+            is_catching_up: false,
             rng,
         }
     }
@@ -132,6 +136,28 @@ impl Schedule {
         }
     }
 
+    /// Counts the new members in a list.
+    ///
+    /// After a burst, both sides of an exchange can lack the same member. So the exchange is repeated
+    /// until it teaches nothing. That one counts as the periodic exchange: otherwise a fleet that
+    /// has just started would send all its lists once more within half a minute.
+    pub(super) fn learn(&mut self, now: Instant, taught: usize, size: usize) {
+        let is_catching_up = std::mem::take(&mut self.is_catching_up);
+        if taught > if is_catching_up { 0 } else { TAUGHT_MAX } {
+            self.was_behind = true;
+            self.hear(now, 1);
+        } else if is_catching_up {
+            // All agents see a burst end together, hence the wide jitter.
+            let jitter = self.rng.random_range(0.5..1.5);
+            self.next_push_pull = now + self.push_pull_interval(size).mul_f64(jitter);
+        }
+    }
+
+    fn push_pull_interval(&self, size: usize) -> Duration {
+        let doublings = size.div_ceil(PUSH_PULL_SCALE).next_power_of_two().ilog2();
+        self.push_pull.saturating_mul(doublings + 1)
+    }
+
     /// Whether an exchange is due once gossip has calmed down.
     pub(super) const fn is_in_burst(&self, size: usize) -> bool {
         self.was_behind || self.heard >= BURST + size / BURST
@@ -150,6 +176,7 @@ impl Schedule {
         if is_lull || !self.is_in_burst(list.size()) {
             return None;
         }
+        self.is_catching_up = list.size() >= LARGE_CLUSTER;
         (self.heard, self.was_behind) = (0, false);
         self.random_alive(list).map(Call::Exchange)
     }
@@ -173,8 +200,7 @@ impl Schedule {
         if now < self.next_push_pull {
             return None;
         }
-        let doublings = size.div_ceil(PUSH_PULL_SCALE).next_power_of_two().ilog2();
-        let interval = self.push_pull.saturating_mul(doublings + 1);
+        let interval = self.push_pull_interval(size);
         self.next_push_pull = now + interval.mul_f64(self.rng.random_range(0.9..1.1));
         (self.heard, self.was_behind) = (0, false);
         self.random_alive(list).map(Call::Exchange)

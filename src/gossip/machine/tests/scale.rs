@@ -84,8 +84,18 @@ fn burst_of_joins_is_relayed_in_few_datagrams_and_completed_by_lists() {
     let lacks = |machine: &Machine| usize::from(after) - machine.counters().members;
     let missing: usize = world.machines.values().map(lacks).sum();
     println!("datagrams per agent: {each}; missing in all lists together: {missing}");
-    // The periodic exchanges supply the last few.
     assert!(each < 140 && missing < 20, "{each}, {missing}");
+    // No periodic exchange is due before 15 s. Those that would follow are no longer needed.
+    world.pass(Duration::from_millis(4_800));
+    assert!(world.all_see_all());
+    let exchanges = |world: &World| -> u64 {
+        let counters = world.machines.values().map(Machine::counters);
+        counters.map(|it| it.exchanges).sum()
+    };
+    let until_complete = exchanges(&world);
+    world.pass(Duration::from_secs(20));
+    let later = exchanges(&world) - until_complete;
+    assert!(later < u64::from(after) / 4, "{later}");
 }
 
 #[test]
