@@ -10,6 +10,16 @@ use super::super::{
 };
 use super::{Engine, Phase};
 
+/// The failures that a lookup with addresses disproves.
+const LOOKUP_FAILURES: [Reason; 6] = [
+    Reason::OnlySelf,
+    Reason::DiscoveryEmpty,
+    Reason::DiscoveryGaps,
+    Reason::DiscoveryFailed,
+    Reason::DiscoveryTimeout,
+    Reason::Throttled,
+];
+
 impl Engine {
     pub(super) fn on_resolved(
         &mut self,
@@ -60,6 +70,11 @@ impl Engine {
             };
             self.fail(id, attempt, Failure::transient(reason), actions);
         } else {
+            // An earlier search may have ended with such a failure, because others reached this
+            // agent. It would be reported for as long as the new addresses take to time out.
+            source
+                .last_failure
+                .take_if(|reason| attempt == 1 && LOOKUP_FAILURES.contains(reason));
             let token = source.token();
             source.activity = Activity::Joining { attempt, token };
             actions.push(Action::Join {

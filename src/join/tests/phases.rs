@@ -320,3 +320,17 @@ fn alive_members_are_skipped_only_on_refresh() {
         assert_eq!(done, [resolved(A, 1, true), join]);
     }
 }
+
+#[test]
+fn failed_lookup_of_an_earlier_search_is_no_reason_once_addresses_are_found() {
+    for failed in [
+        answered(work(A, 1), &[], true, true),
+        answered(work(A, 1), &[], false, true),
+        unresolved(work(A, 1), Retry::Backoff),
+    ] {
+        let earlier = [Event::Started, failed, Event::Met, Event::LeaderKnown];
+        let later = [Event::Isolated, found(work(A, 2), &["10.0.0.1"])];
+        let engine = after(after(engine(&[Kind::Retry], 0), earlier), later);
+        assert_eq!(engine.reason(), Some(Reason::Looking));
+    }
+}
