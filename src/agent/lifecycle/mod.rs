@@ -82,7 +82,7 @@ impl Agent {
         io: Io,
         config: AgentConfig,
     ) -> Result<Self, AgentError> {
-        Box::pin(start::start(host, io, config)).await
+        start::boxed(host, io, config).await
     }
 
     /// The agent as its API sees it, for a caller without a token.

@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use quorate_providers::Io;
 use tokio::sync::{mpsc, watch};
 use tracing::warn;
@@ -61,16 +62,23 @@ pub(crate) struct Base {
     pub(crate) remembered: Vec<Home>,
 }
 
+/// Starts an agent. An async function is compiled in each crate that awaits it, with all that it
+/// awaits. Behind this box, that happens only here.
+#[inline(never)]
+pub(super) fn boxed(
+    host: Arc<dyn Host>,
+    io: Io,
+    config: AgentConfig,
+) -> BoxFuture<'static, Result<Agent, AgentError>> {
+    Box::pin(start(host, io, config))
+}
+
 #[expect(
     clippy::too_many_lines,
     clippy::cognitive_complexity,
     reason = "one sequence whose order matters"
 )]
-pub(crate) async fn start(
-    host: Arc<dyn Host>,
-    io: Io,
-    config: AgentConfig,
-) -> Result<Agent, AgentError> {
+async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent, AgentError> {
     let sources = Sources::parse(&config)?.with_servers(&config)?;
     // A reload compares the settings as they are written, without the content of the secret file.
     let mut written = Box::new(config.clone());
