@@ -10,8 +10,17 @@ use std::error::Error;
 use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::time::{Interval, MissedTickBehavior, interval};
 
 pub(crate) use error::{AgentError, End};
+
+/// A timer that neither drifts nor catches up after a pause. So the tasks that start with the agent
+/// keep waking together, which costs an idle agent less than a `sleep` in each.
+pub(crate) fn every(period: Duration) -> Interval {
+    let mut tick = interval(period);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    tick
+}
 
 /// An error and its causes on one line.
 pub(crate) fn chain(error: &dyn Error) -> String {

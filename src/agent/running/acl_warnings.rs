@@ -4,11 +4,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::Parts;
 use crate::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
-use crate::agent::common::{AgentError, End};
+use crate::agent::common::{AgentError, End, every};
 use crate::agent::route::handlers::acl::agreement;
 use crate::api::{AccessControl as _, Outcome, Resolution, Selection};
 use crate::host::lock;
@@ -47,8 +47,10 @@ impl DeniedLookup {
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(parts: Arc<Parts>) {
+    let mut tick = every(POLL_INTERVAL);
+    tick.reset();
     loop {
-        sleep(POLL_INTERVAL).await;
+        tick.tick().await;
         let warnings = &parts.why.warnings;
         let sync = parts.services.denied();
         let sync = sync.map(|(line, advice)| Warning::new(line, advice));

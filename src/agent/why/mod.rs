@@ -18,11 +18,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use crate::agent::common::publish;
 use crate::agent::common::warnings::Warnings;
+use crate::agent::common::{every, publish};
 use crate::agent::join::SourceStatus;
 use crate::agent::peers::ServerReason;
 use crate::raft::view::RaftView;
@@ -231,10 +231,10 @@ impl Why {
 }
 
 /// Runs until the agent stops.
-#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
     let mut gatherer = Gatherer::new(&inputs);
     let mut events = Events::new(&inputs);
+    let mut tick = every(POLL_INTERVAL_READY);
     loop {
         let facts = gatherer.facts(&inputs);
         let mut enrolment = None;
@@ -252,13 +252,13 @@ pub(crate) async fn run(inputs: Inputs, publisher: Publisher) {
             .warnings
             .set(WarningCode::ReplicationStalled, stall);
         publish(&inputs.why.cause, cause);
-        let pause = if said.reason == Reason::Ready {
-            POLL_INTERVAL_READY
-        } else {
-            POLL_INTERVAL
-        };
+        let is_ready = said.reason == Reason::Ready;
         publisher.publish(said, facts.cluster.is_some(), inputs.host.now_ms());
-        let _event_or_pause = timeout(pause, events.next()).await;
+        tokio::select! {
+            () = events.next() => {}
+            _ = tick.tick(), if is_ready => {}
+            () = sleep(POLL_INTERVAL), if !is_ready => {}
+        }
     }
 }
 

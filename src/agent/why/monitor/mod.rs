@@ -7,11 +7,8 @@ mod mistakes;
 mod servers;
 mod voters;
 
-use std::time::Duration;
-
-use tokio::time::{Interval, MissedTickBehavior, interval};
-
 use super::Inputs;
+use crate::agent::common::every;
 use crate::datadir::DataDir;
 
 /// Runs until the agent stops.
@@ -27,11 +24,4 @@ pub(crate) async fn run(inputs: Inputs, dir: DataDir) {
         servers::send_large(&inputs),
         voters::run(&inputs),
     );
-}
-
-/// A timer that does not catch up after the process was suspended.
-fn every(period: Duration) -> Interval {
-    let mut tick = interval(period);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    tick
 }
