@@ -60,6 +60,8 @@ pub struct Computer {
     pub clock: Clock,
     /// It runs on a copy of another computer's disk, and must be kept out of the cluster.
     pub is_copy: bool,
+    /// It has had another name.
+    pub is_renamed: bool,
     /// Its scaling group has terminated it, or is about to.
     pub is_terminated: bool,
     /// Whether clients write and read keys through its agent.
@@ -198,6 +200,7 @@ impl Computer {
             disk,
             clock: Clock::default(),
             is_copy: false,
+            is_renamed: false,
             is_terminated: false,
             has_writers: true,
             has_service: true,

@@ -92,11 +92,6 @@ impl Reasons {
             let view = net.view(it.ip);
             servers().any(|server| !view.contains(&server.ip))
         };
-        // A renamed client is refused while the servers may still hear from its former name.
-        let is_duplicate = |it: &Computer| {
-            let is_refused = it.role.name.ends_with("-renamed") && !it.is_ready();
-            it.is_on() && (it.is_copy || is_refused)
-        };
         let present = [
             (Fault::Network, !net.is_calm() || members().any(is_cut)),
             (Fault::ServerDown, servers().any(|it| !it.is_running())),
@@ -104,7 +99,7 @@ impl Reasons {
             (Fault::Throttling, net.is_throttled()),
             (Fault::Disk, members().any(|it| !it.disk.is_healthy())),
             (Fault::Clock, members().any(|it| it.clock.is_wrong())),
-            (Fault::Duplicate, all().any(is_duplicate)),
+            (Fault::Duplicate, all().any(|it| it.is_copy && it.is_on())),
         ];
         let now = story::now();
         let present = present.into_iter().filter(|(_, is_present)| *is_present);
@@ -119,6 +114,11 @@ impl Reasons {
         let Some(report) = report.filter(|it| !it.is_ready() && it.held >= LASTING) else {
             return;
         };
+        // A renamed client is refused until a leader has found that its former name is dead. Other
+        // faults can put that off for any time.
+        if computer.is_renamed && report.said.reason == Reason::Credentials {
+            return;
+        }
         let began = story::now().saturating_sub(report.held.as_millis() as u64 + DELAY_MS);
         let fits = |fault| self.0.get(fault).is_some_and(|last| *last >= began);
         if !causes(report.said.reason).iter().any(fits) {

@@ -18,6 +18,7 @@ impl Season {
     pub(super) fn rename(&mut self, at: usize) {
         let computer = &mut self.world.computers[at];
         computer.kill();
+        computer.is_renamed = true;
         let name = &mut computer.role.name;
         *name = match name.strip_suffix("-renamed") {
             Some(first) => first.to_owned(),
