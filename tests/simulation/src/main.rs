@@ -39,6 +39,10 @@ use std::time::Instant;
 use cold::{Cold, Figures};
 use season::Season;
 
+/// A tenth of a run's time would go to the C library's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// What is run for a seed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Run {

@@ -130,7 +130,7 @@ impl Oracle {
     /// being persisted before they are sent.
     fn check_term(&mut self, at: usize, computer: &Computer) {
         let cluster = self.ledgers.get(&at).and_then(|(_, l)| l.cluster());
-        let stats = computer.with(|node| node.own().stats);
+        let stats = cluster.and_then(|_| computer.with(|node| node.own().stats));
         let raft = stats.as_ref().and_then(|stats| stats.get("raft"));
         let says = |key| raft.and_then(|raft| raft.get(key)).cloned();
         let term = says("term").and_then(|term| term.parse::<u64>().ok());
