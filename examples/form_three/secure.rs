@@ -1,7 +1,8 @@
 //! With `--secure`: follows the manual's page on deployment, command by command. Three servers start
 //! from one secret file, and a client that holds only a join token serves a service in DNS.
 //!
-//! To run the commands of an operator, the example starts itself as the program `quorate`.
+//! To run the commands of an operator, the example starts itself as the program `quorate`. A path
+//! after `--secure` names another program, such as that of a release.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -23,8 +24,10 @@ const RETRY: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), Failure> {
     let [a, b, c, _] = ip(1).octets();
+    let named = std::env::args().skip_while(|it| it != "--secure").nth(1);
+    let named = named.filter(|it| !it.starts_with('-'));
     let mut shell = Shell {
-        program: std::env::current_exe()?,
+        program: named.map_or_else(std::env::current_exe, std::path::absolute)?,
         dir: dir.to_owned(),
         env: vec![
             (AS_PROGRAM.to_owned(), "1".to_owned()),
