@@ -16,7 +16,7 @@ use crate::eventually::PATIENCE;
 use crate::tab::Tab;
 
 /// Flags that keep Chromium from contacting any host except the test's agents.
-const FLAGS: [&str; 9] = [
+const FLAGS: [&str; 12] = [
     "--headless",
     "--disable-gpu",
     "--disable-quic",
@@ -26,6 +26,11 @@ const FLAGS: [&str; 9] = [
     "--disable-sync",
     "--disable-dev-shm-usage",
     "--remote-debugging-pipe",
+    // The browser's own pages would take two thirds of the CPU time of its start.
+    "--no-startup-window",
+    "--disable-component-extensions-with-background-pages",
+    "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,InitialWebUI,\
+     SpareRendererForSitePerProcess",
 ];
 
 /// A running browser. It is stopped when dropped.
