@@ -146,7 +146,7 @@ herd *ARGS:
 
 # Start 400 and 1,000 clients at once, then play 10,000 on the wire; needs 8 GiB and 20,000 descriptors: just fleet --program PATH
 fleet *ARGS:
-    cargo bench {{small}} --bench fleet -- {{ARGS}}
+    cargo bench {{small}} --bench fleet -- {{ARGS}} --nice -20
 
 # Measure three servers and 50 clients: joining, failures, recovery, restarts, stops: just life 3 --beside PROGRAM
 life *ARGS:
