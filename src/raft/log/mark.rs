@@ -84,7 +84,7 @@ impl Mark {
     /// Fails if the `synced` file was unlinked. In that case someone has deleted the log under the
     /// running server, and further writes would be lost on exit.
     pub(super) fn set(&self, position: Position) -> io::Result<()> {
-        if self.file.metadata()?.nlink() == 0 {
+        if is_unlinked(&self.file)? {
             let text = format!(
                 "{} was removed while the server was running",
                 self.path.display()
@@ -93,6 +93,21 @@ impl Mark {
         }
         self.file.write_all_at(&encode(position), 0)
     }
+}
+
+/// Avoids reading the file's times. Since Linux 6.13, that makes the timestamps of later writes
+/// finer, also in other files. Each fsync of the log may then have to write its inode too.
+fn is_unlinked(file: &File) -> io::Result<bool> {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, StatxFlags, statx};
+
+        // Old kernels and some sandboxes lack this call.
+        if let Ok(status) = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::NLINK) {
+            return Ok(status.stx_nlink == 0);
+        }
+    }
+    Ok(file.metadata()?.nlink() == 0)
 }
 
 fn encode(position: Position) -> [u8; LEN] {
