@@ -298,18 +298,18 @@ impl Machine {
     /// a member list exchange (push/pull).
     pub(crate) fn push_pull<T>(&mut self, now: Instant, work: impl FnOnce(PushPull<'_>) -> T) -> T {
         self.step(now, |this| {
-            let (before, exchanges) = (this.detector.swim.size(), this.report.counters.exchanges);
+            let (before, mut listed) = (this.detector.swim.size(), 0);
             let result = work(PushPull {
                 now,
                 phase: this.detector.swim.phase(),
                 table: &mut this.table.lock(),
                 admission: &mut this.admission,
                 report: &mut this.report,
+                listed: &mut listed,
             });
             let size = this.detector.swim.size();
-            if this.report.counters.exchanges > exchanges {
-                this.schedule.learn(now, size.saturating_sub(before), size);
-            }
+            let taught = size.saturating_sub(before);
+            this.schedule.learn(now, listed, taught, size);
             result
         })
     }

@@ -26,6 +26,8 @@ pub(crate) struct PushPull<'a> {
     pub(super) table: &'a mut Table,
     pub(super) admission: &'a mut Admission,
     pub(super) report: &'a mut Report,
+    /// Receives the number of members in a list that is merged.
+    pub(super) listed: &'a mut usize,
 }
 
 impl PushPull<'_> {
@@ -109,8 +111,12 @@ impl PushPull<'_> {
         if theirs.gossip_addr == own.gossip_addr && theirs.node_id != own.node_id {
             self.report.same_address = Some((theirs.node_id, self.now));
         }
+        let listed = list.others.len() + 1;
         let merged = self.admission.merge(self.now, self.table, list);
-        self.report.counters.exchanges += u64::from(merged.is_ok());
+        if merged.is_ok() {
+            self.report.counters.exchanges += 1;
+            *self.listed = listed;
+        }
         merged.inspect_err(|conflict| self.report.refused(self.now, conflict))
     }
 }

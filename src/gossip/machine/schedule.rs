@@ -136,13 +136,14 @@ impl Schedule {
         }
     }
 
-    /// Counts the new members in a list.
+    /// Counts the new members in a list of `listed`.
     ///
     /// After a burst, both sides of an exchange can lack the same member. So the exchange is repeated
     /// until it teaches nothing. That one counts as the periodic exchange: otherwise a fleet that
     /// has just started would send all its lists once more within half a minute.
-    pub(super) fn learn(&mut self, now: Instant, taught: usize, size: usize) {
-        let is_catching_up = std::mem::take(&mut self.is_catching_up);
+    pub(super) fn learn(&mut self, now: Instant, listed: usize, taught: usize, size: usize) {
+        // The short list of a ping or of a new agent cannot show that no member is missing.
+        let is_catching_up = listed > size / 2 && std::mem::take(&mut self.is_catching_up);
         if taught > if is_catching_up { 0 } else { TAUGHT_MAX } {
             self.was_behind = true;
             self.hear(now, 1);
@@ -246,6 +247,17 @@ mod tests {
             !schedule.follow_up(now, &wanted).is_empty()
         });
         called.map(|(second, _)| second).collect()
+    }
+
+    #[test]
+    fn short_list_does_not_end_the_exchanges_after_a_burst() {
+        let now = Instant::now();
+        let mut schedule = Schedule::new(now, TICK, StdRng::seed_from_u64(1));
+        schedule.is_catching_up = true;
+        schedule.learn(now, 2, 0, 100);
+        assert!(!schedule.is_in_burst(100));
+        schedule.learn(now, 101, 1, 101);
+        assert!(schedule.is_in_burst(101));
     }
 
     #[test]
