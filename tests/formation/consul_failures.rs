@@ -145,6 +145,9 @@ async fn wiped_voter_loses_no_acknowledged_write() {
 async fn wiped_majority_cannot_overwrite_old_log() {
     let world = World::new();
     let (mut servers, cluster) = three(&world).await;
+    // The survivor may be a follower that has yet to apply the last keys.
+    servers[2].write("last", "x").await;
+    servers[2].holds("last").await;
     for server in &mut servers[..2] {
         server.kill().await;
     }
