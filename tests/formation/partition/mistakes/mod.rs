@@ -182,7 +182,9 @@ async fn try_out(mistake: &Mistake, mut lane: Lane<'_>) -> Option<String> {
                     break;
                 };
                 if fault.elapsed() > BOUND {
-                    return Some(format!("{}: n{n} lacks `{text}`: {report}", mistake.name));
+                    let logs: String = agents.iter().map(Agent::log_text).collect();
+                    let name = mistake.name;
+                    return Some(format!("{name}: n{n} lacks `{text}`: {report}\n{logs}"));
                 }
             }
         }
