@@ -136,7 +136,7 @@ impl Schedule {
         }
     }
 
-    /// Counts the new members in a list of `listed`.
+    /// Records a merged list of `listed` members, of which `taught` were new.
     ///
     /// After a burst, both sides of an exchange can lack the same member. So the exchange is repeated
     /// until it teaches nothing. That one counts as the periodic exchange: otherwise a fleet that

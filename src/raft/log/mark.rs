@@ -95,8 +95,8 @@ impl Mark {
     }
 }
 
-/// Avoids reading the file's times. Since Linux 6.13, that makes the timestamps of later writes
-/// finer, also in other files. Each fsync of the log may then have to write its inode too.
+/// Asks only for the number of links. Since Linux 6.13, reading a file's times gives later writes
+/// finer timestamps, also in other files. Each fsync of the log may then have to write its inode too.
 fn is_unlinked(file: &File) -> io::Result<bool> {
     #[cfg(target_os = "linux")]
     {
