@@ -118,14 +118,18 @@ pub trait Datagrams: fmt::Debug + Send + Sync {
 
 /// Whether an error or one of its causes is a full disk or an exceeded quota.
 pub(crate) fn is_disk_full(error: &(dyn std::error::Error + 'static)) -> bool {
+    use io::ErrorKind::{QuotaExceeded, StorageFull};
+    is_caused_by(error, &[StorageFull, QuotaExceeded])
+}
+
+/// Whether this error, or one of its causes, is an I/O error of one of these kinds.
+pub(crate) fn is_caused_by(
+    error: &(dyn std::error::Error + 'static),
+    kinds: &[io::ErrorKind],
+) -> bool {
     std::iter::successors(Some(error), |error| error.source())
         .filter_map(|error| error.downcast_ref().map(io::Error::kind))
-        .any(|kind| {
-            matches!(
-                kind,
-                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-            )
-        })
+        .any(|kind| kinds.contains(&kind))
 }
 
 /// A stream between two agents.

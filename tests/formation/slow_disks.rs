@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::{Agent, FaultyDisk, STEADY, World, eventually, leader_and_others, vote};
+use crate::support::{
+    Agent, FaultyDisk, STEADY, World, eventually, leader_and_others, quorate, vote,
+};
 
 const HEALTH: &str = "/v1/operator/autopilot/health";
 
@@ -121,4 +123,31 @@ async fn leader_with_a_hung_disk_hands_over_and_keeps_serving() {
     explains(&servers[0], "an fsync takes more than 1 s").await;
     disk.mend();
     old.write("mended", "v").await;
+}
+
+#[tokio::test]
+async fn restart_within_the_process_waits_for_a_slow_write() {
+    let world = World::new();
+    let disk = FaultyDisk::new(&world);
+    disk.delay_syncs(Duration::from_hours(1), "services/");
+    let server = world.agent_on(&disk, 1, &["-server", "-bootstrap-expect=3"]);
+    server.logged("agent running!").await;
+    let writing = eventually("the service is being written", || async {
+        world.path("data-1/services").read_dir().ok()?.next()?.ok()
+    });
+    tokio::select! {
+        _ = writing => {}
+        done = server.put("/v1/agent/service/register", r#"{"Name":"web"}"#) => panic!("{done:?}"),
+    }
+
+    // A server without a cluster restarts itself after this command.
+    let old = "0f0e0d0c-0b0a-4908-8706-050403020100";
+    let words = ["operator", "raft", "replace-cluster", old];
+    assert_eq!(quorate(&words, Some(server.url(""))).await.code, Some(0));
+    server.logged("still in use").await;
+    disk.mend();
+    eventually("the server is back, with the service", || async {
+        (server.try_get("/v1/agent/service/web").await?.0 == 200).then_some(())
+    })
+    .await;
 }

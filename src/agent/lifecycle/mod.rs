@@ -178,6 +178,8 @@ impl Agent {
 
     /// Stops without leaving the cluster: hands leadership over, then closes everything. The other
     /// agents see this one as failed until it is back.
+    ///
+    /// A write that is still waiting for the disk keeps the data directory locked until it ends.
     pub async fn stop(self) {
         self.parts.before_stop().await;
         self.tasks.stop().await;

@@ -1,5 +1,6 @@
 //! Runs an agent as a process: handles signals, reloads and restarts, and returns the exit code.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,17 +8,20 @@ use quorate_providers::Io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::task::JoinError;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::Agent;
 use super::systemd::Manager;
 use crate::agent::common::{AgentError, End};
 use crate::agent::running::reload::{RELOAD_QUEUE_MAX, Reload, ReloadRequest, Reloader, Settings};
 use crate::config::{AgentConfig, Config};
-use crate::host::Real;
+use crate::datadir::DataDirError;
+use crate::host::{Real, is_caused_by};
 
 /// How long a leave may take before the process exits anyway (as in Consul).
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The pauses between the attempts of a restart; about a minute in all.
+const RESTART_PAUSES_MS: [u64; 9] = [50, 200, 500, 1_000, 2_000, 4_000, 8_000, 15_000, 30_000];
 
 /// Runs an agent until it exits, and reports its state to systemd if `NOTIFY_SOCKET` is set.
 ///
@@ -32,15 +36,46 @@ pub(crate) async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Resu
     let mut signals = Signals::new()?;
     let reload = Arc::new(reload);
     let manager = Manager::of_process();
+    let mut agent = start(&config).await?;
     loop {
-        let agent = Agent::start_with(Arc::new(Real), Io::real(), config.clone()).await?;
         let running = crate::telemetry::wording("Quorate agent running!", "Consul agent running!");
         info!(target: "agent", "{running}");
         if let Some(code) = supervise(agent, &mut config, &reload, &manager, &mut signals).await {
             info!(target: "agent", code, "exit code");
             return Ok(code);
         }
+        match restart(&config, &mut signals).await? {
+            Some(next) => agent = next,
+            None => return Ok(1),
+        }
     }
+}
+
+async fn start(config: &AgentConfig) -> Result<Agent, AgentError> {
+    Agent::start_with(Arc::new(Real), Io::real(), config.clone()).await
+}
+
+/// Starts the agent again, once the stopped one has released its locks and ports. Work that cannot
+/// be cancelled, such as an fsync, holds them until it ends. Returns `None` if a signal comes first.
+async fn restart(config: &AgentConfig, signals: &mut Signals) -> Result<Option<Agent>, AgentError> {
+    for pause in RESTART_PAUSES_MS.map(Duration::from_millis) {
+        match start(config).await {
+            Err(error) if is_in_use(&error) => {
+                warn!(target: "agent", "data directory or a port is still in use, will retry");
+            }
+            started => return started.map(Some),
+        }
+        if tokio::time::timeout(pause, signals.any()).await.is_ok() {
+            return Ok(None);
+        }
+    }
+    start(config).await.map(Some)
+}
+
+/// Whether the data directory or the raft log is locked, or a port is taken.
+fn is_in_use(error: &AgentError) -> bool {
+    matches!(error, AgentError::DataDir(DataDirError::Locked { .. }))
+        || is_caused_by(error, &[ErrorKind::WouldBlock, ErrorKind::AddrInUse])
 }
 
 /// Handles signals and reload requests while the agent runs, then returns the process exit code.
@@ -261,6 +296,16 @@ mod tests {
         assert_eq!(config.node_meta["rack"], "b");
         assert!(config.dns_cache.enabled);
         assert_eq!(config.encrypt, settings("b", NEW).encrypt);
+    }
+
+    #[tokio::test]
+    async fn restart_waits_for_a_port_but_not_for_a_foreign_address() {
+        let taken = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let mut config = settings("a", OLD);
+        config.ports.serf_lan = taken.local_addr().unwrap().port();
+        assert!(is_in_use(&Agent::start(config.clone()).await.unwrap_err()));
+        config.bind_addr = [192, 0, 2, 1].into();
+        assert!(!is_in_use(&Agent::start(config).await.unwrap_err()));
     }
 
     #[tokio::test]
