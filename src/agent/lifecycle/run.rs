@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn restart_waits_for_a_port_but_not_for_a_foreign_address() {
+    async fn taken_port_counts_as_in_use_but_a_foreign_address_does_not() {
         let taken = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let mut config = settings("a", OLD);
         config.ports.serf_lan = taken.local_addr().unwrap().port();
