@@ -125,12 +125,10 @@ async fn leader_with_a_hung_disk_hands_over_and_keeps_serving() {
     old.write("mended", "v").await;
 }
 
-#[tokio::test]
-async fn restart_within_the_process_waits_for_a_slow_write() {
-    let world = World::new();
-    let disk = FaultyDisk::new(&world);
+/// Starts a server, and makes it restart itself while the registration of `web` waits for the disk.
+async fn server_waiting_to_restart(world: &World, disk: &FaultyDisk) -> Agent {
     disk.delay_syncs(Duration::from_hours(1), "services/");
-    let server = world.agent_on(&disk, 1, &["-server", "-bootstrap-expect=3"]);
+    let server = world.agent_on(disk, 1, &["-server", "-bootstrap-expect=3"]);
     server.logged("agent running!").await;
     let writing = eventually("the service is being written", || async {
         world.path("data-1/services").read_dir().ok()?.next()?.ok()
@@ -145,9 +143,27 @@ async fn restart_within_the_process_waits_for_a_slow_write() {
     let words = ["operator", "raft", "replace-cluster", old];
     assert_eq!(quorate(&words, Some(server.url(""))).await.code, Some(0));
     server.logged("still in use").await;
+    server
+}
+
+#[tokio::test]
+async fn restart_within_the_process_waits_for_a_slow_write() {
+    let world = World::new();
+    let disk = FaultyDisk::new(&world);
+    let server = server_waiting_to_restart(&world, &disk).await;
     disk.mend();
     eventually("the server is back, with the service", || async {
         (server.try_get("/v1/agent/service/web").await?.0 == 200).then_some(())
     })
     .await;
+}
+
+#[tokio::test]
+async fn restart_within_the_process_ends_on_a_signal_and_logs_it() {
+    let world = World::new();
+    let disk = FaultyDisk::new(&world);
+    let mut server = server_waiting_to_restart(&world, &disk).await;
+    server.signal("TERM").await;
+    assert_eq!(server.ended().await, Some(1));
+    server.logged("caught a signal during the restart").await;
 }

@@ -66,6 +66,7 @@ async fn restart(config: &AgentConfig, signals: &mut Signals) -> Result<Option<A
             started => return started.map(Some),
         }
         if tokio::time::timeout(pause, signals.any()).await.is_ok() {
+            info!(target: "agent", "caught a signal during the restart, exiting");
             return Ok(None);
         }
     }
