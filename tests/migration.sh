@@ -6,6 +6,7 @@
 set -euo pipefail
 [[ $$ == 1 ]] || exec unshare --net --pid --fork --mount-proc "$0" "$@"
 PATH=$PATH:/usr/sbin:/sbin
+hash curl dig
 ip link set lo up
 consul=$(realpath "${1:?the path of Consul}") quorate=$(realpath "${2:?the path of Quorate}")
 page=$(realpath "$(dirname "$0")/../src/docs/migration.md")
@@ -17,7 +18,7 @@ cd "$dir"
 prints() {
     local deadline=$((SECONDS + 60))
     until [[ $("${@:3}" 2>&1 | sort | xargs) == "$2" ]]; do
-        ((SECONDS < deadline)) || { echo "FAILED: $1" && tail -n 20 ./*.log && "${@:3}" && exit 1; }
+        ((SECONDS < deadline)) || { echo "FAILED: $1"; tail -n 20 ./*.log; "${@:3}"; exit 1; }
         sleep 0.2
     done
     echo "ok: $1"

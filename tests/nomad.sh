@@ -24,7 +24,7 @@ export CONSUL_HTTP_TOKEN
 passes() {
     local deadline=$((SECONDS + 60))
     until "${@:2}" >last 2>&1; do
-        ((SECONDS < deadline)) || { echo "FAILED: $1" && tail -n 20 last ./*.log && exit 1; }
+        ((SECONDS < deadline)) || { echo "FAILED: $1"; tail -n 20 last ./*.log; exit 1; }
         sleep 0.5
     done
     echo "ok: $1"

@@ -30,7 +30,7 @@ for n in 1 2 3; do
     agents+=($!)
 done
 until "${emulator[@]}" ./quorate kv put -http-addr "$net.2:8500" greeting hello 2>/dev/null; do
-    ((SECONDS < 180)) || { tail ./*.log && exit 1; }
+    ((SECONDS < 180)) || { tail ./*.log; exit 1; }
     sleep 0.2
 done
 [[ $("${emulator[@]}" ./quorate kv get -http-addr "$net.3:8500" greeting) == hello ]]
