@@ -141,6 +141,12 @@ async fn empty_primary_deletes_nothing_until_it_is_accepted() {
     assert!(early.stderr.contains("not held"), "{early:?}");
 
     primary.kill().await;
+    // `join -wan` gives a name to a new cluster only once the old one counts as silent.
+    eventually("the secondary lists the primary as failed", || async {
+        let members = output(&secondary, ROOT, "members|-wan").await;
+        members.contains("failed").then_some(())
+    })
+    .await;
     world.wipe(1);
     primary.restart();
     primary.led().await;
