@@ -67,6 +67,8 @@ async fn left_agent_rejoins_only_with_rejoin_flag() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
     server.led().await;
+    // Dropping an agent kills it.
+    let mut rejoined = Vec::new();
     for (n, flags) in [(2, &[][..]), (3, &["-rejoin"][..])] {
         let mut client = world.agent(n, flags);
         client.get("/v1/agent/self").await;
@@ -78,6 +80,7 @@ async fn left_agent_rejoins_only_with_rejoin_flag() {
         client.restart();
         if n == 3 {
             client.write("rejoined", "1").await;
+            rejoined.push(client);
             continue;
         }
         eventually("n2 goes to nobody", || async {
@@ -91,8 +94,9 @@ async fn left_agent_rejoins_only_with_rejoin_flag() {
         client.kill().await;
         let told_later = world.agent(n, &["-rejoin"]);
         told_later.write("rejoined/later", "1").await;
+        rejoined.push(told_later);
     }
-    server.sees(2).await;
+    server.sees(1 + rejoined.len()).await;
 }
 
 /// Changes the record of a stopped server, as if it had last run eight days ago.
