@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
+use openraft::raft::linearizable_read::Linearizer;
 use openraft::{LinearizerOption, ReadPolicy};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::error::Elapsed;
@@ -313,9 +314,11 @@ impl Raft {
         }
     }
 
-    /// Asks openraft to confirm that this node still leads, then waits until the state machine has
-    /// applied the committed entries.
-    async fn confirm(&self, option: LinearizerOption) -> Result<(), ReadError> {
+    /// Asks openraft to confirm that this node still leads.
+    pub(super) async fn confirm_leadership(
+        &self,
+        option: LinearizerOption,
+    ) -> Result<Linearizer<TypeConfig>, ReadError> {
         self.may_lead()
             .map_err(|leader| ReadError::NotLeader { leader })?;
         // On a slow link, confirming leadership can take two round trips. A heartbeat that is
@@ -327,9 +330,14 @@ impl Raft {
         let Ok(linearizer) = timeout(max_wait * 2, request).await else {
             return Err(ReadError::NoQuorum);
         };
-        let linearizer = linearizer?;
-        let ready = linearizer.try_await_ready(raft, Some(max_wait)).await;
-        match ready {
+        Ok(linearizer?)
+    }
+
+    /// Confirms leadership, then waits until the state machine has applied the committed entries.
+    async fn confirm(&self, option: LinearizerOption) -> Result<(), ReadError> {
+        let linearizer = self.confirm_leadership(option).await?;
+        let max_wait = Some(self.inner.timers.lease() * 2);
+        match linearizer.try_await_ready(&self.inner.raft, max_wait).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReadError::NoQuorum),
             Err(fatal) => Err(ReadError::Stopped {

@@ -11,13 +11,13 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use openraft::entry::RaftPayload;
 use openraft::error::{ClientWriteError, RaftError};
-use openraft::{ChangeMembers, Membership, Precondition};
+use openraft::{ChangeMembers, Membership, Precondition, ReadPolicy};
 use tokio::time::Instant;
 use tokio::time::error::Elapsed;
 
 use super::config::VOTE_DEADLINE;
 use super::disks::DiskTimes;
-use super::error::{MembershipError, TransferError, root_cause};
+use super::error::{MembershipError, ReadError, TransferError, root_cause};
 use super::handle::{COMMIT_TIMEOUT, Raft};
 use super::status::Status;
 use super::type_config::{Payload, Peer, TypeConfig};
@@ -38,6 +38,14 @@ impl Raft {
     pub async fn add_learner(&self, id: RaftId, peer: Peer) -> Result<(), MembershipError> {
         if self.leading().map_err(not_leader)?.peer(id).is_some() {
             return Ok(());
+        }
+        // Replication starts before the change commits, and binds the learner to this cluster for
+        // good. A lease outlasts the loss of the quorum, so ask the voters.
+        match Box::pin(self.confirm_leadership(ReadPolicy::ReadIndex.into())).await {
+            Ok(_) => {}
+            Err(ReadError::NotLeader { leader }) => return Err(not_leader(leader)),
+            Err(ReadError::NoQuorum) => return Err(not_leader(None)),
+            Err(ReadError::Stopped { reason }) => return Err(MembershipError::Stopped { reason }),
         }
         let add = |members: &mut Members| drop(members.nodes.insert(id, peer));
         self.append(add).await

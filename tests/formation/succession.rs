@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::recovery::{data, has_data, three_with_data};
 use super::tls::{Pki, flag};
-use crate::support::{Agent, World, eventually, quorate, throughout, vote};
+use crate::support::{Agent, World, eventually, make_leader, quorate, throughout, vote};
 
 const PAGE: &str = include_str!("../../src/docs/recovery.md");
 /// Longer than a client takes to follow: a look for a successor, and two for its own leader.
@@ -126,6 +126,8 @@ async fn stays(client: &Agent, cluster: &str) {
 #[ignore = "takes over ten seconds: just long"]
 async fn clients_and_waiting_servers_follow_a_recovery_from_lost_quorum() {
     let mut drill = Drill::new("Most servers are lost").await;
+    // The survivor still has its lease when the first replacement arrives.
+    make_leader(&drill.servers[0]).await;
     for n in [2, 3] {
         drill.servers[usize::from(n) - 1].kill().await;
         drill.world.wipe(n);

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Agent, eventually};
+use super::{Agent, eventually, quorate};
 
 /// Promotes new servers to voters quickly, for tests that do not cover the stabilization time.
 pub(crate) const SOON: &str = "-hcl=autopilot { server_stabilization_time = \"100ms\" }";
@@ -76,6 +76,17 @@ pub(crate) async fn leader_and_others(servers: &[Agent]) -> (&Agent, Vec<&Agent>
     let leads = |server: &&Agent| leader == format!("{}:8300", server.addr());
     let (leading, others): (Vec<&Agent>, Vec<&Agent>) = servers.iter().partition(leads);
     (leading[0], others)
+}
+
+/// Transfers leadership to this server, unless it already leads.
+pub(crate) async fn make_leader(server: &Agent) {
+    if server.led().await != format!("{}:8300", server.addr()) {
+        let id = server.get_json("/v1/agent/self").await["Config"]["NodeID"].clone();
+        let id = format!("-id={}", id.as_str().unwrap());
+        let http = Some(format!("{}:8500", server.addr()));
+        let said = quorate(&["operator", "raft", "transfer-leader", &id], http).await;
+        assert_eq!(said.code, Some(0), "{said:?}");
+    }
 }
 
 /// Waits until exactly these servers vote, according to each of them.

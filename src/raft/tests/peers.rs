@@ -32,6 +32,21 @@ async fn learner_catches_up_is_promoted_and_counts() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn leader_that_just_lost_its_quorum_adds_no_learner() {
+    let cluster = Cluster::in_memory();
+    let ids = [id(1), id(2), id(3)];
+    let nodes = cluster.bootstrap(&ids).await;
+    let leading = leader(&nodes).await;
+    let newcomer = cluster.start(id(4)).await;
+    put(&leading, "renews the lease").await;
+    cluster.net.isolate(leading.status().id, &ids);
+    let added = leading.add_learner(id(4), peer(id(4))).await;
+    assert_eq!(newcomer.status().last_log, None);
+    assert_eq!(leading.status().peer(id(4)), None);
+    assert_eq!(added, Err(MembershipError::NotLeader { leader: None }));
+}
+
 #[tokio::test]
 async fn unreachable_learner_is_not_promoted() {
     let cluster = Cluster::in_memory();

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::{all_miss, listening, probes, ready, why};
-use crate::support::{Agent, Door, Gate, World, eventually, quorate};
+use crate::support::{Agent, Door, Gate, World, eventually, make_leader, quorate};
 
 /// Three servers, the third behind a gate, and a client that uses one of them. All are ready.
 async fn three_with_a_gate(world: &World, to: u8) -> ([Agent; 3], Gate, Agent) {
@@ -81,13 +81,7 @@ async fn leader_with_closed_port_hands_over() {
     let world = World::new();
     let ([first, second, third], gate, client) = three_with_a_gate(&world, 1).await;
     let third_leads = format!("{}:8300", third.addr());
-    if third.led().await != third_leads {
-        let id = third.get_json("/v1/agent/self").await["Config"]["NodeID"].clone();
-        let id = format!("-id={}", id.as_str().unwrap());
-        let http = Some(format!("{}:8500", first.addr()));
-        let said = quorate(&["operator", "raft", "transfer-leader", &id], http).await;
-        assert_eq!(said.code, Some(0), "{said:?}");
-    }
+    make_leader(&third).await;
     let code = "server-port-unreached";
     let fault = Instant::now();
     gate.set(Door::Refusing);
