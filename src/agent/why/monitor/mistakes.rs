@@ -85,6 +85,15 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
         .conflict
         .theirs;
     let theirs = other.cluster?;
+    let line = format!(
+        "{other} at {} belongs to another cluster, {theirs}",
+        other.addr
+    );
+    if inputs.membership.predecessors().clients_follow(theirs) == Some(true) {
+        let advice = "This cluster has replaced that one. Its clients follow once it has no leader. \
+                      Stop its servers, and move their data directories aside.";
+        return Some(Warning::new(line, advice.to_owned()));
+    }
     let command = "quorate operator raft replace-cluster";
     let mut advice = match own.server() {
         Some(_) => format!(
@@ -99,10 +108,6 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
     } else {
         " Otherwise correct the join addresses."
     });
-    let line = format!(
-        "{other} at {} belongs to another cluster, {theirs}",
-        other.addr
-    );
     Some(Warning::new(line, advice))
 }
 
