@@ -121,7 +121,7 @@ async fn moved_server_is_rejected_by_other_cluster() {
         names_both(&moved, "cluster-conflict", &ids).await;
         names_both(pair.agent("y1"), "cluster-conflict", &ids).await;
         watch.end().await;
-        assert!(x.contains(&moved.stat("quorate", "cluster_id").await));
+        assert!(x.contains(&moved.cluster_id().await));
         assert_eq!(pair.ids('y').await, y);
         assert_eq!(pair.agent("y1").stat("raft", "term").await, before);
         assert_eq!(pair.agent("y2").read("of").await.1, "y");

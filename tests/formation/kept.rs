@@ -41,7 +41,7 @@ async fn full_restart_keeps_cluster_and_writes() {
             .write(&format!("k/{n}"), &n.to_string())
             .await;
     }
-    let before = servers[0].stat("quorate", "cluster_id").await;
+    let before = servers[0].cluster_id().await;
     for server in &mut servers {
         server.kill().await;
     }
@@ -50,7 +50,7 @@ async fn full_restart_keeps_cluster_and_writes() {
     }
     for server in &servers {
         server.led().await;
-        assert_eq!(server.stat("quorate", "cluster_id").await, before);
+        assert_eq!(server.cluster_id().await, before);
         assert!(!server.log_text().contains("Attempting bootstrap"));
     }
     for n in 0..30 {

@@ -243,7 +243,7 @@ async fn abandon_frees_servers_bound_to_lost_proposer() {
     );
     for server in &servers {
         server.led().await;
-        assert_ne!(server.stat("quorate", "cluster_id").await, lost.to_string());
+        assert_ne!(server.cluster_id().await, lost.to_string());
         let said = operate(server, &["bootstrap", "abandon"]).await;
         assert!(said.stderr.contains("is a member of it"), "{said:?}");
     }

@@ -124,7 +124,7 @@ impl Pair {
         let mut ids = BTreeSet::new();
         for (name, agent) in &self.agents {
             if name.starts_with(cluster) {
-                ids.insert(agent.stat("quorate", "cluster_id").await);
+                ids.insert(agent.cluster_id().await);
             }
         }
         ids
@@ -168,7 +168,7 @@ impl Pair {
             let (_, value) = agent.read("of").await;
             assert_eq!(value, name[..1], "{name}");
             let term = agent.stat("raft", "term").await;
-            let id = agent.stat("quorate", "cluster_id").await;
+            let id = agent.cluster_id().await;
             facts.push((agent.led().await, term, id));
         }
         facts

@@ -129,7 +129,7 @@ async fn drilled(world: &World, last: &mut Agent, old_id: &str) -> String {
 
 /// Checks that the old voter and the new cluster do not affect each other.
 async fn keeps_to_itself(old: &Agent, old_id: &str) {
-    assert_eq!(old.stat("quorate", "cluster_id").await, old_id);
+    assert_eq!(old.cluster_id().await, old_id);
     assert!(old.leader().await.is_empty());
     let kept = old.get("/v1/kv/k/7?stale&raw").await;
     assert_eq!(kept, (200, "7".to_owned()));
@@ -140,7 +140,7 @@ async fn keeps_to_itself(old: &Agent, old_id: &str) {
 async fn recovery_keeps_data_and_rejects_old_voter() {
     let world = World::new();
     let mut servers = three_with_data(&world).await;
-    let old_id = servers[0].stat("quorate", "cluster_id").await;
+    let old_id = servers[0].cluster_id().await;
     // Kill the second server, and keep its disk. Killing the third one loses the quorum.
     servers[1].kill().await;
     copy(&data(&world, 2), &world.path("old-disk"));
@@ -158,7 +158,7 @@ async fn recovery_keeps_data_and_rejects_old_voter() {
     assert!(led_within < Duration::from_secs(10), "{led_within:?}");
     has_data(&servers[0]).await;
     servers[0].write("after", "1").await;
-    let new_id = servers[0].stat("quorate", "cluster_id").await;
+    let new_id = servers[0].cluster_id().await;
     assert!(!new_id.is_empty() && new_id != old_id, "{new_id}");
     assert!(done.contains(&new_id), "{done}");
     voted_by(&servers[0], &["n1"]).await;
@@ -196,7 +196,7 @@ async fn recovery_keeps_data_and_rejects_old_voter() {
     for agent in &fresh {
         agent.led().await;
         has_data(agent).await;
-        assert_eq!(agent.stat("quorate", "cluster_id").await, new_id);
+        assert_eq!(agent.cluster_id().await, new_id);
     }
 }
 
@@ -245,7 +245,7 @@ async fn client_follows_a_recovery_and_the_other_survivor_is_refused() {
     let join = format!("-retry-join={}", world.addr(1));
     let client = world.agent(9, &[&join]);
     client.write("by/client", "1").await;
-    let old = client.stat("quorate", "cluster_id").await;
+    let old = client.cluster_id().await;
     for server in &mut servers {
         server.kill().await;
     }

@@ -42,7 +42,7 @@ async fn three(world: &World) -> (Vec<Agent>, Vec<Value>, String) {
     }
     voted_by(&servers[0], 3).await;
     let shown = servers_of(&servers[0]).await;
-    let cluster = servers[0].stat("quorate", "cluster_id").await;
+    let cluster = servers[0].cluster_id().await;
     for server in &mut servers {
         server.kill().await;
     }
@@ -79,7 +79,7 @@ async fn peers_json_of_majority_keeps_cluster_id() {
             .logged("deleted peers.json file after successful recovery")
             .await;
         has_data(server, &world).await;
-        assert_eq!(server.stat("quorate", "cluster_id").await, cluster);
+        assert_eq!(server.cluster_id().await, cluster);
     }
     assert!(!raft_file(&world, 1, "peers.json").exists());
     voted_by(&servers[0], 2).await;
@@ -113,7 +113,7 @@ async fn peers_json_of_minority_creates_new_cluster_id() {
     servers[1].restart();
     servers[1].led().await;
     has_data(&servers[1], &world).await;
-    let new = servers[1].stat("quorate", "cluster_id").await;
+    let new = servers[1].cluster_id().await;
     assert_ne!(new, cluster);
     servers[1].write("only/here", "1").await;
     // The majority that was left out comes back as the old cluster. The two clusters refuse each
@@ -123,7 +123,7 @@ async fn peers_json_of_minority_creates_new_cluster_id() {
     }
     for at in [0, 2] {
         servers[at].led().await;
-        assert_eq!(servers[at].stat("quorate", "cluster_id").await, cluster);
+        assert_eq!(servers[at].cluster_id().await, cluster);
         assert_eq!(servers[at].read("only/here").await.0, 404);
         servers[at].logged("cluster-conflict").await;
     }

@@ -28,7 +28,7 @@ async fn server_removed_while_down_stops_until_wiped() {
         server.write(&format!("by/{}", server.addr()), "1").await;
     }
     vote(&servers.iter().collect::<Vec<_>>()).await;
-    let cluster = servers[0].stat("quorate", "cluster_id").await;
+    let cluster = servers[0].cluster_id().await;
     servers[2].kill().await;
     // If n3 was the leader, the others first elect another one.
     servers[0].write("while/it/is/down", "1").await;

@@ -79,7 +79,7 @@ async fn gradually_growing_ec2_list_forms_one_cluster() {
     for server in &servers {
         server.led().await;
         server.sees(3).await;
-        ids.push(server.stat("quorate", "cluster_id").await);
+        ids.push(server.cluster_id().await);
     }
     assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
 }

@@ -35,7 +35,7 @@ impl Drill {
         let lines = section.split("\n## ").next().unwrap().lines();
         let commands = lines.filter_map(|line| line.strip_prefix("quorate ")?.split('#').next());
         Self {
-            old: servers[0].stat("quorate", "cluster_id").await,
+            old: servers[0].cluster_id().await,
             world,
             servers,
             clients,
@@ -89,12 +89,12 @@ impl Drill {
     async fn ends_with_all_clients(mut self) {
         assert_eq!(self.commands.next(), None);
         says(&self.servers[0], "Code", "ready").await;
-        let new = self.servers[0].stat("quorate", "cluster_id").await;
+        let new = self.servers[0].cluster_id().await;
         assert_ne!(new, self.old);
         for client in &self.clients {
             client.logged("following the successor").await;
             client.write("after", "1").await;
-            assert_eq!(client.stat("quorate", "cluster_id").await, new);
+            assert_eq!(client.cluster_id().await, new);
         }
         eventually("five instances are in the catalog", || async {
             let instances = self.servers[0].get_json("/v1/catalog/service/web").await;
@@ -117,7 +117,7 @@ async fn says(agent: &Agent, field: &str, value: &str) {
 
 async fn stays(client: &Agent, cluster: &str) {
     throughout(FOLLOWS_WITHIN, || async {
-        assert_eq!(client.stat("quorate", "cluster_id").await, cluster);
+        assert_eq!(client.cluster_id().await, cluster);
     })
     .await;
 }
@@ -180,7 +180,7 @@ async fn invite(server: &Agent, client: &Agent) -> String {
     for agent in [server, client] {
         says(agent, "Code", "ready").await;
     }
-    let old = client.stat("quorate", "cluster_id").await;
+    let old = client.cluster_id().await;
     let path = format!("/v1/operator/raft/replace-cluster?id={old}");
     assert_eq!(client.put(&path, "").await.0, 400);
     assert_eq!(server.put(&path, "").await.0, 200);

@@ -36,7 +36,7 @@ impl Cluster {
         let all = servers[0].get_json("/v1/kv/data/?recurse").await;
         assert_eq!(all.as_array().map(Vec::len), Some(keys));
         Self {
-            id: servers[0].stat("quorate", "cluster_id").await,
+            id: servers[0].cluster_id().await,
             keys: all,
         }
     }
@@ -52,7 +52,7 @@ impl Cluster {
         })
         .await;
         assert_eq!(found, self.keys, "read through {}", at.addr());
-        assert_eq!(at.stat("quorate", "cluster_id").await, self.id);
+        assert_eq!(at.cluster_id().await, self.id);
     }
 
     /// Checks that a server without a leader still has every key.

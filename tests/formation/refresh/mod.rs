@@ -290,7 +290,7 @@ async fn client_rejects_other_cluster_and_rejoins_its_own() {
             (why(client).await["Code"] == "cluster-conflict").then_some(())
         })
         .await;
-        assert_eq!(client.stat("quorate", "cluster_id").await, cluster.id);
+        assert_eq!(client.cluster_id().await, cluster.id);
     }
     for server in &mut servers {
         server.restart();

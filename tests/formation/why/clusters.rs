@@ -13,7 +13,7 @@ async fn agents_of_another_cluster_name_both_clusters() {
     for agent in old.iter().chain([&client]) {
         ready(agent).await;
     }
-    let former = old[0].stat("quorate", "cluster_id").await;
+    let former = old[0].cluster_id().await;
     for server in &mut old {
         server.kill().await;
     }
@@ -23,7 +23,7 @@ async fn agents_of_another_cluster_name_both_clusters() {
     for server in &new {
         ready(server).await;
     }
-    let current = new[0].stat("quorate", "cluster_id").await;
+    let current = new[0].cluster_id().await;
     let list = world.list([4, 5, 6]);
     let list: Vec<&str> = list.iter().map(String::as_str).collect();
     // Start them one at a time, because together they would restore the old cluster's quorum.
@@ -51,7 +51,7 @@ async fn agents_between_two_clusters_name_both_and_join_neither() {
     let mut ids = Vec::new();
     for server in &two {
         ready(server).await;
-        ids.push(server.stat("quorate", "cluster_id").await);
+        ids.push(server.cluster_id().await);
     }
     let list = world.list([1, 2]);
     let blank = server(&world, 3, &[1, 2], &[]);

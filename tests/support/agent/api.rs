@@ -164,4 +164,12 @@ impl Agent {
             .unwrap_or_default()
             .to_owned()
     }
+
+    /// Waits until the agent has stored its cluster's id. It may serve requests before that.
+    pub(crate) async fn cluster_id(&self) -> String {
+        eventually(&format!("{} is in a cluster", self.addr), || async {
+            Some(self.stat("quorate", "cluster_id").await).filter(|id| !id.is_empty())
+        })
+        .await
+    }
 }
