@@ -52,6 +52,17 @@ async fn recovered(dir: &Path, how: &str) -> String {
     said.stdout
 }
 
+/// Waits until the n-th server's raft log files contain a text. A recovery keeps only what is there,
+/// and a server may serve a write that only the other two have on disk.
+pub(super) async fn on_disk(world: &World, n: u8, text: &str) {
+    eventually(&format!("n{n} has {text} on disk"), || async {
+        let log = files(&data(world, n).join("raft/log"));
+        let mut pieces = log.iter().flat_map(|(_, bytes)| bytes.windows(text.len()));
+        pieces.any(|it| it == text.as_bytes()).then_some(())
+    })
+    .await;
+}
+
 /// Starts a cluster of three servers with some keys.
 pub(super) async fn three_with_data(world: &World) -> Vec<Agent> {
     let servers = world.servers(3, &[]);
@@ -59,10 +70,9 @@ pub(super) async fn three_with_data(world: &World) -> Vec<Agent> {
         let server = &servers[n % 3];
         server.write(&format!("k/{n}"), &n.to_string()).await;
     }
-    // A write is acknowledged when two disks have it. Wait for the third, because the test compares
-    // all three.
-    for server in &servers {
+    for (n, server) in (1..).zip(&servers) {
         server.holds("k/19").await;
+        on_disk(world, n, "k/19").await;
     }
     servers
 }
@@ -245,6 +255,7 @@ async fn client_follows_a_recovery_and_the_other_survivor_is_refused() {
     let join = format!("-retry-join={}", world.addr(1));
     let client = world.agent(9, &[&join]);
     client.write("by/client", "1").await;
+    on_disk(&world, 1, "by/client").await;
     let old = client.cluster_id().await;
     for server in &mut servers {
         server.kill().await;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
+use super::recovery::on_disk;
 use crate::support::{Agent, World, eventually};
 
 fn raft_file(world: &World, n: u8, name: &str) -> PathBuf {
@@ -37,8 +38,9 @@ async fn three(world: &World) -> (Vec<Agent>, Vec<Value>, String) {
     for server in &servers {
         server.write(&format!("by/{}", server.addr()), "1").await;
     }
-    for server in &servers {
-        server.holds(&format!("by/{}", world.addr(3))).await;
+    for (n, server) in (1..).zip(&servers) {
+        server.cluster_id().await;
+        on_disk(world, n, &format!("by/{}", world.addr(3))).await;
     }
     voted_by(&servers[0], 3).await;
     let shown = servers_of(&servers[0]).await;

@@ -2,6 +2,7 @@
 
 use super::platforms::Issuer;
 use super::*;
+use crate::formation::recovery::on_disk;
 
 const ACCOUNTS: [&str; 2] = ["web@shop", "db@shop"];
 
@@ -330,12 +331,9 @@ async fn enrolled_clients_follow_a_successor_that_restores_an_older_backup() {
 async fn enrolled_clients_follow_a_recovery_from_one_disk() {
     let mut fleet = Fleet::start(3, "").await;
     let clients = [fleet.admitted(4).await, fleet.admitted_by_token(5).await];
-    eventually("the first server has both records", || async {
-        let path = format!("/v1/catalog/node/n5?stale&token={ROOT}");
-        let node = fleet.cluster.servers[0].get_json(&path).await;
-        node.get("Node").map(drop)
-    })
-    .await;
+    let marker = format!("after-both-records?token={ROOT}");
+    fleet.cluster.servers[0].write(&marker, "1").await;
+    on_disk(&fleet.cluster.world, 1, "after-both-records").await;
     for server in &mut fleet.cluster.servers {
         server.kill().await;
     }
