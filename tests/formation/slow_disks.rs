@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::support::{
-    Agent, FaultyDisk, STEADY, World, eventually, leader_and_others, quorate, vote,
+    Agent, FaultyDisk, STEADY, World, eventually, leader_and_others, quorate, ready, vote,
 };
 
 const HEALTH: &str = "/v1/operator/autopilot/health";
@@ -16,13 +16,6 @@ fn servers(world: &World, disk: &FaultyDisk) -> Vec<Agent> {
     let mut flags = vec!["-server", "-bootstrap-expect=3", STEADY];
     flags.extend(list.iter().map(String::as_str));
     (1..=3).map(|n| world.agent_on(disk, n, &flags)).collect()
-}
-
-async fn ready(agent: &Agent) {
-    eventually("the agent is ready", || async {
-        (agent.try_get("/v1/status/ready").await?.0 == 200).then_some(())
-    })
-    .await;
 }
 
 /// Waits until autopilot reports this many unhealthy servers. Returns the report.

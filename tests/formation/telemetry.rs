@@ -3,7 +3,7 @@
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
-use crate::support::{Agent, World};
+use crate::support::{Agent, World, ready};
 
 /// Starts a streaming request and waits for the response status.
 async fn follow(at: &Agent, path: &str) -> BufReader<TcpStream> {
@@ -52,7 +52,7 @@ async fn metrics_have_consuls_names_with_the_configured_prefix_and_filter() {
     let settings =
         r#"-hcl=telemetry { metrics_prefix = "c" prefix_filter = ["-c.raft", "+c.raft.apply"] }"#;
     let agent = world.agent(1, &["-server", "-bootstrap", settings]);
-    agent.led().await;
+    ready(&agent).await;
     for key in ["a", "b", "a"] {
         agent.write(key, "1").await;
     }

@@ -5,7 +5,7 @@ use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-use crate::support::{Agent, Output, PATIENCE, SOON, World, eventually, quorate, vote};
+use crate::support::{Agent, Output, PATIENCE, SOON, World, eventually, quorate, ready, vote};
 
 /// A running command and its output.
 struct Watch {
@@ -186,7 +186,7 @@ fn in_terminal(agent: &Agent, args: &str) -> Child {
 async fn terminal_output_fits_screen() {
     let world = World::new();
     let server = world.agent(1, &["-server", "-bootstrap"]);
-    server.led().await;
+    ready(&server).await;
     for (args, begins, holds) in [
         ("members -watch", "Node  Address ", "  DC\r\nn1    127."),
         ("members -detailed -watch", "Node  Address ", "  acls=0,"),

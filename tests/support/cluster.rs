@@ -70,6 +70,15 @@ impl Cluster {
     }
 }
 
+/// Waits until an agent is ready. It may know a leader, and serve writes, before that.
+pub(crate) async fn ready(agent: &Agent) {
+    let what = format!("{} is ready", agent.addr());
+    eventually(&what, || async {
+        (agent.try_get("/v1/status/ready").await?.0 == 200).then_some(())
+    })
+    .await;
+}
+
 /// The leader, and the other servers.
 pub(crate) async fn leader_and_others(servers: &[Agent]) -> (&Agent, Vec<&Agent>) {
     let leader = servers[0].led().await;

@@ -26,7 +26,9 @@ mod writer;
 pub(crate) use agent::{Agent, OURS, from_to, time_of_day};
 pub(crate) use cli::{Output, quorate, quorate_with};
 pub(crate) use clock::Clock;
-pub(crate) use cluster::{Cluster, SOON, all_vote, founding, leader_and_others, make_leader, vote};
+pub(crate) use cluster::{
+    Cluster, SOON, all_vote, founding, leader_and_others, make_leader, ready, vote,
+};
 pub(crate) use disk::{Errno, FaultyDisk};
 pub(crate) use eventually::{PATIENCE, eventually};
 pub(crate) use gate::{Door, Gate};

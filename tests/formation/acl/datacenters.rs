@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::commands::{output, run};
 use super::{ROOT, Token, acl, get, put, send};
-use crate::support::{Agent, World, eventually, quorate};
+use crate::support::{Agent, World, eventually, quorate, ready};
 
 const PRIMARY: &str = "-hcl=primary_datacenter = \"DC1\"";
 const COPIES_ALL: &str =
@@ -149,7 +149,7 @@ async fn empty_primary_deletes_nothing_until_it_is_accepted() {
     .await;
     world.wipe(1);
     primary.restart();
-    primary.led().await;
+    ready(&primary).await;
     until_write(&primary, ROOT, "a", 200).await;
     output(&secondary, ROOT, &format!("join|-wan|{}", world.addr(1))).await;
     let held = status(&secondary, |it| it["Held"].is_object()).await;

@@ -337,6 +337,8 @@ async fn changed_file_is_read_while_ready() {
     rests(&client).await;
     // This agent has no join source, so it only joins if another agent contacts it.
     let other = world.agent(3, &[]);
+    // A ready client tries a new address only once, so the agent must be listening.
+    other.sees(1).await;
     source.set(&world, &[1, 3]);
     other.sees(3).await;
     server.sees(3).await;

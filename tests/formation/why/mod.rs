@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::{Agent, Clock, Door, World, eventually, quorate};
+use crate::support::{Agent, Clock, Door, World, eventually, quorate, ready};
 
 /// Every agent must report the right reason within this time, counted from the moment when all of
 /// them listen.
@@ -82,15 +82,6 @@ async fn probes(agent: &Agent) -> [u16; 3] {
         *status = agent.get(&format!("/v1/status/{probe}")).await.0;
     }
     found
-}
-
-/// Waits until an agent is ready.
-async fn ready(agent: &Agent) {
-    let what = format!("{} is ready", agent.addr());
-    eventually(&what, || async {
-        (agent.try_get("/v1/status/ready").await?.0 == 200).then_some(())
-    })
-    .await;
 }
 
 /// Starts the n-th server with `bootstrap_expect = 3`, a join list and more flags.
