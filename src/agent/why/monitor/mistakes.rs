@@ -90,8 +90,8 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
         other.addr
     );
     if inputs.membership.predecessors().clients_follow(theirs) == Some(true) {
-        let advice = "This cluster has replaced that one. Its clients follow once it has no leader. \
-                      Stop its servers, and move their data directories aside.";
+        let advice = "This cluster is already named as its successor. If that is intended, stop that \
+                      cluster's servers and move their data directories aside; its clients follow.";
         return Some(Warning::new(line, advice.to_owned()));
     }
     let command = "quorate operator raft replace-cluster";
