@@ -36,6 +36,10 @@ const JITTER_INITIAL: Duration = Duration::from_secs(10);
 /// retry it.
 const ATTEMPT_TIMEOUT_DIVISOR: u32 = 3;
 
+/// The retry of a throttled call needs this much time. If the deadline cut it off, a timeout would
+/// be reported instead of the API's error.
+const RETRY_ROOM: Duration = Duration::from_millis(500);
+
 /// Maximum number of redirects followed in one attempt.
 const REDIRECTS_MAX: usize = 3;
 
@@ -56,12 +60,14 @@ pub(super) async fn with_retries(call: &Call<'_>) -> Result<Reply, ResolveError>
             Ok(outcome) => return outcome,
             Err(failure) => failure,
         };
-        if failure.error.kind() == Kind::Throttled {
+        let is_throttled = failure.error.kind() == Kind::Throttled;
+        if is_throttled {
             call.rest.lookup.io.throttled();
         }
         let left = call.rest.until.saturating_sub(clock.elapsed());
         let pause = failure.pause(attempt, left, clock.chance());
-        if attempt >= ATTEMPTS_MAX || pause >= left {
+        let is_too_late = is_throttled && left.saturating_sub(pause) < RETRY_ROOM;
+        if attempt >= ATTEMPTS_MAX || pause >= left || is_too_late {
             return Err(failure.error.with("tries", &attempt.to_string()));
         }
         clock.sleep(pause).await;

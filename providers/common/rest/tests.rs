@@ -104,6 +104,15 @@ async fn millisecond_retry_headers_take_precedence() {
 }
 
 #[tokio::test]
+async fn throttled_call_is_not_retried_just_before_the_deadline() {
+    let busy = first().status(429).reply_header("retry-after-ms", "29600");
+    let mock = MockServer::expecting([busy]).await;
+    let error = items(&mock).await.unwrap_err();
+    assert_eq!(mock.waited(), Duration::ZERO);
+    assert_eq!(error.kind(), Kind::Throttled);
+}
+
+#[tokio::test]
 async fn throttled_retries_have_jitter() {
     let throttled = |seconds| first().status(429).reply_header("retry-after", seconds);
     // The random number of the fake clock is always one: the requested pause, and the longest
