@@ -506,7 +506,7 @@ impl Gossip {
     /// Adds a failed member, as a peer's stale list would.
     pub(crate) fn add_failed(&self, says: Announcement) {
         let mut record = super::wire::Record::alive(says, 0);
-        record.state = foca::State::Down;
+        record.state = crate::gossip::wire::swim::State::Down;
         self.driver
             .with_table(|it| it.apply_record(record))
             .unwrap();

@@ -14,13 +14,13 @@ mod deferred;
 
 use std::collections::BTreeSet;
 
-use foca::State;
 use tokio::time::Instant;
 
 use self::clusters::MetClusters;
 use self::deferred::Deferred;
 use super::conflict::{Conflict, ConflictKind, Party, RefusedBy};
 use super::table::{List, Table, Update, rules};
+use super::wire::swim::State;
 use super::wire::{MemberList, News, RECORDS_MAX, Record};
 use crate::types::{Announcement, ClusterId, NodeId, Role};
 

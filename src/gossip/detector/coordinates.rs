@@ -6,13 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use foca::{Header, Message};
 use tokio::time::Instant;
 
 use super::payload::{add_item, items, take_header};
 use super::vivaldi::Vivaldi;
-use crate::gossip::identity::Identity;
 use crate::gossip::wire::Position;
+use crate::gossip::wire::swim::{Header, Message};
 use crate::types::{Coordinate, NodeId, Real};
 
 /// For how many members round-trip times are kept. In a larger cluster, earlier times are minutes
@@ -70,7 +69,7 @@ impl Coordinates {
 
     /// Updates this agent's network coordinate from an incoming ack. Does nothing unless the ack
     /// answers the most recently timed ping and carries the sender's coordinate.
-    pub(super) fn received(&mut self, now: Instant, header: &Header<Identity>, payload: &[u8]) {
+    pub(super) fn received(&mut self, now: Instant, header: &Header, payload: &[u8]) {
         let from = header.src.node_id;
         if let Message::Ack(number) = header.message
             && let Some((_, sent)) = self.probe.take_if(|(it, _)| *it == (from, number))

@@ -22,7 +22,6 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use foca::{Member, State};
 use rand::rngs::StdRng;
 use tokio::time::Instant;
 
@@ -36,6 +35,7 @@ use super::call::Call;
 use super::config::{TICK, Tuning};
 use super::identity::Identity;
 use super::table::{Entry, SharedTable};
+use super::wire::swim::{Member, State};
 use crate::types::{MemberStatus, NodeId};
 pub(crate) use payload::read_news;
 pub(crate) use suspicion::Check;
@@ -67,7 +67,7 @@ pub(crate) struct Detector {
     /// The suspects that this agent is checking.
     suspicions: BTreeMap<NodeId, Suspicion>,
     /// Recent suspicions, raised here or heard of, and since when this agent knows each.
-    suspected: BTreeMap<NodeId, (Member<Identity>, Instant)>,
+    suspected: BTreeMap<NodeId, (Member, Instant)>,
 }
 
 impl Detector {
@@ -147,10 +147,10 @@ impl Detector {
     }
 
     /// Suspects a member, unless it has refuted a suspicion since it had the state `silent`.
-    fn suspect(&mut self, now: Instant, silent: &Member<Identity>) {
-        let suspect = Member::new(*silent.id(), silent.incarnation(), State::Suspect);
+    fn suspect(&mut self, now: Instant, silent: &Member) {
+        let suspect = Member::new(silent.id, silent.incarnation, State::Suspect);
         self.swim.apply(&suspect);
-        if self.swim.member(silent.id().node_id).as_ref() == Some(&suspect) {
+        if self.swim.member(silent.id.node_id).as_ref() == Some(&suspect) {
             self.raise(now, suspect);
         }
     }
@@ -196,7 +196,7 @@ impl Detector {
 
     /// Applies states from a member list. If this agent has had to rejoin, for these or for a
     /// datagram, it forgets whom it suspected.
-    pub(crate) fn feed(&mut self, now: Instant, updates: &[Member<Identity>]) {
+    pub(crate) fn feed(&mut self, now: Instant, updates: &[Member]) {
         for update in updates {
             self.swim.apply(update);
         }
@@ -229,19 +229,19 @@ impl Detector {
     /// "Down" is believed only if this agent has known the suspicion for long enough to have heard
     /// a refutation. Otherwise this agent checks the member itself. It does not gossip that
     /// suspicion, so that a stale list keeps only its receiver busy.
-    pub(crate) fn judge(&mut self, now: Instant, report: &Member<Identity>) {
-        let node_id = report.id().node_id;
-        let age = |it: &Member<Identity>| (it.id().life, it.incarnation());
+    pub(crate) fn judge(&mut self, now: Instant, report: &Member) {
+        let node_id = report.id.node_id;
+        let age = |it: &Member| (it.id.life, it.incarnation);
         let known = self.swim.member(node_id);
         let Some(known) = known.filter(|known| age(known) <= age(report)) else {
             return;
         };
-        let suspect = Member::new(*report.id(), report.incarnation(), State::Suspect);
-        if report.state() == State::Suspect && known != suspect {
+        let suspect = Member::new(report.id, report.incarnation, State::Suspect);
+        if report.state == State::Suspect && known != suspect {
             return;
         }
         let since = self.note_suspect(now, &suspect);
-        if report.state() == State::Suspect {
+        if report.state == State::Suspect {
             return;
         }
         if known == suspect && now >= since + self.timeouts().refutation() {
@@ -256,8 +256,8 @@ impl Detector {
     }
 
     /// Records a suspicion, and returns since when this agent knows it.
-    fn note_suspect(&mut self, now: Instant, suspect: &Member<Identity>) -> Instant {
-        let node_id = suspect.id().node_id;
+    fn note_suspect(&mut self, now: Instant, suspect: &Member) -> Instant {
+        let node_id = suspect.id.node_id;
         let known = self.suspected.get(&node_id).filter(|(it, _)| it == suspect);
         let since = known.map_or(now, |(_, since)| *since);
         self.suspected.insert(node_id, (suspect.clone(), since));
@@ -296,7 +296,7 @@ impl Detector {
         }
         let timeouts = self.timeouts();
         let open = self.suspicions.get_mut(&suspect.node_id);
-        let Some(suspicion) = open.filter(|it| it.member.id() == suspect) else {
+        let Some(suspicion) = open.filter(|it| it.member.id == *suspect) else {
             return false;
         };
         if check == Check::Answered {
@@ -307,8 +307,8 @@ impl Detector {
         true
     }
 
-    fn raise(&mut self, now: Instant, suspect: Member<Identity>) {
-        let identity = *suspect.id();
+    fn raise(&mut self, now: Instant, suspect: Member) {
+        let identity = suspect.id;
         let open = self.suspicions.get(&identity.node_id);
         if self.swim.phase() == Phase::Member && open.is_none_or(|it| it.member != suspect) {
             self.note_suspect(now, &suspect);
@@ -331,7 +331,7 @@ impl Detector {
     ) -> Option<Call> {
         let (current, timeouts) = (self.swim.member(suspect.node_id), self.timeouts());
         let open = self.suspicions.get_mut(&suspect.node_id);
-        let suspicion = open.filter(|it| *it.member.id() == suspect)?;
+        let suspicion = open.filter(|it| it.member.id == suspect)?;
         if current.as_ref() != Some(&suspicion.member) || self.swim.phase() != Phase::Member {
             self.suspicions.remove(&suspect.node_id);
             return None;
@@ -355,7 +355,7 @@ impl Detector {
         if let Some(Suspicion { member, .. }) = self.suspicions.remove(&node_id)
             && self.swim.member(node_id).as_ref() == Some(&member)
         {
-            let down = Member::new(*member.id(), member.incarnation(), State::Down);
+            let down = Member::new(member.id, member.incarnation, State::Down);
             self.swim.apply(&down);
         }
     }

@@ -1,11 +1,10 @@
 //! The content of a datagram: a header, the states of some members, and then items such as
-//! announcements. Header and states are the types of the `foca` crate, as in every release.
+//! announcements.
 
 use bytes::{Buf as _, BufMut as _};
-use foca::{Header, Member, Message};
 use serde::de::DeserializeOwned;
 
-use crate::gossip::identity::Identity;
+use crate::gossip::wire::swim::{Header, Member, Message};
 use crate::gossip::wire::{News, PAYLOAD_BYTES_MAX, parse_news};
 use crate::types::NodeId;
 
@@ -42,15 +41,12 @@ fn take<T: DeserializeOwned>(rest: &mut &[u8]) -> Option<T> {
 }
 
 /// Takes the header off the front of a payload.
-pub(super) fn take_header(rest: &mut &[u8]) -> Option<Header<Identity>> {
+pub(super) fn take_header(rest: &mut &[u8]) -> Option<Header> {
     take(rest)
 }
 
 /// Takes the states that follow `header`. Returns `None` if they are malformed.
-pub(super) fn take_states(
-    header: &Header<Identity>,
-    rest: &mut &[u8],
-) -> Option<Vec<Member<Identity>>> {
+pub(super) fn take_states(header: &Header, rest: &mut &[u8]) -> Option<Vec<Member>> {
     if rest.is_empty() || header.message == Message::Broadcast {
         return Some(Vec::new());
     }

@@ -16,6 +16,7 @@ use crate::gossip::call::Partner;
 use crate::gossip::config::Tuning;
 use crate::gossip::error::GossipError;
 use crate::gossip::identity::Identity;
+use crate::gossip::wire::swim::Member;
 
 /// The interval between pings to a member that is suspected of having failed. Ten pings fit into
 /// the default suspicion timeout of 2 s. Even at 25% packet loss, the chance that all ten go
@@ -109,7 +110,7 @@ impl Check {
 #[derive(Debug)]
 pub(super) struct Suspicion {
     /// The suspected member, with the SWIM incarnation number that it had when it became suspect.
-    pub(super) member: foca::Member<Identity>,
+    pub(super) member: Member,
     /// Whether another agent has declared the member failed. Unanswered datagrams then suffice, so
     /// that the verdicts on hundreds of members do not queue for TCP checks.
     pub(super) is_seconded: bool,
@@ -122,7 +123,7 @@ pub(super) struct Suspicion {
 }
 
 impl Suspicion {
-    pub(super) const fn new(now: Instant, member: foca::Member<Identity>) -> Self {
+    pub(super) const fn new(now: Instant, member: Member) -> Self {
         Self {
             member,
             is_seconded: false,

@@ -5,7 +5,6 @@
 
 use std::net::SocketAddr;
 
-use foca::{Header, Member, Message, State};
 use rand::rngs::StdRng;
 use tokio::time::Instant;
 
@@ -16,6 +15,7 @@ use super::{LARGE_CLUSTER, SERVERS_CONTACTED};
 use crate::gossip::config::Spread;
 use crate::gossip::identity::Identity;
 use crate::gossip::table::{Entry, SharedTable};
+use crate::gossip::wire::swim::{Header, Member, Message, State};
 use crate::gossip::wire::{Intent, IntentKind, News, PAYLOAD_BYTES_MAX, encode_news};
 use crate::types::{Announcement, NodeId};
 
@@ -63,21 +63,21 @@ pub(crate) struct Swim {
     spread: Spread,
     phase: Phase,
     /// This agent, with the incarnation that its last refutation gave it.
-    own: Member<Identity>,
+    own: Member,
     states: Queue<NodeId>,
     /// Keyed by the member, and by whether the news is a leave intent.
     news: Queue<(NodeId, bool)>,
     /// The members that this round has yet to probe.
     round: Vec<Identity>,
     /// The member that has not answered the current probe.
-    probed: Option<Member<Identity>>,
+    probed: Option<Member>,
     /// The number of the current probe. Pings outside this cycle have the number 0.
     number: u8,
 }
 
 impl Swim {
     pub(super) fn new(now: Instant, table: SharedTable, rng: StdRng) -> Self {
-        let own = Member::alive(Identity::of(table.lock().list.own(), 0));
+        let own = Member::new(Identity::of(table.lock().list.own(), 0), 0, State::Alive);
         Self {
             payloads: Vec::new(),
             has_rejoined: false,
@@ -107,7 +107,7 @@ impl Swim {
     }
 
     pub(crate) const fn identity(&self) -> Identity {
-        *self.own.id()
+        self.own.id
     }
 
     /// The number of live members, including this agent.
@@ -121,18 +121,14 @@ impl Swim {
     }
 
     /// The state of another member. Returns `None` if the member is unknown or down.
-    pub(super) fn member(&self, node_id: NodeId) -> Option<Member<Identity>> {
+    pub(super) fn member(&self, node_id: NodeId) -> Option<Member> {
         let table = self.table.lock();
         let entry = table.list.get(node_id).filter(|it| !it.is_down())?;
         (node_id != self.identity().node_id).then(|| entry.swim_state())
     }
 
     /// Handles a datagram's header and states.
-    pub(super) fn receive(
-        &mut self,
-        header: &Header<Identity>,
-        states: &[Member<Identity>],
-    ) -> Result<(), Rejected> {
+    pub(super) fn receive(&mut self, header: &Header, states: &[Member]) -> Result<(), Rejected> {
         let (own, src, dst) = (self.identity(), header.src, header.dst);
         let is_for_node = dst.node_id == own.node_id;
         let is_for_process = is_for_node && self.table.lock().list.contains(&dst);
@@ -166,14 +162,14 @@ impl Swim {
         Ok(())
     }
 
-    fn accept(&mut self, header: &Header<Identity>, states: &[Member<Identity>]) {
+    fn accept(&mut self, header: &Header, states: &[Member]) {
         let src = header.src;
         self.apply(&Member::new(src, header.src_incarnation, State::Alive));
         if header.message == Message::TurnUndead {
             self.rejoin();
         }
         // What an agent that was declared down believes is probably stale.
-        if self.member(src.node_id).is_none_or(|it| *it.id() != src) {
+        if self.member(src.node_id).is_none_or(|it| it.id != src) {
             let payload = self.header(src, Message::TurnUndead);
             return self.payloads.push((src.addr, payload));
         }
@@ -187,7 +183,7 @@ impl Swim {
     }
 
     /// Answers a probe, or passes an indirect one on by one step.
-    fn respond(&mut self, src: Identity, message: &Message<Identity>) {
+    fn respond(&mut self, src: Identity, message: &Message) {
         match *message {
             Message::Ping(number) => self.send(src, Message::Ack(number)),
             Message::Ack(number) => self.answered(src, number),
@@ -242,12 +238,12 @@ impl Swim {
 
     fn answered(&mut self, by: Identity, number: u8) {
         if number == self.number {
-            self.probed.take_if(|it| it.id().node_id == by.node_id);
+            self.probed.take_if(|it| it.id.node_id == by.node_id);
         }
     }
 
     /// Pings the next member of the round. Returns the previous one if it has not answered.
-    pub(super) fn probe(&mut self) -> Option<Member<Identity>> {
+    pub(super) fn probe(&mut self) -> Option<Member> {
         let mut next = self.next_of_round();
         if next.is_none() {
             self.round = self.sample(ROUND);
@@ -255,12 +251,12 @@ impl Swim {
         }
         self.number = self.number.checked_add(1).unwrap_or(1);
         if let Some(next) = &next {
-            self.send(*next.id(), Message::Ping(self.number));
+            self.send(next.id, Message::Ping(self.number));
         }
         std::mem::replace(&mut self.probed, next)
     }
 
-    fn next_of_round(&mut self) -> Option<Member<Identity>> {
+    fn next_of_round(&mut self) -> Option<Member> {
         loop {
             let next = self.round.pop()?;
             if let Some(member) = self.member(next.node_id) {
@@ -272,10 +268,10 @@ impl Swim {
     /// Asks other members to ping the probed one, unless it has answered.
     pub(super) fn probe_indirectly(&mut self) {
         let probed = self.probed.as_ref();
-        let Some(member) = probed.and_then(|it| self.member(it.id().node_id)) else {
+        let Some(member) = probed.and_then(|it| self.member(it.id.node_id)) else {
             return;
         };
-        let (target, probe_number, count) = (*member.id(), self.number, self.spread.nodes.max(1));
+        let (target, probe_number, count) = (member.id, self.number, self.spread.nodes.max(1));
         let others = self.sample(count.saturating_add(1)).into_iter();
         for other in others.filter(|it| *it != target).take(count) {
             self.send(
@@ -289,7 +285,7 @@ impl Swim {
     }
 
     /// Sends a ping outside the cycle of probes. It can carry one state.
-    pub(super) fn ping(&mut self, dst: Identity, state: Option<&Member<Identity>>) {
+    pub(super) fn ping(&mut self, dst: Identity, state: Option<&Member>) {
         self.send_with(dst, Message::Ping(0), state.cloned().as_slice());
     }
 
@@ -301,20 +297,20 @@ impl Swim {
     }
 
     /// Stores and gossips a member's state if it is new. Refutes an accusation of this agent.
-    pub(super) fn apply(&mut self, update: &Member<Identity>) {
-        if *update.id() != self.identity() {
+    pub(super) fn apply(&mut self, update: &Member) {
+        if update.id != self.identity() {
             let is_new = self.table.lock().merge_state(update);
             if is_new {
                 self.refutations +=
-                    usize::from(update.state() == State::Alive && update.incarnation() > 0);
+                    usize::from(update.state == State::Alive && update.incarnation > 0);
                 self.broadcast_state(update);
             }
             return;
         }
-        match (update.state(), update.incarnation().checked_add(1)) {
+        match (update.state, update.incarnation.checked_add(1)) {
             (State::Alive, _) => {}
             // Every header carries the incarnation that has refuted this already.
-            (State::Suspect, Some(next)) if next <= self.own.incarnation() => self.gossip(),
+            (State::Suspect, Some(next)) if next <= self.own.incarnation => self.gossip(),
             (State::Suspect, Some(next)) => self.refute(self.identity(), next),
             (State::Suspect | State::Down, _) => self.rejoin(),
         }
@@ -334,10 +330,10 @@ impl Swim {
         }
     }
 
-    fn set_own(&mut self, own: Member<Identity>) {
+    fn set_own(&mut self, own: Member) {
         let mut table = self.table.lock();
-        table.observe_own(own.id().life.renewal, own.state());
-        table.update_own(|it| it.incarnation = own.incarnation());
+        table.observe_own(own.id.life.renewal, own.state);
+        table.update_own(|it| it.incarnation = own.incarnation);
         drop(table);
         self.broadcast_state(&own);
         self.own = own;
@@ -345,9 +341,9 @@ impl Swim {
     }
 
     /// Queues a member's state to be gossiped.
-    pub(crate) fn broadcast_state(&mut self, state: &Member<Identity>) {
+    pub(crate) fn broadcast_state(&mut self, state: &Member) {
         let times = transmissions(&self.spread, self.size(), Urgency::High);
-        self.states.add(state.id().node_id, encode(state), times);
+        self.states.add(state.id.node_id, encode(state), times);
         if self.is_in_burst {
             self.pace.start_quick_rounds();
         }
@@ -448,7 +444,7 @@ impl Swim {
         self.begin_leave();
         self.set_own(Member::new(
             self.identity(),
-            self.own.incarnation(),
+            self.own.incarnation,
             State::Down,
         ));
         self.gossip();
@@ -461,17 +457,17 @@ impl Swim {
         some.into_iter().map(Entry::identity).collect()
     }
 
-    fn header(&self, dst: Identity, message: Message<Identity>) -> Vec<u8> {
+    fn header(&self, dst: Identity, message: Message) -> Vec<u8> {
         encode(&Header {
             src: self.identity(),
-            src_incarnation: self.own.incarnation(),
+            src_incarnation: self.own.incarnation,
             dst,
             message,
         })
     }
 
     /// Sends a message with these states, and nothing from the queues.
-    fn send_with(&mut self, to: Identity, message: Message<Identity>, states: &[Member<Identity>]) {
+    fn send_with(&mut self, to: Identity, message: Message, states: &[Member]) {
         let mut payload = self.header(to, message);
         add_states(&mut payload, &states.iter().map(encode).collect::<Vec<_>>());
         self.payloads.push((to.addr, payload));
@@ -479,7 +475,7 @@ impl Swim {
 
     /// Sends a message, and fills its datagram from the queues. States leave half of it to news:
     /// nobody can use the state of a member before its announcement has arrived.
-    fn send(&mut self, to: Identity, message: Message<Identity>) {
+    fn send(&mut self, to: Identity, message: Message) {
         let mut payload = self.header(to, message);
         let room = PAYLOAD_BYTES_MAX.saturating_sub(payload.len() + PREFIX_BYTES);
         let room = if self.news.len() > 0 { room / 2 } else { room };

@@ -37,6 +37,7 @@ use super::error::GossipError;
 use super::identity::Identity;
 use super::keys::{Keys, ShownKeys};
 use super::table::{Roster, SharedTable, Table};
+use super::wire::swim::State;
 use super::wire::{
     Dropped, Encryption, MemberList, Message, Mismatch, check_size, has_cluster_tag,
 };
@@ -278,7 +279,7 @@ impl Machine {
     pub(crate) fn answer_addressed(&mut self, now: Instant, theirs: MemberList) -> Message {
         // The whole list of an agent that knows only this one is as short, but accuses nobody.
         let is_ping = matches!(&*theirs.others, [it]
-            if it.says.node_id == self.own().node_id && it.state != foca::State::Alive);
+            if it.says.node_id == self.own().node_id && it.state != State::Alive);
         let only = is_ping.then_some(theirs.from.says.node_id);
         self.answer_with(now, theirs, only)
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::gossip::identity::{Identity, Life};
+use crate::gossip::wire::swim::{self, State};
 use crate::gossip::wire::{Intent, IntentKind, Record};
 use crate::types::{Announcement, Member, MemberStatus};
 
@@ -23,7 +24,7 @@ pub(crate) struct Entry {
     /// The SWIM incarnation number, which the member increments to refute a suspicion.
     pub(crate) incarnation: u16,
     /// The member's state in the failure detector.
-    pub(crate) state: foca::State,
+    pub(crate) state: State,
     /// The newest leave intent for the member.
     pub(crate) intent: Option<Intent>,
     pub(super) down_since: Option<Instant>,
@@ -36,7 +37,7 @@ impl Entry {
             says,
             renewal,
             incarnation: 0,
-            state: foca::State::Alive,
+            state: State::Alive,
             intent: None,
             down_since: None,
         }
@@ -78,19 +79,19 @@ impl Entry {
     }
 
     /// The member's state, as datagrams carry it.
-    pub(crate) fn swim_state(&self) -> foca::Member<Identity> {
-        foca::Member::new(self.identity(), self.incarnation, self.state)
+    pub(crate) fn swim_state(&self) -> swim::Member {
+        swim::Member::new(self.identity(), self.incarnation, self.state)
     }
 
     /// Whether `update` is newer than this entry, by the order of SWIM. Only a member that has
     /// rejoined is no longer down.
-    pub(super) fn is_outdated_by(&self, update: &foca::Member<Identity>) -> bool {
-        let rank = |it: &foca::Member<Identity>| {
-            let state = match it.state() {
-                foca::State::Down => (true, 0, false),
-                state => (false, it.incarnation(), state == foca::State::Suspect),
+    pub(super) fn is_outdated_by(&self, update: &swim::Member) -> bool {
+        let rank = |it: &swim::Member| {
+            let state = match it.state {
+                State::Down => (true, 0, false),
+                state => (false, it.incarnation, state == State::Suspect),
             };
-            (it.id().life, state)
+            (it.id.life, state)
         };
         rank(update) > rank(&self.swim_state())
     }
@@ -105,7 +106,7 @@ impl Entry {
 
     /// Whether the failure detector has declared the member down.
     pub(crate) fn is_down(&self) -> bool {
-        self.state == foca::State::Down
+        self.state == State::Down
     }
 
     /// Returns whether the announcement `says` comes from a second process that uses this member's
@@ -164,13 +165,7 @@ impl Entry {
     }
 
     /// Stores the failure detector's view.
-    pub(super) fn observe(
-        &mut self,
-        renewal: u32,
-        incarnation: u16,
-        state: foca::State,
-        now: Instant,
-    ) {
+    pub(super) fn observe(&mut self, renewal: u32, incarnation: u16, state: State, now: Instant) {
         (self.renewal, self.incarnation, self.state) = (renewal, incarnation, state);
         if self.is_down() {
             self.down_since.get_or_insert(now);

@@ -18,13 +18,13 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use foca::State;
 use tokio::time::Instant;
 
 use self::claims::Claims;
 use super::call::{Call, FollowUps};
 use super::conflict::Conflict;
 use super::identity::Identity;
+use super::wire::swim::{Member, State};
 use super::wire::{Intent, IntentKind, Record};
 use crate::host::lock;
 use crate::types::{Announcement, MemberStatus, NodeId};
@@ -51,12 +51,12 @@ pub(crate) enum Update {
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     /// Updates for the failure detector.
-    pub(crate) feed: Vec<foca::Member<Identity>>,
+    pub(crate) feed: Vec<Member>,
     /// Members that the table itself has marked as down, to be gossiped.
-    pub(crate) verdicts: Vec<foca::Member<Identity>>,
+    pub(crate) verdicts: Vec<Member>,
     /// Other agents' reports that a live member is suspect or down, for the failure detector to
     /// judge.
-    pub(crate) accusations: Vec<foca::Member<Identity>>,
+    pub(crate) accusations: Vec<Member>,
     /// Refusals to report.
     pub(crate) conflicts: Vec<Conflict>,
     /// Members whose entries have changed and should be broadcast.
@@ -162,7 +162,7 @@ impl Table {
     /// duplicate node name, the local list is unchanged.
     pub(crate) fn apply_record(&mut self, record: Record) -> Result<Update, Box<Conflict>> {
         let (identity, intent, down_for_s) = (record.identity(), record.intent, record.down_for_s);
-        let member = foca::Member::new(identity, record.incarnation, record.state);
+        let member = Member::new(identity, record.incarnation, record.state);
         let enters_down = record.state == State::Down && self.list.get(identity.node_id).is_none();
         if enters_down && !self.has_room_for(&Entry::of_down(&record, self.now)) {
             return Ok(Update::Old);
@@ -186,16 +186,16 @@ impl Table {
     }
 
     /// Stores another member's state if it is newer than the known one, and returns whether it is.
-    pub(crate) fn merge_state(&mut self, update: &foca::Member<Identity>) -> bool {
-        let node_id = update.id().node_id;
+    pub(crate) fn merge_state(&mut self, update: &Member) -> bool {
+        let node_id = update.id.node_id;
         let is_new = node_id != self.list.own().node_id
-            && self.list.contains(update.id())
+            && self.list.contains(&update.id)
             && self
                 .list
                 .get(node_id)
                 .is_some_and(|it| it.is_outdated_by(update));
         if is_new {
-            self.observe(update.id(), update.incarnation(), update.state());
+            self.observe(&update.id, update.incarnation, update.state);
         }
         is_new
     }
@@ -205,18 +205,18 @@ impl Table {
     ///
     /// A report that a live member is down is held back, because its sender may be the one that
     /// was cut off. The exception is a member that has announced its leave.
-    pub(crate) fn screen(&mut self, member: &foca::Member<Identity>) -> bool {
-        let node_id = member.id().node_id;
-        if !self.list.contains(member.id()) {
+    pub(crate) fn screen(&mut self, member: &Member) -> bool {
+        let node_id = member.id.node_id;
+        if !self.list.contains(&member.id) {
             return false;
         }
-        let is_accusation = member.state() != State::Alive
+        let is_accusation = member.state != State::Alive
             && node_id != self.list.own().node_id
             && self.list.get(node_id).map(Entry::status) == Some(MemberStatus::Alive);
         if is_accusation {
             self.pending.accusations.push(member.clone());
         }
-        !is_accusation || member.state() == State::Suspect
+        !is_accusation || member.state == State::Suspect
     }
 
     /// Records that a member is leaving deliberately. Does nothing if the member is unknown or
@@ -297,14 +297,13 @@ impl Table {
     /// Returns whether the failure detector should receive `member`, a gossiped state. Another
     /// member's state is passed on if it has changed. This agent's own state is passed on only if
     /// it is suspect or down, so that the detector can refute it.
-    fn is_news_to_detector(&self, member: &foca::Member<Identity>) -> bool {
-        let (node_id, renewal) = (member.id().node_id, member.id().life.renewal);
+    fn is_news_to_detector(&self, member: &Member) -> bool {
+        let (node_id, renewal) = (member.id.node_id, member.id.life.renewal);
         self.list.get(node_id).is_some_and(|it| {
             if node_id == self.list.own().node_id {
-                return it.renewal == renewal && member.state() != State::Alive;
+                return it.renewal == renewal && member.state != State::Alive;
             }
-            (it.renewal, it.incarnation, it.state)
-                != (renewal, member.incarnation(), member.state())
+            (it.renewal, it.incarnation, it.state) != (renewal, member.incarnation, member.state)
         })
     }
 
@@ -347,7 +346,7 @@ impl Table {
     /// Declares a member down, unless another process has since taken over its node id.
     pub(crate) fn mark_down(&mut self, member: &Identity) {
         let incarnation = self.list.get(member.node_id).map_or(0, |it| it.incarnation);
-        let down = foca::Member::new(*member, incarnation, State::Down);
+        let down = Member::new(*member, incarnation, State::Down);
         if self.merge_state(&down) {
             self.pending.verdicts.push(down);
         }
@@ -357,7 +356,7 @@ impl Table {
     pub(crate) fn suspect(&mut self, member: &Identity) {
         let known = self.list.get(member.node_id);
         if let Some(entry) = known.filter(|it| !it.is_down() && it.identity() == *member) {
-            let suspect = foca::Member::new(*member, entry.incarnation, State::Suspect);
+            let suspect = Member::new(*member, entry.incarnation, State::Suspect);
             self.pending.feed.push(suspect);
         }
     }

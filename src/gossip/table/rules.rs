@@ -8,13 +8,14 @@ use std::collections::BTreeSet;
 use super::{Entry, List};
 use crate::gossip::conflict::{Conflict, ConflictKind, Party};
 use crate::gossip::wire::Record;
+use crate::gossip::wire::swim::State;
 use crate::types::{Announcement, ClusterId, MemberStatus};
 
 type Verdict = Result<(), Box<Conflict>>;
 
 /// Checks whether a new or changed announcement may be stored in the member list. `state` is the
 /// member's state in the failure detector.
-pub(super) fn admit(list: &List, says: &Announcement, state: foca::State) -> Verdict {
+pub(super) fn admit(list: &List, says: &Announcement, state: State) -> Verdict {
     if list.own().datacenter != says.datacenter {
         return refuse(list, ConflictKind::Datacenter, list.own(), says);
     }
@@ -26,7 +27,7 @@ pub(super) fn admit(list: &List, says: &Announcement, state: foca::State) -> Ver
     {
         return refuse(list, ConflictKind::NodeId, &known.says, says);
     }
-    if state == foca::State::Down {
+    if state == State::Down {
         return Ok(());
     }
     admit_name(list, says)
@@ -46,7 +47,7 @@ pub(crate) fn admit_partner(list: &List, says: &Announcement) -> Verdict {
             return refuse(list, ConflictKind::NodeId, known, says);
         }
     }
-    admit(list, says, foca::State::Alive)
+    admit(list, says, State::Alive)
 }
 
 /// Refuses a peer that has no cluster id but is in contact with another cluster. Such a peer would
@@ -60,7 +61,7 @@ pub(crate) fn admit_list(list: &List, partner: &Announcement, others: &[Record])
     }
     let mut alive = others
         .iter()
-        .filter(|record| record.state != foca::State::Down)
+        .filter(|record| record.state != State::Down)
         .filter_map(|record| Some((record.says.cluster?, &record.says)));
     let clusters: BTreeSet<ClusterId> = alive.clone().map(|(cluster, _)| cluster).collect();
     let has_two = clusters.len() > 1;

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use super::Malformed;
 use super::record::{Record, encode_record, take_record};
+use super::swim::State;
 use crate::bootstrap::Predecessors;
 use crate::gossip::conflict::Conflict;
 use crate::gossip::error::GossipError;
@@ -62,10 +63,7 @@ impl MemberList {
     /// Returns the sender's cluster id. If the sender has no cluster id, returns the first id found
     /// among the live members.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
-        let mut alive = self
-            .others
-            .iter()
-            .filter(|it| it.state != foca::State::Down);
+        let mut alive = self.others.iter().filter(|it| it.state != State::Down);
         let own = self.from.says.cluster;
         own.or_else(|| alive.find_map(|record| record.says.cluster))
     }
@@ -213,7 +211,7 @@ fn parse_list(bytes: &[u8]) -> Result<MemberList, Malformed> {
     let (mut others, mut down) = (Vec::new(), 0);
     while !rest.is_empty() {
         let record = take_record(&mut rest)?;
-        if record.state == foca::State::Down {
+        if record.state == State::Down {
             // Versions up to 0.3 send every member that failed in the last three days.
             if down >= RECORDS_MAX {
                 continue;
@@ -296,7 +294,7 @@ mod tests {
     #[test]
     fn failed_members_do_not_make_a_list_too_long() {
         let (mut bytes, mut failed) = (list(0).encode(), record("s1", 1));
-        failed.state = foca::State::Down;
+        failed.state = State::Down;
         for _ in 0..RECORDS_MAX + 100 {
             encode_record(&failed, &mut bytes);
         }

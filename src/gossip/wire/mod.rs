@@ -10,6 +10,7 @@ mod pinned;
 mod position;
 mod record;
 mod stream;
+pub(crate) mod swim;
 
 pub(crate) use datagram::{
     DATAGRAM_BYTES_MAX, Dropped, Encryption, PAYLOAD_BYTES_MAX, has_cluster_tag,

@@ -1,7 +1,6 @@
 //! Tests that pin the exact wire format. If one fails, clusters of mixed versions would break.
 
-use foca::{Codec as _, PostcardCodec, State};
-
+use super::swim::State;
 use super::*;
 use crate::gossip::identity::Identity;
 use crate::gossip::testing::{key, keys, says};
@@ -60,20 +59,20 @@ fn probe_bytes_are_pinned() {
     let (src, dst) = (Identity::of(&says("c", 1), 3), Identity::of(&server(), 4));
     let mut bytes = Vec::new();
     for message in [
-        foca::Message::Ping(9),
-        foca::Message::Ack(9),
-        foca::Message::Gossip,
+        swim::Message::Ping(9),
+        swim::Message::Ack(9),
+        swim::Message::Gossip,
     ] {
-        let header = foca::Header {
+        let header = swim::Header {
             src,
             src_incarnation: 6,
             dst,
             message,
         };
-        PostcardCodec.encode_header(&header, &mut bytes).unwrap();
+        bytes.extend(postcard::to_stdvec(&header).unwrap());
     }
-    let update = foca::Member::new(dst, 8, State::Suspect);
-    PostcardCodec.encode_member(&update, &mut bytes).unwrap();
+    let update = swim::Member::new(dst, 8, State::Suspect);
+    bytes.extend(postcard::to_stdvec(&update).unwrap());
     pinned(
         &bytes,
         "01007f0000010164030602007f000001026404000901007f0000010164030602007f000001026404\

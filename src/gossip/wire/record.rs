@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::Malformed;
+use super::swim::State;
 use crate::gossip::error::GossipError;
 use crate::gossip::identity::{Identity, Life};
 use crate::types::{Announcement, NodeId};
@@ -84,7 +85,7 @@ pub(crate) struct Record {
     /// The SWIM incarnation number, which the member increments to refute a suspicion.
     pub(crate) incarnation: u16,
     /// The member's state in the failure detector.
-    pub(crate) state: foca::State,
+    pub(crate) state: State,
     /// The newest leave intent for the member.
     pub(crate) intent: Option<Intent>,
     /// Seconds since the member was found down; zero while it is up.
@@ -98,7 +99,7 @@ impl Record {
             says: Arc::new(says),
             renewal,
             incarnation: 0,
-            state: foca::State::Alive,
+            state: State::Alive,
             intent: None,
             down_for_s: 0,
         }

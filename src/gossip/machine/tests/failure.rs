@@ -1,6 +1,7 @@
 //! Failures are detected, and live members are not declared failed.
 
 use super::*;
+use crate::gossip::wire::swim::State;
 use crate::gossip::wire::{Intent, IntentKind};
 use crate::types::NodeId;
 
@@ -70,7 +71,7 @@ fn ping_over_tcp_and_its_response_hold_two_members() {
         panic!("no ping");
     };
     assert_eq!(ping.others.len(), 1);
-    ping.others[0].state = foca::State::Suspect;
+    ping.others[0].state = State::Suspect;
     let response = world.step(2, |it, now| it.answer_addressed(now, *ping));
     assert_eq!(response.list().unwrap().others.len(), 1);
 }
@@ -87,7 +88,7 @@ fn verdict_about_an_older_incarnation_is_ignored() {
     let now = world.now;
     let machine = world.machines.get_mut(&addr(2)).unwrap();
     let mut stale = crate::gossip::wire::Record::alive(says("s3", 3), 0);
-    stale.state = foca::State::Down;
+    stale.state = State::Down;
     machine
         .with_table(now, |it| it.apply_record(stale))
         .unwrap();

@@ -6,6 +6,7 @@ use foca::{AccumulatingRuntime, Config, Foca, Member, NoCustomBroadcast, Postcar
 
 use super::*;
 use crate::gossip::testing::record;
+use crate::gossip::wire::swim;
 
 thread_local! {
     /// How often foca has looked at a member's node id.
@@ -37,6 +38,14 @@ struct Old {
 
 fn identity(n: u16) -> Identity {
     Identity::of(&says("s", n), 0)
+}
+
+/// Reads the bytes of a value as another type.
+fn recode<T: serde::de::DeserializeOwned>(value: &impl serde::Serialize) -> T {
+    let bytes = postcard::to_stdvec(value).unwrap();
+    let (read, rest) = postcard::take_from_bytes(&bytes).unwrap();
+    assert!(rest.is_empty());
+    read
 }
 
 impl Old {
@@ -80,12 +89,14 @@ fn agent_and_foca_refute_each_others_accusations() {
     new.with_table(now, |it| it.apply_record(record("s2", 2)))
         .unwrap();
     let seen = |new: &Machine| {
-        new.table
+        let ours = new
+            .table
             .lock()
             .list
             .get(NodeId::new(2))
             .unwrap()
-            .swim_state()
+            .swim_state();
+        recode::<Member<Identity>>(&ours)
     };
     let refuted = |n| Member::new(identity(n), 1, State::Alive);
     old.apply(Member::new(identity(1), 0, State::Suspect));
@@ -107,6 +118,51 @@ fn agent_and_foca_refute_each_others_accusations() {
     let rejoined = |n| Member::alive(identity(n).renewed().unwrap());
     assert!(old.foca.iter_members().eq([&rejoined(1)]));
     assert_eq!(seen(new), rejoined(2));
+}
+
+#[test]
+fn every_message_and_state_means_the_same_as_in_foca() {
+    use foca::Message as Theirs;
+    let (target, origin, probe_number) = (identity(3), identity(4), 200);
+    for message in [
+        Theirs::Ping(probe_number),
+        Theirs::Ack(probe_number),
+        Theirs::PingReq {
+            target,
+            probe_number,
+        },
+        Theirs::IndirectPing {
+            origin,
+            probe_number,
+        },
+        Theirs::IndirectAck {
+            target,
+            probe_number,
+        },
+        Theirs::ForwardedAck {
+            origin,
+            probe_number,
+        },
+        Theirs::Announce,
+        Theirs::Feed,
+        Theirs::Gossip,
+        Theirs::Broadcast,
+        Theirs::TurnUndead,
+    ] {
+        let theirs = foca::Header {
+            src: identity(1),
+            src_incarnation: 300,
+            dst: identity(2),
+            message,
+        };
+        let ours: swim::Header = recode(&theirs);
+        assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
+    }
+    for state in [State::Alive, State::Suspect, State::Down] {
+        let theirs = Member::new(identity(1), 300, state);
+        let ours: swim::Member = recode(&theirs);
+        assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
+    }
 }
 
 /// The reason for ADR 44.

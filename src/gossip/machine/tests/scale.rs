@@ -1,10 +1,9 @@
 //! What a change costs as the cluster grows.
 
-use foca::State;
-
 use super::*;
 use crate::gossip::testing::record;
 use crate::gossip::wire::Record;
+use crate::gossip::wire::swim::State;
 use crate::types::{RaftId, Role, ServerRole};
 
 /// A list from agent 1 with the agents from 2 to `count`.

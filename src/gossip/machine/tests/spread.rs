@@ -3,6 +3,7 @@
 use super::*;
 use crate::gossip::testing::record;
 use crate::gossip::wire::Record;
+use crate::gossip::wire::swim::State;
 use crate::types::ClusterId;
 
 #[test]
@@ -219,7 +220,7 @@ fn lists_are_exchanged_about_every_half_minute() {
 }
 
 /// How much news one agent has for others after a partner's list told it of a member in this state.
-fn backlog_after(state: foca::State) -> usize {
+fn backlog_after(state: State) -> usize {
     let mut world = World::new();
     for number in [1, 2] {
         world.start(says(&format!("s{number}"), number));
@@ -240,6 +241,6 @@ fn backlog_after(state: foca::State) -> usize {
 
 #[test]
 fn announcement_of_a_member_that_is_down_is_not_broadcast() {
-    let lives = backlog_after(foca::State::Alive);
-    assert_eq!(backlog_after(foca::State::Down), lives - 1);
+    let lives = backlog_after(State::Alive);
+    assert_eq!(backlog_after(State::Down), lives - 1);
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::gossip::table::rules::{admit_list, admit_partner};
+use crate::gossip::wire::swim::{Member, State};
 
 #[test]
 fn name_is_reusable_only_after_failure() {
@@ -32,7 +33,7 @@ fn wiped_agent_takes_over_its_name_at_its_own_address_at_once() {
     assert_eq!(table.apply(new, 0), Ok(Update::New));
     assert_eq!(status(&table, 2), Some(MemberStatus::Failed));
     assert_eq!(status(&table, 3), Some(MemberStatus::Alive));
-    let told = [foca::Member::down(Identity::of(&old, 0))];
+    let told = [Member::new(Identity::of(&old, 0), 0, State::Down)];
     assert_eq!(table.take_pending().verdicts, told);
     let usurper = Announcement {
         node_id: NodeId::new(4),
