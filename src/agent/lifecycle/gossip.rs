@@ -58,7 +58,7 @@ fn tuning(config: &AgentConfig) -> Tuning {
     let suspicion = lan.probe_interval * lan.suspicion_mult / 2;
     Tuning {
         probe_period: lan.probe_interval,
-        // Consul allows any timeout, but foca needs time for the indirect probes.
+        // Consul allows any timeout, but the indirect probes need time too.
         probe_timeout: lan.probe_timeout.min(lan.probe_interval * 4 / 5),
         suspicion,
         confirmation: usual.confirmation.max(lan.probe_timeout * 2),
