@@ -34,7 +34,7 @@ use self::timers::{Due, Timers};
 use super::call::Call;
 use super::config::{TICK, Tuning};
 use super::identity::Identity;
-use super::table::{Entry, SharedTable};
+use super::table::{Entry, Table};
 use super::wire::swim::{Member, State};
 use crate::types::{MemberStatus, NodeId};
 pub(crate) use payload::read_news;
@@ -54,7 +54,6 @@ pub(crate) struct Detector {
     pub(crate) swim: Swim,
     /// `None` with `disable_coordinates`.
     pub(crate) coordinates: Option<Coordinates>,
-    table: SharedTable,
     tuning: Tuning,
     timers: Timers,
     /// Whether the timer of the next random probe is set. An agent that is alone sets none.
@@ -71,12 +70,11 @@ pub(crate) struct Detector {
 }
 
 impl Detector {
-    pub(crate) fn new(now: Instant, table: SharedTable, tuning: Tuning, rng: StdRng) -> Self {
-        let own = table.lock().list.own().node_id;
+    pub(crate) fn new(now: Instant, table: &Table, tuning: Tuning, rng: StdRng) -> Self {
+        let own = table.list.own().node_id;
         Self {
             coordinates: Some(Coordinates::new(own)),
-            swim: Swim::new(now, table.clone(), rng),
-            table,
+            swim: Swim::new(now, table, rng),
             tuning,
             timers: Timers::default(),
             is_probing: false,
@@ -98,7 +96,12 @@ impl Detector {
         times.into_iter().flatten().min()
     }
 
-    pub(crate) fn receive(&mut self, now: Instant, bytes: &[u8]) -> Result<(), Rejected> {
+    pub(crate) fn receive(
+        &mut self,
+        table: &mut Table,
+        now: Instant,
+        bytes: &[u8],
+    ) -> Result<(), Rejected> {
         let mut rest = bytes;
         let header = payload::take_header(&mut rest).ok_or(Rejected::Malformed)?;
         let states = payload::take_states(&header, &mut rest).ok_or(Rejected::Malformed)?;
@@ -107,7 +110,7 @@ impl Detector {
         if let Some(coordinates) = &mut self.coordinates {
             coordinates.received(now, &header, bytes);
         }
-        self.swim.receive(&header, &states)
+        self.swim.receive(table, &header, &states)
     }
 
     /// Runs all expired timers.
@@ -115,7 +118,7 @@ impl Detector {
     /// Returns `true` to ask the caller to run `tick` now, even ahead of schedule. This aligns
     /// `tick` with SWIM's probe of a random member. Both run once a second, so an idle agent then
     /// wakes once a second instead of twice.
-    pub(crate) fn wake(&mut self, now: Instant, calls: &mut Vec<Call>) -> bool {
+    pub(crate) fn wake(&mut self, table: &mut Table, now: Instant, calls: &mut Vec<Call>) -> bool {
         let mut has_probed = false;
         while let Some((at, due)) = self.timers.pop(now) {
             let delay = now.saturating_duration_since(at);
@@ -123,11 +126,11 @@ impl Detector {
             has_probed |= due == Due::Probe;
             match due {
                 Due::Suspicion(suspect) => {
-                    calls.extend(self.advance_suspicion(now, delay, suspect));
+                    calls.extend(self.advance_suspicion(table, now, delay, suspect));
                 }
                 Due::Probe | Due::IndirectProbe if self.swim.phase() == Phase::Left => {}
-                Due::Probe => self.probe(now),
-                Due::IndirectProbe => self.swim.probe_indirectly(),
+                Due::Probe => self.probe(table, now),
+                Due::IndirectProbe => self.swim.probe_indirectly(table),
             }
         }
         if let Some(member) = self.ring.take_retry(now) {
@@ -137,9 +140,9 @@ impl Detector {
     }
 
     /// Probes a random member, and suspects the previous one if it has not answered.
-    fn probe(&mut self, now: Instant) {
-        if let Some(silent) = self.swim.probe() {
-            self.suspect(now, &silent);
+    fn probe(&mut self, table: &mut Table, now: Instant) {
+        if let Some(silent) = self.swim.probe(table) {
+            self.suspect(table, now, &silent);
         }
         self.timers
             .set(now + self.probe_timeout(), Due::IndirectProbe);
@@ -147,26 +150,24 @@ impl Detector {
     }
 
     /// Suspects a member, unless it has refuted a suspicion since it had the state `silent`.
-    fn suspect(&mut self, now: Instant, silent: &Member) {
+    fn suspect(&mut self, table: &mut Table, now: Instant, silent: &Member) {
         let suspect = Member::new(silent.id, silent.incarnation, State::Suspect);
-        self.swim.apply(&suspect);
-        if self.swim.member(silent.id.node_id).as_ref() == Some(&suspect) {
+        self.swim.apply(table, &suspect);
+        if self.swim.member(table, silent.id.node_id).as_ref() == Some(&suspect) {
             self.raise(now, suspect);
         }
     }
 
     /// Does the periodic work. Called once a second.
-    pub(crate) fn tick(&mut self, now: Instant, is_probing: bool) {
+    pub(crate) fn tick(&mut self, table: &mut Table, now: Instant, is_probing: bool) {
         let period = self.probe_period();
         if period <= TICK || now >= self.ring_started + period {
-            self.probe_ring(now, is_probing);
+            self.probe_ring(table, now, is_probing);
         }
-        let table = self.table.lock();
         let own = table.list.get(table.list.own().node_id);
         let refutations = own.map_or((0, 0), |own| (own.renewal, own.incarnation));
-        drop(table);
         let refuted = std::mem::take(&mut self.swim.refutations);
-        self.health.note_refutations(refuted, self.swim.size());
+        self.health.note_refutations(refuted, table.list.size());
         self.health.tick(self.suspicions.len(), refutations);
         // A suspicion that has outlived every timeout was refuted unheard, and supports no verdict.
         let kept = self.tuning.hung.saturating_mul(2);
@@ -177,18 +178,18 @@ impl Detector {
     ///
     /// If the member pinged by the previous call has not responded, it becomes a suspect. If
     /// `is_probing` is false, no member is pinged or suspected.
-    fn probe_ring(&mut self, now: Instant, is_probing: bool) {
+    fn probe_ring(&mut self, table: &mut Table, now: Instant, is_probing: bool) {
         self.ring_started = now;
         let silent = std::mem::take(&mut self.ring).awaited();
         if !is_probing {
             return;
         }
-        if let Some(member) = silent.and_then(|silent| self.swim.member(silent.node_id)) {
-            self.suspect(now, &member);
+        if let Some(member) = silent.and_then(|silent| self.swim.member(table, silent.node_id)) {
+            self.suspect(table, now, &member);
         }
         let is_suspect = |node_id| self.suspicions.contains_key(&node_id);
         let retry = now + self.probe_timeout();
-        self.ring = RingProbe::start(&self.table.lock().list, retry, is_suspect);
+        self.ring = RingProbe::start(&table.list, retry, is_suspect);
         if let Some(member) = self.ring.awaited() {
             self.swim.ping(member, None);
         }
@@ -196,30 +197,26 @@ impl Detector {
 
     /// Applies states from a member list. If this agent has had to rejoin, for these or for a
     /// datagram, it forgets whom it suspected.
-    pub(crate) fn feed(&mut self, now: Instant, updates: &[Member]) {
+    pub(crate) fn feed(&mut self, table: &mut Table, now: Instant, updates: &[Member]) {
         for update in updates {
-            self.swim.apply(update);
+            self.swim.apply(table, update);
         }
         if std::mem::take(&mut self.swim.has_rejoined) {
             self.rejoined_at = Some(now);
             self.suspicions.clear();
             self.suspected.clear();
-            self.reconnect_servers();
+            self.reconnect_servers(table);
         }
     }
 
     /// An agent that has to rejoin was probably cut off, and may have declared healthy servers
     /// failed. It cannot serve without them, so they do not wait for their turn.
-    fn reconnect_servers(&mut self) {
-        let table = self.table.lock();
+    fn reconnect_servers(&mut self, table: &Table) {
         let lost = table
             .list
             .servers()
             .filter(|it| it.status() == MemberStatus::Failed);
-        let lost = lost.map(Entry::identity);
-        let lost: Vec<Identity> = lost.take(SERVERS_CONTACTED).collect();
-        drop(table);
-        for server in lost {
+        for server in lost.map(Entry::identity).take(SERVERS_CONTACTED) {
             self.swim.reconnect(server);
         }
     }
@@ -229,10 +226,10 @@ impl Detector {
     /// "Down" is believed only if this agent has known the suspicion for long enough to have heard
     /// a refutation. Otherwise this agent checks the member itself. It does not gossip that
     /// suspicion, so that a stale list keeps only its receiver busy.
-    pub(crate) fn judge(&mut self, now: Instant, report: &Member) {
+    pub(crate) fn judge(&mut self, table: &mut Table, now: Instant, report: &Member) {
         let node_id = report.id.node_id;
         let age = |it: &Member| (it.id.life, it.incarnation);
-        let known = self.swim.member(node_id);
+        let known = self.swim.member(table, node_id);
         let Some(known) = known.filter(|known| age(known) <= age(report)) else {
             return;
         };
@@ -244,11 +241,11 @@ impl Detector {
         if report.state == State::Suspect {
             return;
         }
-        if known == suspect && now >= since + self.timeouts().refutation() {
-            self.swim.apply(report);
+        if known == suspect && now >= since + self.timeouts(table).refutation() {
+            self.swim.apply(table, report);
             return;
         }
-        self.table.lock().merge_state(&suspect);
+        table.merge_state(&suspect);
         self.raise(now, suspect);
         if let Some(suspicion) = self.suspicions.get_mut(&node_id) {
             suspicion.is_seconded = true;
@@ -268,14 +265,15 @@ impl Detector {
     /// is due, and sets the timer of the next probe. Call this after each event.
     pub(crate) fn flush(
         &mut self,
+        table: &Table,
         now: Instant,
         is_list_changed: bool,
     ) -> Vec<(SocketAddr, Vec<u8>)> {
         if is_list_changed && !self.swim.is_in_burst {
             self.swim.pace.start_quick_rounds();
         }
-        self.swim.gossip_if_due(now);
-        if !self.is_probing && self.swim.size() > 1 {
+        self.swim.gossip_if_due(table, now);
+        if !self.is_probing && table.list.size() > 1 {
             self.is_probing = true;
             self.timers.set(now + self.probe_period(), Due::Probe);
         }
@@ -290,11 +288,17 @@ impl Detector {
 
     /// Handles the result of a TCP check of a suspect. Returns whether the member was still
     /// suspected.
-    pub(crate) fn checked(&mut self, now: Instant, suspect: &Identity, check: Check) -> bool {
+    pub(crate) fn checked(
+        &mut self,
+        table: &mut Table,
+        now: Instant,
+        suspect: &Identity,
+        check: Check,
+    ) -> bool {
         if matches!(check, Check::Answered | Check::Gone | Check::Silent) {
             self.health.note_contact();
         }
-        let timeouts = self.timeouts();
+        let timeouts = self.timeouts(table);
         let open = self.suspicions.get_mut(&suspect.node_id);
         let Some(suspicion) = open.filter(|it| it.member.id == *suspect) else {
             return false;
@@ -302,7 +306,7 @@ impl Detector {
         if check == Check::Answered {
             self.suspicions.remove(&suspect.node_id);
         } else if suspicion.check_failed(now, check, &timeouts) {
-            self.declare_failed(suspect.node_id);
+            self.declare_failed(table, suspect.node_id);
         }
         true
     }
@@ -325,11 +329,15 @@ impl Detector {
     /// member again. If a TCP check is due, returns that check for the caller to run.
     fn advance_suspicion(
         &mut self,
+        table: &mut Table,
         now: Instant,
         delay: Duration,
         suspect: Identity,
     ) -> Option<Call> {
-        let (current, timeouts) = (self.swim.member(suspect.node_id), self.timeouts());
+        let (current, timeouts) = (
+            self.swim.member(table, suspect.node_id),
+            self.timeouts(table),
+        );
         let open = self.suspicions.get_mut(&suspect.node_id);
         let suspicion = open.filter(|it| it.member.id == suspect)?;
         if current.as_ref() != Some(&suspicion.member) || self.swim.phase() != Phase::Member {
@@ -340,7 +348,7 @@ impl Detector {
             suspicion.restart(now);
         }
         if suspicion.is_confirmed(now, &timeouts) {
-            self.declare_failed(suspect.node_id);
+            self.declare_failed(table, suspect.node_id);
             return None;
         }
         let is_due = suspicion.take_check(now, &timeouts);
@@ -351,12 +359,12 @@ impl Detector {
     }
 
     /// Declares a suspected member failed, unless it has since shown that it is alive.
-    fn declare_failed(&mut self, node_id: NodeId) {
+    fn declare_failed(&mut self, table: &mut Table, node_id: NodeId) {
         if let Some(Suspicion { member, .. }) = self.suspicions.remove(&node_id)
-            && self.swim.member(node_id).as_ref() == Some(&member)
+            && self.swim.member(table, node_id).as_ref() == Some(&member)
         {
             let down = Member::new(member.id, member.incarnation, State::Down);
-            self.swim.apply(&down);
+            self.swim.apply(table, &down);
         }
     }
 
@@ -368,8 +376,8 @@ impl Detector {
         self.tuning.probe_timeout * self.health.slowdown()
     }
 
-    fn timeouts(&self) -> Timeouts {
-        Timeouts::new(&self.tuning, self.swim.size(), self.health.score())
+    fn timeouts(&self, table: &Table) -> Timeouts {
+        Timeouts::new(&self.tuning, table.list.size(), self.health.score())
     }
 }
 

@@ -14,7 +14,7 @@ use super::queue::Queue;
 use super::{LARGE_CLUSTER, SERVERS_CONTACTED};
 use crate::gossip::config::Spread;
 use crate::gossip::identity::Identity;
-use crate::gossip::table::{Entry, SharedTable};
+use crate::gossip::table::{Entry, Table};
 use crate::gossip::wire::swim::{Header, Member, Message, State};
 use crate::gossip::wire::{Intent, IntentKind, News, PAYLOAD_BYTES_MAX, encode_news};
 use crate::types::{Announcement, NodeId};
@@ -58,7 +58,6 @@ pub(crate) struct Swim {
     /// Whether many clients are joining a large cluster. Their announcements are then relayed
     /// slowly and only a few times.
     pub(crate) is_in_burst: bool,
-    table: SharedTable,
     rng: StdRng,
     spread: Spread,
     phase: Phase,
@@ -76,15 +75,14 @@ pub(crate) struct Swim {
 }
 
 impl Swim {
-    pub(super) fn new(now: Instant, table: SharedTable, rng: StdRng) -> Self {
-        let own = Member::new(Identity::of(table.lock().list.own(), 0), 0, State::Alive);
+    pub(super) fn new(now: Instant, table: &Table, rng: StdRng) -> Self {
+        let own = Member::new(Identity::of(table.list.own(), 0), 0, State::Alive);
         Self {
             payloads: Vec::new(),
             has_rejoined: false,
             refutations: 0,
             pace: Pace::new(now),
             is_in_burst: false,
-            table,
             rng,
             spread: Spread::default(),
             phase: Phase::Member,
@@ -110,37 +108,36 @@ impl Swim {
         self.own.id
     }
 
-    /// The number of live members, including this agent.
-    pub(crate) fn size(&self) -> usize {
-        self.table.lock().list.size()
-    }
-
     /// The number of states and broadcasts that are still being retransmitted.
     pub(crate) fn backlog(&self) -> usize {
         self.states.len() + self.news.len()
     }
 
     /// The state of another member. Returns `None` if the member is unknown or down.
-    pub(super) fn member(&self, node_id: NodeId) -> Option<Member> {
-        let table = self.table.lock();
+    pub(super) fn member(&self, table: &Table, node_id: NodeId) -> Option<Member> {
         let entry = table.list.get(node_id).filter(|it| !it.is_down())?;
         (node_id != self.identity().node_id).then(|| entry.swim_state())
     }
 
     /// Handles a datagram's header and states.
-    pub(super) fn receive(&mut self, header: &Header, states: &[Member]) -> Result<(), Rejected> {
+    pub(super) fn receive(
+        &mut self,
+        table: &mut Table,
+        header: &Header,
+        states: &[Member],
+    ) -> Result<(), Rejected> {
         let (own, src, dst) = (self.identity(), header.src, header.dst);
         let is_for_node = dst.node_id == own.node_id;
-        let is_for_process = is_for_node && self.table.lock().list.contains(&dst);
-        if !self.table.lock().list.contains(&src) {
+        let is_for_process = is_for_node && table.list.contains(&dst);
+        if !table.list.contains(&src) {
             // Any other datagram may be meant for an agent that used to have this address, and
             // responding could pull this one into the wrong cluster.
             if is_for_node {
-                self.table.lock().pending.unknown_sender = Some(src.addr);
+                table.pending.unknown_sender = Some(src.addr);
             }
             // A new member probes before all have heard of it, and would suspect those. A process
             // that another has replaced gets no answer, so that it finds out.
-            let is_replaced = (self.table.lock().list.get(src.node_id))
+            let is_replaced = (table.list.get(src.node_id))
                 .is_some_and(|it| it.says.generation >= src.life.generation);
             if let (Message::Ping(number), true) = (&header.message, is_for_process && !is_replaced)
             {
@@ -157,33 +154,38 @@ impl Swim {
             _ => is_for_process,
         };
         if is_for_us {
-            self.accept(header, states);
+            self.accept(table, header, states);
         }
         Ok(())
     }
 
-    fn accept(&mut self, header: &Header, states: &[Member]) {
+    fn accept(&mut self, table: &mut Table, header: &Header, states: &[Member]) {
         let src = header.src;
-        self.apply(&Member::new(src, header.src_incarnation, State::Alive));
+        self.apply(
+            table,
+            &Member::new(src, header.src_incarnation, State::Alive),
+        );
         if header.message == Message::TurnUndead {
-            self.rejoin();
+            self.rejoin(table);
         }
         // What an agent that was declared down believes is probably stale.
-        if self.member(src.node_id).is_none_or(|it| it.id != src) {
+        if self
+            .member(table, src.node_id)
+            .is_none_or(|it| it.id != src)
+        {
             let payload = self.header(src, Message::TurnUndead);
             return self.payloads.push((src.addr, payload));
         }
         for state in states {
-            let is_credible = self.table.lock().screen(state);
-            if is_credible {
-                self.apply(state);
+            if table.screen(state) {
+                self.apply(table, state);
             }
         }
-        self.respond(src, &header.message);
+        self.respond(table, src, &header.message);
     }
 
     /// Answers a probe, or passes an indirect one on by one step.
-    fn respond(&mut self, src: Identity, message: &Message) {
+    fn respond(&mut self, table: &mut Table, src: Identity, message: &Message) {
         match *message {
             Message::Ping(number) => self.send(src, Message::Ack(number)),
             Message::Ack(number) => self.answered(src, number),
@@ -228,8 +230,10 @@ impl Swim {
                 probe_number,
             } => self.answered(origin, probe_number),
             Message::Announce => {
-                let some = self.sample(FEED).into_iter();
-                let states: Vec<_> = some.filter_map(|it| self.member(it.node_id)).collect();
+                let some = self.sample(table, FEED).into_iter();
+                let states: Vec<_> = some
+                    .filter_map(|it| self.member(table, it.node_id))
+                    .collect();
                 self.send_with(src, Message::Feed, &states);
             }
             Message::Feed | Message::Gossip | Message::Broadcast | Message::TurnUndead => {}
@@ -243,11 +247,11 @@ impl Swim {
     }
 
     /// Pings the next member of the round. Returns the previous one if it has not answered.
-    pub(super) fn probe(&mut self) -> Option<Member> {
-        let mut next = self.next_of_round();
+    pub(super) fn probe(&mut self, table: &Table) -> Option<Member> {
+        let mut next = self.next_of_round(table);
         if next.is_none() {
-            self.round = self.sample(ROUND);
-            next = self.next_of_round();
+            self.round = self.sample(table, ROUND);
+            next = self.next_of_round(table);
         }
         self.number = self.number.checked_add(1).unwrap_or(1);
         if let Some(next) = &next {
@@ -256,23 +260,23 @@ impl Swim {
         std::mem::replace(&mut self.probed, next)
     }
 
-    fn next_of_round(&mut self) -> Option<Member> {
+    fn next_of_round(&mut self, table: &Table) -> Option<Member> {
         loop {
             let next = self.round.pop()?;
-            if let Some(member) = self.member(next.node_id) {
+            if let Some(member) = self.member(table, next.node_id) {
                 return Some(member);
             }
         }
     }
 
     /// Asks other members to ping the probed one, unless it has answered.
-    pub(super) fn probe_indirectly(&mut self) {
+    pub(super) fn probe_indirectly(&mut self, table: &Table) {
         let probed = self.probed.as_ref();
-        let Some(member) = probed.and_then(|it| self.member(it.id.node_id)) else {
+        let Some(member) = probed.and_then(|it| self.member(table, it.id.node_id)) else {
             return;
         };
         let (target, probe_number, count) = (member.id, self.number, self.spread.nodes.max(1));
-        let others = self.sample(count.saturating_add(1)).into_iter();
+        let others = self.sample(table, count.saturating_add(1)).into_iter();
         for other in others.filter(|it| *it != target).take(count) {
             self.send(
                 other,
@@ -297,52 +301,49 @@ impl Swim {
     }
 
     /// Stores and gossips a member's state if it is new. Refutes an accusation of this agent.
-    pub(super) fn apply(&mut self, update: &Member) {
+    pub(super) fn apply(&mut self, table: &mut Table, update: &Member) {
         if update.id != self.identity() {
-            let is_new = self.table.lock().merge_state(update);
-            if is_new {
+            if table.merge_state(update) {
                 self.refutations +=
                     usize::from(update.state == State::Alive && update.incarnation > 0);
-                self.broadcast_state(update);
+                self.broadcast_state(table, update);
             }
             return;
         }
         match (update.state, update.incarnation.checked_add(1)) {
             (State::Alive, _) => {}
             // Every header carries the incarnation that has refuted this already.
-            (State::Suspect, Some(next)) if next <= self.own.incarnation => self.gossip(),
-            (State::Suspect, Some(next)) => self.refute(self.identity(), next),
-            (State::Suspect | State::Down, _) => self.rejoin(),
+            (State::Suspect, Some(next)) if next <= self.own.incarnation => self.gossip(table),
+            (State::Suspect, Some(next)) => self.refute(table, self.identity(), next),
+            (State::Suspect | State::Down, _) => self.rejoin(table),
         }
     }
 
     /// Rejoins the cluster under a new identity, to which no earlier verdict or intent applies.
-    pub(crate) fn rejoin(&mut self) {
+    pub(crate) fn rejoin(&mut self, table: &mut Table) {
         if let Some(identity) = self.identity().renewed() {
             (self.has_rejoined, self.probed) = (true, None);
-            self.refute(identity, 0);
+            self.refute(table, identity, 0);
         }
     }
 
-    fn refute(&mut self, identity: Identity, incarnation: u16) {
+    fn refute(&mut self, table: &mut Table, identity: Identity, incarnation: u16) {
         if self.phase != Phase::Left {
-            self.set_own(Member::new(identity, incarnation, State::Alive));
+            self.set_own(table, Member::new(identity, incarnation, State::Alive));
         }
     }
 
-    fn set_own(&mut self, own: Member) {
-        let mut table = self.table.lock();
+    fn set_own(&mut self, table: &mut Table, own: Member) {
         table.observe_own(own.id.life.renewal, own.state);
         table.update_own(|it| it.incarnation = own.incarnation);
-        drop(table);
-        self.broadcast_state(&own);
+        self.broadcast_state(table, &own);
         self.own = own;
-        self.gossip();
+        self.gossip(table);
     }
 
     /// Queues a member's state to be gossiped.
-    pub(crate) fn broadcast_state(&mut self, state: &Member) {
-        let times = transmissions(&self.spread, self.size(), Urgency::High);
+    pub(crate) fn broadcast_state(&mut self, table: &Table, state: &Member) {
+        let times = transmissions(&self.spread, table.list.size(), Urgency::High);
         self.states.add(state.id.node_id, encode(state), times);
         if self.is_in_burst {
             self.pace.start_quick_rounds();
@@ -350,7 +351,7 @@ impl Swim {
     }
 
     /// Queues `news` to be gossiped.
-    pub(crate) fn broadcast(&mut self, news: &News) {
+    pub(crate) fn broadcast(&mut self, table: &Table, news: &News) {
         let own = self.identity().node_id;
         let (key, urgency) = match news {
             News::Says { says, .. }
@@ -365,9 +366,9 @@ impl Swim {
             News::Intent(intent) => ((intent.node_id, true), Urgency::High),
         };
         if let Some(bytes) = encode_news(news) {
-            let times = transmissions(&self.spread, self.size(), urgency);
-            if key == (own, false) && self.size() >= LARGE_CLUSTER {
-                self.tell_servers(&bytes);
+            let times = transmissions(&self.spread, table.list.size(), urgency);
+            if key == (own, false) && table.list.size() >= LARGE_CLUSTER {
+                self.tell_servers(table, &bytes);
             }
             self.news.add(key, bytes, times);
             if urgency != Urgency::Bulk {
@@ -377,16 +378,11 @@ impl Swim {
     }
 
     /// Sends news straight to the servers, which must not miss it during a burst.
-    fn tell_servers(&mut self, news: &[u8]) {
-        let table = self.table.lock();
+    fn tell_servers(&mut self, table: &Table, news: &[u8]) {
         let servers = table.list.servers().filter(|it| !it.is_down());
-        let servers: Vec<Identity> = servers
-            .map(Entry::identity)
-            .take(SERVERS_CONTACTED)
-            .collect();
-        drop(table);
+        let servers = servers.map(Entry::identity).take(SERVERS_CONTACTED);
         let own = self.identity();
-        for server in servers.into_iter().filter(|it| *it != own) {
+        for server in servers.filter(|it| *it != own) {
             self.send_with(server, Message::Gossip, &[]);
             if let Some((_, payload)) = self.payloads.last_mut() {
                 add_item(payload, news);
@@ -399,60 +395,56 @@ impl Swim {
     ///
     /// If the member is down, its description is not sent. Agents that have already removed the
     /// member would take the description as a sign of life, and add the member back.
-    pub(crate) fn broadcast_member(&mut self, node_id: NodeId) {
-        let Some(entry) = self.table.lock().list.get(node_id).cloned() else {
+    pub(crate) fn broadcast_member(&mut self, table: &Table, node_id: NodeId) {
+        let Some(entry) = table.list.get(node_id) else {
             return;
         };
         if !entry.is_down() {
             let (says, renewal) = (Announcement::clone(&entry.says), entry.renewal);
-            self.broadcast(&News::Says { says, renewal });
+            self.broadcast(table, &News::Says { says, renewal });
         }
         if let Some(intent) = entry.intent {
-            self.broadcast(&News::Intent(intent));
+            self.broadcast(table, &News::Intent(intent));
         }
     }
 
-    pub(super) fn gossip_if_due(&mut self, now: Instant) {
-        let size = self.size();
+    pub(super) fn gossip_if_due(&mut self, table: &Table, now: Instant) {
+        let size = table.list.size();
         self.pace.set_size(size);
         if self.backlog() > 0 && size > 1 && self.pace.take_round(now) {
-            self.gossip();
+            self.gossip(table);
         }
         self.pace.plan(self.backlog() > 0 && size > 1);
     }
 
     /// Sends the queued broadcasts to a few random members.
-    pub(crate) fn gossip(&mut self) {
-        for member in self.sample(self.spread.nodes.max(1)) {
+    pub(crate) fn gossip(&mut self, table: &Table) {
+        for member in self.sample(table, self.spread.nodes.max(1)) {
             self.send(member, Message::Gossip);
         }
     }
 
     /// Announces that this agent is leaving.
-    pub(crate) fn begin_leave(&mut self) {
+    pub(crate) fn begin_leave(&mut self, table: &mut Table) {
         let intent = Intent::about(self.identity(), IntentKind::Leave);
-        self.table
-            .lock()
-            .update_own(|own| own.intent = Some(intent));
-        self.broadcast(&News::Intent(intent));
+        table.update_own(|own| own.intent = Some(intent));
+        self.broadcast(table, &News::Intent(intent));
         self.phase = Phase::Leaving;
     }
 
     /// Completes a graceful leave by telling the cluster that this agent is down. The datagrams
     /// also repeat that the agent chose to leave, so that no member mistakes this for a failure.
-    pub(crate) fn finish_leave(&mut self) {
-        self.begin_leave();
-        self.set_own(Member::new(
-            self.identity(),
-            self.own.incarnation,
-            State::Down,
-        ));
-        self.gossip();
+    pub(crate) fn finish_leave(&mut self, table: &mut Table) {
+        self.begin_leave(table);
+        self.set_own(
+            table,
+            Member::new(self.identity(), self.own.incarnation, State::Down),
+        );
+        self.gossip(table);
         self.phase = Phase::Left;
     }
 
-    fn sample(&mut self, count: usize) -> Vec<Identity> {
-        let table = self.table.lock();
+    fn sample(&mut self, table: &Table, count: usize) -> Vec<Identity> {
         let some = table.list.sample(&mut self.rng, count);
         some.into_iter().map(Entry::identity).collect()
     }

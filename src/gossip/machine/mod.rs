@@ -36,7 +36,7 @@ use super::detector::{Check, Detector, LARGE_CLUSTER, Phase, read_news};
 use super::error::GossipError;
 use super::identity::Identity;
 use super::keys::{Keys, ShownKeys};
-use super::table::{Roster, SharedTable, Table};
+use super::table::{Roster, Table};
 use super::wire::swim::State;
 use super::wire::{
     Dropped, Encryption, MemberList, Message, Mismatch, check_size, has_cluster_tag,
@@ -76,7 +76,7 @@ pub(crate) struct Effects {
 /// The gossip state of one agent.
 #[derive(Debug)]
 pub(crate) struct Machine {
-    table: SharedTable,
+    table: Table,
     pub(crate) admission: Admission,
     pub(crate) detector: Detector,
     schedule: Schedule,
@@ -95,10 +95,10 @@ impl Machine {
         (mut rng, now): (StdRng, Instant),
     ) -> Result<Self, GossipError> {
         check_size(&own)?;
-        let table = SharedTable::new(Table::new(own, now, tuning.failed_kept));
+        let table = Table::new(own, now, tuning.failed_kept);
         let probe_rng = StdRng::seed_from_u64(rng.next_u64());
         Ok(Self {
-            detector: Detector::new(now, table.clone(), tuning, probe_rng),
+            detector: Detector::new(now, &table, tuning, probe_rng),
             table,
             admission: Admission::default(),
             schedule: Schedule::new(now, tuning.push_pull, rng),
@@ -111,19 +111,19 @@ impl Machine {
     /// Runs `change`, and then any follow-up work that `change` queued. The resulting I/O, such as
     /// datagrams to send, is collected in `self.effects`.
     fn step<T>(&mut self, now: Instant, change: impl FnOnce(&mut Self) -> T) -> T {
-        self.table.lock().set_now(now);
-        let size = self.detector.swim.size();
+        self.table.set_now(now);
+        let size = self.table.list.size();
         self.detector.swim.is_in_burst = size >= LARGE_CLUSTER && self.schedule.is_in_burst(size);
         let result = change(self);
         while self.run_pending(now) {}
-        let is_changed = self.table.lock().list.take_changed();
+        let is_changed = self.table.list.take_changed();
         if is_changed {
-            self.effects.roster = Some(self.table.lock().list.roster().clone());
+            self.effects.roster = Some(self.table.list.roster().clone());
         }
-        let payloads = self.detector.flush(now, is_changed);
+        let payloads = self.detector.flush(&self.table, now, is_changed);
         if !self.is_ambiguous(now) {
             if self.detector.swim.backlog() == 0 && self.detector.swim.phase() == Phase::Member {
-                let call = self.schedule.after_burst(now, &self.table.lock().list);
+                let call = self.schedule.after_burst(now, &self.table.list);
                 self.effects.calls.extend(call);
             }
             for (to, payload) in payloads {
@@ -139,35 +139,34 @@ impl Machine {
     /// Carries out the actions that were queued when the member table changed, such as gossiping
     /// about a new member. Returns whether doing so may have queued further actions.
     fn run_pending(&mut self, now: Instant) -> bool {
-        let mut table = self.table.lock();
+        let table = &mut self.table;
         let pending = table.take_pending();
         if pending.unknown_sender.is_some() && !self.admission.is_deferring(&table.list) {
             table.follow_ups.unknown = pending.unknown_sender;
         }
-        drop(table);
         for conflict in pending.conflicts {
             self.report.conflict(now, conflict);
         }
         self.effects.calls.extend(pending.calls);
         for node_id in pending.spread {
-            self.detector.swim.broadcast_member(node_id);
+            self.detector.swim.broadcast_member(&self.table, node_id);
         }
         for verdict in &pending.verdicts {
-            self.detector.swim.broadcast_state(verdict);
+            self.detector.swim.broadcast_state(&self.table, verdict);
         }
         if pending.refute {
-            self.detector.swim.rejoin();
+            self.detector.swim.rejoin(&mut self.table);
         }
-        self.detector.feed(now, &pending.feed);
+        self.detector.feed(&mut self.table, now, &pending.feed);
         for accusation in &pending.accusations {
-            self.detector.judge(now, accusation);
+            self.detector.judge(&mut self.table, now, accusation);
         }
         !pending.feed.is_empty() || !pending.accusations.is_empty()
     }
 
     /// Reads or modifies the member table in one atomic step.
     pub(crate) fn with_table<T>(&mut self, now: Instant, work: impl FnOnce(&mut Table) -> T) -> T {
-        self.step(now, |this| work(&mut this.table.lock()))
+        self.step(now, |this| work(&mut this.table))
     }
 
     pub(crate) fn take_effects(&mut self) -> Effects {
@@ -181,7 +180,7 @@ impl Machine {
         if self.detector.swim.phase() == Phase::Left || self.is_ambiguous(now) {
             return;
         }
-        let cluster = self.table.lock().list.cluster();
+        let cluster = self.table.list.cluster();
         self.step(now, |this| match this.encryption.open(cluster, datagram) {
             Ok(payload) => {
                 if let Some(key) = payload.by {
@@ -192,24 +191,24 @@ impl Machine {
             Err(Dropped::Malformed) => this.report.counters.turned_malformed += 1,
             Err(Dropped::Key(mismatch)) => this.key_mismatch(now, from, mismatch),
             Err(Dropped::OtherCluster) => {
-                this.report.other_cluster(now, &mut this.table.lock(), from);
+                this.report.other_cluster(now, &mut this.table, from);
             }
         });
     }
 
     fn read_payload(&mut self, now: Instant, from: SocketAddr, payload: &[u8], has_cluster: bool) {
         let news = read_news(payload, self.own().node_id);
-        if has_cluster && self.admission.is_deferring(&self.table.lock().list) {
+        if has_cluster && self.admission.is_deferring(&self.table.list) {
             return news
                 .into_iter()
                 .for_each(|it| self.admission.defer_news(it));
         }
-        let changed = self.admission.apply_news(&mut self.table.lock(), news);
+        let changed = self.admission.apply_news(&mut self.table, news);
         self.schedule.hear(now, changed.len());
         for node_id in changed {
-            self.detector.swim.broadcast_member(node_id);
+            self.detector.swim.broadcast_member(&self.table, node_id);
         }
-        if let Err(error) = self.detector.receive(now, payload) {
+        if let Err(error) = self.detector.receive(&mut self.table, now, payload) {
             self.report.datagram_rejected(from, error);
         }
     }
@@ -222,7 +221,10 @@ impl Machine {
     /// Runs the timers and periodic work that are due.
     pub(crate) fn wake(&mut self, now: Instant) {
         self.step(now, |this| {
-            if this.detector.wake(now, &mut this.effects.calls) || now >= this.schedule.next_tick()
+            if this
+                .detector
+                .wake(&mut this.table, now, &mut this.effects.calls)
+                || now >= this.schedule.next_tick()
             {
                 this.tick(now);
             }
@@ -231,20 +233,20 @@ impl Machine {
 
     fn tick(&mut self, now: Instant) {
         self.schedule.tick(now);
-        self.table.lock().reap();
+        self.table.reap();
         let is_active = self.detector.swim.phase() == Phase::Member && !self.is_ambiguous(now);
-        self.detector.tick(now, is_active);
+        self.detector.tick(&mut self.table, now, is_active);
         if !is_active {
             return;
         }
         let rejoined_at = self.detector.rejoined_at;
         let failed = self
             .schedule
-            .random_failed(now, &self.table.lock().list, rejoined_at);
+            .random_failed(now, &self.table.list, rejoined_at);
         if let Some(member) = failed {
             self.detector.swim.reconnect(member);
         }
-        let (mut table, calls) = (self.table.lock(), &mut self.effects.calls);
+        let (table, calls) = (&mut self.table, &mut self.effects.calls);
         let size = table.list.size();
         let wanted = self.schedule.take_due(now, &mut table.follow_ups, size);
         calls.extend(self.schedule.follow_up(now, &wanted));
@@ -264,7 +266,7 @@ impl Machine {
     }
 
     fn list_of(&self, scope: Scope) -> Option<Message> {
-        let list = self.admission.outgoing(&self.table.lock(), scope)?;
+        let list = self.admission.outgoing(&self.table, scope)?;
         (self.detector.swim.phase() != Phase::Left).then(|| Message::List(Box::new(list)))
     }
 
@@ -299,16 +301,16 @@ impl Machine {
     /// a member list exchange (push/pull).
     pub(crate) fn push_pull<T>(&mut self, now: Instant, work: impl FnOnce(PushPull<'_>) -> T) -> T {
         self.step(now, |this| {
-            let (before, mut listed) = (this.detector.swim.size(), 0);
+            let (before, mut listed) = (this.table.list.size(), 0);
             let result = work(PushPull {
                 now,
                 phase: this.detector.swim.phase(),
-                table: &mut this.table.lock(),
+                table: &mut this.table,
                 admission: &mut this.admission,
                 report: &mut this.report,
                 listed: &mut listed,
             });
-            let size = this.detector.swim.size();
+            let size = this.table.list.size();
             let taught = size.saturating_sub(before);
             this.schedule.learn(now, listed, taught, size);
             result
@@ -318,8 +320,10 @@ impl Machine {
     /// Handles the result of [`Call::CheckSuspect`].
     pub(crate) fn checked(&mut self, now: Instant, suspect: &Identity, check: Check) {
         self.step(now, |this| {
-            if this.detector.checked(now, suspect, check) && check == Check::Answered {
-                let list = &this.table.lock().list;
+            if this.detector.checked(&mut this.table, now, suspect, check)
+                && check == Check::Answered
+            {
+                let list = &this.table.list;
                 this.report.answered_tcp_only(now, list, suspect.node_id);
             }
         });
@@ -334,15 +338,15 @@ impl Machine {
     }
 
     pub(crate) fn heard_of(&mut self, now: Instant) -> BTreeSet<ClusterId> {
-        self.admission.heard_of(now, &self.table.lock())
+        self.admission.heard_of(now, &self.table)
     }
 
     fn is_ambiguous(&mut self, now: Instant) -> bool {
-        self.admission.is_ambiguous(now, &self.table.lock().list)
+        self.admission.is_ambiguous(now, &self.table.list)
     }
 
     pub(crate) fn own(&self) -> Arc<Announcement> {
-        Arc::clone(self.table.lock().list.own())
+        Arc::clone(self.table.list.own())
     }
 
     /// Applies `change` to this agent's description of itself, and gossips the result. Fails if the
@@ -375,11 +379,11 @@ impl Machine {
     /// Announces that this agent is leaving. Idempotent.
     pub(crate) fn begin_leave(&mut self, now: Instant) -> LeavePlan {
         if self.detector.swim.phase() == Phase::Member {
-            self.step(now, |this| this.detector.swim.begin_leave());
+            self.step(now, |this| this.detector.swim.begin_leave(&mut this.table));
         }
-        let doublings = (self.detector.swim.size() - 1).checked_ilog2();
+        let doublings = (self.table.list.size() - 1).checked_ilog2();
         LeavePlan {
-            notify: self.schedule.random_alive(&self.table.lock().list),
+            notify: self.schedule.random_alive(&self.table.list),
             wait: doublings.map_or(Duration::ZERO, |n| LEAVE_WAIT + LEAVE_WAIT_PER_DOUBLING * n),
         }
     }
@@ -388,8 +392,8 @@ impl Machine {
     /// again repeats the message, in case a member missed it.
     pub(crate) fn finish_leave(&mut self, now: Instant) {
         self.step(now, |this| match this.detector.swim.phase() {
-            Phase::Member | Phase::Leaving => this.detector.swim.finish_leave(),
-            Phase::Left => this.detector.swim.gossip(),
+            Phase::Member | Phase::Leaving => this.detector.swim.finish_leave(&mut this.table),
+            Phase::Left => this.detector.swim.gossip(&this.table),
         });
     }
 
@@ -415,7 +419,7 @@ impl Machine {
 
     pub(crate) fn key_mismatch(&mut self, now: Instant, from: SocketAddr, mismatch: Mismatch) {
         self.report
-            .key_mismatch(now, &self.table.lock().list, from, mismatch);
+            .key_mismatch(now, &self.table.list, from, mismatch);
     }
 
     pub(crate) fn counters(&self) -> Counters {
@@ -424,7 +428,7 @@ impl Machine {
             is_torn: self.admission.was_ambiguous(),
             encrypted: self.encryption.keys().is_some(),
             queued: self.detector.swim.backlog(),
-            ..self.report.counters.with_members(&self.table.lock().list)
+            ..self.report.counters.with_members(&self.table.list)
         }
     }
 }

@@ -15,7 +15,7 @@ pub(super) mod rules;
 mod tests;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -26,7 +26,6 @@ use super::conflict::Conflict;
 use super::identity::Identity;
 use super::wire::swim::{Member, State};
 use super::wire::{Intent, IntentKind, Record};
-use crate::host::lock;
 use crate::types::{Announcement, MemberStatus, NodeId};
 pub(crate) use entry::Entry;
 pub(crate) use list::List;
@@ -66,23 +65,6 @@ pub(crate) struct Pending {
     pub(crate) unknown_sender: Option<SocketAddr>,
     /// Whether this agent must announce that it is alive, because an operator marked it as left.
     pub(crate) refute: bool,
-}
-
-/// A shared handle to the member table, for the state machine and its failure detector.
-///
-/// Do not call the detector while holding the lock, because it takes the lock too. The lock is
-/// never contended, because only one thread runs the state machine at a time.
-#[derive(Debug, Clone)]
-pub(crate) struct SharedTable(Arc<Mutex<Table>>);
-
-impl SharedTable {
-    pub(crate) fn new(table: Table) -> Self {
-        Self(Arc::new(Mutex::new(table)))
-    }
-
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Table> {
-        lock(&self.0)
-    }
 }
 
 /// Applies gossip updates to the member list. Also stores follow-up work, such as broadcasts, and

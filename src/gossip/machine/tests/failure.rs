@@ -225,7 +225,10 @@ fn forced_leave_of_a_living_member_has_no_lasting_effect() {
         kind: IntentKind::Forced,
     };
     world.step(1, |machine, now| {
-        machine.detector.swim.broadcast(&News::Intent(intent));
+        machine
+            .detector
+            .swim
+            .broadcast(&machine.table, &News::Intent(intent));
         machine.with_table(now, |table| table.apply_intent(intent));
     });
     world.pass(Duration::from_secs(5));

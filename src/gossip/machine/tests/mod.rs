@@ -109,7 +109,7 @@ impl World {
     }
 
     fn members(&self, number: u16) -> BTreeMap<String, MemberStatus> {
-        let table = self.machines[&addr(number)].table.lock();
+        let table = &self.machines[&addr(number)].table;
         let members = table.list.members().into_iter();
         members
             .map(|m| (m.says.name.to_string(), m.status))

@@ -226,11 +226,11 @@ fn restarted_agent_checks_original_address_before_copy() {
         world.start(says("n2", 2));
         let homes = [(says("n1", 1).node_id, addr(1))];
         world.step(2, |machine, _| {
-            machine.table.lock().claims.remember_old_addresses(&homes);
+            machine.table.claims.remember_old_addresses(&homes);
         });
         drop(world.exchange(addr(9), addr(2)));
         world.deliver();
-        let table = world.machines[&addr(2)].table.lock();
+        let table = &world.machines[&addr(2)].table;
         let known = table.list.get(says("n1", 1).node_id).unwrap();
         let expected = if is_original_there { 1 } else { 9 };
         assert_eq!(known.says.gossip_addr, addr(expected));
@@ -338,7 +338,7 @@ fn deferred_member_still_reveals_its_cluster() {
     world.start(says("z", 5));
     let homes = [(says("s1", 1).node_id, addr(7))];
     let told = world.step(5, |machine, now| {
-        machine.table.lock().claims.remember_old_addresses(&homes);
+        machine.table.claims.remember_old_addresses(&homes);
         machine.answer(now, list(of_cluster("s1", 1, 1)));
         machine.heard_of(now)
     });

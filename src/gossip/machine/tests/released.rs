@@ -89,13 +89,7 @@ fn agent_and_foca_refute_each_others_accusations() {
     new.with_table(now, |it| it.apply_record(record("s2", 2)))
         .unwrap();
     let seen = |new: &Machine| {
-        let ours = new
-            .table
-            .lock()
-            .list
-            .get(NodeId::new(2))
-            .unwrap()
-            .swim_state();
+        let ours = new.table.list.get(NodeId::new(2)).unwrap().swim_state();
         recode::<Member<Identity>>(&ours)
     };
     let refuted = |n| Member::new(identity(n), 1, State::Alive);

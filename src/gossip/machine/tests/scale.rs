@@ -111,7 +111,7 @@ fn work_for_one_change_does_not_grow_with_the_cluster() {
             let identity = Identity::of(&new, 0);
             machine.with_table(now, |it| it.apply(new, 0)).unwrap();
             machine.with_table(now, |it| it.mark_down(&identity));
-            machine.detector.swim.gossip();
+            machine.detector.swim.gossip(&machine.table);
             machine.step(now, |it| it.tick(now));
             let roster = machine.take_effects().roster.unwrap();
             assert_eq!(roster.changes_since(&seen).count(), 1);

@@ -40,7 +40,7 @@ fn changed_announcement_reaches_fifty_within_half_a_second() {
         .unwrap();
     let heard = |world: &World| {
         world.machines.values().all(|machine| {
-            let table = machine.table.lock();
+            let table = &machine.table;
             table
                 .list
                 .get(NodeId::new(50))
@@ -81,7 +81,7 @@ fn push_pull_repairs_lost_datagrams() {
         .unwrap();
     let heard = |world: &World| {
         [1, 2].iter().all(|n| {
-            let table = world.machines[&addr(*n)].table.lock();
+            let table = &world.machines[&addr(*n)].table;
             let entry = table.list.get(NodeId::new(3));
             entry.is_some_and(|entry| entry.says.build == "0.2.0")
         })
@@ -180,7 +180,7 @@ fn ambiguous_agent_shares_no_members() {
     }
     let names: Vec<String> = world.members(4).into_keys().collect();
     assert_eq!(names, ["blank"]);
-    assert_eq!(world.machines[&addr(4)].table.lock().list.cluster(), None);
+    assert_eq!(world.machines[&addr(4)].table.list.cluster(), None);
     assert!(!world.conflicts(4).is_empty());
 }
 
@@ -200,10 +200,7 @@ fn members_adopt_new_cluster_id_without_conflict() {
     assert!(world.all_see_all());
     for number in 1..=3 {
         assert_eq!(world.conflicts(number), []);
-        assert_eq!(
-            world.machines[&addr(number)].table.lock().list.cluster(),
-            cluster
-        );
+        assert_eq!(world.machines[&addr(number)].table.list.cluster(), cluster);
     }
 }
 
