@@ -264,17 +264,37 @@ impl Request {
 
     /// Whether only the agents of the receiver's own cluster may send this.
     pub(crate) const fn is_internal(&self) -> bool {
-        matches!(
-            self,
+        match self {
             Self::Raft(_)
-                | Self::Founding(_)
-                | Self::Enrolment(_)
-                | Self::GossipKeys
-                | Self::Removal(_)
-                | Self::Why
-                | Self::Predecessors
-                | Self::Time
-        )
+            | Self::Founding(_)
+            | Self::Enrolment(_)
+            | Self::GossipKeys
+            | Self::Removal(_)
+            | Self::Why
+            | Self::Predecessors
+            | Self::Time => true,
+            Self::Write(_)
+            | Self::Read(_)
+            | Self::Leader
+            | Self::Peers
+            | Self::RaftConfiguration { .. }
+            | Self::RemovePeer(_)
+            | Self::TransferLeader(_)
+            | Self::RemoveServer { .. }
+            | Self::Autopilot
+            | Self::RenewSession(_)
+            | Self::SaveSnapshot(_)
+            | Self::SnapshotChunk(_)
+            | Self::From(_)
+            | Self::Select(_)
+            | Self::Chunk { .. }
+            | Self::Resolve(_)
+            | Self::Acl(_)
+            | Self::PullAcls(_)
+            | Self::Replication(_)
+            | Self::To(_)
+            | Self::Wan(_) => false,
+        }
     }
 }
 
