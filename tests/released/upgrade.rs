@@ -1,6 +1,6 @@
 //! Upgrades a cluster of the released program one agent at a time, while a client writes.
 //!
-//! `just upgrade` builds the released programs and runs this test with each. Since version 0.3 the
+//! `just upgrade COMMIT` builds a released program and runs this test with it. Since version 0.3 the
 //! cluster is [`secured`].
 
 use std::cell::Cell;
@@ -184,6 +184,11 @@ async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
         agent.write("before", "1").await;
     }
     let version = agents[0].get_json("/v1/agent/members").await[0]["Tags"]["build"].clone();
+    let own = env!("CARGO_PKG_VERSION");
+    assert_ne!(
+        version, own,
+        "raise the version in Cargo.toml after a release"
+    );
     let holder = match version.as_str().unwrap() {
         "0.1.0" => None,
         _ => Some(lock(&agents[0], "held").await),
@@ -200,7 +205,6 @@ async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
         again <= plain + NOISE,
         "{again:?}, where a plain restart took {plain:?}"
     );
-    let own = env!("CARGO_PKG_VERSION");
     eventually("all say that they are new", || async {
         let (_, body) = agents[3].try_get("/v1/agent/members").await?;
         (body.matches(&format!(":{own}\"")).count() == 4).then_some(())
