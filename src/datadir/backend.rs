@@ -1,5 +1,4 @@
-//! Storage backends for `DataDir`. Files live in a real directory, in a `Store` (such as a
-//! simulated disk), or in memory.
+//! Storage backends for `DataDir`. Files live in a directory, in a `Store`, or in memory.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -9,21 +8,20 @@ use std::sync::{Arc, Mutex};
 
 use super::disk::failed;
 use super::{DataDirError, disk};
-use crate::host::{Store, SyncTimes, lock};
+use crate::host::{Location, Store, SyncTimes, lock};
 
 /// The storage backend of a data directory.
 pub(super) enum Backend {
     Disk {
-        dir: PathBuf,
+        dir: Location,
         /// The lock file. The lock is held as long as this file is open. `None` if the directory
-        /// was opened for inspection and has no lock file.
+        /// is simulated, or was opened for inspection and has no lock file.
         _lock: Option<File>,
         /// Allows only one write at a time, because two writes of the same file would share a
         /// temporary file.
         writing: Mutex<()>,
         sync_times: SyncTimes,
     },
-    /// A store, such as a simulated disk.
     Store(Arc<dyn Store>),
     /// File contents by name, for `-dev`.
     Memory(Mutex<HashMap<String, Vec<u8>>>),
@@ -32,7 +30,7 @@ pub(super) enum Backend {
 impl Backend {
     pub(super) fn path_of(&self, file: &str) -> PathBuf {
         match self {
-            Self::Disk { dir, .. } => dir.join(file),
+            Self::Disk { dir, .. } => dir.path().join(file),
             Self::Store(_) | Self::Memory(_) => PathBuf::from(file),
         }
     }
@@ -89,7 +87,7 @@ impl Backend {
 impl fmt::Debug for Backend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Disk { dir, .. } => write!(f, "{}", dir.display()),
+            Self::Disk { dir, .. } => write!(f, "{}", dir.path().display()),
             Self::Store(store) => store.fmt(f),
             Self::Memory(_) => f.write_str("memory"),
         }

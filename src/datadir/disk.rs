@@ -1,20 +1,18 @@
 //! File operations: create, lock, read with a size limit, and write atomically.
 
-use std::fs::{DirBuilder, File, OpenOptions, Permissions, TryLockError};
+use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use super::DataDirError;
-use crate::host::is_disk_full;
+use crate::host::{Location, OpenFile, Opening, is_disk_full};
 
 /// Maximum size of a file that this module reads or writes (1 MiB). The limit keeps a stray file
 /// from exhausting memory. Valid files are far smaller, even if they list ten thousand addresses.
 pub(super) const BYTES_MAX: usize = 1 << 20;
 /// The file used to lock the directory.
 const LOCK: &str = "lock";
-/// The mode of the data directory: owner only, because it holds sensitive data.
-const DIR_MODE: u32 = 0o700;
 /// The same mode as Consul's `node-id` file.
 const FILE_MODE: u32 = 0o600;
 /// The write permission bits of owner, group and others.
@@ -54,24 +52,19 @@ fn is_missing(error: &io::Error) -> bool {
 }
 
 /// Durably creates the directory and its missing parents.
-pub(super) fn create(dir: &Path) -> Result<(), DataDirError> {
-    check(dir)?;
-    let missing: Vec<&Path> = dir
-        .ancestors()
-        .take_while(|path| !or_current_dir(path).is_dir())
-        .collect();
+pub(super) fn create(dir: &Location) -> Result<(), DataDirError> {
+    dir.real_path().map_or(Ok(()), check)?;
+    let (path, at) = (dir.path(), |path| dir.with_path(or_current_dir(path)));
+    let missing: Vec<&Path> = path.ancestors().take_while(|it| !at(it).is_dir()).collect();
     if missing.is_empty() {
         return Ok(());
     }
-    DirBuilder::new()
-        .recursive(true)
-        .mode(DIR_MODE)
-        .create(dir)
-        .map_err(refused(dir, dir, "create directory"))?;
+    dir.create_dir_all()
+        .map_err(refused(path, path, "create directory"))?;
     missing
         .into_iter()
         .filter_map(Path::parent)
-        .try_for_each(|above| sync_dir(or_current_dir(above)))
+        .try_for_each(|above| sync_dir(&at(above)))
 }
 
 /// Replaces an empty path with `.`. The parent of a relative path such as `data` is empty.
@@ -144,29 +137,29 @@ fn holder(file: &File) -> Option<u32> {
 }
 
 /// Whether the directory exists and is not empty.
-pub(super) fn has_entries(dir: &Path) -> Result<bool, DataDirError> {
-    match std::fs::read_dir(dir) {
-        Ok(mut entries) => Ok(entries.next().is_some()),
+pub(super) fn has_entries(dir: &Location) -> Result<bool, DataDirError> {
+    match dir.list() {
+        Ok(entries) => Ok(!entries.is_empty()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(failed("read directory", dir)(error)),
+        Err(error) => Err(failed("read directory", dir.path())(error)),
     }
 }
 
 /// Reads a whole file; `None` if there is none.
-pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, DataDirError> {
-    let file = match File::open(path) {
+pub(super) fn read(path: &Location) -> Result<Option<Vec<u8>>, DataDirError> {
+    let file = match path.open(Opening::Read) {
         Ok(file) => file,
         Err(error) if is_missing(&error) => return Ok(None),
-        Err(error) => return Err(failed("open", path)(error)),
+        Err(error) => return Err(failed("open", path.path())(error)),
     };
     let mut bytes = Vec::new();
     let bound = u64::try_from(BYTES_MAX).unwrap_or(u64::MAX);
     file.take(bound.saturating_add(1))
         .read_to_end(&mut bytes)
-        .map_err(failed("read", path))?;
+        .map_err(failed("read", path.path()))?;
     if bytes.len() > BYTES_MAX {
         return Err(DataDirError::Damaged {
-            path: path.to_owned(),
+            path: path.path().to_owned(),
             why: "it is larger than the limit for this file",
         });
     }
@@ -175,69 +168,67 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, DataDirError> {
 
 /// Writes a file atomically and durably. Writes and syncs a temporary file, renames it into place,
 /// and then syncs the directory.
-pub(super) fn write(dir: &Path, file: &str, bytes: &[u8]) -> Result<(), DataDirError> {
-    replace(dir, file, bytes, File::sync_all)?;
+pub(super) fn write(dir: &Location, file: &str, bytes: &[u8]) -> Result<(), DataDirError> {
+    replace(dir, file, bytes, |new| new.sync_all())?;
     sync_dir(dir)
 }
 
 /// Like [`write()`], but without fsync.
-pub(super) fn write_unsynced(dir: &Path, file: &str, bytes: &[u8]) -> Result<(), DataDirError> {
+pub(super) fn write_unsynced(dir: &Location, file: &str, bytes: &[u8]) -> Result<(), DataDirError> {
     replace(dir, file, bytes, |_| Ok(()))
 }
 
 fn replace(
-    dir: &Path,
+    dir: &Location,
     file: &str,
     bytes: &[u8],
-    sync: fn(&File) -> io::Result<()>,
+    sync: fn(&mut dyn OpenFile) -> io::Result<()>,
 ) -> Result<(), DataDirError> {
     let path = dir.join(file);
     let temp_path = dir.join(format!("{file}.tmp"));
-    let mut new = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(FILE_MODE)
-        .open(&temp_path)
-        .map_err(failed("create", &temp_path))?;
+    let mut new = temp_path
+        .open(Opening::Create)
+        .map_err(failed("create", temp_path.path()))?;
     // Set the mode explicitly, because a temporary file left by a crash would keep its old mode.
-    new.set_permissions(Permissions::from_mode(FILE_MODE))
+    new.make_private()
         .and_then(|()| new.write_all(bytes))
-        .and_then(|()| sync(&new))
-        .map_err(failed("write", &temp_path))?;
-    std::fs::rename(&temp_path, &path).map_err(failed("replace", &path))
+        .and_then(|()| sync(&mut *new))
+        .map_err(failed("write", temp_path.path()))?;
+    temp_path
+        .rename(&path)
+        .map_err(failed("replace", path.path()))
 }
 
 /// Durably removes a file, if it exists.
-pub(super) fn remove(dir: &Path, file: &str) -> Result<(), DataDirError> {
+pub(super) fn remove(dir: &Location, file: &str) -> Result<(), DataDirError> {
     let path = dir.join(file);
-    match std::fs::remove_file(&path) {
+    match path.remove_file() {
         Ok(()) => sync_dir(dir),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(failed("remove", &path)(error)),
+        Err(error) => Err(failed("remove", path.path())(error)),
     }
 }
 
 /// Durably removes a subdirectory with its content.
-pub(super) fn remove_dir(dir: &Path, name: &str) -> Result<(), DataDirError> {
+pub(super) fn remove_dir(dir: &Location, name: &str) -> Result<(), DataDirError> {
     let path = dir.join(name);
-    std::fs::remove_dir_all(&path).map_err(failed("remove", &path))?;
+    path.remove_dir_all()
+        .map_err(failed("remove", path.path()))?;
     sync_dir(dir)
 }
 
 /// Durably moves an entry of `dir` into the directory `to`.
-pub(super) fn move_into(dir: &Path, name: &str, to: &Path) -> Result<(), DataDirError> {
+pub(super) fn move_into(dir: &Location, name: &str, to: &Location) -> Result<(), DataDirError> {
     let path = dir.join(name);
-    std::fs::rename(&path, to.join(name)).map_err(failed("move aside", &path))?;
+    path.rename(&to.join(name))
+        .map_err(failed("move aside", path.path()))?;
     sync_dir(to)?;
     sync_dir(dir)
 }
 
 /// Syncs a directory, so that changes to its entries are durable.
-fn sync_dir(dir: &Path) -> Result<(), DataDirError> {
-    File::open(dir)
-        .and_then(|dir| dir.sync_all())
-        .map_err(failed("sync directory", dir))
+fn sync_dir(dir: &Location) -> Result<(), DataDirError> {
+    dir.sync_dir().map_err(failed("sync directory", dir.path()))
 }
 
 /// Returns a closure that converts an I/O error to a `DataDirError`. Permission and read-only

@@ -4,7 +4,6 @@ use std::io;
 
 use tracing::warn;
 
-use super::backend::Backend;
 use super::{DataDir, DataDirError, disk};
 
 /// The name and the content of a file.
@@ -14,40 +13,41 @@ impl DataDir {
     /// Reads all regular files in the subdirectory `folder`, and returns their names and contents.
     /// Unreadable and oversized files are logged and skipped.
     ///
-    /// Returns an empty list if `folder` does not exist, or if this `DataDir` is not on a real
-    /// disk.
+    /// Returns an empty list if `folder` does not exist, or if this `DataDir` is not a
+    /// directory.
     ///
     /// # Errors
     ///
     /// [`DataDirError::Io`].
     pub fn files(&self, folder: &str) -> Result<Vec<NamedFile>, DataDirError> {
-        let Backend::Disk { dir, .. } = &*self.backend else {
+        let Some(dir) = self.location() else {
             return Ok(Vec::new());
         };
         let path = dir.join(folder);
-        let failed = |error| disk::failed("read directory", &path)(error);
-        let entries = match std::fs::read_dir(&path) {
+        let failed = |error| disk::failed("read directory", path.path())(error);
+        let entries = match path.list() {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             Err(error) => return Err(failed(error)),
         };
         let mut files = Vec::new();
         for entry in entries {
-            let entry = entry.map_err(failed)?;
-            if !entry.file_type().map_err(failed)?.is_file() {
+            let (_, is_file) = entry.status().map_err(failed)?;
+            if !is_file {
                 continue;
             }
-            match disk::read(&entry.path()) {
-                Ok(bytes) => files.extend(entry.file_name().into_string().ok().zip(bytes)),
+            let name = entry.path().file_name().and_then(|name| name.to_str());
+            match disk::read(&entry) {
+                Ok(bytes) => files.extend(name.map(str::to_owned).zip(bytes)),
                 Err(error) => warn!(target: "agent", ?error, "skipping unreadable file"),
             }
         }
         Ok(files)
     }
 
-    /// Reads a file at the top of the data directory, if there is one on a real disk.
+    /// Reads a file at the top of the data directory, if this is a directory and has it.
     pub(crate) fn file(&self, name: &str) -> Result<Option<Vec<u8>>, DataDirError> {
-        self.path()
+        self.location()
             .map_or(Ok(None), |dir| disk::read(&dir.join(name)))
     }
 
@@ -66,7 +66,7 @@ impl DataDir {
         bytes: &[u8],
         is_synced: bool,
     ) -> Result<(), DataDirError> {
-        let Backend::Disk { dir, .. } = &*self.backend else {
+        let Some(dir) = self.location() else {
             return Ok(());
         };
         let path = dir.join(folder);
@@ -77,7 +77,7 @@ impl DataDir {
                 disk::BYTES_MAX
             );
             let error = io::Error::new(io::ErrorKind::FileTooLarge, why);
-            return Err(disk::failed("write", path.join(name))(error));
+            return Err(disk::failed("write", path.path().join(name))(error));
         }
         disk::create(&path)?;
         if is_synced {
@@ -94,9 +94,9 @@ impl DataDir {
     ///
     /// [`DataDirError::Io`].
     pub fn remove_file(&self, folder: &str, name: &str) -> Result<(), DataDirError> {
-        match &*self.backend {
-            Backend::Disk { dir, .. } => disk::remove(&dir.join(folder), name),
-            Backend::Store(_) | Backend::Memory(_) => Ok(()),
-        }
+        let Some(dir) = self.location() else {
+            return Ok(());
+        };
+        disk::remove(&dir.join(folder), name)
     }
 }

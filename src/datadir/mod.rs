@@ -37,7 +37,7 @@ use std::sync::{Arc, Mutex};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::host::{Storage, Store, SyncTimes};
+use crate::host::{Location, Storage, Store, SyncTimes, Volume};
 use crate::types::{NodeId, RaftId};
 use backend::Backend;
 
@@ -76,7 +76,7 @@ impl DataDir {
         disk::check(dir)?;
         for id in [NODE_ID, RAFT_ID] {
             let path = dir.join(id);
-            if let Some(bytes) = disk::read(&path)? {
+            if let Some(bytes) = disk::read(&Location::real(&path))? {
                 parse_id::<NodeId>(&path, &bytes)?;
             }
         }
@@ -90,8 +90,14 @@ impl DataDir {
     /// [`DataDirError::Locked`] if another process holds the lock; [`DataDirError::NotADirectory`]
     /// and [`DataDirError::Io`] if the directory cannot be created or written.
     pub fn open(dir: &Path) -> Result<Self, DataDirError> {
-        disk::create(dir)?;
-        Ok(Self::on_disk(dir, Some(disk::lock(dir)?)))
+        Self::open_at(Location::real(dir))
+    }
+
+    /// Like [`DataDir::open`], in any file system. A simulated one is not locked.
+    pub(crate) fn open_at(dir: Location) -> Result<Self, DataDirError> {
+        disk::create(&dir)?;
+        let lock = dir.real_path().map(disk::lock).transpose()?;
+        Ok(Self::on_disk(dir, lock))
     }
 
     /// Opens a stopped agent's directory for inspection. Nothing is created or written.
@@ -104,13 +110,16 @@ impl DataDir {
     /// [`DataDirError::Locked`] if an agent holds the lock; [`DataDirError::NotADirectory`];
     /// [`DataDirError::Io`].
     pub fn inspect(dir: &Path) -> Result<Self, DataDirError> {
-        Ok(Self::on_disk(dir, disk::lock_existing(dir)?))
+        Ok(Self::on_disk(
+            Location::real(dir),
+            disk::lock_existing(dir)?,
+        ))
     }
 
-    fn on_disk(dir: &Path, lock: Option<File>) -> Self {
+    fn on_disk(dir: Location, lock: Option<File>) -> Self {
         let sync_times = SyncTimes::default();
         let backend = Backend::Disk {
-            dir: dir.to_owned(),
+            dir,
             _lock: lock,
             writing: Mutex::default(),
             sync_times: sync_times.clone(),
@@ -139,6 +148,11 @@ impl DataDir {
 
     /// The path; `None` if this is not a real directory.
     pub fn path(&self) -> Option<&Path> {
+        self.location()?.real_path()
+    }
+
+    /// The directory, real or simulated; `None` for a store and in memory.
+    pub(crate) fn location(&self) -> Option<&Location> {
         match &*self.backend {
             Backend::Disk { dir, .. } => Some(dir),
             Backend::Store(_) | Backend::Memory(_) => None,
@@ -148,10 +162,15 @@ impl DataDir {
     /// Returns the underlying storage, so that other modules can keep their own files in it.
     pub fn storage(&self) -> Storage {
         match &*self.backend {
-            Backend::Disk { dir, .. } => Storage::Directory(dir.clone()),
             Backend::Store(store) => Storage::Store(Arc::clone(store)),
-            Backend::Memory(_) => Storage::Nowhere,
+            Backend::Disk { .. } | Backend::Memory(_) => self.path().map(Path::to_owned).into(),
         }
+    }
+
+    /// Like [`DataDir::storage`], but also for a simulated directory.
+    pub(crate) fn volume(&self) -> Volume {
+        let dir = self.location().cloned();
+        dir.map_or_else(|| self.storage().into(), Volume::Directory)
     }
 
     /// How long the writes of records take.
@@ -170,8 +189,9 @@ impl DataDir {
     ) -> T {
         let dir = self.clone();
         // A simulated disk is slow before the work. A real one is timed in each write.
-        let _timer = matches!(*self.backend, Backend::Store(_)).then(|| self.sync_times.start());
-        self.storage().work(move || work(&dir)).await
+        let is_simulated = self.path().is_none() && !matches!(*self.backend, Backend::Memory(_));
+        let _timer = is_simulated.then(|| self.sync_times.start());
+        self.volume().work(move || work(&dir)).await
     }
 
     /// Returns this agent's node id.

@@ -100,7 +100,7 @@ impl DataDir {
 
     /// Fails if there is raft data, for a caller that found no raft id.
     pub(crate) fn check_no_raft_data(&self) -> Result<(), DataDirError> {
-        let has_data = match self.path() {
+        let has_data = match self.location() {
             Some(dir) => disk::has_entries(&dir.join(RAFT))?,
             None => self.raft_log()? == Log::Used,
         };
@@ -132,7 +132,7 @@ impl DataDir {
         })
     }
 
-    /// Takes the raft data of `id` out of use. In a real directory, a used log moves to the folder
+    /// Takes the raft data of `id` out of use. In a directory, a used log moves to the folder
     /// that is returned, with copies of `records`. Moving that folder's content back undoes this.
     pub(crate) fn retire_raft_id(
         &self,
@@ -153,7 +153,7 @@ impl DataDir {
                         self.put_file(&folder, &file, &bytes, true)?;
                     }
                 }
-                let next = envelope::wrap(&dir.join(&owner), &(id, Owner::Next))?;
+                let next = envelope::wrap(&dir.path().join(&owner), &(id, Owner::Next))?;
                 self.put_file(&folder, &owner, &next, true)?;
                 disk::move_into(dir, RAFT, &dir.join(&folder))?;
                 return Ok(Some(folder));

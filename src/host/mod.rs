@@ -10,6 +10,8 @@ mod bind_error;
 mod clock;
 mod closing;
 mod descriptors;
+mod file_system;
+mod location;
 mod log_limit;
 mod panics;
 mod private;
@@ -32,12 +34,16 @@ pub(crate) use clock::{CLOCK_TOLERANCE_MS, Clock};
 pub(crate) use closing::{WriteTimeout, drain};
 pub(crate) use descriptors::connection_limit;
 pub use descriptors::{Refused, descriptor_share, raise_descriptor_limit};
+#[doc(hidden)]
+pub use file_system::{FileSystem, OpenFile, Opening};
+pub(crate) use location::Location;
 pub(crate) use log_limit::{LogLimiter, Refusal};
 pub(crate) use panics::{lock, propagate_panic};
-pub(crate) use private::{create_private, create_private_dir};
+pub(crate) use private::create_private_dir;
 pub use real::Real;
 pub(crate) use real::{host_name, ipv6_loopback_for};
 pub use regular::open_regular;
+pub(crate) use store::Volume;
 pub use store::{Storage, Store};
 pub(crate) use stream::{Counter, Hashed, chunked};
 pub(crate) use sync_times::SyncTimes;
@@ -66,9 +72,16 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// Wall-clock time in milliseconds since the Unix epoch. It may be wrong or jump backwards.
     fn now_ms(&self) -> u64;
 
-    /// Returns the simulated disk to use in place of the data directory, or `None` on a real
-    /// machine.
+    /// Returns the store to use in place of the data directory, or `None` on a real machine.
     fn store(&self) -> Option<Arc<dyn Store>>;
+
+    /// Returns a simulated file system, whose `/data` is the data directory.
+    ///
+    /// This is for Quorate's own simulation. It is not promised, and may change in any release.
+    #[doc(hidden)]
+    fn file_system(&self) -> Option<Arc<dyn FileSystem>> {
+        None
+    }
 
     /// How many connections the server port may hold; by default [`descriptor_share`].
     fn connections_max(&self) -> usize {

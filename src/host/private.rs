@@ -1,16 +1,33 @@
-//! Creates directories and files that only their owner can read, whatever their parent's mode.
+//! Creates directories that only their owner can read, whatever their parent's mode.
 
-use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
+use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+
+use super::Location;
 
 /// The permission bits of group and others.
 const SHARED_BITS: u32 = 0o077;
 
-/// Durably creates a private directory, or makes an existing one private.
+/// [`Location::create_private_dir`] in the operating system's file system.
 pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    Location::real(dir).create_private_dir()
+}
+
+impl Location {
+    /// Durably creates a private directory, or makes an existing one private.
+    pub(crate) fn create_private_dir(&self) -> io::Result<()> {
+        self.create_dir_all()?;
+        self.real_path().map_or(Ok(()), make_private)?;
+        match self.path().parent() {
+            Some(parent) if !parent.as_os_str().is_empty() => self.with_path(parent).sync_dir(),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn make_private(dir: &Path) -> io::Result<()> {
     let mode = fs::metadata(dir)?.permissions().mode();
     // Only the owner can change the mode, and a volume may belong to another user.
     if mode & SHARED_BITS != 0
@@ -18,15 +35,5 @@ pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
     {
         tracing::warn!(path = %dir.display(), %error, "cannot make a directory with secrets private");
     }
-    match dir.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => File::open(parent)?.sync_all(),
-        _ => Ok(()),
-    }
-}
-
-/// Like [`File::create`], but a new file is private.
-pub(crate) fn create_private(path: &Path) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true);
-    options.mode(0o600).open(path)
+    Ok(())
 }

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
+use super::{Host, Location};
+
 /// A substitute for the data directory, such as a simulated disk. It holds small files that are
 /// replaced atomically, and one append-only journal.
 pub trait Store: fmt::Debug + Send + Sync + 'static {
@@ -97,15 +99,54 @@ impl Storage {
     /// # Panics
     /// If `work` panics.
     pub async fn work<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        match self {
-            Self::Directory(_) | Self::Nowhere => match tokio::task::spawn_blocking(work).await {
-                Ok(value) => value,
-                Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
-            },
-            Self::Store(store) => {
-                store.delay().await;
-                work()
-            }
+        Volume::from(self.clone()).work(work).await
+    }
+}
+
+/// A [`Storage`] whose directory may be in a simulated file system.
+#[derive(Debug, Clone)]
+pub(crate) enum Volume {
+    Directory(Location),
+    Store(Arc<dyn Store>),
+    Nowhere,
+}
+
+impl From<Storage> for Volume {
+    fn from(storage: Storage) -> Self {
+        match storage {
+            Storage::Directory(dir) => Self::Directory(Location::real(dir)),
+            Storage::Store(store) => Self::Store(store),
+            Storage::Nowhere => Self::Nowhere,
+        }
+    }
+}
+
+impl Volume {
+    /// What the host has in place of the data directory; `Nowhere` on a real machine.
+    pub(crate) fn of(host: &dyn Host) -> Self {
+        match host.file_system() {
+            Some(files) => Self::Directory(Location::on(files, "/data")),
+            None => host.store().map_or(Self::Nowhere, Self::Store),
+        }
+    }
+
+    /// See [`Storage::work`].
+    pub(crate) async fn work<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let delay = match self {
+            Self::Directory(dir) => dir.simulated().map(super::FileSystem::delay),
+            Self::Store(store) => Some(store.delay()),
+            Self::Nowhere => None,
+        };
+        if let Some(delay) = delay {
+            delay.await;
+            return work();
+        }
+        match tokio::task::spawn_blocking(work).await {
+            Ok(value) => value,
+            Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
         }
     }
 }

@@ -32,7 +32,7 @@ use super::type_config::{Peer, Proposal, TypeConfig, encoded_len};
 use super::view::{self, RaftView};
 use super::watchers::Watch;
 use super::{RaftConfig, ServerState, age, lease};
-use crate::host::{Host as _, Real, Storage, SyncTimes};
+use crate::host::{Host as _, Real, Storage, SyncTimes, Volume};
 use crate::state::{Applied, Command, Query, State};
 use crate::types::RaftId;
 
@@ -109,14 +109,14 @@ impl Raft {
         transport: Arc<dyn Transport>,
     ) -> Result<Self, RaftError> {
         let wall = Box::new(|| Real.now_ms());
-        Self::start_with_clock(config, local_id, storage, transport, wall).await
+        Self::start_with_clock(config, local_id, storage.into(), transport, wall).await
     }
 
     /// Like [`Self::start`], with the wall clock of a host that may be simulated.
     pub(crate) async fn start_with_clock(
         config: RaftConfig,
         local_id: RaftId,
-        storage: Storage,
+        storage: Volume,
         transport: Arc<dyn Transport>,
         wall: WallClock,
     ) -> Result<Self, RaftError> {

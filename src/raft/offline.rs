@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::log::{LogError, LogStore, Scan, drop_entries};
 use super::snapshot::{self, SnapshotError};
 use super::type_config::{Entry, LogId, Peer, SnapshotMeta, StoredMembership, index_and_term};
+use crate::host::Location;
 use crate::state::State;
 use crate::types::RaftId;
 
@@ -116,6 +117,11 @@ impl Stored {
 /// # Errors
 /// Any [`OfflineError`] except `Nothing`.
 pub fn look(dir: &Path, own: RaftId) -> Result<Stored, OfflineError> {
+    look_at(&Location::real(dir), own)
+}
+
+/// Like [`look`], in any file system.
+pub(crate) fn look_at(dir: &Location, own: RaftId) -> Result<Stored, OfflineError> {
     let data = Data::read(dir, own)?;
     let mut peers = data.last_configuration(dir)?;
     peers.sort_by(|a, b| (&a.peer.name, a.id).cmp(&(&b.peer.name, b.id)));
@@ -131,7 +137,8 @@ pub fn look(dir: &Path, own: RaftId) -> Result<Stored, OfflineError> {
 
 /// Returns the log's directory if that directory is missing or has no log files. Blocks.
 pub(crate) fn missing_log(dir: &Path) -> Option<PathBuf> {
-    Some(log_dir(dir)).filter(|log| matches!(LogStore::is_on_disk(log), Ok(false)))
+    let log = log_dir(&Location::real(dir));
+    matches!(LogStore::is_on_disk(&log), Ok(false)).then(|| log.path().to_owned())
 }
 
 /// Writes a snapshot that makes `peers` the raft configuration. The snapshot's state comes from
@@ -145,6 +152,7 @@ pub fn write_snapshot(
     peers: &[StoredPeer],
     upto: Upto,
 ) -> Result<(), OfflineError> {
+    let dir = &Location::real(dir);
     let data = Data::read(dir, own)?;
     let end = data.end(dir, upto)?;
     let mut replay = data.start.clone();
@@ -177,6 +185,7 @@ pub fn write_snapshot(
 /// # Errors
 /// See [`OfflineError`].
 pub fn drop_covered(dir: &Path, own: RaftId) -> Result<(), OfflineError> {
+    let dir = &Location::real(dir);
     let data = Data::read(dir, own)?;
     match data.start.applied {
         Some(upto) => Ok(drop_entries(&log_dir(dir), own, upto)?),
@@ -215,20 +224,20 @@ struct Data {
 }
 
 impl Data {
-    fn read(dir: &Path, own: RaftId) -> Result<Self, OfflineError> {
+    fn read(dir: &Location, own: RaftId) -> Result<Self, OfflineError> {
         let scan = if log_dir(dir).is_dir() {
             Scan::read(&log_dir(dir))?
         } else {
             Scan::default()
         };
         if let Some(owner) = scan.owner.filter(|owner| *owner != own) {
-            let dir = dir.to_owned();
+            let dir = dir.path().to_owned();
             return Err(OfflineError::Foreign { dir, owner, own });
         }
         let stored_snapshot = if snapshot_dir(dir).is_dir() {
             snapshot::look(&snapshot_dir(dir), scan.purged)?.0
         } else {
-            snapshot::check_covers_purged(&snapshot_dir(dir), None, scan.purged, &[])?;
+            snapshot::check_covers_purged(snapshot_dir(dir).path(), None, scan.purged, &[])?;
             None
         };
         let start = match stored_snapshot {
@@ -251,19 +260,19 @@ impl Data {
     }
 
     /// The last log entry that the new snapshot will cover.
-    fn end(&self, dir: &Path, upto: Upto) -> Result<Option<LogId>, OfflineError> {
+    fn end(&self, dir: &Location, upto: Upto) -> Result<Option<LogId>, OfflineError> {
         let end = match upto {
             Upto::Last => self.last(),
             Upto::Committed => self.committed().max(*self.last_membership(dir)?.log_id()),
         };
         if end.is_none() {
-            let dir = dir.to_owned();
+            let dir = dir.path().to_owned();
             return Err(OfflineError::Nothing { dir });
         }
         Ok(end)
     }
 
-    fn last_membership(&self, dir: &Path) -> Result<StoredMembership, OfflineError> {
+    fn last_membership(&self, dir: &Location) -> Result<StoredMembership, OfflineError> {
         let mut last = self.start.membership.clone();
         self.scan
             .for_each_after(&log_dir(dir), self.start.applied, |entry| {
@@ -274,7 +283,7 @@ impl Data {
         Ok(last)
     }
 
-    fn last_configuration(&self, dir: &Path) -> Result<Vec<StoredPeer>, OfflineError> {
+    fn last_configuration(&self, dir: &Location) -> Result<Vec<StoredPeer>, OfflineError> {
         let last = self.last_membership(dir)?;
         let voters: BTreeSet<RaftId> = last.voter_ids().collect();
         let peers = last.nodes().map(|(id, peer)| StoredPeer {
@@ -286,10 +295,10 @@ impl Data {
     }
 }
 
-fn log_dir(dir: &Path) -> PathBuf {
+fn log_dir(dir: &Location) -> Location {
     dir.join("raft").join("log")
 }
 
-fn snapshot_dir(dir: &Path) -> PathBuf {
+fn snapshot_dir(dir: &Location) -> Location {
     dir.join("raft").join("snapshots")
 }

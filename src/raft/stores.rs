@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::error::RaftError;
 use super::log::{Closed, LogError, LogStore};
 use super::snapshot::SnapshotStore;
-use crate::host::{Storage, create_private_dir};
+use crate::host::Volume;
 use crate::types::RaftId;
 
 /// Opens the raft log and the snapshot store. They live in `raft/log` and `raft/snapshots`, or only
@@ -15,29 +15,32 @@ use crate::types::RaftId;
 /// `Log`, `Snapshot` or `Restore`. `Log` is also returned if snapshots exist but the log is
 /// missing.
 pub(super) fn open_stores(
-    storage: &Storage,
+    storage: &Volume,
     local_id: RaftId,
 ) -> Result<(LogStore, Closed, SnapshotStore), RaftError> {
     let dir = match storage {
-        Storage::Directory(dir) => dir.join("raft"),
-        Storage::Store(store) => {
+        Volume::Directory(dir) => dir.join("raft"),
+        Volume::Store(store) => {
             let (log, closed) = LogStore::open_journal(Arc::clone(store), local_id)?;
             let bounds = log.bounds().map_err(|error| RaftError::restore(&error))?;
             let snapshots = SnapshotStore::open_on(Arc::clone(store), bounds.purged)?;
             return Ok((log, closed, snapshots));
         }
-        Storage::Nowhere => {
-            let (log, closed) = LogStore::open(None, local_id)?;
+        Volume::Nowhere => {
+            let (log, closed) = LogStore::in_memory();
             return Ok((log, closed, SnapshotStore::open(None, None)?));
         }
     };
     let (log, snapshots) = (dir.join("log"), dir.join("snapshots"));
     if !LogStore::is_on_disk(&log)? && SnapshotStore::is_on_disk(&snapshots)? {
-        return Err(LogError::Gone { path: log }.into());
+        return Err(LogError::Gone {
+            path: log.path().to_owned(),
+        }
+        .into());
     }
     // The log and the snapshots hold every secret of the cluster.
-    create_private_dir(&dir).map_err(|source| LogError::Open { path: dir, source })?;
-    let (log, closed) = LogStore::open(Some(&log), local_id)?;
+    dir.create_private_dir().map_err(LogError::io(dir.path()))?;
+    let (log, closed) = LogStore::open_at(&log, local_id)?;
     let bounds = log.bounds().map_err(|error| RaftError::restore(&error))?;
     match SnapshotStore::open(Some(snapshots), bounds.purged) {
         Ok(snapshots) => Ok((log, closed, snapshots)),

@@ -5,12 +5,12 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::error::ErrorMessage;
+use crate::host::Location;
 use crate::state::{Applied, Command, State};
 pub(super) use crate::types::encoded_len;
 use crate::types::{NodeId, RaftId};
@@ -80,7 +80,7 @@ pub(super) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>
 #[derive(Debug, Clone)]
 pub(super) enum SnapshotData {
     Memory(Box<State>),
-    File(PathBuf),
+    File(Location),
 }
 
 pub(super) fn index_and_term(log_id: &LogId) -> (u64, u64) {

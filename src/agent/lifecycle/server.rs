@@ -17,7 +17,7 @@ use crate::bootstrap::Safety;
 use crate::config::{AgentConfig, BootstrapSafety, Config};
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
-use crate::host::Storage;
+use crate::host::Volume;
 use crate::raft::{Raft, RaftConfig};
 use crate::rpc::{Limits, Listener};
 use crate::tls::Tls;
@@ -98,7 +98,7 @@ pub(crate) async fn open(config: &AgentConfig, base: &Base) -> Result<Server, Ag
         snapshot_threshold: config.raft_snapshot_threshold,
         trailing_logs: config.raft_trailing_logs,
     };
-    let storage = base.dir.storage();
+    let storage = base.dir.volume();
     let host = Arc::clone(&base.host);
     let wall = Box::new(move || host.now_ms());
     let raft =
@@ -156,7 +156,7 @@ async fn check_log(base: &Base, ledger_store: &LedgerStore, raft: &Raft) -> Resu
 async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
     let mut ledger_store = LedgerStore::open(base.dir.clone()).await?;
     if ledger_store.is_wiping() {
-        wipe(base.dir.storage()).await?;
+        wipe(base.dir.volume()).await?;
         let wiped = ledger_store.ledger().wiped();
         ledger_store.write(wiped).await?;
     }
@@ -182,15 +182,15 @@ async fn open_ledger(base: &Base) -> Result<LedgerStore, AgentError> {
 
 /// Deletes the raft state left by a failed attempt to bootstrap a cluster. No user data is lost:
 /// that state consists only of votes and one uncommitted log entry.
-async fn wipe(storage: Storage) -> Result<(), AgentError> {
+async fn wipe(storage: Volume) -> Result<(), AgentError> {
     let place = storage.clone();
     let wiped = storage.work(move || match place {
-        Storage::Directory(dir) => match std::fs::remove_dir_all(dir.join(RAFT_DIR)) {
+        Volume::Directory(dir) => match dir.join(RAFT_DIR).remove_dir_all() {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         },
-        Storage::Store(store) => store.clear(RAFT_DIR),
-        Storage::Nowhere => Ok(()),
+        Volume::Store(store) => store.clear(RAFT_DIR),
+        Volume::Nowhere => Ok(()),
     });
     wiped.await.map_err(|source| AgentError::File {
         what: "delete the raft state of a failed bootstrap (raft/ in the data directory)"

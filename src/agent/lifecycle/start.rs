@@ -36,7 +36,7 @@ use crate::config::{AgentConfig, Config, Mode, ProofKind};
 use crate::datadir::{DataDir, Home};
 use crate::enrol::{Client, Issuer, Joiner, Rules, former_name, unused_enrolment};
 use crate::gossip::Gossip;
-use crate::host::{Clock, Host, Storage, is_disk_full, why_not_bound};
+use crate::host::{Clock, Host, Storage, Volume, is_disk_full, why_not_bound};
 use crate::rpc::{Identity, Limits, Pool};
 use crate::services::Services;
 use crate::tls::Tls;
@@ -339,8 +339,10 @@ fn unless_disk_full(written: Result<(), AgentError>, mode: Mode) -> Result<(), A
 }
 
 async fn open_dir(host: &dyn Host, config: &Config) -> Result<DataDir, AgentError> {
-    if let Some(store) = host.store() {
-        return Ok(DataDir::on(store));
+    match Volume::of(host) {
+        Volume::Directory(simulated) => return Ok(DataDir::open_at(simulated)?),
+        Volume::Store(store) => return Ok(DataDir::on(store)),
+        Volume::Nowhere => {}
     }
     let Some(path) = config.data_dir.clone() else {
         return Ok(DataDir::memory());

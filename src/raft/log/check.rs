@@ -8,7 +8,6 @@
 //!   it never reaches the disk. Reading cannot detect that, and openraft treats all it reads as
 //!   durable. So the last file is rewritten, unless the sync mark shows that it was fully synced.
 
-use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::path::Path;
 
@@ -17,7 +16,7 @@ use super::error::LogError;
 use super::files::{self, LogFile};
 use super::mark::{Mark, Position};
 use super::{next_index, offset};
-use crate::host::create_private;
+use crate::host::{FileSystem, Location, Opening};
 use crate::types::RaftId;
 
 /// The name of a temporary copy of the last log file. The copy is renamed over the original, so
@@ -44,15 +43,19 @@ impl Examined {
     ///
     /// # Errors
     /// See [`LogError`].
-    pub(super) fn read(dir: &Path, own: Option<RaftId>) -> Result<Self, LogError> {
-        let fail = LogError::io(dir);
+    pub(super) fn read(dir: &Location, own: Option<RaftId>) -> Result<Self, LogError> {
+        let fail = LogError::io(dir.path());
         let mut found = Self {
             mark: Mark::read(dir).map_err(fail)?,
+            contents: Contents::new(dir.simulated().and_then(FileSystem::log_bytes)),
             ..Self::default()
         };
         let (mut torn, mut gap) = (None, None);
         for file in files::list(dir).map_err(fail)? {
-            let bytes = fs::read(&file.path).map_err(LogError::io(&file.path))?;
+            let bytes = dir
+                .with_path(&file.path)
+                .read()
+                .map_err(LogError::io(&file.path))?;
             if bytes.iter().all(|byte| *byte == 0) {
                 found.incomplete.push(file);
                 continue;
@@ -67,7 +70,7 @@ impl Examined {
                 found.contents.start_file(file.begin);
             } else if let (Some(_), Some(hole)) = (previous, gap.clone()) {
                 // No checkpoint makes up for what is missing.
-                return Err(hole_in(dir, hole));
+                return Err(hole_in(dir.path(), hole));
             }
             let replayed = files::replay(&mut found.contents, &bytes, &file.path, own)?;
             torn = replayed.map(|damage| damage.in_file(&file.path));
@@ -82,7 +85,7 @@ impl Examined {
                 found.incomplete.push(file);
             }
         }
-        found.check_ends(dir, gap)?;
+        found.check_ends(dir.path(), gap)?;
         Ok(found)
     }
 
@@ -118,11 +121,11 @@ impl Examined {
     }
 
     /// Cuts off a torn end, and syncs the rest.
-    pub(super) fn repair(&self, dir: &Path) -> io::Result<()> {
+    pub(super) fn repair(&self, dir: &Location) -> io::Result<()> {
         let end = self.contents.position();
         for file in &self.incomplete {
-            fs::remove_file(&file.path)?;
-            File::open(dir)?.sync_all()?;
+            dir.with_path(&file.path).remove_file()?;
+            dir.sync_dir()?;
             report_truncation(file, 0, end);
         }
         if let Some(file) = &self.tail
@@ -163,17 +166,21 @@ fn report_truncation(file: &LogFile, start: u64, log_end: Position) {
 
 /// Atomically replaces `file` with its first `len` bytes. The result is synced to disk, even if the
 /// original file never was.
-fn rewrite(dir: &Path, file: &LogFile, len: u64) -> io::Result<()> {
+fn rewrite(dir: &Location, file: &LogFile, len: u64) -> io::Result<()> {
     // Through memory, because a copy by the kernel could share the blocks that were never written.
     let mut bytes = Vec::new();
-    File::open(&file.path)?.take(len).read_to_end(&mut bytes)?;
+    let original = dir.with_path(&file.path);
+    original
+        .open(Opening::Read)?
+        .take(len)
+        .read_to_end(&mut bytes)?;
     if offset(bytes.len()) != len {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     let temporary = dir.join(TEMP_FILE);
-    let mut new = create_private(&temporary)?;
+    let mut new = temporary.open(Opening::Create)?;
     new.write_all(&bytes)?;
     new.sync_all()?;
-    fs::rename(&temporary, &file.path)?;
-    File::open(dir)?.sync_all()
+    temporary.rename(&original)?;
+    dir.sync_dir()
 }

@@ -41,6 +41,8 @@ pub(super) struct Contents {
     end: u64,
     /// Encoded records that have not been handed to the disk.
     pending: Vec<u8>,
+    /// Replaces [`FILE_BYTES`] and [`CACHE_BYTES`] in a simulation, whose logs are short.
+    bytes_max: Option<u64>,
 }
 
 /// Consecutive entries, of which the older ones may have to be read from files.
@@ -52,6 +54,14 @@ pub(super) struct Selection {
 }
 
 impl Contents {
+    /// An empty log, whose files and cache have this size in place of the usual one.
+    pub(super) fn new(bytes_max: Option<u64>) -> Self {
+        Self {
+            bytes_max,
+            ..Self::default()
+        }
+    }
+
     pub(super) const fn bounds(&self) -> LogBounds {
         LogBounds {
             purged: self.state.purged,
@@ -172,7 +182,7 @@ impl Contents {
         let evicted = self.places.len().saturating_sub(self.cache.len());
         for place in self.places.range(evicted..) {
             let fits = self.cache.len() <= CACHE_ENTRIES
-                && self.end.saturating_sub(place.start) <= CACHE_BYTES;
+                && self.end.saturating_sub(place.start) <= self.bytes_max.unwrap_or(CACHE_BYTES);
             if fits || place.end > synced {
                 break;
             }
@@ -207,7 +217,8 @@ impl Contents {
     /// Whether the next record belongs in a new file.
     pub(super) fn needs_file(&self) -> bool {
         self.files.back().is_none_or(|begin| {
-            self.records >= FILE_RECORDS || self.end.saturating_sub(*begin) >= FILE_BYTES
+            self.records >= FILE_RECORDS
+                || self.end.saturating_sub(*begin) >= self.bytes_max.unwrap_or(FILE_BYTES)
         })
     }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
+use std::path::Path;
 
 use proptest::prelude::*;
 use tempfile::TempDir;
@@ -51,7 +52,12 @@ pub(super) async fn close(log: LogStore, mut closed: Closed) {
 async fn synced() -> (Files, Vec<u64>) {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
-    let end = || Mark::read(dir.path()).unwrap().unwrap().bytes;
+    let end = || {
+        Mark::read(&Location::real(dir.path()))
+            .unwrap()
+            .unwrap()
+            .bytes
+    };
     let mut ends = Vec::new();
     log.save_vote(&Vote::new_committed(1, LOCAL)).await.unwrap();
     ends.push(end());
@@ -68,7 +74,7 @@ async fn synced() -> (Files, Vec<u64>) {
 
 pub(super) fn with_mark(files: &Files, point: Position) -> Files {
     let dir = put_down(files);
-    drop(Mark::open(dir.path(), point).unwrap());
+    drop(Mark::open(&Location::real(dir.path()), point).unwrap());
     files_in(dir.path())
 }
 
@@ -85,7 +91,7 @@ async fn mark_tracks_syncs_and_clean_close() {
     let (files, ends) = synced().await;
     assert!(ends.is_sorted_by(|a, b| a < b), "{ends:?}");
     let dir = put_down(&files);
-    let mark = Mark::read(dir.path()).unwrap().unwrap();
+    let mark = Mark::read(&Location::real(dir.path())).unwrap().unwrap();
     let [name] = wals(&files).try_into().unwrap();
     assert_eq!(mark.bytes, len_of(&files, &name));
     assert_eq!(mark.last, Some(LogId::new_term_index(1, 1)));

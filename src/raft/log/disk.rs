@@ -2,47 +2,46 @@
 //! Votes and entries share one sequence of files, and only the last file is ever modified.
 
 use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 
-use raft_log::chunked_wal::{ChunkedWal, Config};
+use futures_util::FutureExt as _;
 use tokio::sync::watch;
 
 use super::check::Examined;
-use super::codec::Format;
 use super::contents::Contents;
-use super::writer::{Job, Writer};
+use super::writer::{Job, Queue, Writer};
 use super::{Failure, LogError, Open, SyncTimes, Waiter};
-use crate::host::create_private_dir;
+use crate::host::{Location, OpenFile, Opening};
 use crate::types::RaftId;
+
+/// The file whose lock keeps a second process from opening the log.
+const LOCK: &str = "LOCK";
 
 /// The handle to the writer thread. Dropping it does not wait: the thread syncs the log, unlocks
 /// the directory and ends by itself.
 #[derive(Debug)]
 pub(super) struct Disk {
-    pub(super) dir: PathBuf,
+    pub(super) dir: Location,
     /// `Backlog` bounds this queue.
     jobs: mpsc::Sender<Job>,
+    /// See [`Queue::bell`].
+    bell: Option<tokio::sync::mpsc::Sender<()>>,
     synced: Arc<AtomicU64>,
     pub(super) failure: Failure,
     pub(super) sync_times: SyncTimes,
 }
 
-/// An open log, and its writer thread.
-type Opened = (Disk, Contents, JoinHandle<()>);
+/// An open log, and its writer thread unless the file system is simulated.
+type Opened = (Disk, Contents, Option<JoinHandle<()>>);
 
 impl Disk {
     /// Opens the log, and starts the thread. The thread holds `open` until it has ended. Blocks.
-    pub(super) fn open(dir: &Path, own: RaftId, open: Open) -> Result<Opened, LogError> {
-        let fail = LogError::io(dir);
-        let Some(dir_text) = dir.to_str() else {
-            let path = dir.to_owned();
-            return Err(LogError::Path { path });
-        };
-        create_private_dir(dir).map_err(fail)?;
-        let lock = ChunkedWal::<Format>::acquire_lock(&Config::new(dir_text)).map_err(fail)?;
+    pub(super) fn open(dir: &Location, own: RaftId, open: Open) -> Result<Opened, LogError> {
+        let fail = LogError::io(dir.path());
+        dir.create_private_dir().map_err(fail)?;
+        let lock = lock(dir).map_err(fail)?;
         let found = Examined::read(dir, Some(own))?;
         found.repair(dir).map_err(fail)?;
         let (mut contents, last_file) = (found.contents, found.tail.map(|file| file.path));
@@ -51,24 +50,39 @@ impl Disk {
         }
         let mut writer = Writer::open(dir, last_file, contents.position()).map_err(fail)?;
         contents.claim(own).map_err(fail)?;
-        let claim = Job::Write(contents.take_pending(), contents.position(), None);
-        writer.run_batch([claim].into_iter()).map_err(fail)?;
+        writer
+            .write_first(contents.take_pending(), contents.position())
+            .map_err(fail)?;
 
-        let (jobs, queue) = mpsc::channel();
+        let (jobs, waiting) = mpsc::channel();
+        let (bell, rings) = dir
+            .simulated()
+            .map(|_| tokio::sync::mpsc::channel(1))
+            .unzip();
+        let queue = Queue {
+            jobs: waiting,
+            bell: rings,
+        };
         let (failed, failure) = watch::channel(None);
         let disk = Self {
-            dir: dir.to_owned(),
+            dir: dir.clone(),
             jobs,
+            bell,
             synced: Arc::clone(&writer.synced),
             failure,
             sync_times: writer.sync_times.clone(),
         };
-        let thread = thread::Builder::new().name("quorate-log".to_owned());
-        let thread = thread.spawn(move || {
-            writer.run(&queue, &failed);
+        let writing = async move {
+            writer.run(queue, &failed).await;
             drop((lock, open));
-        });
-        Ok((disk, contents, thread.map_err(fail)?))
+        };
+        if dir.simulated().is_some() {
+            tokio::spawn(writing);
+            return Ok((disk, contents, None));
+        }
+        let thread = thread::Builder::new().name("quorate-log".to_owned());
+        let thread = thread.spawn(move || writing.now_or_never().unwrap_or_default());
+        Ok((disk, contents, Some(thread.map_err(fail)?)))
     }
 
     /// Queues the pending records and, if someone waits, a sync.
@@ -93,7 +107,20 @@ impl Disk {
     }
 
     fn send(&self, job: Job) -> io::Result<()> {
-        self.jobs.send(job).map_err(|_unsent| writer_exited())
+        self.jobs.send(job).map_err(|_unsent| writer_exited())?;
+        let _may_be_ringing = self.bell.as_ref().map(|bell| bell.try_send(()));
+        Ok(())
+    }
+}
+
+fn lock(dir: &Location) -> io::Result<Box<dyn OpenFile>> {
+    let file = dir.join(LOCK).open(Opening::WriteOrCreate)?;
+    match file.try_lock() {
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+            let text = "another process has locked it; stop that process first";
+            Err(io::Error::new(error.kind(), text))
+        }
+        locked => locked.map(|()| file),
     }
 }
 

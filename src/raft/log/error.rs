@@ -9,7 +9,7 @@ use crate::types::RaftId;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LogError {
-    /// The directory's path is not UTF-8. The `raft-log` crate requires a UTF-8 path.
+    /// Never returned, because the path need not be UTF-8. Released programs may name it.
     #[error("the path {path:?} of the raft log is not UTF-8; choose another with -data-dir")]
     Path {
         /// The directory.
@@ -102,7 +102,7 @@ pub enum LogError {
 
 impl LogError {
     /// Returns a function that wraps an I/O error on `path`, for `map_err`.
-    pub(super) fn io(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
+    pub(in crate::raft) fn io(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
         move |source| Self::Open {
             path: path.to_owned(),
             source,

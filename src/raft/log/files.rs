@@ -3,9 +3,7 @@
 //! A file is named after its byte offset in the log. Every file starts with a checkpoint record of
 //! the log's state, including the id of the raft node that owns the log.
 
-use std::fs::{self, File};
-use std::io;
-use std::os::unix::fs::FileExt as _;
+use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use raft_log::ChunkId;
@@ -17,6 +15,7 @@ use super::LogError;
 use super::codec::{Action, Record, StoredLogId, StoredPayload};
 use super::contents::{Contents, Place, Selection};
 use super::torn::has_lost_sector;
+use crate::host::{Location, Opening};
 use crate::types::RaftId;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,11 +34,10 @@ impl LogFile {
 }
 
 /// Lists the log's files, oldest first.
-pub(super) fn list(dir: &Path) -> io::Result<Vec<LogFile>> {
+pub(super) fn list(dir: &Location) -> io::Result<Vec<LogFile>> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(dir)? {
-        let entry = entry?;
-        let name = entry.file_name();
+    for entry in dir.list()? {
+        let name = entry.path().file_name().unwrap_or_default();
         let Some(begin) = name
             .to_str()
             .and_then(|name| Config::parse_chunk_file_name(name).ok())
@@ -47,9 +45,9 @@ pub(super) fn list(dir: &Path) -> io::Result<Vec<LogFile>> {
             continue;
         };
         files.push(LogFile {
-            path: entry.path(),
+            path: entry.path().to_owned(),
             begin,
-            len: entry.metadata()?.len(),
+            len: entry.status()?.0,
         });
     }
     files.sort_by_key(|file| file.begin);
@@ -57,7 +55,7 @@ pub(super) fn list(dir: &Path) -> io::Result<Vec<LogFile>> {
 }
 
 /// The file that begins at this byte of the log.
-pub(super) fn path(dir: &Path, begin: u64) -> PathBuf {
+pub(super) fn path(dir: &Location, begin: u64) -> Location {
     dir.join(Config::chunk_file_name(ChunkId(begin)))
 }
 
@@ -146,7 +144,7 @@ pub(super) fn replay(
 }
 
 /// Returns the selected entries. Blocks, unless all are cached.
-pub(super) fn read_entries(dir: &Path, selection: Selection) -> io::Result<Vec<Entry>> {
+pub(super) fn read_entries(dir: &Location, selection: Selection) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::new();
     for places in selection.on_disk.chunk_by(|a, b| a.0 == b.0) {
         let (Some((begin, first)), Some((_, last))) = (places.first(), places.last()) else {
@@ -154,12 +152,13 @@ pub(super) fn read_entries(dir: &Path, selection: Selection) -> io::Result<Vec<E
         };
         let path = path(dir, *begin);
         let named = |error: io::Error| {
-            let text = format!("read the raft log file {}: {error}", path.display());
+            let text = format!("read the raft log file {}: {error}", path.path().display());
             io::Error::new(error.kind(), text)
         };
         let mut bytes = vec![0; len(&(first.start..last.end))];
-        let file = File::open(&path).map_err(named)?;
-        file.read_exact_at(&mut bytes, first.start - begin)
+        let mut file = path.open(Opening::Read).map_err(named)?;
+        file.seek(SeekFrom::Start(first.start - begin))
+            .and_then(|_| file.read_exact(&mut bytes))
             .map_err(named)?;
         for (_, place) in places {
             let record = bytes.get(len(&(first.start..place.start))..);

@@ -1,8 +1,8 @@
 //! Keeps the log in the journal of a [`Store`] instead of a directory. The bytes of the journal are
 //! those of one log file, and its end is judged by the same rule.
 //!
-//! The journal is never compacted, and all entries stay in memory. It is meant for simulated disks,
-//! which do not live long.
+//! The journal is never compacted, and all entries stay in memory. This serves only programs that
+//! supply their own `Store`: the agent and its simulation write files.
 
 use std::io;
 use std::path::Path;

@@ -11,17 +11,14 @@
 //! entry's index plus one (zero if there is no entry). Each value is followed by its bitwise
 //! complement. An invalid file is ignored, because the mark is only an extra check.
 
-use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use super::super::type_config::LogId;
+use crate::host::{Location, OpenFile, Opening};
 
 const FILE: &str = "synced";
 const LEN: usize = 48;
-/// The file's permissions: owner only, like the other files in the data directory.
-const MODE: u32 = 0o600;
 
 /// A position in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -36,7 +33,7 @@ pub(super) struct Position {
 #[derive(Debug)]
 pub(super) struct Mark {
     path: PathBuf,
-    file: File,
+    file: Box<dyn OpenFile>,
 }
 
 impl Mark {
@@ -46,9 +43,9 @@ impl Mark {
     }
 
     /// Reads the synced position. Returns `None` if the file is missing or invalid.
-    pub(super) fn read(dir: &Path) -> io::Result<Option<Position>> {
-        let path = Self::path(dir);
-        let bytes = match fs::read(&path) {
+    pub(super) fn read(dir: &Location) -> io::Result<Option<Position>> {
+        let path = Self::path(dir.path());
+        let bytes = match dir.join(FILE).read() {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
@@ -62,19 +59,14 @@ impl Mark {
 
     /// Opens or creates the `synced` file, which tracks how much of the log is durable. Writes
     /// `position` to that file and syncs it.
-    pub(super) fn open(dir: &Path, position: Position) -> io::Result<Self> {
-        let path = Self::path(dir);
-        let file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .mode(MODE)
-            .open(&path)?;
+    pub(super) fn open(dir: &Location, position: Position) -> io::Result<Self> {
+        let path = Self::path(dir.path());
+        let mut file = dir.join(FILE).open(Opening::WriteOrCreate)?;
         file.set_len(u64::try_from(LEN).unwrap_or(u64::MAX))?;
-        let mark = Self { path, file };
+        let mut mark = Self { path, file };
         mark.set(position)?;
         mark.file.sync_all()?;
-        File::open(dir)?.sync_all()?;
+        dir.sync_dir()?;
         Ok(mark)
     }
 
@@ -83,31 +75,16 @@ impl Mark {
     ///
     /// Fails if the `synced` file was unlinked. In that case someone has deleted the log under the
     /// running server, and further writes would be lost on exit.
-    pub(super) fn set(&self, position: Position) -> io::Result<()> {
-        if is_unlinked(&self.file)? {
+    pub(super) fn set(&mut self, position: Position) -> io::Result<()> {
+        if self.file.is_unlinked()? {
             let text = format!(
                 "{} was removed while the server was running",
                 self.path.display()
             );
             return Err(io::Error::new(io::ErrorKind::NotFound, text));
         }
-        self.file.write_all_at(&encode(position), 0)
+        self.file.overwrite(&encode(position))
     }
-}
-
-/// Asks only for the number of links. Since Linux 6.13, reading a file's times gives later writes
-/// finer timestamps, also in other files. Each fsync of the log may then have to write its inode too.
-fn is_unlinked(file: &File) -> io::Result<bool> {
-    #[cfg(target_os = "linux")]
-    {
-        use rustix::fs::{AtFlags, StatxFlags, statx};
-
-        // Old kernels and some sandboxes lack this call.
-        if let Ok(status) = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::NLINK) {
-            return Ok(status.stx_nlink == 0);
-        }
-    }
-    Ok(file.metadata()?.nlink() == 0)
 }
 
 fn encode(position: Position) -> [u8; LEN] {
@@ -172,13 +149,14 @@ mod tests {
     #[test]
     fn removed_mark_fails_next_write() {
         let dir = tempfile::tempdir().unwrap();
-        let mark = Mark::open(dir.path(), Position::default()).unwrap();
+        let at = Location::real(dir.path());
+        let mut mark = Mark::open(&at, Position::default()).unwrap();
         mark.set(position()).unwrap();
-        assert_eq!(Mark::read(dir.path()).unwrap(), Some(position()));
-        fs::remove_file(Mark::path(dir.path())).unwrap();
+        assert_eq!(Mark::read(&at).unwrap(), Some(position()));
+        std::fs::remove_file(Mark::path(dir.path())).unwrap();
         let error = mark.set(position()).unwrap_err();
         assert!(error.to_string().contains("removed"), "{error}");
-        assert_eq!(Mark::read(dir.path()).unwrap(), None);
+        assert_eq!(Mark::read(&at).unwrap(), None);
     }
 
     #[test]

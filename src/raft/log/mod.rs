@@ -32,7 +32,6 @@ mod writer_tests;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
-use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 
@@ -41,7 +40,7 @@ use openraft::{LogState, OptionalSend};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::type_config::{Entry, LogId, TypeConfig, Vote};
-use crate::host::{Store, SyncTimes, propagate_panic};
+use crate::host::{Location, Store, SyncTimes, propagate_panic};
 use crate::types::RaftId;
 pub(super) use backlog::Backlog;
 use codec::{Action, Record, StoredLogId, StoredVote};
@@ -123,23 +122,24 @@ impl Closed {
 }
 
 impl LogStore {
-    /// Opens the log of raft node `own` in `dir`, or creates an in-memory log if `dir` is `None`.
-    /// Blocks while it reads the whole log.
+    /// A log that is only in memory.
+    pub(super) fn in_memory() -> (Self, Closed) {
+        Self::new(Contents::default(), Medium::Nowhere, mpsc::channel(1))
+    }
+
+    /// Opens the log of raft node `own` in `dir`. Blocks while it reads the whole log.
     ///
     /// # Errors
     /// See [`LogError`].
-    pub(super) fn open(dir: Option<&Path>, own: RaftId) -> Result<(Self, Closed), LogError> {
+    pub(super) fn open_at(dir: &Location, own: RaftId) -> Result<(Self, Closed), LogError> {
         let channel = mpsc::channel(1);
-        let Some(dir) = dir else {
-            return Ok(Self::new(Contents::default(), Medium::Nowhere, channel));
-        };
         let (disk, contents, writer) = Disk::open(dir, own, channel.0.clone())?;
         let (log, mut closed) = Self::new(contents, Medium::Disk(disk), channel);
-        closed.writer = Some(writer);
+        closed.writer = writer;
         Ok((log, closed))
     }
 
-    /// Opens a log that is kept in `store`, such as a simulated disk, instead of in a directory.
+    /// Opens a log that is kept in `store` instead of in a directory.
     ///
     /// # Errors
     /// `Open`, `Damaged`, `Foreign`.
@@ -185,11 +185,11 @@ impl LogStore {
     ///
     /// # Errors
     /// `Open`.
-    pub(super) fn is_on_disk(dir: &Path) -> Result<bool, LogError> {
+    pub(super) fn is_on_disk(dir: &Location) -> Result<bool, LogError> {
         match files::list(dir) {
             Ok(files) => Ok(!files.is_empty()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-            Err(source) => Err(LogError::io(dir)(source)),
+            Err(source) => Err(LogError::io(dir.path())(source)),
         }
     }
 
@@ -290,6 +290,9 @@ impl LogStore {
             let (Some(disk), Some(first)) = (self.disk(), selection.on_disk.first()) else {
                 return Ok(selection.cached);
             };
+            if disk.dir.simulated().is_some() {
+                return files::read_entries(&disk.dir, selection);
+            }
             let (dir, first) = (disk.dir.clone(), first.clone());
             let reading = tokio::task::spawn_blocking(move || files::read_entries(&dir, selection));
             let read = propagate_panic(reading.await).ok_or(io::ErrorKind::Interrupted)?;
@@ -416,14 +419,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 ///
 /// # Errors
 /// See [`LogError`].
-pub(super) fn drop_entries(dir: &Path, own: RaftId, upto: LogId) -> Result<(), LogError> {
-    let (log, closed) = LogStore::open(Some(dir), own)?;
+pub(super) fn drop_entries(dir: &Location, own: RaftId, upto: LogId) -> Result<(), LogError> {
+    let (log, closed) = LogStore::open_at(dir, own)?;
     let (purged, failure) = (log.start_purge(upto), log.failure());
     drop(log);
     closed.join();
     let failure = failure.and_then(|failure| failure.borrow().clone());
     let result = failure.map_or(purged, |text| Err(io::Error::other(text)));
-    result.map_err(LogError::io(dir))
+    result.map_err(LogError::io(dir.path()))
 }
 
 fn offset(len: usize) -> u64 {

@@ -69,7 +69,7 @@ async fn files_open_after_any_power_loss() {
     let (mut rng, mut points) = (StdRng::seed_from_u64(0), Vec::new());
     for term in 2..26 {
         change(&mut log, term, &mut rng).await;
-        let mark = Mark::read(dir.path()).unwrap().unwrap();
+        let mark = Mark::read(&Location::real(dir.path())).unwrap().unwrap();
         points.push((mark, seen(&mut log).await));
     }
     close(log, closed).await;
@@ -93,13 +93,17 @@ async fn files_open_after_any_power_loss() {
             files.insert(second.clone(), Vec::new());
         }
         let dir = put_down(&files);
-        let scan = Scan::read(dir.path()).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+        let scan = Scan::read(&Location::real(dir.path()))
+            .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
         let now = has_kept(&mut log, points[passed - 1].1, seed).await;
         assert_eq!((scan.vote, scan.last()), now, "seed {seed}");
         append(&mut log, vec![entry(99, next_index(now.1), 1)]).await;
         close(log, closed).await;
-        assert!(!Scan::read(dir.path()).unwrap().is_torn, "seed {seed}");
+        assert!(
+            !Scan::read(&Location::real(dir.path())).unwrap().is_torn,
+            "seed {seed}"
+        );
     }
 }
 
@@ -140,7 +144,7 @@ async fn damage_is_detected_unless_a_power_loss_explains_it() {
         let mut bytes = files[&name].clone();
         bytes[2560..3072].fill(fill);
         fs::write(dir.path().join(&name), &bytes).unwrap();
-        assert_eq!(Scan::read(dir.path()).is_ok(), opens);
+        assert_eq!(Scan::read(&Location::real(dir.path())).is_ok(), opens);
         assert_eq!(LogStore::open(Some(dir.path()), LOCAL).is_ok(), opens);
         assert_eq!(fs::read(dir.path().join(&name)).unwrap() != bytes, opens);
     }

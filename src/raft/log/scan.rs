@@ -1,12 +1,11 @@
 //! Read-only access to an on-disk log, for inspecting the data of a stopped server. It takes no
 //! lock, so it works on a read-only file system.
 
-use std::path::Path;
-
 use super::super::type_config::{Entry, LogId, Vote};
 use super::check::Examined;
 use super::contents::Contents;
 use super::{LogError, READ_BYTES_MAX, files, next_index};
+use crate::host::Location;
 use crate::types::RaftId;
 
 /// The metadata of an on-disk log, and the location of each entry.
@@ -32,7 +31,7 @@ impl Scan {
     ///
     /// # Errors
     /// Any error that would prevent the server from opening this log.
-    pub(in crate::raft) fn read(dir: &Path) -> Result<Self, LogError> {
+    pub(in crate::raft) fn read(dir: &Location) -> Result<Self, LogError> {
         let found = Examined::read(dir, None)?;
         let state = &found.contents.state;
         Ok(Self {
@@ -56,14 +55,14 @@ impl Scan {
     /// `Open`.
     pub(in crate::raft) fn for_each_after(
         &self,
-        dir: &Path,
+        dir: &Location,
         mut after: Option<LogId>,
         mut visit: impl FnMut(Entry),
     ) -> Result<(), LogError> {
         loop {
             let indexes = next_index(after)..u64::MAX;
             let selection = self.contents.select(indexes, READ_BYTES_MAX);
-            let entries = files::read_entries(dir, selection).map_err(LogError::io(dir))?;
+            let entries = files::read_entries(dir, selection).map_err(LogError::io(dir.path()))?;
             let Some(last) = entries.last() else {
                 return Ok(());
             };

@@ -1,5 +1,6 @@
 //! Runs openraft's storage test suite on both stores, plus cases that it does not cover.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -36,6 +37,16 @@ impl Default for Peer {
 
 pub(super) const LOCAL: RaftId = RaftId::new(7);
 
+impl LogStore {
+    /// Opens a log in a real directory, or in memory.
+    pub(super) fn open(dir: Option<&Path>, own: RaftId) -> Result<(Self, Closed), LogError> {
+        dir.map_or_else(
+            || Ok(Self::in_memory()),
+            |dir| Self::open_at(&Location::real(dir), own),
+        )
+    }
+}
+
 enum Builder {
     Memory,
     Disk,
@@ -51,7 +62,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, Option<TempDir>> for Builder {
         };
         let below = |name: &str| dir.as_ref().map(|dir| dir.path().join(name));
         let (log, _closed) = LogStore::open(below("log").as_deref(), LOCAL).unwrap();
-        let snapshots = SnapshotStore::open(below("snapshots"), None).unwrap();
+        let snapshots = SnapshotStore::open(below("snapshots").map(Location::real), None).unwrap();
         let (machine, _published, _ended) = Machine::new(Arc::new(snapshots));
         Ok((dir, log, machine))
     }

@@ -7,19 +7,21 @@
 //! Nothing is written after the first failed write or fsync, because data lost in a failed fsync
 //! cannot be recovered by a later one. All pending and future writes fail with that first error,
 //! and its message names the affected file. The process must then exit.
+//!
+//! On a simulated file system the writer is a task, which waits for jobs and for syncs in simulated
+//! time. That is why its functions are `async`. On the thread they block, and are never pending.
 
-use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek as _, SeekFrom, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Receiver;
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use super::mark::{Mark, Position};
 use super::{SyncTimes, Waiter, files, offset};
-use crate::host::create_private;
+use crate::host::{Location, OpenFile, Opening};
 use crate::types::remedy;
 
 /// How many zeros follow a write that extends the file.
@@ -39,10 +41,32 @@ pub(super) enum Job {
     Remove(u64),
 }
 
+/// The jobs that wait for the writer.
+pub(super) struct Queue {
+    pub(super) jobs: Receiver<Job>,
+    /// Rings for new jobs if the writer is a task, which must not block.
+    pub(super) bell: Option<mpsc::Receiver<()>>,
+}
+
+impl Queue {
+    /// Waits for a job; `None` once the log is dropped and no job is left.
+    async fn next(&mut self) -> Option<Job> {
+        let Some(bell) = &mut self.bell else {
+            return self.jobs.recv().ok();
+        };
+        loop {
+            if let Ok(job) = self.jobs.try_recv() {
+                return Some(job);
+            }
+            bell.recv().await?;
+        }
+    }
+}
+
 pub(super) struct Writer {
-    dir: PathBuf,
-    path: PathBuf,
-    file: File,
+    dir: Location,
+    path: Location,
+    file: Box<dyn OpenFile>,
     /// How many zeros follow the file's cursor.
     padding: usize,
     mark: Mark,
@@ -59,17 +83,18 @@ pub(super) struct Writer {
 
 impl Writer {
     /// Continues the log at `end`, up to which it must be synced. `path` is its last file, if any.
-    pub(super) fn open(dir: &Path, path: Option<PathBuf>, end: Position) -> io::Result<Self> {
+    pub(super) fn open(dir: &Location, path: Option<PathBuf>, end: Position) -> io::Result<Self> {
         let (file, path) = if let Some(path) = path {
-            let mut file = OpenOptions::new().write(true).open(&path)?;
+            let path = dir.with_path(path);
+            let mut file = path.open(Opening::Write)?;
             file.seek(SeekFrom::End(0))?;
             (file, path)
         } else {
             let path = files::path(dir, end.bytes);
-            (create_private(&path)?, path)
+            (path.open(Opening::Create)?, path)
         };
         Ok(Self {
-            dir: dir.to_owned(),
+            dir: dir.clone(),
             path,
             file,
             padding: 0,
@@ -84,27 +109,38 @@ impl Writer {
     }
 
     /// Does the jobs until their sender is dropped, and then syncs the log.
-    pub(super) fn run(mut self, jobs: &Receiver<Job>, failure: &watch::Sender<Option<String>>) {
-        let written = jobs.iter().try_for_each(|first| {
-            let batch: Vec<Job> = [first].into_iter().chain(jobs.try_iter()).collect();
-            let mut batch = batch.into_iter();
-            let done = self.run_batch(&mut batch);
-            self.waiters.extend(batch.filter_map(Job::into_waiter));
-            done
-        });
-        let Err(error) = written.and_then(|()| self.finish_file()) else {
+    pub(super) async fn run(mut self, mut queue: Queue, failure: &watch::Sender<Option<String>>) {
+        let Err(error) = self.run_all(&mut queue).await else {
             return;
         };
-        let (file, hint) = (self.path.display(), remedy(&error));
+        let (file, hint) = (self.path.path().display(), remedy(&error));
         let text = format!("write the raft log file {file}: {error}; {hint}");
         failure.send_replace(Some(text.clone()));
-        let later = jobs.iter().filter_map(Job::into_waiter);
-        for waiter in self.waiters.into_iter().chain(later) {
-            waiter(Err(io::Error::new(error.kind(), text.clone())));
+        let fail = |waiter: Waiter| waiter(Err(io::Error::new(error.kind(), text.clone())));
+        self.waiters.into_iter().for_each(fail);
+        while let Some(job) = queue.next().await {
+            job.into_waiter().into_iter().for_each(fail);
         }
     }
 
-    pub(super) fn run_batch(&mut self, jobs: impl Iterator<Item = Job>) -> io::Result<()> {
+    async fn run_all(&mut self, queue: &mut Queue) -> io::Result<()> {
+        while let Some(first) = queue.next().await {
+            let batch: Vec<Job> = [first].into_iter().chain(queue.jobs.try_iter()).collect();
+            let mut batch = batch.into_iter();
+            let done = self.run_batch(&mut batch).await;
+            self.waiters.extend(batch.filter_map(Job::into_waiter));
+            done?;
+        }
+        self.finish_file().await
+    }
+
+    /// Appends records without a sync, before the writer runs.
+    pub(super) fn write_first(&mut self, records: Vec<u8>, end: Position) -> io::Result<()> {
+        (self.buffer, self.end) = (records, end);
+        self.write()
+    }
+
+    async fn run_batch(&mut self, jobs: &mut std::vec::IntoIter<Job>) -> io::Result<()> {
         for job in jobs {
             match job {
                 Job::Write(bytes, end, waiter) => {
@@ -116,14 +152,14 @@ impl Writer {
                     self.end = end;
                     self.waiters.extend(waiter);
                 }
-                Job::StartFile => self.start_file()?,
-                Job::Remove(begin) => self.remove(begin)?,
+                Job::StartFile => self.start_file().await?,
+                Job::Remove(begin) => self.remove(begin).await?,
             }
         }
         if self.waiters.is_empty() {
             return self.write();
         }
-        self.sync()
+        self.sync().await
     }
 
     fn write(&mut self) -> io::Result<()> {
@@ -143,8 +179,8 @@ impl Writer {
     }
 
     /// Syncs the file, and ends it at its last record.
-    fn finish_file(&mut self) -> io::Result<()> {
-        self.sync()?;
+    async fn finish_file(&mut self) -> io::Result<()> {
+        self.sync().await?;
         if std::mem::take(&mut self.padding) > 0 {
             let (_timer, len) = (self.sync_times.start(), self.file.stream_position()?);
             self.file.set_len(len)?;
@@ -153,10 +189,13 @@ impl Writer {
         Ok(())
     }
 
-    fn sync(&mut self) -> io::Result<()> {
+    async fn sync(&mut self) -> io::Result<()> {
         if self.synced.load(Ordering::Acquire) < self.end.bytes {
             self.write()?;
             let _timer = self.sync_times.start();
+            if let Some(files) = self.dir.simulated() {
+                files.delay().await;
+            }
             self.file.sync_data()?;
             self.mark.set(self.end)?;
             self.synced.store(self.end.bytes, Ordering::Release);
@@ -165,21 +204,22 @@ impl Writer {
         Ok(())
     }
 
-    fn start_file(&mut self) -> io::Result<()> {
+    async fn start_file(&mut self) -> io::Result<()> {
         // Opening the log relies on this order: only the last file can be torn.
-        self.finish_file()?;
+        self.finish_file().await?;
         let _timer = self.sync_times.start();
         self.path = files::path(&self.dir, self.end.bytes);
-        self.file = create_private(&self.path)?;
-        File::open(&self.dir)?.sync_all()
+        self.file = self.path.open(Opening::Create)?;
+        self.dir.sync_dir()
     }
 
     /// The removal needs no sync: a file that comes back is removed again by the next purge.
-    fn remove(&mut self, begin: u64) -> io::Result<()> {
+    async fn remove(&mut self, begin: u64) -> io::Result<()> {
         // The purge must be durable first.
-        self.sync()?;
+        self.sync().await?;
         let (_timer, path) = (self.sync_times.start(), files::path(&self.dir, begin));
-        fs::remove_file(&path).inspect_err(|_| self.path.clone_from(&path))
+        path.remove_file()
+            .inspect_err(|_| self.path.clone_from(&path))
     }
 }
 

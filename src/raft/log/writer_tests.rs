@@ -54,7 +54,7 @@ async fn small_writes_do_not_grow_the_file_and_survive_a_crash() {
     close(log, closed).await;
     assert!(size() < padded);
 
-    assert!(!Scan::read(crashed.path()).unwrap().is_torn);
+    assert!(!Scan::read(&Location::real(crashed.path())).unwrap().is_torn);
     let (mut log, closed) = LogStore::open(Some(crashed.path()), LOCAL).unwrap();
     append(&mut log, blanks(1, 20..21)).await;
     close(log, closed).await;
@@ -107,10 +107,19 @@ async fn purged_file_that_a_power_loss_brings_back_is_removed_again() {
     let mut files = files_in(dir.path());
     assert_eq!(files.insert(name, bytes), None);
     let dir = put_down(&files);
-    drop_entries(dir.path(), LOCAL, LogId::new_term_index(1, 8200)).unwrap();
+    drop_entries(
+        &Location::real(dir.path()),
+        LOCAL,
+        LogId::new_term_index(1, 8200),
+    )
+    .unwrap();
     assert_eq!(wals(&files_in(dir.path())).len(), 1);
     assert_eq!(
-        Scan::read(dir.path()).unwrap().last().unwrap().index(),
+        Scan::read(&Location::real(dir.path()))
+            .unwrap()
+            .last()
+            .unwrap()
+            .index(),
         8201
     );
 }

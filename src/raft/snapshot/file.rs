@@ -13,13 +13,12 @@
 //! The same bytes are sent to a peer that needs entries already purged from the log. A file is
 //! written atomically: temporary file, fsync, rename, fsync of the directory.
 
-use std::fs;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use super::super::type_config::{LogId, SnapshotMeta, index_and_term};
 use super::{SnapshotError, io_error, sync_dir};
-use crate::host::{Hashed, SyncTimes, create_private, create_private_dir};
+use crate::host::{Hashed, Location, Opening, SyncTimes};
 use crate::state::State;
 use crate::state::codec::{DecodeError, Layout, read_value, write_value};
 
@@ -127,34 +126,30 @@ pub(super) fn name(last: Option<LogId>) -> String {
 }
 
 /// Creates the snapshot directory, and removes any temporary files left by an interrupted write.
-pub(super) fn prepare_dir(dir: &Path) -> Result<(), SnapshotError> {
-    create_private_dir(dir).map_err(io_error("create", dir))?;
+pub(super) fn prepare_dir(dir: &Location) -> Result<(), SnapshotError> {
+    dir.create_private_dir()
+        .map_err(io_error("create", dir.path()))?;
     for path in with_extension(dir, TEMPORARY)? {
-        fs::remove_file(&path).map_err(io_error("remove", &path))?;
+        dir.with_path(&path)
+            .remove_file()
+            .map_err(io_error("remove", &path))?;
     }
     Ok(())
 }
 
 /// The snapshot files, newest first.
-pub(super) fn newest_first(dir: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
+pub(super) fn newest_first(dir: &Location) -> Result<Vec<PathBuf>, SnapshotError> {
     let mut paths = with_extension(dir, EXTENSION)?;
     paths.sort_by(|a, b| b.cmp(a));
     Ok(paths)
 }
 
-fn with_extension(dir: &Path, wanted: &str) -> Result<Vec<PathBuf>, SnapshotError> {
-    let entries = fs::read_dir(dir).map_err(io_error("list", dir))?;
-    let mut paths = Vec::new();
-    for entry in entries {
-        let path = entry.map_err(io_error("list", dir))?.path();
-        if path
-            .extension()
-            .is_some_and(|extension| extension == wanted)
-        {
-            paths.push(path);
-        }
-    }
-    Ok(paths)
+fn with_extension(dir: &Location, wanted: &str) -> Result<Vec<PathBuf>, SnapshotError> {
+    let entries = dir.list().map_err(io_error("list", dir.path()))?;
+    let paths = entries.iter().map(|entry| entry.path().to_owned());
+    Ok(paths
+        .filter(|path| path.extension().is_some_and(|it| it == wanted))
+        .collect())
 }
 
 /// The sync of a larger file is not timed, because it takes long on a healthy disk too. This size
@@ -163,21 +158,25 @@ const TIMED_BYTES_MAX: u64 = 8 << 20;
 
 /// Writes a snapshot file atomically, and returns its length.
 pub(super) fn write(
-    dir: &Path,
+    dir: &Location,
     meta: &SnapshotMeta,
     state: &State,
     times: &SyncTimes,
 ) -> Result<u64, SnapshotError> {
     let path = dir.join(name(meta.last_log_id));
-    let temporary = path.with_extension(TEMPORARY);
-    let file = create_private(&temporary).map_err(io_error("create", &temporary))?;
-    let len = encode_to(&file, meta, state)
+    let temporary = dir.with_path(path.path().with_extension(TEMPORARY));
+    let mut file = temporary
+        .open(Opening::Create)
+        .map_err(io_error("create", temporary.path()))?;
+    let len = encode_to(&mut file, meta, state)
         .and_then(|len| {
             let _timer = (len <= TIMED_BYTES_MAX).then(|| times.start());
             file.sync_all().map(|()| len)
         })
-        .map_err(io_error("write", &temporary))?;
-    fs::rename(&temporary, &path).map_err(io_error("rename", &temporary))?;
+        .map_err(io_error("write", temporary.path()))?;
+    temporary
+        .rename(&path)
+        .map_err(io_error("rename", temporary.path()))?;
     let _timer = times.start();
     sync_dir(dir).map(|()| len)
 }

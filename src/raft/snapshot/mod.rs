@@ -13,7 +13,6 @@ mod file;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File};
 use std::io::{self, Cursor, Read, Seek};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -24,7 +23,7 @@ use tempfile::SpooledTempFile;
 use tokio::sync::Notify;
 
 use super::type_config::{LogId, Snapshot, SnapshotData, SnapshotMeta};
-use crate::host::{Counter, Storage, Store, SyncTimes, lock};
+use crate::host::{Counter, Location, OpenFile, Opening, Store, SyncTimes, Volume, lock};
 use crate::state::State;
 use crate::state::codec::Layout;
 
@@ -53,7 +52,7 @@ impl SnapshotData {
     pub(super) fn into_state(self) -> Result<State, SnapshotError> {
         match self {
             Self::Memory(state) => Ok(*state),
-            Self::File(path) => Ok(decode(open(&path)?, &path)?.1),
+            Self::File(path) => Ok(decode(open(&path)?, path.path())?.1),
         }
     }
 }
@@ -62,7 +61,7 @@ impl SnapshotData {
 #[derive(Debug)]
 pub(super) struct SnapshotStore {
     /// Where the snapshots are written, if anywhere.
-    storage: Storage,
+    storage: Volume,
     current: ArcSwapOption<Snapshot>,
     /// The size of the last snapshot that was saved or loaded, in bytes.
     bytes: AtomicU64,
@@ -82,17 +81,23 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// `Io`, or `Gap` if entries are missing between the snapshot and the log.
-    pub(super) fn open(dir: Option<PathBuf>, purged: Option<LogId>) -> Result<Self, SnapshotError> {
+    pub(super) fn open(
+        dir: Option<Location>,
+        purged: Option<LogId>,
+    ) -> Result<Self, SnapshotError> {
         let found = match &dir {
             Some(dir) => {
                 file::prepare_dir(dir)?;
                 let (found, damaged) = look(dir, purged)?;
-                quarantine(&damaged)?;
+                quarantine(dir, &damaged)?;
                 found
             }
             None => None,
         };
-        Ok(Self::new(dir.into(), found))
+        Ok(Self::new(
+            dir.map_or(Volume::Nowhere, Volume::Directory),
+            found,
+        ))
     }
 
     /// Like [`SnapshotStore::open`], but backed by a [`Store`], which keeps only one snapshot.
@@ -107,10 +112,10 @@ impl SnapshotStore {
         let bytes = store.read(IN_STORE).map_err(io_error("read", path))?;
         let found = bytes.map(|it| load(Cursor::new(it), path)).transpose()?;
         check_covers_purged(path, found.as_ref(), purged, &[])?;
-        Ok(Self::new(Storage::Store(store), found))
+        Ok(Self::new(Volume::Store(store), found))
     }
 
-    fn new(storage: Storage, found: Option<Snapshot>) -> Self {
+    fn new(storage: Volume, found: Option<Snapshot>) -> Self {
         let bytes = match found.as_ref().map(|found| &found.snapshot) {
             Some(SnapshotData::Memory(state)) => encoded_len(state),
             _ => 0,
@@ -127,7 +132,7 @@ impl SnapshotStore {
     }
 
     /// Where the snapshots are written.
-    pub(super) const fn storage(&self) -> &Storage {
+    pub(super) const fn storage(&self) -> &Volume {
         &self.storage
     }
 
@@ -135,8 +140,8 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// `Io`.
-    pub(super) fn is_on_disk(dir: &Path) -> Result<bool, SnapshotError> {
-        Ok(dir.exists() && !file::newest_first(dir)?.is_empty())
+    pub(super) fn is_on_disk(dir: &Location) -> Result<bool, SnapshotError> {
+        Ok(dir.is_dir() && !file::newest_first(dir)?.is_empty())
     }
 
     /// The newest snapshot.
@@ -153,8 +158,10 @@ impl SnapshotStore {
     /// crash leaves nothing behind.
     pub(super) fn spool(&self) -> SpooledTempFile {
         match &self.storage {
-            Storage::Directory(dir) => tempfile::spooled_tempfile_in(0, dir),
-            Storage::Store(_) | Storage::Nowhere => tempfile::spooled_tempfile(usize::MAX),
+            Volume::Directory(dir) if let Some(dir) = dir.real_path() => {
+                tempfile::spooled_tempfile_in(0, dir)
+            }
+            _ => tempfile::spooled_tempfile(usize::MAX),
         }
     }
 
@@ -180,8 +187,8 @@ impl SnapshotStore {
 
     fn path(&self, meta: &SnapshotMeta) -> PathBuf {
         match &self.storage {
-            Storage::Directory(dir) => dir.join(file::name(meta.last_log_id)),
-            Storage::Store(_) | Storage::Nowhere => IN_STORE.into(),
+            Volume::Directory(dir) => dir.path().join(file::name(meta.last_log_id)),
+            Volume::Store(_) | Volume::Nowhere => IN_STORE.into(),
         }
     }
 
@@ -206,9 +213,9 @@ impl SnapshotStore {
             self.is_lost.store(false, Ordering::Relaxed);
         }
         // Holding the state would keep data in memory after it was overwritten or deleted.
-        let snapshot = match self.storage {
-            Storage::Directory(_) => SnapshotData::File(self.path(&meta)),
-            Storage::Store(_) | Storage::Nowhere => SnapshotData::Memory(state.into()),
+        let snapshot = match &self.storage {
+            Volume::Directory(dir) => SnapshotData::File(dir.with_path(self.path(&meta))),
+            Volume::Store(_) | Volume::Nowhere => SnapshotData::Memory(state.into()),
         };
         let snapshot = Snapshot { meta, snapshot };
         self.current.store(Some(snapshot.into()));
@@ -218,15 +225,15 @@ impl SnapshotStore {
     /// Stores a snapshot, and returns its size.
     fn write(&self, meta: &SnapshotMeta, state: &State) -> Result<u64, SnapshotError> {
         match &self.storage {
-            Storage::Directory(dir) => {
+            Volume::Directory(dir) => {
                 let len = file::write(dir, meta, state, &self.sync_times)?;
                 return prune(dir).map(|()| len);
             }
-            Storage::Store(store) => {
+            Volume::Store(store) => {
                 let written = store.write(IN_STORE, &encode(meta, state)?);
                 written.map_err(io_error("write", Path::new(IN_STORE)))?;
             }
-            Storage::Nowhere => {}
+            Volume::Nowhere => {}
         }
         Ok(encoded_len(state))
     }
@@ -248,14 +255,19 @@ pub(super) fn source(snapshot: &Snapshot) -> Result<Box<dyn Source>, SnapshotErr
 ///
 /// # Errors
 /// `Io` or `Encode`; existing snapshots are untouched.
-pub(super) fn replace(dir: &Path, meta: &SnapshotMeta, state: &State) -> Result<(), SnapshotError> {
+pub(super) fn replace(
+    dir: &Location,
+    meta: &SnapshotMeta,
+    state: &State,
+) -> Result<(), SnapshotError> {
     file::prepare_dir(dir)?;
     file::write(dir, meta, state, &SyncTimes::default())?;
     prune(dir)
 }
 
-fn open(path: &Path) -> Result<File, SnapshotError> {
-    File::open(path).map_err(io_error("read", path))
+fn open(file: &Location) -> Result<Box<dyn OpenFile>, SnapshotError> {
+    file.open(Opening::Read)
+        .map_err(io_error("read", file.path()))
 }
 
 fn load(from: impl Read + Seek, path: &Path) -> Result<Snapshot, SnapshotError> {
@@ -285,11 +297,11 @@ fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> S
 ///
 /// # Errors
 /// `Io`, or `Gap` if entries are missing between the snapshot and the log.
-pub(super) fn look(dir: &Path, purged: Option<LogId>) -> Result<ScanResult, SnapshotError> {
+pub(super) fn look(dir: &Location, purged: Option<LogId>) -> Result<ScanResult, SnapshotError> {
     let mut damaged = Vec::new();
     let mut found = None;
     for path in file::newest_first(dir)? {
-        match load(open(&path)?, &path) {
+        match load(open(&dir.with_path(&path))?, &path) {
             Ok(snapshot) => {
                 found = Some(snapshot);
                 break;
@@ -301,7 +313,7 @@ pub(super) fn look(dir: &Path, purged: Option<LogId>) -> Result<ScanResult, Snap
             }
         }
     }
-    check_covers_purged(dir, found.as_ref(), purged, &damaged)?;
+    check_covers_purged(dir.path(), found.as_ref(), purged, &damaged)?;
     Ok((found, damaged))
 }
 
@@ -324,25 +336,27 @@ pub(super) fn check_covers_purged(
 }
 
 /// Renames corrupt files, so that they are not read again and do not count towards [`FILES_MAX`].
-fn quarantine(damaged: &[PathBuf]) -> Result<(), SnapshotError> {
+fn quarantine(dir: &Location, damaged: &[PathBuf]) -> Result<(), SnapshotError> {
     for path in damaged {
-        let aside = path.with_extension("damaged");
-        fs::rename(path, &aside).map_err(io_error("rename", path))?;
+        let aside = dir.with_path(path.with_extension("damaged"));
+        dir.with_path(path)
+            .rename(&aside)
+            .map_err(io_error("rename", path))?;
     }
     Ok(())
 }
 
 /// Removes all but the newest snapshots.
-fn prune(dir: &Path) -> Result<(), SnapshotError> {
+fn prune(dir: &Location) -> Result<(), SnapshotError> {
     let old = file::newest_first(dir)?.into_iter().skip(FILES_MAX);
     for path in old {
-        fs::remove_file(&path).map_err(io_error("remove", &path))?;
+        dir.with_path(&path)
+            .remove_file()
+            .map_err(io_error("remove", &path))?;
     }
     sync_dir(dir)
 }
 
-fn sync_dir(dir: &Path) -> Result<(), SnapshotError> {
-    File::open(dir)
-        .and_then(|open| open.sync_all())
-        .map_err(io_error("sync", dir))
+fn sync_dir(dir: &Location) -> Result<(), SnapshotError> {
+    dir.sync_dir().map_err(io_error("sync", dir.path()))
 }

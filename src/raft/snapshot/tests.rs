@@ -1,5 +1,7 @@
 //! Tests which snapshot file is loaded at startup.
 
+use std::fs;
+
 use super::super::type_config::{LogId, SnapshotMeta, StoredMembership};
 use super::*;
 use crate::state::{Command, Removal};
@@ -93,13 +95,18 @@ fn corrupt_or_truncated_snapshot_is_rejected() {
 #[test]
 fn newest_two_are_kept_and_newest_is_loaded() {
     let dir = tempfile::tempdir().unwrap();
-    let open = || SnapshotStore::open(Some(dir.path().to_owned()), None).unwrap();
+    let open = || SnapshotStore::open(Some(Location::real(dir.path())), None).unwrap();
     let store = open();
     assert_eq!(index_of(&store), None);
     for index in [9, 10, 11] {
         save(&store, index);
     }
-    assert_eq!(file::newest_first(dir.path()).unwrap().len(), 2);
+    assert_eq!(
+        file::newest_first(&Location::real(dir.path()))
+            .unwrap()
+            .len(),
+        2
+    );
     let again = open();
     assert_eq!(index_of(&again), Some(11));
     save(&again, 11);
@@ -121,12 +128,14 @@ fn older_snapshot_is_used_if_log_covers_rest() {
     let dir = tempfile::tempdir().unwrap();
     let open = |purged: u64| {
         let purged = Some(LogId::new_term_index(1, purged));
-        SnapshotStore::open(Some(dir.path().to_owned()), purged)
+        SnapshotStore::open(Some(Location::real(dir.path())), purged)
     };
-    let store = SnapshotStore::open(Some(dir.path().to_owned()), None).unwrap();
+    let store = SnapshotStore::open(Some(Location::real(dir.path())), None).unwrap();
     save(&store, 10);
     save(&store, 20);
-    let newest = file::newest_first(dir.path()).unwrap().remove(0);
+    let newest = file::newest_first(&Location::real(dir.path()))
+        .unwrap()
+        .remove(0);
     damage(&newest);
     match open(11).unwrap_err() {
         SnapshotError::Gap {
@@ -148,7 +157,7 @@ fn partial_snapshot_file_is_deleted() {
         .path()
         .join("00000000000000000099-00000000000000000001.writing");
     fs::write(&left, b"half").unwrap();
-    let store = SnapshotStore::open(Some(dir.path().to_owned()), None).unwrap();
+    let store = SnapshotStore::open(Some(Location::real(dir.path())), None).unwrap();
     assert_eq!(index_of(&store), None);
     assert!(!left.exists());
 }

@@ -235,7 +235,8 @@ impl Cluster {
             u64::try_from(began.elapsed().as_millis()).unwrap() + ahead.load(Ordering::Relaxed)
         });
         let config = self.config.clone();
-        let started = Raft::start_with_clock(config, id, storage, Arc::new(wire), wall).await;
+        let started =
+            Raft::start_with_clock(config, id, storage.into(), Arc::new(wire), wall).await;
         let raft = started.unwrap();
         self.net
             .nodes

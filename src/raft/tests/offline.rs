@@ -81,7 +81,7 @@ async fn recovered_single_server_keeps_all_writes() {
     assert_eq!((after.term, after.last), (before.term, before.last));
     assert_eq!(after.snapshot, before.last);
     // A new server that replayed the old log would use the old voter set for a while.
-    let log = Scan::read(&dir.join("raft/log")).unwrap();
+    let log = Scan::read(&crate::host::Location::real(dir.join("raft/log"))).unwrap();
     assert_eq!(log.purged, log.last());
 
     let last = cluster.start(id(2)).await;
