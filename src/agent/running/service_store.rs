@@ -20,7 +20,7 @@ pub(crate) struct DirKeeper {
 
 impl Keeper for DirKeeper {
     fn keep(&self, changes: Vec<FileChange>) -> BoxFuture<'_, Result<(), String>> {
-        if self.dir.path().is_none() {
+        if self.dir.location().is_none() {
             return std::future::ready(Ok(())).boxed();
         }
         let work = move |dir: &DataDir| {

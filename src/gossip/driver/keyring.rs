@@ -15,7 +15,7 @@ use super::Driver;
 use super::exchange::request;
 use crate::gossip::keys::{KeyChange, Keys};
 use crate::gossip::wire::{KeyringRequest, KeyringResponse, Message};
-use crate::host::{Storage, lock};
+use crate::host::{Volume, lock};
 use crate::types::{Announcement, MemberStatus};
 
 /// Maximum number of members contacted concurrently. At 20 ms per disk write, updating 1,000
@@ -104,7 +104,7 @@ async fn ask(
 /// Reads or changes this agent's own keyring, as requested. A change is written to disk before it
 /// takes effect or is acknowledged.
 pub(super) async fn answer(driver: &Arc<Driver>, request: KeyringRequest) -> KeyringResponse {
-    let storage = driver.host.store().map_or(Storage::Nowhere, Storage::Store);
+    let storage = Volume::of(&*driver.host);
     let driver = Arc::clone(driver);
     let work = move || {
         let mut keyring = lock(&driver.keyring);
