@@ -1,27 +1,38 @@
-//! A simulated disk. A power cut keeps all synced writes. Of the unsynced ones it keeps nothing, a
-//! prefix, or any of their sectors, with zeros in between.
+//! A simulated disk with a file system, below the agent's real code for its log, snapshots and
+//! records. This file has what a season does to a disk.
+//!
+//! `tree` decides what a power cut leaves, `calls` answers the agent, and `debts` reports a missing
+//! sync without waiting for a power cut.
 
-use std::collections::BTreeMap;
+mod calls;
+mod debts;
+mod records;
+#[cfg(test)]
+mod tests;
+mod tree;
+
 use std::io;
 use std::ops::RangeInclusive;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 
-use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
-use quorate::host::Store;
+use quorate::datadir::DataDir;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
-use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::story;
+use debts::Debts;
+use tree::Tree;
 
-/// The bytes that reach the disk together.
-const SECTOR_BYTES: usize = 512;
 /// The time that a write takes on a healthy disk, in milliseconds.
 pub const HEALTHY_MS: RangeInclusive<u64> = 0..=4;
 /// A disk whose writes may take longer than this counts as faulty, in milliseconds.
 const SLOW_MS: u64 = 100;
+/// The size of the raft log's files and of its cache, in bytes; each disk draws one. The smallest
+/// holds a few entries, and the largest about as many as lie between two snapshots.
+const LOG_BYTES: RangeInclusive<u64> = 4_000..=64_000;
+/// The agent's data directory.
+const DATA: &str = "/data";
 
 /// A simulated disk. Clones share state.
 #[derive(Debug, Clone)]
@@ -29,35 +40,37 @@ pub struct Disk(Arc<Mutex<Inner>>);
 
 #[derive(Debug)]
 struct Inner {
-    files: BTreeMap<String, Vec<u8>>,
-    /// Counts changes of files.
+    tree: Tree,
+    debts: Debts,
+    /// Counts the events that may change a durable record.
     changes: u64,
-    journal: Vec<Vec<u8>>,
-    /// How many entries of the journal are durable.
-    synced: usize,
-    /// When the latest sync of the current process completes.
-    busy_until: Option<Instant>,
+    /// Counts processes. The open files of an earlier one are useless.
     life: u64,
+    log_bytes: u64,
     write_ms: RangeInclusive<u64>,
     /// No write completes before this time.
     hangs_until: u64,
     is_full: bool,
+    /// The text that starts the count, and how many calls succeed from there.
+    armed: Option<(&'static str, u32)>,
+    has_died: bool,
     rng: StdRng,
 }
 
 impl Disk {
     /// An empty disk.
-    pub fn new(rng: StdRng) -> Self {
+    pub fn new(mut rng: StdRng) -> Self {
         Self(Arc::new(Mutex::new(Inner {
-            files: BTreeMap::new(),
+            tree: Tree::new(),
+            debts: Debts::default(),
             changes: 0,
-            journal: Vec::new(),
-            synced: 0,
-            busy_until: None,
             life: 0,
+            log_bytes: rng.random_range(LOG_BYTES),
             write_ms: HEALTHY_MS,
             hangs_until: 0,
             is_full: false,
+            armed: None,
+            has_died: false,
             rng,
         })))
     }
@@ -66,72 +79,63 @@ impl Disk {
         self.0.lock().unwrap()
     }
 
-    /// Another disk with the same content.
+    /// Another disk with the same durable content.
     pub fn copy(&self, rng: StdRng) -> Self {
         let copy = Self::new(rng);
-        let from = self.inner();
-        let mut to = copy.inner();
-        to.files.clone_from(&from.files);
-        to.journal = from.journal[..from.synced].to_vec();
-        to.synced = from.synced;
-        drop(to);
+        copy.inner().tree = self.inner().tree.durable_copy();
         copy
     }
 
-    /// The process has exited. Its writes survive, because the operating system has them.
+    /// The process has exited. The next one sees its unsynced writes, but a power cut may still
+    /// lose them.
     pub fn end_life(&self) {
         let mut inner = self.inner();
+        inner.debts.settle();
         inner.life += 1;
-        inner.busy_until = None;
-        inner.synced = inner.journal.len();
+        inner.has_died = false;
     }
 
-    /// Simulates a power cut.
+    /// Simulates a power cut, whether or not a process runs.
     pub fn cut_power(&self) {
-        let mut inner = self.inner();
-        let synced = inner.synced;
-        let mut tail = inner.journal.split_off(synced).concat();
-        match inner.rng.random_range(0..4) {
-            0 => tail.clear(),
-            1 => tail.truncate(inner.rng.random_range(0..=tail.len())),
-            _ => {
-                // The first sector may also hold synced bytes, which stay.
-                let offset = inner.journal.iter().map(Vec::len).sum::<usize>();
-                let first = tail.len().min(SECTOR_BYTES - offset % SECTOR_BYTES);
-                let (first, rest) = tail.split_at_mut(first);
-                for sector in [first].into_iter().chain(rest.chunks_mut(SECTOR_BYTES)) {
-                    if inner.rng.random_bool(0.4) {
-                        sector.fill(0);
-                    }
-                }
-            }
-        }
-        inner.journal.extend((!tail.is_empty()).then_some(tail));
-        drop(inner);
         self.end_life();
+        let inner = &mut *self.inner();
+        inner.tree.cut_power(&mut inner.rng);
+        inner.changes += 1;
     }
 
-    /// Removes one file, as a script would.
+    /// Durably removes a file or a folder of the data directory, as a script would.
     pub fn delete(&self, file: &str) {
-        self.inner().files.remove(file);
+        let mut inner = self.inner();
+        inner.tree.erase(&Path::new(DATA).join(file));
+        inner.changes += 1;
     }
 
-    /// How many entries of the journal a power cut may lose.
+    /// Like [`Self::delete`], but fails if the disk is full.
+    pub fn clear(&self, folder: &str) -> io::Result<()> {
+        if self.is_full() {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        self.delete(folder);
+        Ok(())
+    }
+
+    /// How many writes to the raft log a power cut may lose.
     pub fn unsynced(&self) -> usize {
-        let inner = self.inner();
-        inner.journal.len() - inner.synced
+        let (inner, log) = (self.inner(), Path::new(DATA).join("raft/log"));
+        let files = inner.tree.list(&log).unwrap_or_default();
+        let files = files.iter().filter(|path| debts::is_log(path));
+        let nodes = files.filter_map(|path| inner.tree.find(path).ok());
+        nodes.map(|node| node.get().unsynced).sum()
     }
 
     /// Removes everything.
     pub fn wipe(&self) {
         let mut inner = self.inner();
-        inner.files.clear();
-        inner.journal.clear();
-        inner.synced = 0;
+        inner.tree = Tree::new();
         inner.changes += 1;
     }
 
-    /// Sets whether the disk is full, which makes every write fail.
+    /// Sets whether the disk is full, which makes every write and every creation fail.
     pub fn set_full(&self, is_full: bool) {
         self.inner().is_full = is_full;
     }
@@ -152,110 +156,44 @@ impl Disk {
         self.inner().is_full
     }
 
-    /// Whether the disk is neither full, slow nor hung.
+    /// Whether the disk is neither full, slow, hung nor dead.
     pub fn is_healthy(&self) -> bool {
         let inner = self.inner();
-        !inner.is_full && *inner.write_ms.end() <= SLOW_MS && inner.hangs_until <= story::now()
+        let is_fast = *inner.write_ms.end() <= SLOW_MS && inner.hangs_until <= story::now();
+        is_fast && !inner.is_full && !inner.has_died
     }
 
-    /// A counter of file changes, which lets callers skip rereading an unchanged disk.
+    /// A counter of changes to [`Self::records`], which lets callers skip rereading them.
     pub fn changes(&self) -> u64 {
         self.inner().changes
     }
-}
 
-impl Inner {
-    fn check(&self) -> io::Result<()> {
-        if self.is_full {
-            return Err(io::ErrorKind::StorageFull.into());
-        }
-        Ok(())
-    }
-
-    fn delay(&mut self) -> Duration {
-        let hang_ms = self.hangs_until.saturating_sub(story::now());
-        Duration::from_millis(hang_ms + self.rng.random_range(self.write_ms.clone()))
+    /// The records that any power cut would leave, for reading.
+    pub fn records(&self) -> DataDir {
+        DataDir::on(Arc::new(records::Records(self.clone())))
     }
 }
 
-impl Store for Disk {
-    fn read(&self, file: &str) -> io::Result<Option<Vec<u8>>> {
-        Ok(self.inner().files.get(file).cloned())
+/// Stops a process between two steps of a write.
+#[allow(dead_code, reason = "not every kind of run stops a disk")]
+impl Disk {
+    /// Arms the disk to die. From the next call whose description contains `from`, `calls` calls
+    /// that change or sync something succeed. All later ones fail, until the process ends.
+    ///
+    /// A description is a verb and a path, such as `create /data/raft/log/tail.tmp`. The verbs are
+    /// `create`, `write`, `resize`, `sync`, `rename` and `remove`. The disk stays armed across
+    /// restarts, so that it can die during a start.
+    pub fn arm(&self, from: &'static str, calls: u32) {
+        self.inner().armed = Some((from, calls));
     }
 
-    fn write(&self, file: &str, bytes: &[u8]) -> io::Result<()> {
-        let mut inner = self.inner();
-        inner.check()?;
-        inner.changes += 1;
-        inner.files.insert(file.to_owned(), bytes.to_vec());
-        Ok(())
+    /// Takes back [`Self::arm`]. A disk that has died stays dead.
+    pub fn disarm(&self) {
+        self.inner().armed = None;
     }
 
-    fn remove(&self, file: &str) -> io::Result<()> {
-        let mut inner = self.inner();
-        inner.check()?;
-        inner.changes += 1;
-        inner.files.remove(file);
-        Ok(())
-    }
-
-    fn append(&self, entry: Vec<u8>) -> io::Result<()> {
-        let mut inner = self.inner();
-        inner.check()?;
-        inner.journal.push(entry);
-        Ok(())
-    }
-
-    fn sync(&self) -> BoxFuture<'static, io::Result<()>> {
-        let mut inner = self.inner();
-        let (count, life) = (inner.journal.len(), inner.life);
-        // Syncs complete in order and at least 1 ms apart, because tokio does not order timers
-        // within a millisecond.
-        let ready = Instant::now() + inner.delay();
-        let after = inner.busy_until.map(|at| at + Duration::from_millis(1));
-        let until = after.map_or(ready, |after| after.max(ready));
-        inner.busy_until = Some(until);
-        drop(inner);
-        let disk = self.clone();
-        async move {
-            sleep_until(until).await;
-            let mut inner = disk.inner();
-            inner.check()?;
-            if inner.life == life {
-                inner.synced = inner.synced.max(count.min(inner.journal.len()));
-            }
-            Ok(())
-        }
-        .boxed()
-    }
-
-    fn journal(&self) -> io::Result<Vec<Vec<u8>>> {
-        Ok(self.inner().journal.clone())
-    }
-
-    fn truncate_journal(&self, bytes: u64) -> io::Result<()> {
-        let mut inner = self.inner();
-        let mut whole = inner.journal.concat();
-        whole.truncate(bytes as usize);
-        (inner.journal, inner.synced) = (vec![whole], 1);
-        Ok(())
-    }
-
-    fn clear(&self, folder: &str) -> io::Result<()> {
-        let mut inner = self.inner();
-        inner.check()?;
-        let is_in = |name: &str| {
-            name.strip_prefix(folder)
-                .is_some_and(|rest| rest.starts_with('/'))
-        };
-        inner.files.retain(|name, _| !is_in(name));
-        inner.journal.clear();
-        inner.synced = 0;
-        inner.changes += 1;
-        Ok(())
-    }
-
-    fn delay(&self) -> BoxFuture<'static, ()> {
-        sleep(self.inner().delay()).boxed()
+    /// Whether the disk has died. The caller then kills the process, or cuts the power.
+    pub fn has_died(&self) -> bool {
+        self.inner().has_died
     }
 }

@@ -8,7 +8,7 @@ use std::task::Poll;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use quorate::host::{Datagrams, Host, Listener, Store, Stream};
+use quorate::host::{Datagrams, FileSystem, Host, Listener, Store, Stream};
 use quorate_providers::{Dns, DnsError, Environment, Found, Io};
 
 use crate::cloud::{Cloud, Identity};
@@ -73,6 +73,10 @@ impl Host for SimHost {
     }
 
     fn store(&self) -> Option<Arc<dyn Store>> {
+        None
+    }
+
+    fn file_system(&self) -> Option<Arc<dyn FileSystem>> {
         Some(Arc::new(self.disk.clone()))
     }
 

@@ -2,11 +2,9 @@
 //! on disks, in member lists and in raft configurations.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use quorate::bootstrap::{Ledger, Seat};
-use quorate::datadir::DataDir;
 use quorate::http::{RaftConfiguration, RaftPeer};
 use quorate::types::{Announcement, ClusterId, MemberStatus, RaftId};
 
@@ -84,7 +82,7 @@ impl Oracle {
         {
             return;
         }
-        let dir = DataDir::on(Arc::new(computer.disk.clone()));
+        let dir = computer.disk.records();
         let now: Ledger = match dir.load("founding") {
             Ok(ledger) => ledger.unwrap_or_default(),
             Err(error) => return self.broken(format!("a ledger cannot be read: {error}")),

@@ -1,6 +1,5 @@
 //! Injects faults, one at a time.
 
-use quorate::host::Store as _;
 use rand::RngExt as _;
 
 use super::kinds::Kind;
