@@ -364,9 +364,8 @@ impl Computer {
     /// Cuts the power. Peers are not notified, and unsynced writes may be lost.
     pub fn cut_power(&mut self, net: &Net) {
         net.power_off(self.ip);
-        if self.life.take().is_some() {
-            self.disk.cut_power();
-        }
+        self.life = None;
+        self.disk.cut_power();
     }
 }
 
