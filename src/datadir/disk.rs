@@ -193,6 +193,7 @@ fn replace(
     new.make_private()
         .and_then(|()| new.write_all(bytes))
         .and_then(|()| sync(&mut *new))
+        .inspect_err(|_| temp_path.discard())
         .map_err(failed("write", temp_path.path()))?;
     temp_path
         .rename(&path)

@@ -10,6 +10,8 @@ mod bind_error;
 mod clock;
 mod closing;
 mod descriptors;
+#[cfg(test)]
+pub(crate) mod faulty;
 mod file_system;
 mod location;
 mod log_limit;

@@ -1,5 +1,6 @@
 //! Reopening a directory, and unusable directories.
 
+mod faults;
 mod ids;
 mod records;
 

@@ -179,8 +179,12 @@ fn rewrite(dir: &Location, file: &LogFile, len: u64) -> io::Result<()> {
     }
     let temporary = dir.join(TEMP_FILE);
     let mut new = temporary.open(Opening::Create)?;
-    new.write_all(&bytes)?;
-    new.sync_all()?;
+    if let Err(error) = new.write_all(&bytes).and_then(|()| new.sync_all()) {
+        temporary.discard();
+        let (file, mib) = (file.path.display(), len.div_ceil(1 << 20));
+        let text = format!("copy {file}, which needs {mib} MiB of free space: {error}");
+        return Err(io::Error::new(error.kind(), text));
+    }
     temporary.rename(&original)?;
     dir.sync_dir()
 }

@@ -9,6 +9,7 @@ use super::codec::{Format, Owner, StoredPayload};
 use super::damage_tests::{close, files_in, put_down, wals};
 use super::tests::{Journal, LOCAL, append, blanks, entry};
 use super::*;
+use crate::host::faulty::Faulty;
 
 #[tokio::test]
 async fn nothing_blocks_while_the_disk_hangs() {
@@ -60,6 +61,20 @@ async fn small_writes_do_not_grow_the_file_and_survive_a_crash() {
     close(log, closed).await;
     let (mut log, _closed) = LogStore::open(Some(crashed.path()), LOCAL).unwrap();
     assert_eq!(log.try_get_log_entries(..).await.unwrap(), blanks(1, 0..21));
+}
+
+#[tokio::test]
+async fn start_without_room_for_its_copy_frees_the_space_and_says_how_much_it_needs() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut log, _closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
+    append(&mut log, vec![entry(1, 0, 3 << 19)]).await;
+    append(&mut log, blanks(1, 1..2)).await;
+    let crashed = put_down(&files_in(dir.path()));
+    let refused = LogStore::open_at(&Faulty::full().at(crashed.path()), LOCAL).unwrap_err();
+    assert!(crate::host::is_disk_full(&refused));
+    let text = format!("{refused:?}");
+    assert!(text.contains("needs 2 MiB of free space"), "{text}");
+    assert!(!crashed.path().join("tail.tmp").exists());
 }
 
 #[tokio::test]

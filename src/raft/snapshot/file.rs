@@ -173,6 +173,7 @@ pub(super) fn write(
             let _timer = (len <= TIMED_BYTES_MAX).then(|| times.start());
             file.sync_all().map(|()| len)
         })
+        .inspect_err(|_| temporary.discard())
         .map_err(io_error("write", temporary.path()))?;
     temporary
         .rename(&path)

@@ -4,6 +4,7 @@ use std::fs;
 
 use super::super::type_config::{LogId, SnapshotMeta, StoredMembership};
 use super::*;
+use crate::host::faulty::Faulty;
 use crate::state::{Command, Removal};
 use crate::types::RaftId;
 
@@ -160,6 +161,14 @@ fn partial_snapshot_file_is_deleted() {
     let store = SnapshotStore::open(Some(Location::real(dir.path())), None).unwrap();
     assert_eq!(index_of(&store), None);
     assert!(!left.exists());
+}
+
+#[test]
+fn failed_write_leaves_no_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = SnapshotStore::open(Some(Faulty::full().at(dir.path())), None).unwrap();
+    assert!(store.save(meta(1), state(1)).is_err());
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 }
 
 #[test]
