@@ -79,9 +79,10 @@ impl DataDir {
             let error = io::Error::new(io::ErrorKind::FileTooLarge, why);
             return Err(disk::failed("write", path.path().join(name))(error));
         }
+        // A new folder is synced even if the file is not.
+        let _timer = (is_synced || !path.is_dir()).then(|| self.sync_times.start());
         disk::create(&path)?;
         if is_synced {
-            let _timer = self.sync_times.start();
             disk::write(&path, name, bytes)
         } else {
             disk::write_unsynced(&path, name, bytes)
@@ -97,6 +98,13 @@ impl DataDir {
         let Some(dir) = self.location() else {
             return Ok(());
         };
-        disk::remove(&dir.join(folder), name)
+        let folder = dir.join(folder);
+        // Without a file there is no sync, and its time would hide a disk that hangs.
+        let _timer = folder
+            .join(name)
+            .status()
+            .ok()
+            .map(|_| self.sync_times.start());
+        disk::remove(&folder, name)
     }
 }
