@@ -1,15 +1,16 @@
 //! The on-disk encoding of votes, log ids, entries and checkpoints.
 //!
-//! The `raft-log` crate frames and checksums each record. A record that extends past the end of the
-//! file counts as a torn write, and is dropped. A corrupt length field looks the
-//! same, and would silently lose entries. This encoding therefore stores each length twice, the
-//! second time inverted. If the copies disagree, opening the log reports corruption.
+//! A record is framed as in the `raft-log` crate: its type in four bytes, its content, and the
+//! CRC-32 of both in eight bytes. All numbers are big endian.
+//!
+//! A record that extends past the end of the file counts as a torn write, and is dropped. A corrupt
+//! length field looks the same, and would silently lose entries. This encoding therefore stores
+//! each length twice, the second time inverted. If the copies disagree, opening the log reports
+//! corruption.
 
-use std::io::{self, Read, Write};
+use std::io;
 
 use openraft::impls::leader_id_std::LeaderId;
-use raft_log::codeq::{Decode, Encode};
-use raft_log::{RaftLogAction, Types, WALRecord, WalTypes};
 
 use super::super::type_config::{Entry, LogId, Payload, Vote};
 use super::next_index;
@@ -22,42 +23,39 @@ const PAYLOAD_BYTES_MAX: u32 = 64 * 1024 * 1024;
 /// The version of a checkpoint.
 const STATE_VERSION: u8 = 1;
 
-/// The type parameters for the records of the `raft-log` crate.
-#[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(super) struct Format;
-
-/// The crate's own writer is not used, so nothing is ever sent here.
-type Unused = std::sync::mpsc::SyncSender<io::Result<()>>;
-
-impl Types for Format {
-    type LogId = StoredLogId;
-    type LogPayload = StoredPayload;
-    type Vote = StoredVote;
-    type Callback = Unused;
-    type UserData = Owner;
-
-    fn log_index(log_id: &StoredLogId) -> u64 {
-        log_id.0.index()
-    }
-
-    fn payload_size(_payload: &StoredPayload) -> u64 {
-        0
-    }
+/// A change or a checkpoint.
+#[derive(Debug)]
+pub(super) enum Record {
+    Action(Action),
+    Checkpoint(State),
 }
 
-impl WalTypes for Format {
-    type Action = Action;
-    type Checkpoint = State;
-    type Callback = Unused;
-}
-
-/// A change or a checkpoint, with its type before it and its checksum after it.
-pub(super) type Record = WALRecord<Format>;
 /// A change of the log.
-pub(super) type Action = RaftLogAction<Format>;
+#[derive(Debug)]
+pub(super) enum Action {
+    SaveVote(Vote),
+    Append(Entry),
+    Commit(LogId),
+    TruncateAfter(Option<LogId>),
+    PurgeUpto(LogId),
+}
 
-pub(super) fn append(entry: Entry) -> Action {
-    Action::Append(StoredLogId(entry.log_id), StoredPayload(entry.payload))
+/// Why bytes are no record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unreadable {
+    Truncated,
+    Checksum,
+    Malformed,
+}
+
+impl Unreadable {
+    pub(super) const fn describe(self) -> &'static str {
+        match self {
+            Self::Truncated => "the record is truncated",
+            Self::Checksum => "the checksum of the record does not match",
+            Self::Malformed => "the data is not a raft log record",
+        }
+    }
 }
 
 /// All that the log holds besides its entries. A checkpoint stores it.
@@ -76,157 +74,193 @@ impl State {
     /// Whether raft may make this change. Storing any other would make a bug permanent.
     pub(super) fn allows(&self, action: &Action) -> bool {
         match action {
-            Action::SaveVote(StoredVote(vote)) => Some(vote) >= self.vote.as_ref(),
-            Action::Append(StoredLogId(id), _) => self
+            Action::SaveVote(vote) => Some(vote) >= self.vote.as_ref(),
+            Action::Append(Entry { log_id: id, .. }) => self
                 .last
                 .is_none_or(|last| *id > last && id.index() == next_index(self.last)),
-            Action::TruncateAfter(keep) => keep.map(|id| id.0) >= self.committed,
+            Action::TruncateAfter(keep) => *keep >= self.committed,
             Action::Commit(_) | Action::PurgeUpto(_) => true,
         }
     }
 }
 
-/// A log id on disk: term and index, eight bytes each, big endian.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct StoredLogId(pub(super) LogId);
+/// A value with a form on disk.
+pub(super) trait Stored: Sized {
+    /// Appends the value. Fails only for an entry that cannot be stored.
+    fn encode(&self, to: &mut Vec<u8>) -> io::Result<()>;
 
-/// The id of the raft node that owns the log, stored in sixteen bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Owner(pub(super) RaftId);
-
-/// A vote on disk: term in eight bytes, candidate in sixteen, and one byte that is 1 once a quorum
-/// has granted the vote.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd)]
-pub(super) struct StoredVote(pub(super) Vote);
-
-/// An entry's payload on disk: its length, the bitwise complement of the length (to detect
-/// corruption), and the postcard-encoded payload.
-#[derive(Debug, Clone)]
-pub(super) struct StoredPayload(pub(super) Payload);
-
-fn damaged(what: impl Into<String>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what.into())
+    /// Consumes a value. After an error, `from` begins behind the bytes that were judged.
+    fn decode(from: &mut &[u8]) -> Result<Self, Unreadable>;
 }
 
-fn read_array<const N: usize>(mut from: impl Read) -> io::Result<[u8; N]> {
-    let mut bytes = [0; N];
-    from.read_exact(&mut bytes)?;
-    Ok(bytes)
+fn put(to: &mut Vec<u8>, bytes: &[u8]) -> io::Result<()> {
+    io::Write::write_all(to, bytes)
 }
 
-impl Encode for State {
-    fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        let mut len = STATE_VERSION.encode(&mut w)? + self.vote.map(StoredVote).encode(&mut w)?;
-        for id in [self.last, self.committed, self.purged] {
-            len += id.map(StoredLogId).encode(&mut w)?;
-        }
-        Ok(len + self.owner.map(Owner).encode(&mut w)?)
+fn take<const N: usize>(from: &mut &[u8]) -> Result<[u8; N], Unreadable> {
+    let (head, rest) = from.split_first_chunk().ok_or(Unreadable::Truncated)?;
+    *from = rest;
+    Ok(*head)
+}
+
+fn take_bool(from: &mut &[u8]) -> Result<bool, Unreadable> {
+    match take(from)? {
+        [0] => Ok(false),
+        [1] => Ok(true),
+        _ => Err(Unreadable::Malformed),
     }
 }
 
-impl Decode for State {
-    fn decode<R: Read>(mut r: R) -> io::Result<Self> {
-        if u8::decode(&mut r)? != STATE_VERSION {
-            return Err(damaged("unknown version of a checkpoint"));
+fn checksum(bytes: Option<&[u8]>) -> [u8; 8] {
+    let mut crc = flate2::Crc::new();
+    crc.update(bytes.unwrap_or_default());
+    u64::from(crc.sum()).to_be_bytes()
+}
+
+impl Stored for Record {
+    fn encode(&self, to: &mut Vec<u8>) -> io::Result<()> {
+        fn typed(kind: u32, content: &impl Stored, to: &mut Vec<u8>) -> io::Result<()> {
+            put(to, &kind.to_be_bytes())?;
+            content.encode(to)
+        }
+        let start = to.len();
+        let encoded = match self {
+            Self::Action(Action::SaveVote(vote)) => typed(0, vote, to),
+            Self::Action(Action::Append(entry)) => {
+                typed(1, &entry.log_id, to).and_then(|()| entry.payload.encode(to))
+            }
+            Self::Action(Action::Commit(id)) => typed(2, id, to),
+            Self::Action(Action::TruncateAfter(keep)) => typed(3, keep, to),
+            Self::Action(Action::PurgeUpto(id)) => typed(4, id, to),
+            Self::Checkpoint(state) => typed(5, state, to),
+        };
+        encoded.inspect_err(|_| to.truncate(start))?;
+        let sum = checksum(to.get(start..));
+        put(to, &sum)
+    }
+
+    fn decode(from: &mut &[u8]) -> Result<Self, Unreadable> {
+        let whole = *from;
+        let record = match u32::from_be_bytes(take(from)?) {
+            0 => Self::Action(Action::SaveVote(Stored::decode(from)?)),
+            1 => {
+                let (log_id, payload) = (Stored::decode(from)?, Stored::decode(from)?);
+                Self::Action(Action::Append(Entry { log_id, payload }))
+            }
+            2 => Self::Action(Action::Commit(Stored::decode(from)?)),
+            3 => Self::Action(Action::TruncateAfter(Stored::decode(from)?)),
+            4 => Self::Action(Action::PurgeUpto(Stored::decode(from)?)),
+            5 => Self::Checkpoint(Stored::decode(from)?),
+            _ => return Err(Unreadable::Malformed),
+        };
+        let sum = checksum(whole.get(..whole.len() - from.len()));
+        if take::<8>(from)? != sum {
+            return Err(Unreadable::Checksum);
+        }
+        Ok(record)
+    }
+}
+
+/// A zero, or a one and the value.
+impl<T: Stored> Stored for Option<T> {
+    fn encode(&self, to: &mut Vec<u8>) -> io::Result<()> {
+        to.push(self.is_some().into());
+        self.as_ref().map_or(Ok(()), |value| value.encode(to))
+    }
+
+    fn decode(from: &mut &[u8]) -> Result<Self, Unreadable> {
+        take_bool(from)?.then(|| T::decode(from)).transpose()
+    }
+}
+
+impl Stored for State {
+    fn encode(&self, to: &mut Vec<u8>) -> io::Result<()> {
+        to.push(STATE_VERSION);
+        self.vote.encode(to)?;
+        for id in [self.last, self.committed, self.purged] {
+            id.encode(to)?;
+        }
+        self.owner.encode(to)
+    }
+
+    fn decode(from: &mut &[u8]) -> Result<Self, Unreadable> {
+        if take::<1>(from)? != [STATE_VERSION] {
+            return Err(Unreadable::Malformed);
         }
         Ok(Self {
-            vote: Option::decode(&mut r)?.map(|StoredVote(vote)| vote),
-            last: Option::decode(&mut r)?.map(|StoredLogId(id)| id),
-            committed: Option::decode(&mut r)?.map(|StoredLogId(id)| id),
-            purged: Option::decode(&mut r)?.map(|StoredLogId(id)| id),
-            owner: Option::decode(&mut r)?.map(|Owner(owner)| owner),
+            vote: Stored::decode(from)?,
+            last: Stored::decode(from)?,
+            committed: Stored::decode(from)?,
+            purged: Stored::decode(from)?,
+            owner: Stored::decode(from)?,
         })
     }
 }
 
-impl Encode for StoredLogId {
-    fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        w.write_all(&self.0.committed_leader_id().term.to_be_bytes())?;
-        w.write_all(&self.0.index().to_be_bytes())?;
-        Ok(16)
+/// Term and index, eight bytes each.
+impl Stored for LogId {
+    fn encode(&self, to: &mut Vec<u8>) -> io::Result<()> {
+        put(to, &self.committed_leader_id().term.to_be_bytes())?;
+        put(to, &self.index().to_be_bytes())
+    }
+
+    fn decode(from: &mut &[u8]) -> Result<Self, Unreadable> {
+        let term = u64::from_be_bytes(take(from)?);
+        Ok(Self::new_term_index(term, u64::from_be_bytes(take(from)?)))
     }
 }
 
-impl Decode for StoredLogId {
-    fn decode<R: Read>(mut r: R) -> io::Result<Self> {
-        let term = u64::from_be_bytes(read_array(&mut r)?);
-        let index = u64::from_be_bytes(read_array(&mut r)?);
-        Ok(Self(LogId::new_term_index(term, index)))
+/// Sixteen bytes.
+impl Stored for RaftId {
+    fn encode(&self, to: &mut Vec<u8>) -> io::Result<()> {
+        put(to, &self.bits().to_be_bytes())
+    }
+
+    fn decode(from: &mut &[u8]) -> Result<Self, Unreadable> {
+        Ok(Self::new(u128::from_be_bytes(take(from)?)))
     }
 }
 
-impl Encode for Owner {
-    fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        w.write_all(&self.0.bits().to_be_bytes())?;
-        Ok(16)
+/// The term in eight bytes, the candidate, and one byte that is 1 once a quorum has granted the
+/// vote.
+impl Stored for Vote {
+    fn encode(&self, to: &mut Vec<u8>) -> io::Result<()> {
+        put(to, &self.leader_id.term.to_be_bytes())?;
+        self.leader_id.voted_for.encode(to)?;
+        put(to, &[self.committed.into()])
+    }
+
+    fn decode(from: &mut &[u8]) -> Result<Self, Unreadable> {
+        let (term, voted_for) = (u64::from_be_bytes(take(from)?), RaftId::decode(from)?);
+        Ok(Self {
+            leader_id: LeaderId { term, voted_for },
+            committed: take_bool(from)?,
+        })
     }
 }
 
-impl Decode for Owner {
-    fn decode<R: Read>(mut r: R) -> io::Result<Self> {
-        Ok(Self(RaftId::new(u128::from_be_bytes(read_array(&mut r)?))))
-    }
-}
-
-impl Encode for StoredVote {
-    fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        let leader = &self.0.leader_id;
-        w.write_all(&leader.term.to_be_bytes())?;
-        w.write_all(&leader.voted_for.bits().to_be_bytes())?;
-        w.write_all(&[u8::from(self.0.committed)])?;
-        Ok(25)
-    }
-}
-
-impl Decode for StoredVote {
-    fn decode<R: Read>(mut r: R) -> io::Result<Self> {
-        let term = u64::from_be_bytes(read_array(&mut r)?);
-        let voted_for = RaftId::new(u128::from_be_bytes(read_array(&mut r)?));
-        let committed = match read_array(&mut r)? {
-            [0] => false,
-            [1] => true,
-            [other] => return Err(damaged(format!("{other} in a vote is neither 0 nor 1"))),
+/// The length in four bytes, its bitwise complement, and the payload in postcard.
+impl Stored for Payload {
+    fn encode(&self, to: &mut Vec<u8>) -> io::Result<()> {
+        let bytes = crate::types::encode_exact(self).map_err(io::Error::other)?;
+        let len = u32::try_from(bytes.len()).ok();
+        let Some(len) = len.filter(|len| *len <= PAYLOAD_BYTES_MAX) else {
+            let text = format!("an entry of {} bytes is too large", bytes.len());
+            return Err(io::Error::other(text));
         };
-        let leader_id = LeaderId { term, voted_for };
-        Ok(Self(Vote {
-            leader_id,
-            committed,
-        }))
+        put(to, &len.to_be_bytes())?;
+        put(to, &(!len).to_be_bytes())?;
+        put(to, &bytes)
     }
-}
 
-impl Encode for StoredPayload {
-    fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        let bytes =
-            crate::types::encode_exact(&self.0).map_err(|error| damaged(error.to_string()))?;
-        let len = u32::try_from(bytes.len())
-            .ok()
-            .filter(|len| *len <= PAYLOAD_BYTES_MAX)
-            .ok_or_else(|| damaged(format!("an entry of {} bytes is too large", bytes.len())))?;
-        w.write_all(&len.to_be_bytes())?;
-        w.write_all(&(!len).to_be_bytes())?;
-        w.write_all(&bytes)?;
-        Ok(bytes.len() + 8)
-    }
-}
-
-impl Decode for StoredPayload {
-    fn decode<R: Read>(mut r: R) -> io::Result<Self> {
-        let len = u32::from_be_bytes(read_array(&mut r)?);
-        let inverted = u32::from_be_bytes(read_array(&mut r)?);
+    fn decode(from: &mut &[u8]) -> Result<Self, Unreadable> {
+        let [len, inverted] = [take(from)?, take(from)?].map(u32::from_be_bytes);
         if len != !inverted || len > PAYLOAD_BYTES_MAX {
-            return Err(damaged(format!(
-                "invalid entry length {len:#x} with complement {inverted:#x}"
-            )));
+            return Err(Unreadable::Malformed);
         }
-        // Grow the buffer as bytes are read, so that a bad length cannot cause a large allocation.
-        let mut bytes = Vec::new();
-        let read = r.take(u64::from(len)).read_to_end(&mut bytes)?;
-        if u32::try_from(read) != Ok(len) {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        let payload = postcard::from_bytes(&bytes).map_err(|error| damaged(error.to_string()))?;
-        Ok(Self(payload))
+        let bytes = from.split_off(..usize::try_from(len).unwrap_or(usize::MAX));
+        let payload = postcard::from_bytes(bytes.ok_or(Unreadable::Truncated)?);
+        payload.map_err(|_cause| Unreadable::Malformed)
     }
 }
 
@@ -236,14 +270,14 @@ mod tests {
 
     #[test]
     fn bytes_of_the_log_are_pinned() {
-        fn bytes(value: &impl Encode) -> Vec<u8> {
+        fn bytes(value: &impl Stored) -> Vec<u8> {
             let mut bytes = Vec::new();
             value.encode(&mut bytes).unwrap();
             bytes
         }
-        crate::formats::pin_as("log-id", |it| bytes(&StoredLogId(it)));
-        crate::formats::pin_as("log-owner", |it| bytes(&Owner(it)));
-        crate::formats::pin_as("log-vote", |it| bytes(&StoredVote(it)));
-        crate::formats::pin_as("log-entry", |it| bytes(&StoredPayload(it)));
+        crate::formats::pin_as("log-id", |it: LogId| bytes(&it));
+        crate::formats::pin_as("log-owner", |it: RaftId| bytes(&it));
+        crate::formats::pin_as("log-vote", |it: Vote| bytes(&it));
+        crate::formats::pin_as("log-entry", |it: Payload| bytes(&it));
     }
 }

@@ -5,10 +5,8 @@ use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 
-use raft_log::codeq::Encode as _;
-
 use super::super::type_config::{Entry, LogId};
-use super::codec::{Action, Record, State, StoredLogId, StoredPayload};
+use super::codec::{Action, Record, State, Stored as _};
 use super::mark::Position;
 use super::{LogBounds, next_index, offset};
 use crate::types::RaftId;
@@ -91,8 +89,9 @@ impl Contents {
                 "the change would reverse a vote, skip an entry or remove a committed one",
             ));
         }
-        let len = record.encode(&mut self.pending)?;
-        self.apply(record, len);
+        let start = self.pending.len();
+        record.encode(&mut self.pending)?;
+        self.apply(record, self.pending.len() - start);
         Ok(())
     }
 
@@ -127,9 +126,9 @@ impl Contents {
         self.end = place.end;
         self.records += 1;
         match record {
-            Record::Action(Action::SaveVote(vote)) => self.state.vote = Some(vote.0),
-            Record::Action(Action::Commit(id)) => self.state.committed = Some(id.0),
-            Record::Action(Action::Append(StoredLogId(log_id), StoredPayload(payload))) => {
+            Record::Action(Action::SaveVote(vote)) => self.state.vote = Some(vote),
+            Record::Action(Action::Commit(id)) => self.state.committed = Some(id),
+            Record::Action(Action::Append(Entry { log_id, payload })) => {
                 if log_id.index() != next_index(self.state.last) {
                     self.keep_newest(0);
                 }
@@ -137,8 +136,8 @@ impl Contents {
                 self.places.push_back(place);
                 self.cache.push_back(Entry { log_id, payload });
             }
-            Record::Action(Action::TruncateAfter(keep)) => self.truncate(keep.map(|id| id.0)),
-            Record::Action(Action::PurgeUpto(StoredLogId(id))) => {
+            Record::Action(Action::TruncateAfter(keep)) => self.truncate(keep),
+            Record::Action(Action::PurgeUpto(id)) => {
                 let kept = self.count_after(Some(id));
                 self.keep_newest(kept);
                 self.state.purged = self.state.purged.max(Some(id));

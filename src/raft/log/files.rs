@@ -6,13 +6,9 @@
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use raft_log::ChunkId;
-use raft_log::chunked_wal::Config;
-use raft_log::codeq::Decode as _;
-
 use super::super::type_config::Entry;
 use super::LogError;
-use super::codec::{Action, Record, StoredLogId, StoredPayload};
+use super::codec::{Action, Record, Stored as _, Unreadable};
 use super::contents::{Contents, Place, Selection};
 use super::torn::has_lost_sector;
 use crate::host::{Location, Opening};
@@ -38,10 +34,7 @@ pub(super) fn list(dir: &Location) -> io::Result<Vec<LogFile>> {
     let mut files = Vec::new();
     for entry in dir.list()? {
         let name = entry.path().file_name().unwrap_or_default();
-        let Some(begin) = name
-            .to_str()
-            .and_then(|name| Config::parse_chunk_file_name(name).ok())
-        else {
+        let Some(begin) = name.to_str().and_then(parse_name) else {
             continue;
         };
         files.push(LogFile {
@@ -56,7 +49,18 @@ pub(super) fn list(dir: &Location) -> io::Result<Vec<LogFile>> {
 
 /// The file that begins at this byte of the log.
 pub(super) fn path(dir: &Location, begin: u64) -> Location {
-    dir.join(Config::chunk_file_name(ChunkId(begin)))
+    let mut digits = format!("{begin:020}");
+    for at in [17, 14, 11, 8, 5, 2] {
+        digits.insert(at, '_');
+    }
+    dir.join(format!("r-{digits}.wal"))
+}
+
+/// Reads a name such as `r-00_000_000_000_008_388_608.wal`.
+fn parse_name(name: &str) -> Option<u64> {
+    let digits = name.strip_prefix("r-")?.strip_suffix(".wal")?;
+    let begin = digits.replace('_', "").parse().ok();
+    begin.filter(|_| digits.len() == 26)
 }
 
 /// Why a record cannot be read.
@@ -66,7 +70,7 @@ pub(super) struct Damage {
     pub(super) at: usize,
     /// The bytes look like an interrupted write: a partial record, or a lost sector.
     is_torn: bool,
-    error: io::Error,
+    error: Unreadable,
 }
 
 impl Damage {
@@ -75,20 +79,8 @@ impl Damage {
         LogError::Damaged {
             file: path.to_owned(),
             at: u64::try_from(self.at).unwrap_or(u64::MAX),
-            reason: describe(&self.error),
+            reason: self.error.describe(),
         }
-    }
-}
-
-/// Describes a bad record for an operator. The `raft-log` crate's own messages list function names
-/// and checksums, which do not help.
-fn describe(error: &io::Error) -> &'static str {
-    if error.to_string().contains("checksum") {
-        "the checksum of the record does not match"
-    } else if error.kind() == io::ErrorKind::UnexpectedEof {
-        "the record is truncated"
-    } else {
-        "the data is not a raft log record"
     }
 }
 
@@ -103,7 +95,7 @@ fn records(bytes: &[u8]) -> impl Iterator<Item = Result<(Record, usize), Damage>
         let at = bytes.len().saturating_sub(rest.len());
         let read = Record::decode(&mut next).map_err(|error| Damage {
             at,
-            is_torn: error.kind() == io::ErrorKind::UnexpectedEof
+            is_torn: error == Unreadable::Truncated
                 || has_lost_sector(bytes, at..bytes.len().saturating_sub(next.len())),
             error,
         });
@@ -173,12 +165,10 @@ fn len(place: &Place) -> usize {
     usize::try_from(place.end - place.start).unwrap_or_default()
 }
 
-fn decode_entry(bytes: &[u8]) -> io::Result<Entry> {
-    match Action::decode(bytes) {
-        Ok(Action::Append(StoredLogId(log_id), StoredPayload(payload))) => {
-            Ok(Entry { log_id, payload })
-        }
+fn decode_entry(mut bytes: &[u8]) -> io::Result<Entry> {
+    match Record::decode(&mut bytes) {
+        Ok(Record::Action(Action::Append(entry))) => Ok(entry),
         Ok(_) => Err(io::Error::other("the record is not an entry")),
-        Err(error) => Err(io::Error::other(describe(&error))),
+        Err(error) => Err(io::Error::other(error.describe())),
     }
 }

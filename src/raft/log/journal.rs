@@ -10,7 +10,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::super::type_config::{Entry, LogId, Vote};
-use super::codec::{Action, Record, StoredLogId, StoredVote, append};
+use super::codec::{Action, Record};
 use super::contents::Contents;
 use super::{LogError, SyncTimes, Waiter, files, offset};
 use crate::host::Store;
@@ -76,10 +76,10 @@ pub(super) fn submit(
 fn read_old(bytes: &[u8]) -> io::Result<Vec<Action>> {
     let entry = postcard::from_bytes(bytes).map_err(io::Error::other)?;
     Ok(match entry {
-        OldEntry::Vote(vote) => vec![Action::SaveVote(StoredVote(vote))],
-        OldEntry::Committed(id) => Vec::from_iter(id.map(StoredLogId).map(Action::Commit)),
-        OldEntry::Entries(entries) => entries.into_iter().map(append).collect(),
-        OldEntry::Truncated(keep) => vec![Action::TruncateAfter(keep.map(StoredLogId))],
-        OldEntry::Purged(upto) => vec![Action::PurgeUpto(StoredLogId(upto))],
+        OldEntry::Vote(vote) => vec![Action::SaveVote(vote)],
+        OldEntry::Committed(id) => Vec::from_iter(id.map(Action::Commit)),
+        OldEntry::Entries(entries) => entries.into_iter().map(Action::Append).collect(),
+        OldEntry::Truncated(keep) => vec![Action::TruncateAfter(keep)],
+        OldEntry::Purged(upto) => vec![Action::PurgeUpto(upto)],
     })
 }

@@ -23,6 +23,8 @@ mod writer;
 #[cfg(test)]
 mod damage_tests;
 #[cfg(test)]
+mod format_tests;
+#[cfg(test)]
 mod power_tests;
 #[cfg(test)]
 pub(super) mod tests;
@@ -43,7 +45,7 @@ use super::type_config::{Entry, LogId, TypeConfig, Vote};
 use crate::host::{Location, Store, SyncTimes, propagate_panic};
 use crate::types::RaftId;
 pub(super) use backlog::Backlog;
-use codec::{Action, Record, StoredLogId, StoredVote};
+use codec::{Action, Record};
 use contents::Contents;
 use disk::{Disk, writer_exited};
 pub(super) use scan::Scan;
@@ -278,7 +280,7 @@ impl LogStore {
         if upto.index() < next_index(contents.state.purged) {
             return Ok(());
         }
-        contents.write(Record::Action(Action::PurgeUpto(StoredLogId(upto))))?;
+        contents.write(Record::Action(Action::PurgeUpto(upto)))?;
         self.submit(&mut contents, None)?;
         self.disk()
             .map_or(Ok(()), |disk| disk.remove_purged(&mut contents))
@@ -349,8 +351,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Ok(());
         }
         let _timer = self.shared.vote_times.start();
-        self.write_synced(Action::SaveVote(StoredVote(*vote)))
-            .await?;
+        self.write_synced(Action::SaveVote(*vote)).await?;
         self.shared.voted.send_replace(true);
         Ok(())
     }
@@ -362,7 +363,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let Some(committed) = committed.filter(|_| is_news) else {
             return Ok(());
         };
-        contents.write(Record::Action(Action::Commit(StoredLogId(committed))))?;
+        contents.write(Record::Action(Action::Commit(committed)))?;
         self.submit(&mut contents, None)
     }
 
@@ -378,7 +379,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         {
             let (mut contents, mut count) = (self.lock()?, 0);
             for entry in entries {
-                contents.write(Record::Action(codec::append(entry)))?;
+                contents.write(Record::Action(Action::Append(entry)))?;
                 count += 1;
             }
             let share = self.shared.backlog.add(count, contents.pending_len());
@@ -405,8 +406,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// start after its own end, and could not be opened.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let keep = last_log_id.max(self.bounds()?.purged);
-        self.write_synced(Action::TruncateAfter(keep.map(StoredLogId)))
-            .await
+        self.write_synced(Action::TruncateAfter(keep)).await
     }
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {

@@ -1,11 +1,7 @@
-//! The writer and the cache: a disk that hangs, entries that were evicted, and files that the
-//! `raft-log` crate wrote for earlier releases.
+//! The writer and the cache: a disk that hangs or is full, and entries that were evicted.
 
 use futures_util::FutureExt as _;
-use raft_log::RaftLog;
-use raft_log::api::raft_log_writer::RaftLogWriter as _;
 
-use super::codec::{Format, Owner, StoredPayload};
 use super::damage_tests::{close, files_in, put_down, wals};
 use super::tests::{Journal, LOCAL, append, blanks, entry};
 use super::*;
@@ -137,39 +133,4 @@ async fn purged_file_that_a_power_loss_brings_back_is_removed_again() {
             .index(),
         8201
     );
-}
-
-#[tokio::test]
-async fn format_is_that_of_the_raft_log_crate() {
-    let dir = tempfile::tempdir().unwrap();
-    let open_theirs = || {
-        let mut config = raft_log::Config::default();
-        config.wal.dir = dir.path().to_str().unwrap().to_owned();
-        config.wal.read_buffer_size = Some(4096);
-        config.wal.chunk_max_records = Some(8);
-        RaftLog::<Format>::open(Arc::new(config)).unwrap()
-    };
-    let entries: Vec<Entry> = (0..20).map(|index| entry(2, index, 10)).collect();
-    let vote = Vote::new_committed(2, LOCAL);
-    let mut theirs = open_theirs();
-    theirs.save_user_data(Some(Owner(LOCAL))).unwrap();
-    theirs.save_vote(StoredVote(vote)).unwrap();
-    let stored = |it: &Entry| (StoredLogId(it.log_id), StoredPayload(it.payload.clone()));
-    theirs.append(entries.iter().map(stored)).unwrap();
-    theirs.commit(StoredLogId(entries[15].log_id)).unwrap();
-    theirs.purge(StoredLogId(entries[9].log_id)).unwrap();
-    theirs.flush(true, None).unwrap();
-    let mut state = theirs.log_state().clone();
-    drop(theirs);
-
-    let (mut log, closed) = LogStore::open(Some(dir.path()), LOCAL).unwrap();
-    assert_eq!(log.read_vote().await.unwrap(), Some(vote));
-    assert_eq!(log.try_get_log_entries(..).await.unwrap(), entries[10..]);
-    append(&mut log, blanks(2, 20..4200)).await;
-    close(log, closed).await;
-
-    let theirs = open_theirs();
-    state.set_last(Some(StoredLogId(LogId::new_term_index(2, 4199))));
-    assert_eq!(theirs.log_state(), &state);
-    assert_eq!(theirs.read(0, u64::MAX).map(Result::unwrap).count(), 4190);
 }
