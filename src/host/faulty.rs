@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
 use super::file_system::System;
 use super::{FileSystem, Location, OpenFile, Opening};
@@ -21,6 +21,15 @@ impl Faulty {
     pub(crate) fn new(on_sync: impl Fn(&Path) + Send + Sync + 'static) -> Arc<Self> {
         let (is_full, on_sync) = (false, Box::new(on_sync));
         Arc::new(Self { is_full, on_sync })
+    }
+
+    /// Also returns the directories that are synced.
+    pub(crate) fn recording() -> (Arc<Self>, mpsc::Receiver<PathBuf>) {
+        let (sender, synced) = mpsc::channel();
+        (
+            Self::new(move |dir| drop(sender.send(dir.to_owned()))),
+            synced,
+        )
     }
 
     pub(crate) fn full() -> Arc<Self> {

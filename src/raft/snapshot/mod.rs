@@ -90,6 +90,9 @@ impl SnapshotStore {
                 file::prepare_dir(dir)?;
                 let (found, damaged) = look(dir, purged)?;
                 quarantine(dir, &damaged)?;
+                // The last process may have ended between a rename and its sync. Raft is about to
+                // purge the entries that this snapshot covers.
+                sync_dir(dir)?;
                 found
             }
             None => None,

@@ -172,6 +172,14 @@ fn failed_write_leaves_no_file() {
 }
 
 #[test]
+fn names_of_snapshots_are_durable_before_they_are_used() {
+    let dir = tempfile::tempdir().unwrap();
+    let (files, synced) = Faulty::recording();
+    SnapshotStore::open(Some(files.at(dir.path())), None).unwrap();
+    assert!(synced.try_iter().any(|it| it == dir.path()));
+}
+
+#[test]
 fn bytes_of_snapshots_are_pinned() {
     crate::formats::pin_as("snapshot", |(meta, state)| encode(&meta, &state).unwrap());
     crate::formats::pin::<crate::state::Removals>("snapshot-removals");
