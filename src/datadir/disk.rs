@@ -67,6 +67,16 @@ pub(super) fn create(dir: &Location) -> Result<(), DataDirError> {
         .try_for_each(|above| sync_dir(&at(above)))
 }
 
+/// Syncs the name of an empty directory. A script may just have created it, or an agent that ended
+/// before its own sync.
+pub(super) fn sync_name_if_empty(dir: &Location) {
+    let is_empty = dir.list().is_ok_and(|entries| entries.is_empty());
+    if let Some(above) = dir.path().parent().filter(|_| is_empty) {
+        // The agent needs no right to read the directory above.
+        let _best_effort = sync_dir(&dir.with_path(or_current_dir(above)));
+    }
+}
+
 /// Replaces an empty path with `.`. The parent of a relative path such as `data` is empty.
 fn or_current_dir(path: &Path) -> &Path {
     if path.as_os_str().is_empty() {

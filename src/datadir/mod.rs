@@ -95,6 +95,7 @@ impl DataDir {
 
     /// Like [`DataDir::open`], in any file system. A simulated one is not locked.
     pub(crate) fn open_at(dir: Location) -> Result<Self, DataDirError> {
+        disk::sync_name_if_empty(&dir);
         disk::create(&dir)?;
         let lock = dir.real_path().map(disk::lock).transpose()?;
         Ok(Self::on_disk(dir, lock))

@@ -28,3 +28,12 @@ fn every_sync_of_a_folder_is_timed() {
     dir.put_file("checks/state", "a", b"1", false).unwrap();
     dir.remove_file("services", "a").unwrap();
 }
+
+#[test]
+fn name_of_an_existing_empty_directory_is_synced() {
+    let (_root, path) = fresh();
+    fs::create_dir_all(&path).unwrap();
+    let (files, synced) = Faulty::recording();
+    DataDir::open_at(files.at(&path)).unwrap();
+    assert_eq!(synced.try_recv().ok().as_deref(), path.parent());
+}
