@@ -187,7 +187,8 @@ async fn wipe(storage: Volume) -> Result<(), AgentError> {
     let wiped = storage.work(move || match place {
         Volume::Directory(dir) => match dir.join(RAFT_DIR).remove_dir_all() {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
+            // Before the bootstrap record says that the state is gone.
+            _ => dir.sync_dir(),
         },
         Volume::Store(store) => store.clear(RAFT_DIR),
         Volume::Nowhere => Ok(()),
@@ -213,5 +214,21 @@ fn bootstrap_settings(config: &Config, base: &Base, role: &ServerRole) -> Bootst
             BootstrapSafety::Majority => Safety::Majority,
             BootstrapSafety::Open => Safety::Open,
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::faulty::Faulty;
+
+    #[tokio::test]
+    async fn wipe_is_durable() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join(RAFT_DIR)).unwrap();
+        let (files, synced) = Faulty::recording();
+        wipe(Volume::Directory(files.at(dir.path()))).await.unwrap();
+        assert!(!dir.path().join(RAFT_DIR).exists());
+        assert_eq!(synced.try_recv().unwrap(), dir.path());
     }
 }
