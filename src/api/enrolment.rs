@@ -24,7 +24,7 @@ pub(crate) enum Operation {
     /// Deletes the join token with this id.
     DeleteToken(String),
     /// Asks whether the node with this name, which has the CAs with these digests, should renew to
-    /// get the leader's. Since version 0.4.
+    /// get the leader's, or to show which rule admits it. Since version 0.4.
     HasOtherCas(String, Vec<[u8; 32]>),
     /// Like `CreateToken`, with rights for the nodes that it admits. Since version 0.4.
     CreateGrantingToken {

@@ -228,7 +228,7 @@ pub(crate) struct JoinRule {
 }
 
 impl JoinRule {
-    pub(super) fn parse(block: Value) -> Result<Self, String> {
+    pub(crate) fn parse(block: Value) -> Result<Self, String> {
         let mut block = Loose::new(block).map_err(|error| error.to_string())?;
         let rights = NodeRights::take_from(&mut block)?;
         let mut text = |name| block.text(name).map_err(|error| error.to_string());
@@ -303,6 +303,16 @@ impl JoinRule {
         let (template, name) = (self.name_template().to_lowercase(), name.to_lowercase());
         name.starts_with(template.split("${").next().unwrap_or_default())
             && name.ends_with(template.rsplit('}').next().unwrap_or_default())
+    }
+
+    /// Identifies what the rule demands of a machine: all fields except the grants. Records store it,
+    /// so the encoding must not change.
+    pub(crate) fn id(&self) -> String {
+        let given = self.fields.iter().filter(|(_, value)| !value.is_empty());
+        let text = given.fold(self.platform.as_str().to_owned(), |text, (name, value)| {
+            format!("{text} {name} {} {value}", value.len())
+        });
+        data_encoding::HEXLOWER.encode(&crate::tls::sha256(text.as_bytes()))
     }
 
     /// Names the rule by its claims, as in `aws account=1 role=web`.

@@ -45,7 +45,8 @@ impl Issuer {
             Operation::RotateCa => return done(self.add_ca(server, false).await?),
             Operation::Nodes => return Ok(self.nodes()),
             Operation::HasOtherCas(name, cas) => {
-                return Ok((server.is_upgraded() && self.has_other_cas(name, cas)).into());
+                let is_outdated = self.has_other_cas(name, cas) || self.is_rule_uncertain(name);
+                return Ok((server.is_upgraded() && is_outdated).into());
             }
             Operation::Tokens => {
                 let show = |(digest, token)| show_token(digest, token, state.granted_by(digest));
@@ -190,7 +191,7 @@ fn show_record(record: &Record, lacks_ca: bool) -> Value {
         Method::AutoEncrypt => "auto_encrypt",
         Method::JoinToken => "join token",
         Method::AutoConfig => "auto_config",
-        Method::Platform(rule) => rule,
+        Method::Platform(_) => record.method.rule().unwrap_or_default().0,
     };
     json!({
         "Node": record.name,

@@ -9,7 +9,7 @@ use tracing::{debug, info};
 
 use super::{Issuer, Server};
 use crate::api::NodeError;
-use crate::state::enrolment::{Digest, Record};
+use crate::state::enrolment::{Digest, Enrolment, Record};
 use crate::state::{Command, Deregistration, State};
 use crate::tls::{Registry, sha256};
 use crate::types::NodeName;
@@ -44,13 +44,14 @@ impl Issuer {
     /// Runs until the agent stops.
     #[expect(clippy::infinite_loop, reason = "the agent's stop cancels the task")]
     pub(crate) async fn run(&self, server: &impl Server) {
-        let mut announced = self.server_cas();
-        let mut aligned = (0, self.policy.load_full());
+        let rules = || self.policy.load().settings.secure_join.rules.clone();
+        let mut announced = (self.server_cas(), rules());
+        let mut aligned = (0, self.policy.load_full(), Enrolment::default());
         loop {
             sleep(INTERVAL).await;
-            let cas = self.server_cas();
-            if cas != announced {
-                announced = cas;
+            let current = (self.server_cas(), rules());
+            if current != announced {
+                announced = current;
                 // Clients then ask whether they should renew.
                 self.gossip.announce_again();
             }
@@ -61,8 +62,12 @@ impl Issuer {
             let now = (
                 self.raft.shared_state().acls().index(),
                 self.policy.load_full(),
+                self.raft.shared_state().enrolment().clone(),
             );
-            let has_changed = now.0 != aligned.0 || !Arc::ptr_eq(&now.1, &aligned.1);
+            // A renewal keeps the token, but may be admitted by another rule.
+            let has_changed = now.0 != aligned.0
+                || !Arc::ptr_eq(&now.1, &aligned.1)
+                || !now.2.has_records_of(&aligned.2);
             if is_leader && has_changed && self.align_tokens(server).await.is_ok() {
                 aligned = now;
             }

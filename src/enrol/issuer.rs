@@ -265,12 +265,10 @@ impl Issuer {
         caller: Caller,
     ) -> Result<Grant, Denial> {
         check_form(request, challenge, &self.tls.server_name()).map_err(refused)?;
-        let own = self.gossip.own();
         let (admitted, basis) = self.verify(server, request, challenge).await?;
         let has_token = admitted.method != Method::AutoEncrypt
             && server.authorize(&ApiCaller::default())?.is_enforced();
-        let now_ms = self.clock.now_ms();
-        let method = admitted.method.clone();
+        let (now_ms, method) = (self.clock.now_ms(), admitted.method.clone());
         let mut admission = Admission {
             is_name_in_use: false,
             token: None,
@@ -288,10 +286,14 @@ impl Issuer {
         };
         let links = has_token.then(|| self.links_for(&admission.record, basis));
         admission.token = links.map(|links| node_token(request, links, now_ms));
+        let is_upgraded = server.is_upgraded();
+        if !is_upgraded {
+            admission.record.method.drop_rule_id();
+        }
         // A stranger must not be able to fill the log with refusals.
         let state = self.raft.shared_state();
         let holder = |name: &NodeName| self.holder(name, request, caller, &method);
-        let origin = self.origin(request, &own);
+        let origin = self.origin(request, &self.gossip.own());
         let replaced = decide::admit(state.enrolment(), &mut admission, origin, holder);
         let replaced = replaced.map_err(refused)?;
         if self.is_server(request.name.as_str()) {
@@ -299,7 +301,7 @@ impl Issuer {
         }
         let is_new =
             !replaced.is_empty() || state.enrolment().record(request.name.as_str()).is_none();
-        let change = if server.is_upgraded() {
+        let change = if is_upgraded {
             Change::Replace(Box::new(Replacement {
                 admission,
                 replaced,

@@ -68,7 +68,7 @@ pub(crate) struct Joiner {
     stored: Mutex<Stored>,
     /// The name of stored credentials that this run cannot use.
     former: Option<NodeName>,
-    /// Whether the leader has other CAs than those that it gave this client.
+    /// Whether the leader asks for a renewal, because its CAs or this client's rule have changed.
     has_other_cas: AtomicBool,
     /// The last attempt, if it failed in a way that an operator can repair.
     failure: Mutex<Option<FailedAttempt>>,

@@ -160,7 +160,7 @@ impl Rules {
             for rule in &group.rules {
                 let Some(mismatch) = identity.mismatch(rule, name) else {
                     return Ok(Admitted {
-                        method: Method::Platform(rule.describe()),
+                        method: Method::of_rule(&rule.describe(), &rule.id()),
                         instance: identity.instance,
                         proof: challenge.is_none().then(|| digest_of(bearer)),
                     });

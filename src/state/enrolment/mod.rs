@@ -61,11 +61,35 @@ pub(crate) enum Method {
     AutoEncrypt,
     JoinToken,
     AutoConfig,
-    /// By the identity that a platform gave it. Holds the description of the rule.
+    /// By the identity that a platform gave it. Holds the rule's claims as text and, except in
+    /// older records, its id: see [`Method::of_rule`].
     Platform(String),
 }
 
 impl Method {
+    /// Separates a rule's claims from its id. Both share one string, which every version can store.
+    const RULE_ID: &str = " rule-id=";
+
+    pub(crate) fn of_rule(claims: &str, id: &str) -> Self {
+        Self::Platform(format!("{claims}{}{id}", Self::RULE_ID))
+    }
+
+    /// The claims and the id of the rule that admitted the node.
+    pub(crate) fn rule(&self) -> Option<(&str, Option<&str>)> {
+        let Self::Platform(text) = self else {
+            return None;
+        };
+        let parts = text.rsplit_once(Self::RULE_ID);
+        Some(parts.map_or((text.as_str(), None), |(claims, id)| (claims, Some(id))))
+    }
+
+    /// Version 0.3 lets a new key take a name over only if the methods are equal, and writes no id.
+    pub(crate) fn drop_rule_id(&mut self) {
+        if let Some((claims, _)) = self.rule() {
+            *self = Self::Platform(claims.to_owned());
+        }
+    }
+
     /// Whether the proof works only once, so that the node renews with its key alone.
     pub(crate) const fn renews_by_key(&self) -> bool {
         matches!(self, Self::JoinToken | Self::AutoConfig)
@@ -191,6 +215,11 @@ impl Enrolment {
 
     pub(crate) fn records(&self) -> impl Iterator<Item = &Record> {
         self.records.values()
+    }
+
+    /// Whether no record was written since `earlier` was cloned from this. Takes constant time.
+    pub(crate) fn has_records_of(&self, earlier: &Self) -> bool {
+        self.records.ptr_eq(&earlier.records)
     }
 
     pub(crate) fn tokens(&self, now_ms: u64) -> impl Iterator<Item = (&Digest, &JoinToken)> {

@@ -5,6 +5,7 @@ mod azure;
 mod consul;
 mod life;
 mod platforms;
+mod rights;
 pub(super) mod secret;
 mod stand_ins;
 mod tokens;

@@ -1,0 +1,106 @@
+//! A node has the rights of the rule that admitted it, among rules with the same claims.
+
+use super::platforms::Issuer;
+use super::*;
+
+const FILE: &str = "common.hcl";
+
+fn rule(issuer: &Issuer, more: &str) -> String {
+    format!(
+        "rules {{ platform = \"gce\" project = \"shop\" service_account = \"a@shop\" \
+         issuer = \"{}\" {more} }}\n",
+        issuer.url
+    )
+}
+
+/// Starts the n-th client on the machine `vm`.
+async fn start(cluster: &Secured, issuer: &Issuer, n: u8, vm: &str) -> Agent {
+    let engine = json!({"project_id": "shop", "instance_id": n.to_string(), "instance_name": vm});
+    let claims = json!({"email": "a@shop", "google": {"compute_engine": engine}});
+    let flags = [
+        &cluster.trust(),
+        "-secure-join",
+        "-hcl=secure_join { platform = \"gce\" }",
+    ];
+    let client = cluster.client(n, &flags, issuer.machine(claims).await);
+    cluster.admits(&client, &format!("n{n}")).await;
+    client
+}
+
+/// The services that the token of the n-th client may register.
+async fn granted(cluster: &Secured, n: u8) -> Vec<String> {
+    let records = cluster.records().await;
+    let record = records
+        .iter()
+        .find(|it| it["Node"] == format!("n{n}"))
+        .unwrap();
+    assert_eq!(record["Method"], "gce project=shop service_account=a@shop");
+    let path = format!("/v1/acl/token/{}", record["AccessorID"].as_str().unwrap());
+    let token = cluster.get(&path).await;
+    let services = token["ServiceIdentities"].as_array().into_iter().flatten();
+    services
+        .map(|it| it["ServiceName"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+async fn is_granted(cluster: &Secured, n: u8, services: &[&str]) {
+    eventually(&format!("n{n} is granted {services:?}"), || async {
+        (granted(cluster, n).await == services).then_some(())
+    })
+    .await;
+}
+
+async fn reload_with(cluster: &Secured, edits: &[(&str, &str)]) {
+    let text = std::fs::read_to_string(cluster.world.path(FILE)).unwrap();
+    let text = edits
+        .iter()
+        .fold(text, |text, (from, to)| text.replace(from, to));
+    cluster.world.write(FILE, &text);
+    cluster.run(&["reload"]).await;
+}
+
+#[tokio::test]
+async fn node_gets_no_rights_from_a_rule_that_refused_it() {
+    let (live, staging) = (Issuer::start().await, Issuer::start().await);
+    let rules = [
+        rule(&live, "name = \"${instance_name}\" services = [\"bound\"]"),
+        rule(&live, "services = [\"live\"]"),
+        rule(&staging, "services = [\"staging\"]"),
+    ];
+    let settings = format!("secure_join {{ {} }}", rules.concat());
+    let cluster = Secured::start(World::new(), 1, &settings).await;
+    let _clients = [
+        start(&cluster, &live, 2, "n2").await,
+        start(&cluster, &live, 3, "other").await,
+        start(&cluster, &staging, 4, "n4").await,
+    ];
+    for (n, service) in (2..).zip(["bound", "live", "staging"]) {
+        assert_eq!(granted(&cluster, n).await, [service]);
+    }
+    // The remaining rules have the claims of the removed one, but never admitted its node.
+    reload_with(&cluster, &[(&rules[2], ""), ("\"live\"", "\"next\"")]).await;
+    is_granted(&cluster, 3, &["next"]).await;
+    is_granted(&cluster, 4, &[]).await;
+    assert_eq!(granted(&cluster, 2).await, ["bound"]);
+}
+
+#[tokio::test]
+async fn changed_rule_takes_rights_at_once_and_gives_them_after_a_new_proof() {
+    let issuer = Issuer::start().await;
+    let rule = rule(
+        &issuer,
+        "name_prefix = \"n\" services = [\"kept\", \"old\"]",
+    );
+    let cluster = Secured::start(World::new(), 1, &format!("secure_join {{ {rule} }}")).await;
+    let _running = start(&cluster, &issuer, 2, "n2").await;
+    start(&cluster, &issuer, 3, "n3").await.kill().await;
+    reload_with(
+        &cluster,
+        &[("name_prefix = \"n\"", ""), ("\"old\"", "\"new\"")],
+    )
+    .await;
+    is_granted(&cluster, 2, &["kept", "new"]).await;
+    is_granted(&cluster, 3, &["kept"]).await;
+    reload_with(&cluster, &[("a@shop", "b@shop")]).await;
+    is_granted(&cluster, 2, &[]).await;
+}
