@@ -28,7 +28,9 @@ pub(crate) async fn start(
         cluster: base.membership.cluster(),
         role: role.map_or(Role::Client, |role| Role::Server(role.clone())),
     };
-    let (keyring, keys) = gossip_keys::open(config, &base.dir, base.former.is_none()).await?;
+    // A server that has lost the record with its cluster id is not new, and keeps its keyring.
+    let is_new = base.former.or(announcement.cluster).is_none();
+    let (keyring, keys) = gossip_keys::open(config, &base.dir, is_new).await?;
     let keys = joiner.map_or_else(|| keys.clone(), |it| it.initial_keys(keys.clone()));
     let options = Options {
         accepts_unencrypted: !config.encrypt_verify_incoming,

@@ -12,7 +12,7 @@ use crate::acl::{ApiCaller, Authorizer, DefaultPolicy, Grant, Level, Resource};
 use crate::agent::common::{End, chain};
 use crate::agent::protocol::call;
 use crate::agent::running::Parts;
-use crate::agent::running::tokens::Inherited;
+use crate::agent::running::tokens::{Inherited, RECOVERY_FILE};
 use crate::config::{AgentConfig, ProofKind};
 use crate::datadir::DataDir;
 use crate::types::NodeName;
@@ -20,6 +20,9 @@ use crate::why::{Warning, WarningCode};
 
 /// The name of the record in the data directory.
 const RECORD: &str = "inherited";
+/// The record that exists once [`RECORD`] has closed the API. It tells a lost record from one that
+/// was never written.
+const CLOSED_RECORD: &str = "api-closed";
 /// The record with a host name, and the node name that a rule gave to that host. So a copy of the
 /// data directory on another host does not run under that name.
 const NAME_RECORD: &str = "given-name";
@@ -70,20 +73,43 @@ pub(super) async fn take_name(parts: Arc<Parts>, host: NodeName) {
 /// What the last run had learnt; `None` unless this agent gets a token from the servers.
 ///
 /// Programs may rely on the open API of a client that was in a cluster before (not `is_new`), so
-/// only a new one closes it.
+/// only a new one closes it. A damaged or lost record never opens it.
 pub(super) async fn load(config: &AgentConfig, dir: &DataDir, is_new: bool) -> Option<Inherited> {
     let kind = config.enrolment.proof_kind();
     kind.filter(|kind| *kind != ProofKind::AclToken)?;
-    if let Ok(Some(stored)) = dir.work(|dir| dir.load::<Inherited>(RECORD)).await {
-        return Some(stored);
-    }
-    let first = Inherited {
-        policy: is_new.then_some(DefaultPolicy::Deny),
-        serves_dns: is_new,
-        serves_files: is_new,
+    let (stored, is_marked, has_recovery_token) = dir
+        .work(|dir| {
+            (
+                dir.load::<Inherited>(RECORD),
+                !matches!(dir.load::<()>(CLOSED_RECORD), Ok(None)),
+                // Only a closed API has one, and earlier versions left no other sign.
+                !matches!(dir.file(RECOVERY_FILE), Ok(None)),
+            )
+        })
+        .await;
+    let inherited = if let Ok(Some(stored)) = stored {
+        stored
+    } else {
+        let is_lost = stored.is_err() || is_marked || has_recovery_token && !is_new;
+        if is_lost {
+            warn!(target: "agent", file = %format_args!("{RECORD}.record"),
+                "the stored ACL policy is damaged or missing, so the API needs a token");
+        }
+        let first = Inherited {
+            policy: (is_new || is_lost).then_some(DefaultPolicy::Deny),
+            serves_dns: is_new,
+            serves_files: is_new,
+        };
+        store(dir, first).await;
+        first
     };
-    store(dir, first).await;
-    Some(first)
+    if inherited.policy.is_some()
+        && !is_marked
+        && let Err(error) = dir.work(|dir| dir.store(CLOSED_RECORD, &())).await
+    {
+        warn!(target: "agent", error = %chain(&error), "cannot store that the API is closed");
+    }
+    Some(inherited)
 }
 
 async fn store(dir: &DataDir, inherited: Inherited) {

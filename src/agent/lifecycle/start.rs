@@ -168,7 +168,10 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     let (bootstrap, listener) = server_parts.unzip();
     let services = services(&config, &base, &gossip).await;
     let inherited = inherit::load(&config, &base.dir, base.former.is_none()).await;
-    let tokens = Tokens::load(&config.acl, inherited, base.dir.clone(), services.clone()).await;
+    let tokens = Tokens::load(&config.acl, inherited, base.dir.clone(), services.clone()).await?;
+    if base.former.is_some() && joiner.as_ref().is_some_and(|it| it.awaits_keys()) {
+        tokens.guard_without_token();
+    }
     let access = Access::new(&config, tokens, Arc::clone(&router), Arc::clone(&base.host));
     let parts = Arc::new(Parts {
         access,

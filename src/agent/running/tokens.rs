@@ -65,23 +65,33 @@ pub(crate) struct Tokens {
 
 impl Tokens {
     /// Reads the stored tokens. A file that cannot be used is logged, and the agent starts without.
+    ///
+    /// # Errors
+    /// That would bring back a configured token that callers can use, and that the file may have
+    /// replaced.
     pub(crate) async fn load(
         config: &AclConfig,
         inherited: Option<Inherited>,
         dir: DataDir,
         services: Services,
-    ) -> Self {
+    ) -> Result<Self, DataDirError> {
         let inherits = !config.is_stated && inherited.is_some_and(|it| it.policy.is_some());
         let is_enabled = config.enabled || inherits;
         let is_persistent = is_enabled && config.persists_tokens;
         let needs_recovery = is_enabled && config.tokens.agent_recovery.is_none();
         let (mut overrides, mut generated_recovery) = (Overrides::new(), None);
         if is_persistent {
-            overrides = or_warn(dir.work(read_overrides).await);
+            let it = &config.tokens;
+            overrides = match dir.work(read_overrides).await {
+                Err(error) if it.default.is_some() || it.dns.is_some() || !needs_recovery => {
+                    return Err(error);
+                }
+                read => or_warn(read),
+            };
         }
         if needs_recovery && dir.path().is_some() {
             let token = dir.work(recovery_token).await;
-            generated_recovery = or_warn(token.map(Some).map_err(|error| chain(&error)));
+            generated_recovery = or_warn(token.map(Some));
         }
         let configured = config.tokens.clone();
         let tokens = Self {
@@ -100,7 +110,14 @@ impl Tokens {
             services,
         };
         tokens.change(|_| {});
-        tokens
+        Ok(tokens)
+    }
+
+    /// Applies the servers' policy although no token is issued: a member that has lost its
+    /// credentials must not open its API while it waits for new ones.
+    pub(crate) fn guard_without_token(&self) {
+        let policy = lock(&self.layers).inherited.and_then(|it| it.policy);
+        self.inherited_policy.store(policy.map(Arc::new));
     }
 
     pub(crate) fn now(&self) -> Guard<Arc<AgentTokens>> {
@@ -202,29 +219,39 @@ impl crate::enrol::AgentToken for Weak<Parts> {
     }
 }
 
-fn or_warn<T: Default>(read: Result<T, String>) -> T {
-    read.inspect_err(|error| warn!(target: "agent", error, "cannot use the stored ACL tokens"))
-        .unwrap_or_default()
+fn or_warn<T: Default>(read: Result<T, DataDirError>) -> T {
+    read.inspect_err(|error| {
+        warn!(target: "agent", error = %chain(error), "cannot use the stored ACL tokens");
+    })
+    .unwrap_or_default()
 }
 
-fn read_overrides(dir: &DataDir) -> Result<Overrides, String> {
-    let Some(bytes) = dir.file(PERSISTED_FILE).map_err(|error| chain(&error))? else {
+fn read_overrides(dir: &DataDir) -> Result<Overrides, DataDirError> {
+    let Some(bytes) = dir.file(PERSISTED_FILE)? else {
         return Ok(Overrides::new());
     };
-    let stored: Overrides = serde_json::from_slice(&bytes).map_err(|_may_quote_a_token| {
-        format!("{PERSISTED_FILE} is not a JSON object of strings")
-    })?;
-    let known = stored.into_iter().filter_map(|(name, token)| {
-        let setting = TokenSetting::parse(&name).filter(|_| !token.expose().is_empty())?;
-        Some((setting.name().to_owned(), token))
+    let damaged = || DataDirError::Damaged {
+        path: dir
+            .path()
+            .map(|it| it.join(PERSISTED_FILE))
+            .unwrap_or_default(),
+        why: "it is not a JSON object of the agent's tokens",
+    };
+    let stored: Overrides =
+        serde_json::from_slice(&bytes).map_err(|_may_quote_a_token| damaged())?;
+    let given = stored.into_iter().filter(|(_, it)| !it.expose().is_empty());
+    let known = given.map(|(name, token)| {
+        let setting = TokenSetting::parse(&name).ok_or_else(damaged)?;
+        Ok((setting.name().to_owned(), token))
     });
-    Ok(known.collect())
+    known.collect()
 }
 
 fn recovery_token(dir: &DataDir) -> Result<Secret, DataDirError> {
     let stored =
         String::from_utf8(dir.file(RECOVERY_FILE)?.unwrap_or_default()).unwrap_or_default();
-    if !stored.trim().is_empty() {
+    // What is left of a token that was cut short could be guessed.
+    if stored.trim().parse::<NodeId>().is_ok() {
         return Ok(stored.trim().into());
     }
     let token = NodeId::random(rand::random()).to_string();

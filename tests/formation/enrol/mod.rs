@@ -3,6 +3,7 @@
 mod aws;
 mod azure;
 mod consul;
+mod damage;
 mod life;
 mod platforms;
 mod rights;

@@ -220,15 +220,21 @@ async fn client_that_was_open_before_warns_and_stays_open() {
     cluster.admits(&client, "n2").await;
     assert_eq!(client.get("/v1/agent/self").await.0, 403);
     client.kill().await;
-    // Version 0.3 wrote no such record.
-    std::fs::remove_file(cluster.world.path("data-2/inherited.record")).unwrap();
+    // Version 0.3 wrote none of these.
+    for name in [
+        "inherited.record",
+        "api-closed.record",
+        "agent-recovery-token",
+    ] {
+        std::fs::remove_file(cluster.world.path("data-2").join(name)).unwrap();
+    }
     client.restart();
     client.logged("acl-api-open").await;
     assert_eq!(client.get("/v1/agent/self").await.0, 200);
 }
 
 /// Creates a secret file, and returns its path and the digest of its CA.
-async fn init(world: &World, name: &str) -> (String, String) {
+pub(super) async fn init(world: &World, name: &str) -> (String, String) {
     let path = world.path(name).display().to_string();
     let output = quorate(&["secure-join", "init", &path], None).await;
     (path, output.stdout.trim().to_owned())
