@@ -130,6 +130,10 @@ fn advice(path: &Path) -> &'static str {
         Some("keyring.record" | "local.keyring") => {
             "set `encrypt` to the cluster's current key, and move the file aside"
         }
+        Some("acl-tokens.json") => {
+            "check that the tokens in `acl.tokens` may be used, remove the file, and set the others \
+             again with `quorate acl set-agent-token`"
+        }
         Some("generation.record") => {
             "check that the clock is right and remove it, and the agent recreates it"
         }
