@@ -1,6 +1,7 @@
 //! `secure-join`: the secret file, join tokens, enrolled nodes and the node CA.
 
 use bytes::Bytes;
+use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
 use super::connect::AgentOptions;
@@ -79,10 +80,11 @@ pub(super) struct Create {
 
     /// Admit only the node with this name
     #[arg(long, value_name = "NAME", conflicts_with = "node_prefix")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
     node: Option<String>,
 
     /// Admit only nodes whose names begin with this
-    #[arg(long, value_name = "PREFIX")]
+    #[arg(long, value_name = "PREFIX", value_parser = NonEmptyStringValueParser::new())]
     node_prefix: Option<String>,
 
     /// Let the node register this service from its configuration files; may be repeated

@@ -132,6 +132,8 @@ pub(crate) struct Authorization {
     pub(crate) jwt: Value,
     pub(crate) assertions: Vec<String>,
     pub(crate) allow_reuse: bool,
+    /// A condition that is given but empty, so that every JWT would meet it.
+    pub(super) empty_condition: Option<&'static str>,
 }
 
 impl Authorization {
@@ -139,12 +141,19 @@ impl Authorization {
     pub(super) fn parse(block: Value) -> Result<Option<Self>, LooseError> {
         let mut block = Loose::new(block)?;
         let mut it = block.object("static")?.unwrap_or_default();
+        let is_empty = |name: &&str| {
+            let texts = it.clone().texts(name).unwrap_or_default();
+            it.has(name) && (texts.is_empty() || texts.iter().any(|it| it.trim().is_empty()))
+        };
+        let conditions = ["claim_assertions", "bound_issuer", "bound_audiences"];
+        let empty_condition = conditions.into_iter().find(is_empty);
         let (assertions, allow_reuse) = (it.texts("claim_assertions")?, it.flag("allow_reuse")?);
         let jwt = it.remaining().map(|(name, value)| (name, value.clone()));
         Ok(block.flag("enabled")?.then(|| Self {
             jwt: jwt.collect(),
             assertions,
             allow_reuse,
+            empty_condition,
         }))
     }
 }
@@ -231,7 +240,13 @@ impl JoinRule {
     pub(crate) fn parse(block: Value) -> Result<Self, String> {
         let mut block = Loose::new(block).map_err(|error| error.to_string())?;
         let rights = NodeRights::take_from(&mut block)?;
-        let mut text = |name| block.text(name).map_err(|error| error.to_string());
+        // An empty field would lift its condition, or choose another issuer.
+        let mut text = |name| match (block.has(name), block.text(name)) {
+            (true, Ok(text)) if text.trim().is_empty() => {
+                Err(format!("`{name}` is empty; give it a value, or remove it"))
+            }
+            (_, text) => text.map_err(|error| error.to_string()),
+        };
         let platform = Platform::parse(&text("platform")?);
         let platform = platform.map_err(|reason| format!("`platform` {reason}"))?;
         let names = [

@@ -15,7 +15,7 @@ use super::mask;
 use super::nearest::nearest;
 use super::place::Place;
 use super::report::Report;
-use super::settings::{self, Setting};
+use super::settings::{self, Empty, Kind, Setting};
 use super::syntax::{Entry, Tree};
 
 /// Maximum number of values in all configuration files and flags combined. Values are merged one at
@@ -109,6 +109,9 @@ impl<'r> Layers<'r> {
 
     /// Adds a value of a setting.
     pub(super) fn add_value(&mut self, setting: &'static Setting, tree: Tree, place: &Place) {
+        if is_blank(&tree) && self.refuses_empty(setting, &tree, place) {
+            return;
+        }
         let is_zero = match &tree {
             Tree::Text(text) => super::parse_duration(text).is_ok_and(|time| time.is_zero()),
             other => matches!(other, Tree::Integer(0) | Tree::Float(0.0)),
@@ -137,6 +140,37 @@ impl<'r> Layers<'r> {
                 });
             }
         }
+    }
+
+    /// Reports an empty value that would give more access than was asked for. Returns whether that
+    /// is an error.
+    fn refuses_empty(&mut self, setting: &'static Setting, tree: &Tree, place: &Place) -> bool {
+        let key = setting.key;
+        let is_spaces = matches!(tree, Tree::Text(text) if !text.is_empty());
+        let is_refused = match setting.empty {
+            Empty::Harmless => setting.is_secret && setting.is_used() && is_spaces,
+            Empty::Weakens if setting.kind == Kind::List => matches!(tree, Tree::Text(_)),
+            Empty::Weakens => {
+                let mut earlier = self.given.iter().filter(|it| it.setting.key == key);
+                is_spaces
+                    || earlier.any(|it| it.place != Place::Default && it.value.as_str() != Some(""))
+            }
+            Empty::Refused => true,
+        };
+        if is_refused {
+            self.report.error(ConfigError::Value {
+                place: place.to_string(),
+                key,
+                value: String::new(),
+                why: "is empty, which may give more access than intended; give it a value, or \
+                      remove it"
+                    .to_owned(),
+            });
+        } else if setting.empty == Empty::Weakens {
+            self.report
+                .warn(format!("{place}: {key} is empty, and counts as not set"));
+        }
+        is_refused
     }
 
     fn keep(&mut self, setting: &'static Setting, value: Value, place: Place) {
@@ -200,6 +234,15 @@ impl<'r> Layers<'r> {
                 found: super::decode::show(&other),
             }),
         }
+    }
+}
+
+/// Whether a value is a string of spaces, or a list with nothing else.
+fn is_blank(tree: &Tree) -> bool {
+    match tree {
+        Tree::Text(text) => text.trim().is_empty(),
+        Tree::List(items) => items.iter().all(|(_, item)| is_blank(item)),
+        _ => false,
     }
 }
 

@@ -13,10 +13,14 @@ use crate::tls::ClusterSecret;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct SecretConfig {
     pub(crate) file: Option<PathBuf>,
-    pub(crate) command: Vec<String>,
+    pub(crate) command: SecretCommand,
     /// `secure_join.secret`. A starting agent fills it in from the other two.
     pub(crate) content: Option<ClusterSecret>,
 }
+
+/// A program and its arguments.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct SecretCommand(pub(crate) Vec<String>);
 
 impl SecretConfig {
     pub(crate) fn is_set(&self) -> bool {
@@ -26,7 +30,7 @@ impl SecretConfig {
     pub(super) fn sources(&self) -> usize {
         let given = [
             self.file.is_some(),
-            !self.command.is_empty(),
+            !self.command.0.is_empty(),
             self.content.is_some(),
         ];
         given.into_iter().filter(|is_given| *is_given).count()

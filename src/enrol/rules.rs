@@ -197,7 +197,11 @@ fn verifier(rule: &JoinRule, (kind, config): &(&str, Value)) -> Result<Verifier,
 }
 
 fn read(path: &str) -> Result<String, String> {
-    std::fs::read_to_string(path).map_err(|error| format!("read {path}: {error}"))
+    match std::fs::read_to_string(path) {
+        // Without a CA of its own, a verifier trusts the system's.
+        Ok(text) if text.trim().is_empty() => Err(format!("read {path}: the file is empty")),
+        read => read.map_err(|error| format!("read {path}: {error}")),
+    }
 }
 
 /// Accepts tokens of version 1 and 2. The latter have only the application's id as their audience.

@@ -45,7 +45,7 @@ pub(super) async fn load(mut config: AgentConfig) -> Result<AgentConfig, AgentEr
         let failed = |why: String| format!("the secret file {} {why}", path.display());
         let secret = file.and_then(ClusterSecret::read).map_err(failed);
         config.secret.content = Some(secret.map_err(AgentError::Enrolment)?);
-    } else if let [program, arguments @ ..] = &config.secret.command[..] {
+    } else if let [program, arguments @ ..] = &config.secret.command.0[..] {
         let output = timeout(COMMAND_TIMEOUT, Box::pin(output_of(program, arguments))).await;
         let secret = output.unwrap_or_else(|_| Err("it did not end within a minute".to_owned()));
         let failed = |why: String| format!("run secure_join.secret_command {program}: {why}");

@@ -2,7 +2,7 @@
 
 use super::reader::Reader;
 use crate::acl::DefaultPolicy;
-use crate::config::{DownPolicy, Mode};
+use crate::config::{ConfigError, DownPolicy, Mode, ProofKind};
 
 settings! {
     /// Enforce access control lists. Set it on the servers first, then on the clients.
@@ -10,12 +10,12 @@ settings! {
 
     /// What a token may do where it has no rule: allow or deny.
     "acl.default_policy" => acl.default = |it| it.parse(default_policy), default("allow"),
-        was(&["acl_default_policy"]);
+        was(&["acl_default_policy"]), never_empty;
 
     /// What a client does with a token while no server answers: extend-cache, async-cache, deny or
     /// allow.
     "acl.down_policy" => acl.down_policy = |it| it.parse(down_policy), default("extend-cache"),
-        was(&["acl_down_policy"]);
+        was(&["acl_down_policy"]), never_empty;
 
     /// How long a client caches a token for its own endpoints.
     "acl.token_ttl" => acl.token_ttl, default("30s"), was(&["acl_ttl"]);
@@ -36,7 +36,7 @@ settings! {
     /// The datacenter that holds the policies, roles and global tokens of all. By default each
     /// datacenter has its own.
     "primary_datacenter" => acl.primary = |it| it.text().map(str::to_lowercase),
-        was(&["acl_datacenter"]);
+        was(&["acl_datacenter"]), weaker_if_empty;
 
     /// In a secondary datacenter, copy all global tokens, not only those that are used there. A
     /// secret file turns it on.
@@ -44,10 +44,11 @@ settings! {
         was(&["enable_acl_replication"]);
 
     /// Former name of acl.tokens.initial_management.
-    "acl.tokens.master" => acl.initial_management, secret;
+    "acl.tokens.master" => acl.initial_management, secret, weaker_if_empty;
 
     /// A management token that the leader creates if it is missing.
-    "acl.tokens.initial_management" => acl.initial_management, secret, was(&["acl_master_token"]);
+    "acl.tokens.initial_management" => acl.initial_management, secret, was(&["acl_master_token"]),
+        weaker_if_empty;
 
     /// The token for requests that have none.
     "acl.tokens.default" => acl.tokens.default, secret, reloaded, was(&["acl_token"]);
@@ -110,5 +111,38 @@ pub(super) fn check(it: &mut Reader<'_>) {
             "whoever can reach the server port can bypass ACLs by posing as a server; set \
              verify_incoming and verify_server_hostname in tls.internal_rpc",
         );
+    }
+}
+
+/// Refuses an empty gossip key or management token in a configuration that asks for protection,
+/// unless something else supplies it. Others keep Consul's meaning.
+pub(super) fn check_empty_secrets(it: &mut Reader<'_>) {
+    let (config, merged) = (&it.config, it.merged);
+    let is_asked = |key| merged.is_on(key) && merged.places(key) != ["default"];
+    let tls = config.tls_of_rpc();
+    let gets_key = config
+        .enrolment
+        .proof_kind()
+        .is_some_and(|it| it != ProofKind::AclToken);
+    let needs_key = !gets_key
+        && (config.acl.enabled
+            || tls.verify_incoming
+            || tls.verify_outgoing
+            || is_asked("encrypt_verify_incoming")
+            || is_asked("encrypt_verify_outgoing"));
+    let needs_token = config.acl.enabled
+        && config.mode == Mode::Server
+        && config.acl.initial_management.is_none();
+    let first_caller = "the first caller of `acl bootstrap` would get all rights";
+    for (key, is_needed, result) in [
+        ("encrypt", needs_key, "anyone could join the gossip"),
+        ("acl.tokens.master", needs_token, first_caller),
+        ("acl.tokens.initial_management", needs_token, first_caller),
+    ] {
+        let is_empty = merged.find(key).is_some() && merged.text(key).is_none();
+        if is_empty && is_needed && !config.secret.is_set() {
+            let hint = format!("{result}; give it a value, or remove it");
+            it.report.error(ConfigError::Missing { key, hint });
+        }
     }
 }

@@ -75,15 +75,15 @@ settings! {
     /// IP addresses that the HTTP API listens on, and unix sockets such as unix:///run/consul.sock,
     /// separated by spaces. Defaults to client_addr.
     "addresses.http" => http_addrs = |it| it.template(parse_api),
-        written_as_string, show(|c| json!(joined(&c.api_addrs(false))));
+        written_as_string, show(|c| json!(joined(&c.api_addrs(false)))), weaker_if_empty;
 
     /// Like addresses.http, for the HTTPS API.
     "addresses.https" => https_addrs = |it| it.template(parse_api),
-        written_as_string, show(|c| json!(joined(&c.api_addrs(true))));
+        written_as_string, show(|c| json!(joined(&c.api_addrs(true)))), weaker_if_empty;
 
     /// IP addresses that DNS listens on, separated by spaces. Defaults to client_addr.
     "addresses.dns" => dns.addrs = dns_addrs,
-        written_as_string, show(|c| json!(joined(&c.dns.addrs)));
+        written_as_string, show(|c| json!(joined(&c.dns.addrs))), weaker_if_empty;
 }
 
 fn bind_addr(it: &mut Reader<'_>) -> Option<IpAddr> {

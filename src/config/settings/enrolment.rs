@@ -29,33 +29,36 @@ settings! {
     /// commas between them. It is public, and replaces ca_file. Without another method, it implies
     /// secure_join.enabled.
     "secure_join.ca_digest" => enrolment.secure_join.ca_digests = |it| it.parse(CaDigests::parse),
-        flag("ca-digest");
+        flag("ca-digest"), never_empty;
 
     /// The platform whose identity is used: aws, azure, gce or k8s. By default it is detected.
-    "secure_join.platform" => enrolment.secure_join.platform = |it| it.parse(Platform::parse);
+    "secure_join.platform" => enrolment.secure_join.platform = |it| it.parse(Platform::parse),
+        never_empty;
 
     /// The audience of the identity token, as in the servers' rule. Azure needs it. In Google Cloud
     /// it defaults to quorate.
-    "secure_join.audience" => enrolment.secure_join.audience = |it| it.parse(audience);
+    "secure_join.audience" => enrolment.secure_join.audience = |it| it.parse(audience), never_empty;
 
     /// In Azure: the client id of the managed identity to prove, if the VM has several. Defaults to
     /// the variable AZURE_CLIENT_ID.
-    "secure_join.azure_client_id" => enrolment.secure_join.azure_client_id = |it| it.parse(client_id);
+    "secure_join.azure_client_id" => enrolment.secure_join.azure_client_id = |it| it.parse(client_id),
+        never_empty;
 
     /// In AWS: prove the role of the instance, even if the process has other credentials.
     "secure_join.aws_instance_role" => enrolment.secure_join.aws_instance_role, default("false");
 
     /// The projected token of the pod's service account, by default
     /// /var/run/secrets/quorate/token. It is read at each attempt.
-    "secure_join.kubernetes_token_file" => enrolment.secure_join.kubernetes_token_file;
+    "secure_join.kubernetes_token_file" => enrolment.secure_join.kubernetes_token_file, never_empty;
 
     /// On a client: join with this token from `quorate secure-join token create`. Needs no
     /// ca_file. Flags are visible in `ps`, so prefer the file if the token has several uses.
     "secure_join.token" => enrolment.secure_join.token = |it| it.parse(str::parse::<JoinTokenText>),
-        flag("join-token"), secret;
+        flag("join-token"), secret, never_empty;
 
     /// File with a join token. It is read at each attempt, and may be deleted after the first join.
-    "secure_join.token_file" => enrolment.secure_join.token_file, flag("join-token-file");
+    "secure_join.token_file" => enrolment.secure_join.token_file, flag("join-token-file"),
+        never_empty;
 
     /// On servers: admit clients that have a join token.
     "secure_join.allow_tokens" => enrolment.secure_join.allow_tokens, default("false"), reloaded;
@@ -125,7 +128,8 @@ impl Field for CaDigests {
 
     fn show(&self) -> Value {
         let show = |it: &[u8; 32]| format!("sha256:{}", data_encoding::HEXLOWER.encode(it));
-        self.0.iter().map(show).collect::<Vec<_>>().join(",").into()
+        let shown = self.0.iter().map(show).collect::<Vec<_>>().join(",");
+        (!shown.is_empty()).then_some(shown).into()
     }
 }
 
@@ -273,7 +277,8 @@ pub(super) fn ignore_unusable(it: &mut Reader<'_>) {
     }
     let has_own_keys = |it: &Authorization| {
         let keys = crate::types::Loose::new(it.jwt.clone());
-        keys.is_ok_and(|jwt| jwt.has("jwt_validation_pub_keys"))
+        let keys = keys.and_then(|mut jwt| jwt.texts("jwt_validation_pub_keys"));
+        keys.is_ok_and(|keys| !keys.is_empty())
     };
     let is_open = |it: &mut Authorization| it.assertions.is_empty() && !has_own_keys(it);
     if authorization.take_if(is_open).is_some() {
@@ -281,5 +286,11 @@ pub(super) fn ignore_unusable(it: &mut Reader<'_>) {
             "auto_config.authorization has no effect: without claim_assertions it would admit \
              every customer of the issuer",
         );
+    }
+    if let Some(name) = authorization.as_ref().and_then(|it| it.empty_condition) {
+        *authorization = None;
+        report.warn(format!(
+            "auto_config.authorization has no effect: {name} is empty; give it a value, or remove it"
+        ));
     }
 }

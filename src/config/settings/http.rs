@@ -30,12 +30,13 @@ settings! {
     "http_config.response_headers" => http.response_headers = |it| it.map(header);
 
     /// API path prefixes to block, such as /v1/agent/self.
-    "http_config.block_endpoints" => http.block_endpoints = |it| it.list(path_prefix);
+    "http_config.block_endpoints" => http.block_endpoints = |it| it.list(path_prefix),
+        weaker_if_empty;
 
     /// Networks whose clients may write through the API, such as 127.0.0.0/8. Other clients, and
     /// those of unix sockets, may only read. By default, all clients may write.
     "http_config.allow_write_http_from" => http.allow_write_from = |it| it.list(network),
-        flag("allow-write-http-from");
+        flag("allow-write-http-from"), weaker_if_empty;
 
     /// Answer requests with ?cached from the agent's cache.
     "http_config.use_cache" => http.use_cache, default("true");
@@ -68,14 +69,15 @@ settings! {
     "discovery_max_stale" => http.discovery_max_stale, default("0s");
 
     /// Owner of the API's unix sockets: a name or an id.
-    "unix_sockets.user" => unix_sockets.user;
+    "unix_sockets.user" => unix_sockets.user, weaker_if_empty;
 
     /// Group of the API's unix sockets: a name or an id.
-    "unix_sockets.group" => unix_sockets.group;
+    "unix_sockets.group" => unix_sockets.group, weaker_if_empty;
 
     /// Permissions of the API's unix sockets, as octal digits such as 0660.
     "unix_sockets.mode" => unix_sockets.mode = |it| it.parse(mode),
-        written_as_string, show(|c| json!(c.unix_sockets.mode.map(|mode| format!("{mode:04o}"))));
+        written_as_string, show(|c| json!(c.unix_sockets.mode.map(|mode| format!("{mode:04o}")))),
+        weaker_if_empty;
 }
 
 /// Returns whether to serve the built-in web page. Setting `ui_config.dir` also enables the page,

@@ -43,7 +43,8 @@ settings! {
     /// `quorate keygen` creates one. Set it in a file, because flags are visible in `ps`. It can be
     /// changed while the cluster runs, with `quorate keyring` or with encrypt_accept. Turning
     /// encryption on or off needs a restart.
-    "encrypt" => encrypt = |it| it.parse(GossipKey::parse), flag("encrypt"), secret, reloaded;
+    "encrypt" => encrypt = |it| it.parse(GossipKey::parse), flag("encrypt"), secret, reloaded,
+        weaker_if_empty;
 
     /// Up to 8 additional keys, used only to decrypt. To rotate keys, add the new key here on all
     /// members, then swap it with the old key in encrypt.

@@ -71,7 +71,7 @@ mod tls;
 mod unsupported;
 mod wan;
 
-pub(crate) use setting::Verdict;
+pub(crate) use setting::{Empty, Verdict};
 pub use setting::{Group, Kind, Setting};
 
 use super::machine::Machine;
@@ -184,6 +184,7 @@ pub(super) fn read(
     secret::check(&mut reader);
     enrolment::check(&mut reader);
     acl::check(&mut reader);
+    acl::check_empty_secrets(&mut reader);
     addresses::check(&mut reader);
     Some(reader.config)
 }

@@ -3,24 +3,26 @@
 use serde_json::Value;
 
 use super::Kind;
-use super::field::Field;
+use super::field::{Field, Plain as _};
 use super::reader::Reader;
 use crate::acl::DefaultPolicy;
+use crate::config::secret::SecretCommand;
 use crate::config::{ConfigError, Mode, mask};
 use crate::tls::ClusterSecret;
 
 settings! {
     /// On servers: the file from `quorate secure-join init`. It turns on mutual TLS, gossip
     /// encryption, default deny and join tokens. It is read at the start.
-    "secure_join.secret_file" => secret.file, flag("secret-file");
+    "secure_join.secret_file" => secret.file, flag("secret-file"), never_empty;
 
     /// Instead of secret_file: a program and its arguments. It prints that file, such as from a
     /// secret store.
-    "secure_join.secret_command" => secret.command;
+    "secure_join.secret_command" => secret.command = |it| Vec::read(it).map(SecretCommand),
+        never_empty;
 
     /// Instead of secret_file: the text of that file.
     "secure_join.secret" => secret.content = |it| it.parse(|text| ClusterSecret::parse(text.as_bytes())),
-        secret;
+        secret, never_empty;
 }
 
 impl Field for ClusterSecret {
@@ -28,6 +30,14 @@ impl Field for ClusterSecret {
 
     fn show(&self) -> Value {
         mask::HIDDEN.into()
+    }
+}
+
+impl Field for SecretCommand {
+    const KIND: Kind = Kind::List;
+
+    fn show(&self) -> Value {
+        (!self.0.is_empty()).then(|| self.0.clone()).into()
     }
 }
 

@@ -55,6 +55,18 @@ pub(crate) enum Verdict {
     Refused(&'static str),
 }
 
+/// What an empty string or list means for a setting. Templates write one for an unset variable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Empty {
+    /// Whatever the setting's parser makes of it.
+    Harmless,
+    /// It counts as absent, as in Consul, but with a warning, because the agent is then less
+    /// protected. It must not replace a value.
+    Weakens,
+    /// It is an error.
+    Refused,
+}
+
 /// The broad subject of a setting. [`Setting::heading`] divides some groups further.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
@@ -132,6 +144,7 @@ pub struct Setting {
     /// Whether a value of zero selects the default, as in Consul. Generated configuration files
     /// often contain such zeros.
     pub(crate) zero_is_default: bool,
+    pub(crate) empty: Empty,
     /// Whether the value may contain nested blocks. If true, a list setting such as `services`
     /// takes blocks as its elements, and a setting that is not a list accepts any value.
     ///
@@ -166,6 +179,7 @@ pub(super) const fn row(key: &'static str, kind: Kind, verdict: Verdict) -> Sett
         enabled_by: None,
         dev: None,
         zero_is_default: false,
+        empty: Empty::Harmless,
         is_nested: false,
         show: None,
         differs: |_, _| false,
@@ -201,6 +215,16 @@ impl Setting {
 
     pub(super) const fn zero_is_default(mut self) -> Self {
         self.zero_is_default = true;
+        self
+    }
+
+    pub(super) const fn never_empty(mut self) -> Self {
+        self.empty = Empty::Refused;
+        self
+    }
+
+    pub(super) const fn weaker_if_empty(mut self) -> Self {
+        self.empty = Empty::Weakens;
         self
     }
 

@@ -6,21 +6,23 @@ use crate::tls::{self, MinVersion};
 
 settings! {
     /// PEM file with the CA certificates that other agents' certificates must be signed by.
-    "tls.defaults.ca_file" => tls.defaults.ca_file, was(&["ca_file"]), reloaded;
+    "tls.defaults.ca_file" => tls.defaults.ca_file, was(&["ca_file"]), reloaded, weaker_if_empty;
 
     /// Directory of CA certificate files, used if ca_file is not set.
-    "tls.defaults.ca_path" => tls_extras.defaults_ca_path, was(&["ca_path"]), reloaded;
+    "tls.defaults.ca_path" => tls_extras.defaults_ca_path, was(&["ca_path"]), reloaded,
+        weaker_if_empty;
 
     /// PEM file with this agent's certificate, followed by intermediate certificates if there are
     /// any. `quorate tls` creates one.
-    "tls.defaults.cert_file" => tls.defaults.cert_file, was(&["cert_file"]), reloaded;
+    "tls.defaults.cert_file" => tls.defaults.cert_file, was(&["cert_file"]), reloaded,
+        weaker_if_empty;
 
     /// PEM file with the unencrypted key of cert_file.
-    "tls.defaults.key_file" => tls.defaults.key_file, was(&["key_file"]), reloaded;
+    "tls.defaults.key_file" => tls.defaults.key_file, was(&["key_file"]), reloaded, weaker_if_empty;
 
     /// Minimum TLS version: TLSv1_2 or TLSv1_3.
     "tls.defaults.tls_min_version" => tls.defaults.min_version = |it| it.parse(min_version),
-        default("TLSv1_2"), was(&["tls_min_version"]), reloaded;
+        default("TLSv1_2"), was(&["tls_min_version"]), reloaded, weaker_if_empty;
 
     /// On the server port, accept only TLS connections with a certificate signed by the CA. Needs
     /// ca_file, cert_file and key_file. If false, a server with a certificate accepts connections
@@ -40,10 +42,10 @@ settings! {
         default("false"), reloaded;
 
     /// Overrides tls.defaults.ca_file for the server port.
-    "tls.internal_rpc.ca_file" => tls.internal_rpc.ca_file, reloaded;
+    "tls.internal_rpc.ca_file" => tls.internal_rpc.ca_file, reloaded, never_empty;
 
     /// Overrides tls.defaults.ca_path for the server port.
-    "tls.internal_rpc.ca_path" => tls_extras.internal_rpc_ca_path, reloaded;
+    "tls.internal_rpc.ca_path" => tls_extras.internal_rpc_ca_path, reloaded, never_empty;
 
     /// Overrides tls.defaults.cert_file for the server port.
     "tls.internal_rpc.cert_file" => tls.internal_rpc.cert_file, reloaded;
@@ -53,7 +55,7 @@ settings! {
 
     /// Overrides tls.defaults.tls_min_version for the server port.
     "tls.internal_rpc.tls_min_version" => tls.internal_rpc.min_version = |it| it.parse(min_version),
-        reloaded;
+        reloaded, weaker_if_empty;
 
     /// Overrides tls.defaults.verify_incoming for the server port.
     "tls.internal_rpc.verify_incoming" => tls.internal_rpc.verify_incoming,
@@ -68,10 +70,10 @@ settings! {
 
     /// Overrides tls.defaults.ca_file for the HTTPS API: the CA certificates that clients'
     /// certificates must be signed by.
-    "tls.https.ca_file" => tls_extras.https.ca_file, reloaded;
+    "tls.https.ca_file" => tls_extras.https.ca_file, reloaded, never_empty;
 
     /// Overrides tls.defaults.ca_path for the HTTPS API.
-    "tls.https.ca_path" => tls_extras.https_ca_path, reloaded;
+    "tls.https.ca_path" => tls_extras.https_ca_path, reloaded, never_empty;
 
     /// Overrides tls.defaults.cert_file for the HTTPS API. If neither is set, ports.https stays
     /// closed.
@@ -82,7 +84,7 @@ settings! {
 
     /// Overrides tls.defaults.tls_min_version for the HTTPS API.
     "tls.https.tls_min_version" => tls_extras.https.min_version = |it| it.parse(min_version),
-        reloaded;
+        reloaded, weaker_if_empty;
 
     /// Accept only API clients with a certificate signed by the CA. Defaults to
     /// tls.defaults.verify_incoming.

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod elsewhere;
+mod empty;
 mod examples;
 mod flags;
 mod founding;

@@ -24,7 +24,7 @@ fn empty_command_line_gives_defaults() {
             "gossip_interval": "200ms", "gossip_nodes": 3, "retransmit_mult": 4
         },
         "secure_join": {
-            "secret_file": null, "secret_command": [], "secret": null, "ca_digest": "",
+            "secret_file": null, "secret_command": null, "secret": null, "ca_digest": null,
             "enabled": false, "platform": null, "audience": null, "kubernetes_token_file": null,
             "azure_client_id": null, "aws_instance_role": false,
             "token": null, "token_file": null, "allow_tokens": false, "rules": [], "certificate_ttl": null

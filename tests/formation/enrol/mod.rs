@@ -5,6 +5,7 @@ mod azure;
 mod consul;
 mod damage;
 mod life;
+mod mistakes;
 mod platforms;
 mod rights;
 pub(super) mod secret;
