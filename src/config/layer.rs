@@ -17,6 +17,7 @@ use super::place::Place;
 use super::report::Report;
 use super::settings::{self, Empty, Kind, Setting};
 use super::syntax::{Entry, Tree};
+use crate::types::{holds_cluster_secret, is_secret};
 
 /// Maximum number of values in all configuration files and flags combined. Values are merged one at
 /// a time, so an unlimited number could make loading slow. The limit is far higher than the number
@@ -111,6 +112,16 @@ impl<'r> Layers<'r> {
     pub(super) fn add_value(&mut self, setting: &'static Setting, tree: Tree, place: &Place) {
         if is_blank(&tree) && self.refuses_empty(setting, &tree, place) {
             return;
+        }
+        if setting.is_used() && !setting.is_secret && misplaces_secret(setting.key, &tree) {
+            return self.report.error(ConfigError::Value {
+                place: place.to_string(),
+                key: setting.key,
+                value: mask::HIDDEN.to_owned(),
+                why: "holds a secret, which would be shown; put the secret into a file and give \
+                      its path, or use the setting for its text"
+                    .to_owned(),
+            });
         }
         let is_zero = match &tree {
             Tree::Text(text) => super::parse_duration(text).is_ok_and(|time| time.is_zero()),
@@ -242,6 +253,27 @@ fn is_blank(tree: &Tree) -> bool {
     match tree {
         Tree::Text(text) => text.trim().is_empty(),
         Tree::List(items) => items.iter().all(|(_, item)| is_blank(item)),
+        _ => false,
+    }
+}
+
+/// Whether the value of the setting or field `name` holds a secret that does not belong there. Logs
+/// and the API show such values.
+fn misplaces_secret(name: &str, tree: &Tree) -> bool {
+    let is_path = ["_file", "_path", "_command"]
+        .iter()
+        .any(|it| name.ends_with(it));
+    match tree {
+        Tree::Text(text) if is_path => is_secret(text),
+        Tree::Text(text) => holds_cluster_secret(text),
+        // The arguments of a command are no paths, and may well be keys.
+        Tree::List(items) => items
+            .iter()
+            .enumerate()
+            .any(|(at, (_, item))| misplaces_secret(if at == 0 { name } else { "" }, item)),
+        Tree::Block(entries) => entries
+            .iter()
+            .any(|it| misplaces_secret(&it.key, &it.value)),
         _ => false,
     }
 }

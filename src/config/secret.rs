@@ -18,9 +18,26 @@ pub(crate) struct SecretConfig {
     pub(crate) content: Option<ClusterSecret>,
 }
 
-/// A program and its arguments.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// A program and its arguments, which may hold the credentials of a secret store.
+#[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct SecretCommand(pub(crate) Vec<String>);
+
+impl SecretCommand {
+    /// The program. It is hidden too if it looks like a whole command line.
+    pub(crate) fn shown(&self) -> &str {
+        let program = self
+            .0
+            .first()
+            .filter(|it| !it.contains([' ', '\t', '\n', '=']));
+        program.map_or(super::mask::HIDDEN, String::as_str)
+    }
+}
+
+impl fmt::Debug for SecretCommand {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SecretCommand(hidden)")
+    }
+}
 
 impl SecretConfig {
     pub(crate) fn is_set(&self) -> bool {

@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 
 /// Lets scanners for secrets recognise a token, and leaves room for another format.
-const PREFIX: &str = "quorate-join-1.";
+pub(super) const PREFIX: &str = "quorate-join-1.";
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct JoinTokenText {

@@ -48,7 +48,8 @@ pub(super) async fn load(mut config: AgentConfig) -> Result<AgentConfig, AgentEr
     } else if let [program, arguments @ ..] = &config.secret.command.0[..] {
         let output = timeout(COMMAND_TIMEOUT, Box::pin(output_of(program, arguments))).await;
         let secret = output.unwrap_or_else(|_| Err("it did not end within a minute".to_owned()));
-        let failed = |why: String| format!("run secure_join.secret_command {program}: {why}");
+        let shown = config.secret.command.shown();
+        let failed = |why: String| format!("run secure_join.secret_command {shown}: {why}");
         config.secret.content = Some(secret.map_err(failed).map_err(AgentError::Enrolment)?);
     }
     if let Some(secret) = &config.secret.content {

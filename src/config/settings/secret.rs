@@ -37,7 +37,11 @@ impl Field for SecretCommand {
     const KIND: Kind = Kind::List;
 
     fn show(&self) -> Value {
-        (!self.0.is_empty()).then(|| self.0.clone()).into()
+        let arguments = self.0.iter().skip(1).map(|_| mask::HIDDEN);
+        let words = std::iter::once(self.shown()).chain(arguments);
+        (!self.0.is_empty())
+            .then(|| words.collect::<Value>())
+            .into()
     }
 }
 

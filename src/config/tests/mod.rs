@@ -8,6 +8,7 @@ mod flags;
 mod founding;
 pub(crate) mod generated;
 mod gossip_keys;
+mod misplaced;
 mod mistakes;
 mod pages;
 mod services;

@@ -36,3 +36,71 @@ async fn empty_name_creates_no_join_token_for_all_names() {
         assert_eq!(output.code, Some(1), "{flag}");
     }
 }
+
+#[tokio::test]
+async fn no_command_quotes_a_secret_that_stands_for_a_path() {
+    let world = World::new();
+    let (path, _) = init(&world, "cluster.secret").await;
+    let file = std::fs::read_to_string(path).unwrap();
+    let parts: Value = serde_json::from_str(&file).unwrap();
+    let part = |name: &str| parts["active"][name].as_str().unwrap();
+    let ca_key = part("ca_key").lines().nth(2).unwrap();
+    let token = format!(
+        "quorate-join-1.{}.{}",
+        BASE64.encode([7; 32]),
+        BASE64.encode([8; 32])
+    );
+    let short_keys = [GOSSIP_KEY, "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3"];
+    let long = [
+        ca_key,
+        part("gossip_key"),
+        part("management_token"),
+        part("server_token"),
+        &token[15..40],
+    ];
+    let hidden = [long.as_slice(), &short_keys].concat();
+    let addr = env(
+        "CONSUL_HTTP_ADDR",
+        &format!("https://{}:8501", world.addr(1)),
+    );
+    let agent = world.flags(1).join(" ");
+    let mut quoting = Vec::new();
+    for line in [
+        "%",
+        "secure-join show ca %",
+        "secure-join show % -",
+        "secure-join rotate add %",
+        "validate %",
+        "members -token-file=%",
+        "members -ca-file=%",
+        "members",
+        "snapshot inspect %",
+        "kv put a @%",
+        "agent %",
+        "agent -config-file=%",
+        &format!("{agent} -server -secret-file=%"),
+        "config explain -dev -join-token-file=%",
+    ] {
+        for secret in [
+            &file,
+            &token,
+            part("gossip_key"),
+            short_keys[0],
+            short_keys[1],
+        ] {
+            let words: Vec<_> = line
+                .split_whitespace()
+                .map(|it| it.replace('%', secret))
+                .collect();
+            let words: Vec<_> = words.iter().map(String::as_str).collect();
+            let variables = [addr.clone(), env("CONSUL_HTTP_TOKEN_FILE", secret)];
+            let variables = variables[..=usize::from(line == "members")].concat();
+            let output = crate::support::quorate_with(&words, variables).await;
+            let said = output.stdout + &output.stderr;
+            if hidden.iter().any(|it| said.contains(it)) {
+                quoting.push(line.to_owned());
+            }
+        }
+    }
+    assert_eq!(quoting, [""; 0]);
+}
