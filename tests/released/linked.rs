@@ -1,0 +1,162 @@
+//! Two linked datacenters whose servers have one secret file, which version 0.4 added.
+//!
+//! The data are of the servers `s1` to `s3` and the enrolled client `c1` in the primary datacenter,
+//! and of `w1`, the only server of `dc2`. The token in `app-token` reads only the keys under `app/`.
+
+use std::time::UNIX_EPOCH;
+
+use serde_json::Value;
+
+use super::{includes, restore_backup, unpacked};
+use crate::support::{Agent, Clock, World, eventually};
+
+/// The unpacked data, and what the API returned before the agents were stopped.
+struct Stored {
+    world: World,
+    listings: Value,
+    keys: Value,
+    /// The management token.
+    root: String,
+    app_token: String,
+    /// Sets an agent's clock to just after the stop, because certificates and links expire.
+    env: Vec<(String, String)>,
+}
+
+impl Stored {
+    async fn unpack() -> Self {
+        let world = World::new();
+        let listings = unpacked(&world, "d6308a12", "listings.json").await;
+        let read = |name| std::fs::read_to_string(world.path(name)).unwrap();
+        let last_written = world.path("s1/last-seen.record").metadata().unwrap();
+        let [stopped, now] = [
+            last_written.modified().unwrap(),
+            std::time::SystemTime::now(),
+        ]
+        .map(|time| i64::try_from(time.duration_since(UNIX_EPOCH).unwrap().as_secs()).unwrap());
+        Self {
+            listings,
+            keys: serde_json::from_str(&read("kv.json")).unwrap(),
+            root: read("token").trim().to_owned(),
+            app_token: read("app-token").trim().to_owned(),
+            env: Clock::new(&world).env(stopped + 10 - now),
+            world,
+        }
+    }
+
+    /// Starts the node `name` with its data, at the n-th address.
+    fn agent(&self, n: u8, name: &str, more: &[String]) -> Agent {
+        let mut flags = self.world.flags(n);
+        flags.retain(|flag| !flag.starts_with("-node=") && !flag.starts_with("-data-dir="));
+        flags.push(format!("-node={name}"));
+        flags.push(format!("-data-dir={}", self.world.path(name).display()));
+        flags.extend_from_slice(more);
+        Agent::start_with(self.world.addr(n), flags, self.env.clone())
+    }
+
+    fn server(&self, n: u8, name: &str, more: &[&str]) -> Agent {
+        let secret = self.world.path("cluster.secret").display().to_string();
+        let settings =
+            format!("-hcl=primary_datacenter = \"dc1\" secure_join {{ secret_file = {secret:?} }}");
+        let flags = ["-server", &settings]
+            .into_iter()
+            .chain(more.iter().copied());
+        self.agent(n, name, &flags.map(str::to_owned).collect::<Vec<_>>())
+    }
+
+    /// Starts the three servers and the client of the primary datacenter.
+    fn primary(&self) -> [Agent; 4] {
+        let list = self.world.list(1..=3);
+        let mut flags = vec!["-bootstrap-expect=3", "-encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="];
+        flags.extend(list.iter().map(String::as_str));
+        let [a, b, c] = [1, 2, 3].map(|n| self.server(n, &format!("s{n}"), &flags));
+        let token = self.world.path("join-token");
+        let client = [list, vec![format!("-join-token-file={}", token.display())]].concat();
+        [a, b, c, self.agent(4, "c1", &client)]
+    }
+
+    async fn get(&self, agent: &Agent, path: &str) -> Value {
+        let separator = if path.contains('?') { '&' } else { '?' };
+        let path = format!("/v1/{path}{separator}token={}", self.root);
+        agent.get_json(&path).await
+    }
+
+    /// Checks that an agent takes a write and gives the recorded responses.
+    async fn assert_serves(&self, agent: &Agent, is_client: bool) {
+        let written = format!("after-the-upgrade?token={}", self.root);
+        agent.write(&written, "x").await;
+        let mut keys = self.get(agent, "kv/?recurse").await;
+        let rows = keys.as_array_mut().unwrap();
+        rows.retain(|row| row["Key"] != "after-the-upgrade");
+        assert!(includes(&keys, &self.keys), "{keys:#}");
+        for (path, before) in self.listings.as_object().unwrap() {
+            if is_client || !path.starts_with("agent/") {
+                let now = self.get(agent, path).await;
+                assert!(includes(&now, before), "{path}: {now:#}\nwas {before:#}");
+            }
+        }
+        for (key, expected) in [("app/x", 200), ("k/1", 403)] {
+            let (status, _) = agent
+                .get(&format!("/v1/kv/{key}?token={}", self.app_token))
+                .await;
+            assert_eq!(status, expected, "{key} at {}", agent.addr());
+        }
+    }
+
+    /// Waits until the application's token reads its key in `dc2` through this agent.
+    async fn reaches_dc2(&self, agent: &Agent) {
+        let path = format!("/v1/kv/app/there?dc=dc2&raw&token={}", self.app_token);
+        eventually("dc2 answers", || async {
+            (agent.try_get(&path).await? == (200, "2".to_owned())).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn data_directories_of_version_0_4_open_whole() {
+    let stored = Stored::unpack().await;
+    let mut second = stored.server(5, "w1", &["-bootstrap", "-datacenter=dc2"]);
+    // The primary is down, so only the stored copy of the token can allow this.
+    stored.reaches_dc2(&second).await;
+    let mut agents = stored.primary();
+    for is_restart in [false, true] {
+        for agent in agents
+            .iter_mut()
+            .chain([&mut second])
+            .filter(|_| is_restart)
+        {
+            agent.kill().await;
+            agent.restart();
+        }
+        for (at, agent) in agents.iter().enumerate() {
+            stored.assert_serves(agent, at == 3).await;
+        }
+        assert_eq!(agents[3].get("/v1/agent/self").await.0, 403);
+        if !is_restart {
+            // The join token is spent, so the client has used what its enrolment stored.
+            let tokens = stored.get(&agents[0], "secure-join/tokens").await;
+            assert_eq!(tokens, Value::Array(Vec::new()));
+            // The link is stored, but with the addresses that the servers had then.
+            for (server, other) in [(&agents[0], "\"w1.dc2\""), (&second, "\"s1.dc1\"")] {
+                let members = stored.get(server, "agent/members?wan=1").await;
+                assert!(members.to_string().contains(other), "{members:#}");
+            }
+            let join = format!(
+                "/v1/agent/join/{}?wan=1&token={}",
+                second.addr(),
+                stored.root
+            );
+            assert_eq!(agents[0].put(&join, "").await, (200, String::new()));
+        }
+        stored.reaches_dc2(&agents[3]).await;
+    }
+}
+
+#[tokio::test]
+async fn backup_of_version_0_4_restores_whole() {
+    let stored = Stored::unpack().await;
+    let default = format!("-hcl=acl {{ tokens {{ default = {:?} }} }}", stored.root);
+    let server = stored.server(9, "new", &["-bootstrap", &default]);
+    restore_backup(&stored.world, &server).await;
+    stored.assert_serves(&server, false).await;
+}
