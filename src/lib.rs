@@ -1,10 +1,15 @@
 //! Quorate joins machines into one cluster, and serves the cluster's nodes, services and keys over
 //! Consul's API.
 
+// The hidden modules are internal. They stay public for released programs, and get no new public
+// items (ADR 48).
+
 mod acl;
 pub mod agent;
 mod api;
+#[doc(hidden)]
 pub mod autopilot;
+#[doc(hidden)]
 pub mod bootstrap;
 pub mod cli;
 pub mod config;
@@ -15,13 +20,18 @@ pub mod docs;
 mod enrol;
 #[cfg(test)]
 mod formats;
+#[doc(hidden)]
 pub mod gossip;
 pub mod host;
 pub mod http;
+#[doc(hidden)]
 pub mod join;
 mod login;
+#[doc(hidden)]
 pub mod peers;
+#[doc(hidden)]
 pub mod raft;
+#[doc(hidden)]
 pub mod rpc;
 pub mod services;
 pub mod state;
