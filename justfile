@@ -33,16 +33,16 @@ walk RUNS="20":
     cargo build --release --bin quorate
     tests/walk.sh "${CARGO_TARGET_DIR:-target}/release/quorate" {{RUNS}}
 
-# Upgrade three servers and a client of a release one at a time, while a client writes: just upgrade [c5d092a]
-upgrade COMMIT="b9d64a6a":
-    QUORATE_RELEASED="$(tests/released/build {{COMMIT}})" cargo test {{small}} --test main released::upgrade -- --ignored --nocapture
+# Upgrade three servers and a client of a release one at a time, while a client writes: just upgrade [c5d092a | 286fcc0e | b9d64a6a]
+upgrade COMMIT="d6308a12":
+    QUORATE_RELEASED="$(tests/released/build {{COMMIT}})" cargo test {{small}} --test main -- --ignored --nocapture --test-threads=1 released::upgrade {{ if COMMIT == "286fcc0e" { "released::acl" } else { "" } }}
 
 # Compare the public items of both crates with the lists in tests/released/public-api; `--update` lists the new ones. Needs Python 3.10.
 public-api *ARGS:
     tests/released/public-api/check {{small}} {{ARGS}}
 
 # Check that programs written for a released commit compile with the current providers; needs `cargo install cargo-semver-checks`.
-semver COMMIT="b9d64a6a":
+semver COMMIT="d6308a12":
     cargo semver-checks --package quorate-providers --baseline-rev {{COMMIT}} --release-type minor --only-explicit-features --features conformance
 
 # Test network cuts, in separate network namespaces, and the owners of files; needs root and `ip`.
@@ -82,7 +82,7 @@ nomad:
 browser *ARGS:
     cargo test -p quorate-browser -- --test-threads=1 --nocapture {{ARGS}}
 
-# Run gossip between fifty agents in simulated time with many seeds, and print the figures of gossip.md.
+# Run gossip between 50 and between 150 agents in simulated time with many seeds, and print the figures of gossip.md.
 crowd:
     cargo test --release {{small}} -p quorate --lib crowd -- --ignored --nocapture
 

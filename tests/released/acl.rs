@@ -3,7 +3,7 @@
 use crate::support::{Agent, OURS, World, eventually};
 
 #[tokio::test]
-#[ignore = "takes the program of version 0.2 in QUORATE_RELEASED"]
+#[ignore = "takes the program of version 0.2: just upgrade 286fcc0e"]
 async fn upgrade_keeps_ignoring_tokens_and_default_deny_rejects_old_servers() {
     let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
     let acl = |policy: &str| {
