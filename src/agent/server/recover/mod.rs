@@ -6,7 +6,7 @@
 //! written to disk and then executed in idempotent [`Step`]s. A crash does no harm, because the
 //! agent completes an unfinished recovery at startup.
 //!
-//! [`majorities_meet`](crate::autopilot::majorities_meet) decides whether the cluster keeps its id;
+//! `autopilot::majorities_meet` decides whether the cluster keeps its id;
 //! see [ADR 12](crate::docs::adr::adr_0012_recovery).
 
 mod backup;
