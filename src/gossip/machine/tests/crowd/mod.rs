@@ -15,7 +15,7 @@ use rand::rngs::StdRng;
 use super::*;
 use crate::gossip::testing::says;
 use crate::gossip::wire::Message;
-use crate::types::NodeId;
+use crate::types::{NodeId, Role};
 use accusations::Leak;
 use stream::StreamId;
 
@@ -48,7 +48,7 @@ struct Agent {
     wake: Instant,
     /// What arrived while the process was paused.
     waiting: Vec<Event>,
-    sees: BTreeMap<NodeId, MemberStatus>,
+    sees: Roster,
 }
 
 #[derive(Debug)]
@@ -68,6 +68,8 @@ struct Change {
 struct Crowd {
     now: Instant,
     agents: BTreeMap<u16, Agent>,
+    /// When each agent wants to be woken.
+    wakes: BTreeSet<(Instant, u16)>,
     events: BTreeMap<(Instant, u64), Event>,
     last_event: u64,
     open: BTreeSet<StreamId>,
@@ -86,11 +88,11 @@ fn number(node_id: NodeId) -> u16 {
 }
 
 impl Crowd {
-    /// A cluster whose members all know each other and have no news left to spread.
-    fn of(count: u16, seed: u64) -> Self {
-        let mut crowd = Self {
+    fn empty(seed: u64) -> Self {
+        Self {
             now: Instant::now(),
             agents: BTreeMap::new(),
+            wakes: BTreeSet::new(),
             events: BTreeMap::new(),
             last_event: 0,
             open: BTreeSet::new(),
@@ -100,9 +102,14 @@ impl Crowd {
             leak: Leak::Nothing,
             distance: |_, _| Duration::ZERO,
             changes: Vec::new(),
-        };
+        }
+    }
+
+    /// A cluster whose members all know each other and have no news left to spread.
+    fn of(count: u16, seed: u64) -> Self {
+        let mut crowd = Self::empty(seed);
         for n in 1..=count {
-            crowd.start(n);
+            crowd.start(n, Role::Client);
             crowd.pass(Duration::from_millis(7));
             if n > 1 {
                 let to = crowd.rng.random_range(1..n);
@@ -121,10 +128,13 @@ impl Crowd {
         crowd
     }
 
-    fn start(&mut self, n: u16) {
+    fn start(&mut self, n: u16, role: Role) {
         let rng = StdRng::seed_from_u64(self.rng.random());
         let made = Machine::new(
-            says(&format!("s{n}"), n),
+            Announcement {
+                role,
+                ..says(&format!("s{n}"), n)
+            },
             Encryption::new(None),
             Tuning::default(),
             (rng, self.now),
@@ -134,8 +144,9 @@ impl Crowd {
             life: Life::Runs,
             wake: self.now,
             waiting: Vec::new(),
-            sees: BTreeMap::new(),
+            sees: Roster::default(),
         };
+        self.wakes.insert((agent.wake, n));
         self.agents.insert(n, agent);
     }
 
@@ -144,10 +155,12 @@ impl Crowd {
         let now = self.now;
         let agent = self.agents.get_mut(&n).unwrap();
         let result = step(&mut agent.machine, now);
+        self.wakes.remove(&(agent.wake, n));
         agent.wake = agent.machine.next_wake();
+        self.wakes.insert((agent.wake, n));
         let effects = agent.machine.take_effects();
         if let Some(members) = effects.roster {
-            self.look(n, &members);
+            self.look(n, members);
         }
         for (to, bytes) in effects.datagrams {
             self.send(n, to.port(), bytes);
@@ -158,16 +171,13 @@ impl Crowd {
         result
     }
 
-    fn look(&mut self, by: u16, members: &Roster) {
+    fn look(&mut self, by: u16, members: Roster) {
         let sees = &mut self.agents.get_mut(&by).unwrap().sees;
-        let now_sees: BTreeMap<NodeId, MemberStatus> =
-            members.iter().map(|m| (m.says.node_id, m.status)).collect();
-        let before = std::mem::replace(sees, now_sees);
-        let both: BTreeSet<NodeId> = before.keys().chain(sees.keys()).copied().collect();
-        for id in both {
-            let status = sees.get(&id).copied();
-            if before.get(&id).copied() != status {
-                let about = number(id);
+        let before = std::mem::replace(sees, members);
+        for (old, new) in sees.changes_since(&before) {
+            let status = new.map(|it| it.status);
+            if old.map(|it| it.status) != status {
+                let about = number(old.or(new).unwrap().says.node_id);
                 self.changes.push(Change { by, about, status });
             }
         }
@@ -227,8 +237,8 @@ impl Crowd {
 
     /// Runs the next event, if it is due by `end`.
     fn advance(&mut self, end: Instant) -> bool {
-        let running = self.agents.iter().filter(|(_, a)| a.life == Life::Runs);
-        let wake = running.map(|(n, agent)| (agent.wake, *n)).min();
+        let mut wakes = self.wakes.iter().copied();
+        let wake = wakes.find(|(_, n)| self.agents[n].life == Life::Runs);
         let event = self.events.first_key_value().map(|((at, _), _)| *at);
         match (event, wake) {
             (Some(at), Some((wake, _))) if at <= wake.min(end) => {
@@ -288,6 +298,17 @@ impl Crowd {
         }
     }
 
+    /// Lets an agent leave as the driver does, and ends its process.
+    fn leave(&mut self, n: u16) {
+        let notice = self.step(n, Machine::begin_leave);
+        self.exchange(n, notice.notify.unwrap().port());
+        self.pass(notice.wait);
+        self.step(n, Machine::finish_leave);
+        self.pass(Duration::from_millis(20));
+        self.step(n, Machine::finish_leave);
+        self.end(n, Life::Killed);
+    }
+
     fn running(&self) -> impl Iterator<Item = &Agent> {
         self.agents
             .values()
@@ -301,15 +322,12 @@ impl Crowd {
         let mut others = self
             .running()
             .filter(|a| a.machine.own().gossip_addr != own);
-        others.all(|agent| agent.sees.get(&id) == Some(&status))
+        others.all(|agent| agent.sees.get(id).map(|it| it.status) == Some(status))
     }
 
     fn all_see_all(&self) -> bool {
         let count = self.running().count();
-        self.running().all(|agent| {
-            let alive = |status: &&MemberStatus| **status == MemberStatus::Alive;
-            agent.sees.values().filter(alive).count() == count
-        })
+        self.running().all(|agent| agent.sees.alive() == count)
     }
 
     /// The members that any agent saw as failed, except the given ones.

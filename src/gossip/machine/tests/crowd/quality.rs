@@ -73,13 +73,7 @@ fn leave(seeds: Seeds, loss_percent: u32) -> Figures {
         crowd.loss_percent = loss_percent;
         let leaver = crowd.rng.random_range(1..=CROWD);
         let begin = crowd.now;
-        let notice = crowd.step(leaver, Machine::begin_leave);
-        crowd.exchange(leaver, notice.notify.unwrap().port());
-        crowd.pass(notice.wait);
-        crowd.step(leaver, Machine::finish_leave);
-        crowd.pass(Duration::from_millis(20));
-        crowd.step(leaver, Machine::finish_leave);
-        crowd.end(leaver, Life::Killed);
+        crowd.leave(leaver);
         let seen = |crowd: &Crowd| crowd.all_see(leaver, MemberStatus::Left);
         let told = crowd.until(Duration::from_mins(1), seen);
         assert!(told.is_some(), "seed {seed}: not seen by all");
