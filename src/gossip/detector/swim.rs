@@ -1,7 +1,7 @@
 //! The SWIM protocol: probes, their answers, and gossip of members' states and announcements.
 //!
-//! The member table is the only store of states, and no step here walks it (ADR 44). Only agents
-//! in the table are probed or believed, so members of another cluster never are.
+//! The member table is the only store of states, and no step for another member walks it (ADR 44).
+//! Only agents in the table are probed or believed, so members of another cluster never are.
 
 use std::net::SocketAddr;
 
@@ -379,7 +379,10 @@ impl Swim {
 
     /// Sends news straight to the servers, which must not miss it during a burst.
     fn tell_servers(&mut self, table: &Table, news: &[u8]) {
-        let servers = table.list.servers().filter(|it| !it.is_down());
+        // `List::servers` lacks those that this step has added, which for a new agent are all. This
+        // walk is rare, or comes with an exchange of lists that costs more.
+        let up = table.list.iter().filter(|it| !it.is_down());
+        let servers = up.filter(|it| it.says.server().is_some());
         let servers = servers.map(Entry::identity).take(SERVERS_CONTACTED);
         let own = self.identity();
         for server in servers.filter(|it| *it != own) {
