@@ -3,6 +3,7 @@
 
 mod accusations;
 mod coordinates;
+mod large;
 mod quality;
 mod stream;
 
