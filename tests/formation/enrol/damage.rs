@@ -70,8 +70,10 @@ async fn opening_damages(agent: &mut Agent, dir: &Path) -> Vec<String> {
                 None => fs::remove_file(dir.join(&name)).unwrap(),
             }
             if !restarts(agent).await {
+                // A flipped raft id may still be an id. The error then names the log.
+                let is_damage = how != "removed" && name != "raft-id";
                 assert!(
-                    how == "removed" || agent.log_text().contains(&name),
+                    !is_damage || agent.log_text().contains(&name),
                     "{name} {how}"
                 );
                 continue;
