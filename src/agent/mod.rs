@@ -28,6 +28,8 @@ pub(crate) use common::runtime::as_client;
 pub use lifecycle::Agent;
 #[cfg(test)]
 pub(crate) use lifecycle::dev::DevAgent;
+#[doc(hidden)]
+pub use lifecycle::internals::Internals;
 pub use lifecycle::run::run;
 pub(crate) use lifecycle::run::run_agent;
 pub use running::reload::Reload;

@@ -1,5 +1,6 @@
 //! The handle through which handlers read the cluster's state.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,6 +41,12 @@ pub(crate) struct Reader {
     source: Arc<dyn Source>,
     slots: Slots,
     cache: Arc<Cache>,
+}
+
+impl fmt::Debug for Reader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reader").finish_non_exhaustive()
+    }
 }
 
 impl Reader {

@@ -27,6 +27,7 @@ mod zone;
 pub(crate) use catalog::Backend;
 pub use catalog::{Catalog, Found};
 pub use ports::{DnsError, Ports};
+pub(crate) use responder::answer;
 
 /// Maximum size of a query, in bytes. A name has at most 255 bytes and EDNS options are short, so
 /// real queries are much smaller.

@@ -15,7 +15,7 @@ use super::reverse;
 use super::zone::Zone;
 use super::{Backend, Transport};
 use crate::api::query;
-use crate::config::{DnsCache, DnsConfig};
+use crate::config::{AgentConfig, DnsCache, DnsConfig};
 use crate::types::Datacenter;
 
 /// Answers queries.
@@ -28,6 +28,18 @@ pub(super) struct Responder {
     pub(super) backend: Backend,
     pub(super) cache: DnsCache,
     pub(super) recursors: Recursors,
+}
+
+/// Answers one message for the main domain without a socket, with the size limit of TCP.
+pub(crate) async fn answer(
+    config: &AgentConfig,
+    backend: Backend,
+    message: &[u8],
+) -> Option<Vec<u8>> {
+    let zones = vec![Zone::new(&config.dns.domain, &config.datacenter)?];
+    let mut responder = Responder::new(config.dns.clone(), &config.datacenter, zones, backend);
+    responder.cache = config.dns_cache;
+    responder.respond(message, Transport::Tcp).await
 }
 
 impl Responder {

@@ -44,12 +44,7 @@ pub(crate) fn serve(
             info!(target: "agent", address = %addr, network, "Started DNS server");
         }
     }
-    let host = Arc::clone(&parts.host);
-    let backend = Backend {
-        reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
-        node: parts.config.node_name.to_string(),
-        now_ms: Arc::new(move || host.now_ms()),
-    };
+    let backend = backend(parts, reader);
     let reloads = futures_util::stream::unfold(parts.settings.watch(), |mut settings| async {
         settings.changed().await.ok()?;
         let now = Arc::clone(&settings.borrow_and_update());
@@ -63,6 +58,16 @@ pub(crate) fn serve(
         dns.serve_with(backend, parts.config.dns_cache, reloads, stopping),
     );
     Some(first)
+}
+
+/// What the DNS server reads the catalog with.
+pub(crate) fn backend(parts: &Parts, reader: &Reader) -> Backend {
+    let host = Arc::clone(&parts.host);
+    Backend {
+        reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
+        node: parts.config.node_name.to_string(),
+        now_ms: Arc::new(move || host.now_ms()),
+    }
 }
 
 #[cfg(test)]

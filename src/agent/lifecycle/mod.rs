@@ -5,6 +5,7 @@ mod auto_reload;
 pub(super) mod dev;
 mod gossip;
 mod inherit;
+pub(super) mod internals;
 pub(super) mod run;
 mod secret;
 mod server;
@@ -24,7 +25,7 @@ use crate::agent::common::tasks::Tasks;
 use crate::agent::common::{AgentError, End};
 use crate::agent::running::{Parts, reload};
 use crate::agent::server::rejoin_age;
-use crate::api::ApiCaller;
+use crate::api::{ApiCaller, Reader};
 use crate::config::{AgentConfig, Config};
 use crate::host::{Host, Real};
 use crate::http::{Api, Node};
@@ -35,6 +36,7 @@ pub struct Agent {
     parts: Arc<Parts>,
     tasks: Tasks,
     api: Api,
+    reader: Reader,
     http_addr: Option<SocketAddr>,
     dns_addr: Option<SocketAddr>,
     panics: mpsc::Receiver<String>,

@@ -222,6 +222,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         parts,
         tasks,
         api,
+        reader,
         http_addr,
         dns_addr,
         panics,

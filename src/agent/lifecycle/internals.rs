@@ -1,0 +1,60 @@
+//! What the simulation needs of an agent beyond its API: the ways in that a real agent has through
+//! a DNS port and a signal, and a server's raft node. Nothing here is promised to programs.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+
+use super::Agent;
+use crate::agent::api::dns;
+use crate::agent::running::Parts;
+use crate::agent::running::reload::Reloader;
+use crate::api::Reader;
+use crate::config::AgentConfig;
+use crate::raft::Raft;
+
+/// A handle on a running agent. It keeps the agent's ports open until it is dropped.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct Internals {
+    parts: Arc<Parts>,
+    reader: Reader,
+}
+
+impl Agent {
+    /// For the simulation only.
+    #[doc(hidden)]
+    pub fn internals(&self) -> Internals {
+        Internals {
+            parts: Arc::clone(&self.parts),
+            reader: self.reader.clone(),
+        }
+    }
+}
+
+impl Internals {
+    /// The raft node; `None` on a client.
+    pub fn raft(&self) -> Option<&Raft> {
+        self.parts.raft.as_ref()
+    }
+
+    /// Answers a DNS message as if it had come over TCP, even if no DNS port is open.
+    pub fn answer_dns<'a>(&self, message: &'a [u8]) -> BoxFuture<'a, Option<Vec<u8>>> {
+        let (settings, backend) = (
+            self.parts.settings.now(),
+            dns::backend(&self.parts, &self.reader),
+        );
+        Box::pin(async move { crate::dns::answer(&settings, backend, message).await })
+    }
+
+    /// Reloads these settings, as on SIGHUP.
+    ///
+    /// # Errors
+    /// A file cannot be used. Nothing is applied then.
+    pub fn reload(&self, config: AgentConfig) -> Result<(), String> {
+        self.parts.settings.reload(&Reloader {
+            load: Box::new(move || Ok(config.clone())),
+            set_log_level: Box::new(drop),
+        })
+    }
+}
