@@ -119,7 +119,7 @@ impl Cold {
             self.look_for_leader();
             if self.world.now > all_ms + JOINED_MS {
                 let failure = "not all joined 30 s after all were there and shown";
-                self.world.explain(FAMILY, failure);
+                self.world.explain(failure);
             }
             if story::has_failed() {
                 return None;
@@ -144,7 +144,7 @@ impl Cold {
             self.led_ms = Some(waits);
         } else if waits > LED_MS {
             let failure = "no leader 5 s after enough servers could know each other";
-            self.world.explain(FAMILY, failure);
+            self.world.explain(failure);
         }
     }
 
@@ -273,7 +273,7 @@ fn check_alone(computer: &Computer) {
         (is_ready, "ready"),
         (is_formed, "formed"),
         (knows_leader(computer), "led"),
-        (story::has_joined(name), "joined"),
+        (story::speakers(story::JOINED).contains(name), "joined"),
     ] {
         if is_so {
             story::fail(&format!("{name} says it is {what} and sees only itself"));

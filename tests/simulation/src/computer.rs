@@ -1,34 +1,25 @@
 //! One simulated computer: a disk, an address, and, while it has power, a process that runs an agent
-//! and clients beside it.
+//! and programs beside it.
 
 use std::net::IpAddr;
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use http::{Method, Request};
-use quorate::agent::{Agent, End};
-use quorate::config::{self, AgentConfig};
-use quorate::http::{Api, Node};
-use quorate::types::{NodeId, RaftId, SessionId};
-use serde_json::Value;
-use tokio::runtime::{Builder, Runtime};
-use tokio::time::{Instant, advance, sleep, sleep_until};
+use quorate::http::Node;
+use quorate::raft::{Raft, Status};
+use quorate::types::{ClusterId, SessionId};
+use tokio::time::{Instant, advance, sleep_until};
 
-use crate::clients;
+use crate::checks::Check;
 use crate::clock::Clock;
 use crate::disk::Disk;
-use crate::history::History;
 use crate::host::SimHost;
 use crate::net::Net;
-use crate::security::{APPLICATION, MANAGEMENT, Security};
+use crate::process::{Process, Running, Service, configure};
+use crate::security::{Proof, Security};
 use crate::story;
-
-/// How long the service manager waits before restarting an agent.
-const RESTART_AFTER: Duration = Duration::from_secs(1);
-
-/// The number of writing clients per agent.
-const WRITERS: usize = 2;
+use crate::threads::SerialRuntime;
+use crate::workload::{History, Load, Users};
 
 /// An agent's configuration.
 #[derive(Debug, Clone)]
@@ -60,25 +51,25 @@ pub struct Computer {
     pub clock: Clock,
     /// It runs on a copy of another computer's disk, and must be kept out of the cluster.
     pub is_copy: bool,
-    /// It has had another name.
-    pub is_renamed: bool,
     /// Its scaling group has terminated it, or is about to.
     pub is_terminated: bool,
-    /// Whether clients write and read keys through its agent.
-    pub has_writers: bool,
+    /// It has been told to leave, and has not been started since.
+    pub is_leaving: bool,
+    /// How often its settings have changed. The agent shows this in its node's metadata.
+    pub reloads: u32,
+    /// Which programs use its agent.
+    pub load: Load,
     /// Whether an application registers a service and holds a session at its agent.
     pub has_service: bool,
-    /// The join token that a secured client was given. It works once.
-    pub join_token: Arc<Mutex<Option<String>>>,
-    /// Its number at the platform, if it is a secured client that enrols with that identity.
-    pub instance: Option<usize>,
+    /// What it enrols with, if it is a secured client.
+    pub proof: Proof,
     life: Option<Life>,
     pause: Option<Pause>,
 }
 
 #[derive(Debug)]
 struct Life {
-    runtime: Runtime,
+    runtime: SerialRuntime,
     origin: Instant,
     /// When the process started, plus the time for which the computer was suspended.
     born: u64,
@@ -92,105 +83,6 @@ enum Pause {
     Suspended(u64),
 }
 
-/// The externally visible state of a process.
-#[derive(Clone, Default)]
-pub struct Process(Arc<Mutex<Seen>>);
-
-#[derive(Default)]
-struct Seen {
-    agent: Option<Running>,
-    session: Option<SessionId>,
-}
-
-/// An agent that runs.
-#[derive(Clone)]
-pub struct Running {
-    /// The agent for the operator.
-    pub node: Arc<dyn Node>,
-    /// The agent for the workload.
-    pub application: Arc<dyn Node>,
-    /// When it started.
-    pub started: u64,
-    /// Its node id.
-    pub id: NodeId,
-    /// Its raft id, if it is a server.
-    pub raft_id: Option<RaftId>,
-    /// Whether the application has registered its service. A simulated disk does not keep it.
-    pub has_service: Arc<AtomicBool>,
-    api: Api,
-}
-
-impl std::fmt::Debug for Process {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("process")
-    }
-}
-
-impl Process {
-    /// The agent, while one runs.
-    pub fn agent(&self) -> Option<Running> {
-        self.0.lock().unwrap().agent.clone()
-    }
-
-    /// The session that the application created last.
-    pub fn session(&self) -> Option<SessionId> {
-        self.0.lock().unwrap().session
-    }
-
-    /// Notes a new session of the application, or the end of its session.
-    pub fn set_session(&self, session: Option<SessionId>) {
-        self.0.lock().unwrap().session = session;
-    }
-
-    fn set(&self, agent: Option<&Agent>) {
-        self.0.lock().unwrap().agent = agent.map(|agent| {
-            let says = agent.node().own().says;
-            Running {
-                node: agent.node_with_token(MANAGEMENT),
-                application: agent.node_with_token(APPLICATION),
-                started: story::now(),
-                id: says.node_id,
-                raft_id: says.server().map(|it| it.raft_id),
-                has_service: Arc::default(),
-                api: agent.api(),
-            }
-        });
-    }
-}
-
-impl Running {
-    /// A GET request to the HTTP API. Returns the JSON body, or the status of a refusal.
-    pub async fn get(&self, token: &str, path: &str) -> Result<Value, u16> {
-        self.send(Method::GET, token, path, String::new()).await
-    }
-
-    /// Like [`Self::get`], for a PUT request.
-    pub async fn put(&self, token: &str, path: &str, body: Value) -> Result<Value, u16> {
-        self.send(Method::PUT, token, path, body.to_string()).await
-    }
-
-    /// Like [`Self::get`], for a DELETE request.
-    pub async fn delete(&self, token: &str, path: &str) -> Result<Value, u16> {
-        self.send(Method::DELETE, token, path, String::new()).await
-    }
-
-    async fn send(
-        &self,
-        verb: Method,
-        token: &str,
-        path: &str,
-        body: String,
-    ) -> Result<Value, u16> {
-        let request = Request::builder().method(verb).uri(path);
-        let request = request.header("x-consul-token", token).body(body.into());
-        let response = self.api.send(request.unwrap()).await.unwrap();
-        match response.status().as_u16() {
-            200 => Ok(serde_json::from_slice(response.body()).unwrap_or_default()),
-            status => Err(status),
-        }
-    }
-}
-
 impl Computer {
     /// A computer without power.
     pub fn new(role: Role, ip: IpAddr, disk: Disk) -> Self {
@@ -200,12 +92,12 @@ impl Computer {
             disk,
             clock: Clock::default(),
             is_copy: false,
-            is_renamed: false,
             is_terminated: false,
-            has_writers: true,
+            is_leaving: false,
+            reloads: 0,
+            load: Load::Keys,
             has_service: true,
-            join_token: Arc::default(),
-            instance: None,
+            proof: Proof::default(),
             life: None,
             pause: None,
         }
@@ -233,7 +125,7 @@ impl Computer {
 
     /// Whether an agent runs and is not paused.
     pub fn is_running(&self) -> bool {
-        !self.is_paused() && self.agent().is_some()
+        !self.is_paused() && self.started().is_some()
     }
 
     /// Whether an agent runs and reports that it is ready.
@@ -251,13 +143,68 @@ impl Computer {
         self.life.as_ref()?.process.session()
     }
 
-    /// Calls into the agent inside its runtime, so that its clocks apply.
+    /// When its agent started, while one runs.
+    pub fn started(&self) -> Option<u64> {
+        self.life.as_ref()?.process.with(|agent| agent.started)
+    }
+
+    /// The cluster that its agent is in.
+    pub fn cluster(&self) -> Option<ClusterId> {
+        self.with(|node| node.own().says.cluster)?
+    }
+
+    /// Calls into the agent.
     pub fn with<T>(&self, call: impl FnOnce(&dyn Node) -> T) -> Option<T> {
+        self.inside(|agent| call(&*agent.node))
+    }
+
+    /// Calls into a server's raft node.
+    pub fn with_raft<T>(&self, call: impl FnOnce(&Raft) -> T) -> Option<T> {
+        self.role.expect?;
+        self.inside(|agent| agent.internals.raft().map(call))?
+    }
+
+    /// The status of a server's raft node.
+    pub fn raft_status(&self) -> Option<Status> {
+        self.with_raft(Raft::status)
+    }
+
+    /// Calls into the agent inside its runtime, so that its clocks apply.
+    fn inside<T>(&self, call: impl FnOnce(&Running) -> T) -> Option<T> {
         let life = self.life.as_ref()?;
-        let node = life.process.agent()?.node;
         let _inside = life.runtime.enter();
         self.clock.enter();
-        Some(call(&*node))
+        life.process.with(call)
+    }
+
+    /// Makes its programs send their next requests now.
+    pub fn hurry(&self) {
+        self.life.iter().for_each(|life| life.process.hurry());
+    }
+
+    /// Makes its agent leave, as `leave_on_terminate` does.
+    pub fn leave(&mut self) {
+        (self.is_terminated, self.is_leaving) = (true, true);
+        if let Some(agent) = self.agent() {
+            self.spawn(async move { drop(agent.node.leave(false).await) });
+        }
+    }
+
+    /// Changes its node's metadata, and makes its agent read all settings and files again.
+    pub fn reload(&mut self) {
+        let (Some(agent), Some(life)) = (self.agent(), &self.life) else {
+            return;
+        };
+        self.reloads += 1;
+        let meta = format!("--node-meta=reloads:{}", self.reloads);
+        self.role.words.retain(|it| !it.starts_with("--node-meta"));
+        self.role.words.push(meta);
+        let config = configure(&self.role, self.ip, &self.proof).unwrap();
+        life.process.set_config(config.clone());
+        let reloaded = self.inside(|_| agent.internals.reload(config)).unwrap();
+        Check::ReloadSucceeds.that(reloaded.is_ok() || self.clock.is_wrong(), || {
+            format!("{}: {reloaded:?}", self.role.name)
+        });
     }
 
     /// Runs something in the process, beside the agent.
@@ -267,43 +214,37 @@ impl Computer {
         }
     }
 
-    /// Starts the process.
-    pub fn start(&mut self, net: &Net, history: &History) {
-        let runtime = Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build()
-            .unwrap();
-        let host = SimHost {
-            net: net.clone(),
-            ip: self.ip,
-            disk: self.disk.clone(),
-        };
+    /// Starts the process. `number` is the computer's index in the world.
+    pub fn start(&mut self, number: usize, net: &Net, history: &History) {
+        let runtime = SerialRuntime::new();
         net.power_on(self.ip);
         let process = Process::default();
-        let origin = runtime.block_on(async { Instant::now() });
+        let origin = runtime.run(async { Instant::now() });
         let service = Service {
-            host,
+            host: SimHost {
+                net: net.clone(),
+                ip: self.ip,
+                disk: self.disk.clone(),
+            },
             role: self.role.clone(),
-            join_token: Arc::clone(&self.join_token),
-            instance: self.instance,
+            proof: self.proof.clone(),
             clock: self.clock.clone(),
             is_copy: self.is_copy,
+            users: Users {
+                computer: number,
+                ip: self.ip,
+                load: if self.is_copy { Load::None } else { self.load },
+                has_service: self.has_service && !self.is_copy,
+                has_own_policy: self.is_server() || self.proof.has_own_policy,
+                security: self.role.security.clone(),
+                history: history.clone(),
+            },
         };
         runtime.spawn(service.supervise(process.clone()));
         if let Some(security) = self.role.security.clone().filter(|_| self.is_server()) {
             runtime.spawn(security.set_up(process.clone()));
         }
-        if self.has_service && !self.is_copy {
-            runtime.spawn(clients::serve(process.clone()));
-        }
-        if self.has_writers && !self.is_copy {
-            for writer in 0..WRITERS {
-                let name = format!("{}@{}/{writer}", self.role.name, net.now());
-                runtime.spawn(clients::write(name, process.clone(), history.clone()));
-            }
-            runtime.spawn(clients::read(process.clone(), history.clone()));
-        }
+        self.is_leaving = false;
         self.pause = None;
         self.life = Some(Life {
             runtime,
@@ -321,7 +262,7 @@ impl Computer {
         story::set_speaker(&self.role.name, now);
         self.clock.enter();
         let until = life.origin + Duration::from_millis(now - life.born);
-        life.runtime.block_on(async { sleep_until(until).await });
+        life.runtime.run(async { sleep_until(until).await });
     }
 
     /// Stops the process, like SIGSTOP.
@@ -349,7 +290,7 @@ impl Computer {
         story::set_speaker(&self.role.name, now);
         self.clock.enter();
         let target = life.origin + Duration::from_millis(now - life.born);
-        life.runtime.block_on(async {
+        life.runtime.run(async {
             advance(target.saturating_duration_since(Instant::now())).await;
         });
     }
@@ -366,94 +307,5 @@ impl Computer {
         net.power_off(self.ip);
         self.life = None;
         self.disk.cut_power();
-    }
-}
-
-/// What a service manager needs to run the agent.
-struct Service {
-    host: SimHost,
-    role: Role,
-    join_token: Arc<Mutex<Option<String>>>,
-    instance: Option<usize>,
-    clock: Clock,
-    is_copy: bool,
-}
-
-impl Service {
-    /// Runs an agent and restarts it on failure.
-    async fn supervise(self, process: Process) {
-        let config = loop {
-            match self.configure() {
-                Some(config) => break config,
-                None => sleep(RESTART_AFTER / 4).await,
-            }
-        };
-        loop {
-            let is_excused = || self.is_copy || self.host.disk.is_full() || self.clock.is_wrong();
-            let was_excused = is_excused();
-            let host = Arc::new(self.host.clone());
-            let platform = self.role.security.as_ref().map(|it| it.platform());
-            let io = self.host.discovery(platform.zip(self.instance));
-            match Agent::start_with(host, io, config.clone()).await {
-                Ok(mut agent) => {
-                    process.set(Some(&agent));
-                    let in_use = Arc::downgrade(&process.agent().unwrap().node);
-                    let end = agent.ended().await;
-                    process.set(None);
-                    story::tell(&format!("agent ended: {end:?}"));
-                    agent.stop().await;
-                    // The workload shares the process, and its requests keep the agent's ports open.
-                    while in_use.strong_count() > 0 {
-                        sleep(RESTART_AFTER / 20).await;
-                    }
-                    match end {
-                        End::Left => return,
-                        End::Restart => continue,
-                        _ => {}
-                    }
-                }
-                Err(error) => {
-                    let first: &dyn std::error::Error = &error;
-                    let chain = std::iter::successors(Some(first), |error| error.source());
-                    let chain: Vec<String> = chain.map(ToString::to_string).collect();
-                    let text = format!("{} does not start: {}", self.role.name, chain.join(": "));
-                    if was_excused || is_excused() {
-                        story::tell(&text);
-                    } else {
-                        story::fail(&format!("healing: {text}"));
-                    }
-                }
-            }
-            sleep(RESTART_AFTER).await;
-        }
-    }
-
-    /// The configuration of the agent; `None` while a secured client has no join token.
-    fn configure(&self) -> Option<AgentConfig> {
-        let role = &self.role;
-        let mut words = vec![
-            "agent".to_owned(),
-            format!("--node={}", role.name),
-            format!("--bind={}", self.host.ip),
-            "--http-port=-1".to_owned(),
-            "--dns-port=-1".to_owned(),
-            "--data-dir=simulated".to_owned(),
-        ];
-        words.extend(role.words.iter().cloned());
-        if let Some(expect) = role.expect {
-            words.push("--server".to_owned());
-            words.push(format!("--bootstrap-expect={expect}"));
-            words.extend(role.security.iter().flat_map(|it| it.server_words()));
-        } else if let (Some(security), Some(_)) = (&role.security, self.instance) {
-            words.extend(security.platform_words());
-        } else if let Some(security) = &role.security {
-            let mut token = self.join_token.lock().unwrap();
-            *token = token.take().or_else(|| security.take_join_token());
-            words.extend(Security::client_words(token.as_ref()?));
-        }
-        let matches = config::command().try_get_matches_from(words).unwrap();
-        let (mut config, _warnings) = AgentConfig::load(&matches, |_| Ok(())).unwrap();
-        config.reconnect_timeout = role.reconnect;
-        Some(config)
     }
 }

@@ -20,6 +20,7 @@ use quorate::datadir::DataDir;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
+use crate::coverage::counted;
 use crate::story;
 use debts::Debts;
 use tree::Tree;
@@ -33,6 +34,20 @@ const SLOW_MS: u64 = 100;
 const LOG_BYTES: RangeInclusive<u64> = 4_000..=64_000;
 /// The agent's data directory.
 const DATA: &str = "/data";
+
+counted! {
+    /// What the agent's storage code has met.
+    pub enum DiskEvent {
+        /// A power cut lost or tore unsynced bytes.
+        DataLost,
+        /// A power cut undid a creation, a rename or a removal.
+        NameLost,
+        /// The disk died between two steps of a write.
+        Died,
+        /// The raft log removed a file that a snapshot covers.
+        LogPurged,
+    }
+}
 
 /// A simulated disk. Clones share state.
 #[derive(Debug, Clone)]
@@ -168,6 +183,18 @@ impl Disk {
         self.inner().changes
     }
 
+    /// Runs a command that knows only real files on the data directory of a stopped agent. All that
+    /// the command writes is durable.
+    pub fn with_real_directory(&self, command: impl FnOnce(&Path)) {
+        let (real, mut inner) = (tempfile::tempdir().unwrap(), self.inner());
+        inner.changes += 1;
+        let tree = &mut inner.tree;
+        tree.copy_out(Path::new(DATA), real.path()).unwrap();
+        command(real.path());
+        *tree = Tree::new();
+        tree.copy_in(real.path(), Path::new(DATA)).unwrap();
+    }
+
     /// The records that any power cut would leave, for reading.
     pub fn records(&self) -> DataDir {
         DataDir::on(Arc::new(records::Records(self.clone())))
@@ -175,7 +202,7 @@ impl Disk {
 }
 
 /// Stops a process between two steps of a write.
-#[allow(dead_code, reason = "not every kind of run stops a disk")]
+
 impl Disk {
     /// Arms the disk to die. From the next call whose description contains `from`, `calls` calls
     /// that change or sync something succeed. All later ones fail, until the process ends.

@@ -9,8 +9,10 @@ use std::time::Duration;
 use quorate::types::ClusterId;
 
 use crate::cloud;
-use crate::computer::{Computer, Role, Running};
+use crate::computer::{Computer, Role};
+use crate::process::Running;
 use crate::story;
+use crate::workload::Load;
 use crate::world::World;
 
 /// The indexes of the first servers. The clients follow.
@@ -49,7 +51,7 @@ pub fn run(clients: usize, seed: u64) {
     let is_even = seed.is_multiple_of(2);
     let minutes = if is_even { HEALTHY_MINUTES } else { 1 };
     count(&mut world, "healthy", minutes, HEALTHY_MAX);
-    let Some(old) = cluster(&world.computers[0]) else {
+    let Some(old) = world.computers[0].cluster() else {
         return;
     };
     for at in OLD {
@@ -65,9 +67,9 @@ pub fn run(clients: usize, seed: u64) {
     let led = until(&mut world, "a new leader", STAGE_MS, |it| {
         it.is_ready(&servers)
     });
-    let (new, clients) = (cluster(&world.computers[servers.start]), OLD.end..all.end);
+    let (new, clients) = (world.computers[servers.start].cluster(), OLD.end..all.end);
     let took = until(&mut world, "the clients are back", STAGE_MS, |it| {
-        it.is_ready(&clients) && clients.clone().all(|at| cluster(&it.computers[at]) == new)
+        it.is_ready(&clients) && clients.clone().all(|at| it.computers[at].cluster() == new)
     });
     let calls = world.net.quota(|it| it.calls.len());
     println!(
@@ -87,7 +89,7 @@ fn add(world: &mut World, family: char, is_server: bool) -> usize {
     let ip = world.new_ip();
     let at = world.add(role, ip);
     let computer = &mut world.computers[at];
-    (computer.has_writers, computer.has_service) = (false, false);
+    (computer.load, computer.has_service) = (Load::None, false);
     at
 }
 
@@ -140,8 +142,7 @@ fn name_successor(world: &mut World, old: ClusterId) -> Range<usize> {
         world.see_all(computer.ip, 'y');
     }
     for family in ['x', 'y'] {
-        world.family(family).reasons.clusters_mixed();
-        world.family(family).reasons.server_terminated();
+        world.mix(family);
     }
     new.clone().for_each(|at| world.start(at));
     world.run_until(world.now + 5_000);
@@ -175,10 +176,6 @@ fn until(world: &mut World, what: &str, limit_ms: u64, is_so: impl Fn(&World) ->
     }
     world.tell(what);
     world.now - began
-}
-
-fn cluster(computer: &Computer) -> Option<ClusterId> {
-    computer.with(|node| node.own().says.cluster)?
 }
 
 impl World {

@@ -59,6 +59,24 @@ impl Weather {
         doubled: 0.0,
         slowest_ms: 6,
     };
+
+    /// Whether packets get through on time.
+    pub fn is_calm(self) -> bool {
+        self == Self::CALM
+    }
+
+    /// Whether gossip must find no false failures. The manual has measured that for 10 % loss.
+    pub fn is_tolerable(self) -> bool {
+        self.loss <= 0.1 && self.slowest_ms <= 30
+    }
+
+    fn worse(self, other: Self) -> Self {
+        Self {
+            loss: self.loss.max(other.loss),
+            doubled: self.doubled.max(other.doubled),
+            slowest_ms: self.slowest_ms.max(other.slowest_ms),
+        }
+    }
 }
 
 struct Inner {
@@ -66,6 +84,8 @@ struct Inner {
     sequence: u64,
     rng: StdRng,
     weather: Weather,
+    /// The addresses whose own links are worse than that.
+    bad_links: BTreeMap<IpAddr, Weather>,
     cuts: BTreeSet<(IpAddr, IpAddr, What)>,
     /// The addresses of suspended computers, whose kernels answer nothing.
     suspended: BTreeSet<IpAddr>,
@@ -132,6 +152,7 @@ impl Net {
             sequence: 0,
             rng,
             weather: Weather::CALM,
+            bad_links: BTreeMap::new(),
             cuts: BTreeSet::new(),
             suspended: BTreeSet::new(),
             throttled_until: 0,
@@ -197,14 +218,27 @@ impl Net {
         self.inner().cuts.insert((from, to, what));
     }
 
-    /// Restores all cut links.
-    pub fn heal(&self) {
-        self.inner().cuts.clear();
+    /// Sets the conditions of one computer's link.
+    pub fn set_link(&self, ip: IpAddr, weather: Weather) {
+        self.inner().bad_links.insert(ip, weather);
     }
 
-    /// Whether packets get through on time, where no link is cut.
-    pub fn is_calm(&self) -> bool {
-        self.inner().weather == Weather::CALM
+    /// Restores all cut and bad links.
+    pub fn heal(&self) {
+        let mut inner = self.inner();
+        inner.cuts.clear();
+        inner.bad_links.clear();
+    }
+
+    /// The conditions for the packets of one address, where no link is cut.
+    pub fn weather_at(&self, ip: IpAddr) -> Weather {
+        self.inner().weather_between(ip, ip)
+    }
+
+    /// Whether everything is blocked between two addresses, in both directions.
+    pub fn is_severed(&self, one: IpAddr, other: IpAddr) -> bool {
+        let cuts = &self.inner().cuts;
+        cuts.contains(&(one, other, What::All)) && cuts.contains(&(other, one, What::All))
     }
 
     /// Whether nothing is blocked between two addresses, in either direction.
@@ -296,13 +330,13 @@ impl Net {
     /// Sends a datagram.
     pub fn send(&self, from: SocketAddr, to: SocketAddr, bytes: &[u8]) {
         let mut inner = self.inner();
-        let (loss, doubled) = (inner.weather.loss, inner.weather.doubled);
-        if inner.is_cut(from, to) || inner.rng.random_bool(loss) {
+        let weather = inner.weather_between(from.ip(), to.ip());
+        if inner.is_cut(from, to) || inner.rng.random_bool(weather.loss) {
             return;
         }
-        let copies = 1 + u8::from(inner.rng.random_bool(doubled));
+        let copies = 1 + u8::from(inner.rng.random_bool(weather.doubled));
         for _ in 0..copies {
-            let due = inner.arrival() + inner.travel(from, to, bytes.len());
+            let due = inner.arrival(weather) + inner.travel(from, to, bytes.len());
             let bytes = bytes.to_vec();
             inner.schedule(due, Event::Datagram { from, to, bytes });
         }
@@ -362,10 +396,16 @@ impl Inner {
         cut(What::All) || (is_rpc && cut(What::Rpc)) || self.suspended.contains(&to.ip())
     }
 
+    fn weather_between(&self, from: IpAddr, to: IpAddr) -> Weather {
+        let links = [from, to]
+            .into_iter()
+            .filter_map(|ip| self.bad_links.get(&ip));
+        links.copied().fold(self.weather, Weather::worse)
+    }
+
     /// When something that is sent now arrives.
-    fn arrival(&mut self) -> u64 {
-        let slowest = self.weather.slowest_ms;
-        self.now + TICK_MS + self.rng.random_range(0..=slowest)
+    fn arrival(&mut self, weather: Weather) -> u64 {
+        self.now + TICK_MS + self.rng.random_range(0..=weather.slowest_ms)
     }
 
     /// Counts bytes that leave their /16 network, and returns how much longer they take.

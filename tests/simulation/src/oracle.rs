@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::FutureExt as _;
 use quorate::bootstrap::{Ledger, Seat};
-use quorate::http::{RaftConfiguration, RaftPeer};
-use quorate::types::{Announcement, ClusterId, MemberStatus, RaftId};
+use quorate::raft::Status;
+use quorate::types::{Announcement, ClusterId, MemberStatus};
 
+use crate::checks::Check;
 use crate::computer::Computer;
 use crate::story;
 
@@ -21,8 +21,8 @@ pub struct Oracle {
     /// Each member's term, and the leader of each cluster and term.
     terms: BTreeMap<usize, u64>,
     leaders: BTreeMap<(ClusterId, u64), usize>,
-    /// The leader that each server knew at the last look.
-    followed: BTreeMap<usize, Option<RaftId>>,
+    /// The clusters for which the operator has made a successor.
+    replaced: BTreeSet<ClusterId>,
     /// The disks that have lost a part of their data. Their agents start as new servers.
     wiped: BTreeSet<usize>,
     told: BTreeSet<String>,
@@ -33,18 +33,19 @@ impl Oracle {
     pub fn check(&mut self, computers: &[Computer]) {
         for (at, computer) in computers.iter().enumerate() {
             self.check_disk(at, computer);
-            let peers = configuration(computer).map(|c| c.peers).unwrap_or_default();
-            self.check_peers(computer, &peers);
-            // Reading the term is slow, and it changes only together with the leader.
-            let leader = peers.iter().find(|it| it.is_leader).map(|it| it.raft_id);
-            let is_same = self.followed.insert(at, leader) == Some(leader) && leader.is_some();
-            if computer.is_server()
-                && !computer.is_copy
-                && (!is_same || story::now().is_multiple_of(1_000))
-            {
-                self.check_term(at, computer);
+            if let Some(status) = computer.raft_status() {
+                self.check_peers(computer, &status);
+                if !computer.is_copy {
+                    self.check_term(at, computer, &status);
+                }
             }
         }
+    }
+
+    /// Allows a family one further cluster, which the members of its present one may enter.
+    pub fn replace_cluster(&mut self, family: char) {
+        self.replaced
+            .extend(self.clusters.remove(&family).unwrap_or_default());
     }
 
     /// The computer that led a family's highest term, and that term.
@@ -100,11 +101,13 @@ impl Oracle {
         }
         if let (Some(old), new) = (before.cluster(), now.cluster())
             && new != Some(old)
+            && !self.replaced.contains(&old)
             && !(new.is_none() && (computer.is_copy || self.wiped.remove(&at)))
         {
             self.broken(format!("I1: {name} was in cluster {old} and is in {new:?}"));
         }
-        if let Some(cluster) = now.cluster() {
+        if let Some(cluster) = now.cluster().filter(|it| !self.replaced.contains(it)) {
+            Check::OneClusterPerFamily.count();
             let family = computer.role.family;
             let others: Vec<char> = self
                 .clusters
@@ -126,15 +129,12 @@ impl Oracle {
 
     /// Checks that no member's term decreases and no term has two leaders. Both depend on votes
     /// being persisted before they are sent.
-    fn check_term(&mut self, at: usize, computer: &Computer) {
-        let cluster = self.ledgers.get(&at).and_then(|(_, l)| l.cluster());
-        let stats = cluster.and_then(|_| computer.with(|node| node.own().stats));
-        let raft = stats.as_ref().and_then(|stats| stats.get("raft"));
-        let says = |key| raft.and_then(|raft| raft.get(key)).cloned();
-        let term = says("term").and_then(|term| term.parse::<u64>().ok());
-        let (Some(cluster), Some(term)) = (cluster, term) else {
+    fn check_term(&mut self, at: usize, computer: &Computer, status: &Status) {
+        let Some(cluster) = self.ledgers.get(&at).and_then(|(_, l)| l.cluster()) else {
             return;
         };
+        let term = status.term;
+        Check::TermNeverFalls.count();
         let name = &computer.role.name;
         let before = self.terms.insert(at, term).unwrap_or(0);
         if term < before {
@@ -142,7 +142,8 @@ impl Oracle {
                 "I8: {name} forgot a vote: from term {before} to {term}"
             ));
         }
-        if says("state").is_some_and(|state| state == "Leader") {
+        if status.is_leader() {
+            Check::OneLeaderPerTerm.count();
             let leader = *self.leaders.entry((cluster, term)).or_insert(at);
             if leader != at {
                 self.broken(format!("I8: {name} is the second leader of term {term}"));
@@ -160,15 +161,16 @@ impl Oracle {
         let strangers = members.iter().filter(|member| {
             own.is_some() && member.says.cluster.is_some() && member.says.cluster != own
         });
+        own.inspect(|_| Check::NoMemberOfAnotherCluster.count());
         for member in strangers {
             let other = &member.says.name;
             self.broken(format!("I5: {name} lists {other} of another cluster"));
         }
     }
 
-    fn check_peers(&mut self, computer: &Computer, peers: &[RaftPeer]) {
+    fn check_peers(&mut self, computer: &Computer, status: &Status) {
         let name = &computer.role.name;
-        for peer in peers {
+        for peer in status.peers.iter().map(|it| &it.peer) {
             if !peer.name.starts_with(computer.role.family) {
                 let other = &peer.name;
                 self.broken(format!(
@@ -177,13 +179,6 @@ impl Oracle {
             }
         }
     }
-}
-
-/// The raft configuration as a server has it.
-pub fn configuration(computer: &Computer) -> Option<RaftConfiguration> {
-    computer.role.expect?;
-    let answer = computer.with(|node| node.raft_configuration(true).now_or_never())??;
-    answer.ok()
 }
 
 /// How many members an agent considers alive.

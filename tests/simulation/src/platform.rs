@@ -11,6 +11,8 @@ use crate::clock;
 pub const HOST: &str = "metadata.example";
 /// Machines get these service accounts in turn, so that names pass from one rule to another.
 pub const ACCOUNTS: [&str; 2] = ["web@shop.example", "db@shop.example"];
+/// Machines from this number on have a service account that no rule admits.
+pub const STRANGERS: usize = 1_000_000;
 
 /// The issuer of identity tokens.
 #[derive(Debug)]
@@ -31,12 +33,16 @@ impl Platform {
     pub fn token(&self, instance: usize, audience: &str) -> String {
         let (now, id) = (clock::true_ms() / 1_000, instance.to_string());
         let engine = json!({"project_id": "shop", "instance_id": id, "instance_name": id});
+        let account = match instance {
+            STRANGERS.. => "stranger@shop.example",
+            _ => ACCOUNTS[instance % ACCOUNTS.len()],
+        };
         let claims = json!({
             "iss": "https://accounts.google.com",
             "aud": audience,
             "iat": now,
             "exp": now + 3_600,
-            "email": ACCOUNTS[instance % ACCOUNTS.len()],
+            "email": account,
             "google": {"compute_engine": engine},
         });
         let parts = [json!({"alg": "EdDSA"}), claims].map(|it| BASE64.encode(it.to_string()));

@@ -1,6 +1,8 @@
 //! A season: one run whose agents and faults are all derived from the seed.
 
+mod ambush;
 mod credentials;
+mod endings;
 mod happen;
 mod kinds;
 mod operations;
@@ -13,12 +15,14 @@ use rand::RngExt as _;
 
 use crate::computer::Role;
 use crate::disk::HEALTHY_MS;
-use crate::net::Weather;
+use crate::net::{TICK_MS, Weather};
+use crate::operator::Run;
 use crate::security::Security;
 use crate::world::World;
 use crate::{cloud, story};
-use kinds::{KINDS, Kind};
-use operations::{OPERATIONS, Operation};
+use ambush::Target;
+use kinds::Kind;
+use operations::Operation;
 
 /// The family that has clients, scaling groups and secrets. The other one only has three servers.
 const FAMILY: char = 'x';
@@ -26,11 +30,18 @@ const FAMILY: char = 'x';
 const KINDS_EACH: usize = 7;
 /// Each season picks one of these as the highest number of clients.
 const CLIENTS_MAX: [u32; 8] = [1, 2, 2, 3, 5, 8, 16, 30];
+/// One season in this many has over 64 members instead, from where on gossip has a mode of its own.
+const LARGE_EVERY: u64 = 29;
+/// The operations take turns in a cycle of this many seeds; the rest of them have none. Like
+/// `LARGE_EVERY` it is a prime, so that each operation meets each number of servers.
+const OPERATION_CYCLE: u64 = 23;
 /// How many clients may be added, replaced or wiped.
 const SPARE_TOKENS: usize = 10;
 
 /// How long faults are injected, in milliseconds; half as long if an operation follows.
 const SEASON_MS: u64 = 40_000;
+/// How long the programs are watched at the end, when all is quiet, in milliseconds.
+const QUIET_MS: u64 = 4_000;
 
 /// Each season picks one of these as its disks' maximum sync time, in milliseconds.
 const SLOWEST_MS: [u64; 4] = [4, 4, 60, 300];
@@ -41,7 +52,7 @@ const WORDS: [&str; 4] = [
     "--hcl=raft_trailing_logs = 30",
     "--hcl=autopilot { server_stabilization_time = \"2s\" }",
 ];
-/// How long failed members are kept in seasons with a `LongCut`.
+/// How long failed members are kept in seasons that wait for them to be forgotten.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(10);
 
 /// A scheduled event, usually the end of a fault.
@@ -55,6 +66,7 @@ enum Later {
     Start(usize),
     Terminate(usize),
     EndCopy(usize),
+    EndStranger(usize),
     /// Resumes fault injection after a `Copy`. The pause is needed because the copy's identity
     /// conflict lingers for 10 s.
     CopyForgotten,
@@ -74,6 +86,7 @@ enum Sight {
 /// A season under way.
 #[derive(Debug)]
 pub struct Season {
+    seed: u64,
     world: World,
     later: Vec<(u64, Later)>,
     kinds: Vec<Kind>,
@@ -84,6 +97,8 @@ pub struct Season {
     until: u64,
     had_long_cut: bool,
     had_isolation: bool,
+    /// Whether a fault waits for the first bootstrap.
+    awaits_bootstrap: bool,
     /// The `retry_join` entry of all agents.
     source: &'static str,
     security: Option<Arc<Security>>,
@@ -100,18 +115,30 @@ impl Season {
     /// Creates the scenario for a seed.
     pub fn new(seed: u64) -> Self {
         let mut world = World::new();
-        let mut kinds: Vec<Kind> = KINDS.to_vec();
+        let mut kinds: Vec<Kind> = Kind::ALL.to_vec();
         while kinds.len() > KINDS_EACH {
             kinds.remove(world.rng.random_range(0..kinds.len()));
         }
+        let operation = Operation::ALL
+            .get((seed % OPERATION_CYCLE) as usize)
+            .copied();
         let most = world.choose(&CLIENTS_MAX).unwrap();
-        let clients = world.rng.random_range(most / 2..=most);
-        let operation = world
-            .choose(&OPERATIONS)
-            .filter(|_| world.rng.random_bool(0.5));
-        let is_secured = world.rng.random_bool(0.5);
+        let clients = if seed % LARGE_EVERY == LARGE_EVERY - 1 {
+            kinds.extend([Kind::ScaleOut, Kind::Isolate]);
+            64
+        } else {
+            let least = operation.map_or(0, Operation::clients_needed);
+            world.rng.random_range(most / 2..=most).max(least)
+        };
+        let is_secured =
+            world.rng.random_bool(0.5) || operation.is_some_and(Operation::needs_security);
+        let secure = match operation {
+            Some(Operation::ReplaceCa) => Security::by_hand,
+            _ => Security::new,
+        };
         let has_cloud = kinds.contains(&Kind::Throttle) || world.rng.random_bool(0.2);
         let mut season = Self {
+            seed,
             later: Vec::new(),
             kinds,
             last_wipe: 0,
@@ -120,12 +147,13 @@ impl Season {
             until: SEASON_MS / if operation.is_some() { 2 } else { 1 },
             had_long_cut: false,
             had_isolation: false,
+            awaits_bootstrap: world.rng.random_bool(0.5),
             source: if has_cloud {
                 cloud::JOIN
             } else {
                 "servers.example"
             },
-            security: is_secured.then(|| Security::new(clients as usize + SPARE_TOKENS)),
+            security: is_secured.then(|| secure(clients as usize + SPARE_TOKENS)),
             spare_tokens: SPARE_TOKENS,
             server_image: None,
             client_image: None,
@@ -161,11 +189,17 @@ impl Season {
     fn role(&self, family: char, expect: Option<u32>) -> Role {
         let kind = if expect.is_some() { "s" } else { "c" };
         let words = WORDS.map(str::to_owned).into_iter();
+        let has_dns_cache = self.world.computers.len() % 3 == 2;
+        let words = words.chain([format!(
+            "--hcl=dns_config {{ use_cache = {has_dns_cache} }}"
+        )]);
+        let forgets = self.kinds.contains(&Kind::LongCut)
+            || self.operation == Some(Operation::LetThingsExpire);
         Role {
             name: format!("{family}-{kind}{}", self.world.computers.len()),
             family,
             expect,
-            reconnect: if self.kinds.contains(&Kind::LongCut) {
+            reconnect: if forgets {
                 FORGOTTEN_AFTER
             } else {
                 Duration::from_hours(72)
@@ -212,12 +246,17 @@ impl Season {
         while self.world.now < self.until && !story::has_failed() {
             self.pass_until(self.until);
         }
-        self.calm();
-        if let Some(operation) = self.operation.filter(|_| !story::has_failed()) {
+        self.awaits_bootstrap = false;
+        if let Some(operation) = self.calm().and(self.operation) {
             self.is_operating = true;
-            self.operate(operation);
+            if self.operate(operation).is_some() {
+                operation.count();
+            } else if !story::has_failed() {
+                story::fail(&format!("{operation:?} broke off"));
+            }
             self.calm();
         }
+        self.world.stay_quiet(QUIET_MS);
         self.world.ask_all();
         self.world.healed_ms
     }
@@ -226,35 +265,22 @@ impl Season {
     fn pass_until(&mut self, end: u64) {
         while self.world.now < end && !story::has_failed() {
             let due = self.later.iter().map(|(at, _)| *at).min();
+            let step = if self.awaits_bootstrap {
+                self.world.now + TICK_MS
+            } else {
+                end
+            };
             self.world
-                .run_until(due.unwrap_or(end).min(self.next).min(end));
+                .run_until(due.unwrap_or(end).min(self.next).min(step));
             self.do_due();
+            if self.awaits_bootstrap {
+                self.ambush_bootstrap();
+            }
             if self.world.now >= self.next {
                 self.happen();
                 self.next = self.in_ms(300, 6_000);
             }
         }
-    }
-
-    /// Ends all remaining faults at once, and waits for the recovery.
-    fn calm(&mut self) {
-        if story::has_failed() {
-            return;
-        }
-        self.world.tell("the faults end");
-        for (_, later) in std::mem::take(&mut self.later) {
-            self.end(later);
-        }
-        self.later.clear();
-        self.slowest_ms = *HEALTHY_MS.end();
-        for computer in &self.world.computers {
-            computer.disk.set_write_ms(HEALTHY_MS);
-        }
-        self.world.net.heal();
-        self.world.net.throttle(0);
-        self.world.net.set_weather(Weather::CALM);
-        self.world.update_views();
-        self.world.settle();
     }
 
     fn do_due(&mut self) {
@@ -282,18 +308,21 @@ impl Season {
             Later::Calm => self.world.net.set_weather(Weather::CALM),
             Later::Resume(at) => self.world.computers[at].resume(&self.world.net),
             Later::Start(at) => {
-                if !self.world.computers[at].is_on() {
+                let computer = &self.world.computers[at];
+                if !computer.is_on() && computer.is_member() {
                     self.world.start(at);
                 }
             }
-            Later::Terminate(at) => self.terminate(at),
+            Later::Terminate(at) => self.world.terminate(at),
             Later::EndCopy(at) => {
                 self.world.computers[at].cut_power(&self.world.net);
                 self.later
                     .push((self.world.now + 12_000, Later::CopyForgotten));
             }
+            Later::EndStranger(at) => self.end_stranger(at),
             Later::CopyForgotten | Later::Nothing => {}
             Later::DiskGood(at) => {
+                self.world.computers[at].disk.disarm();
                 self.world.computers[at].disk.set_full(false);
                 self.world.computers[at]
                     .disk
@@ -321,4 +350,54 @@ impl Season {
         }
         self.world.net.set_view(ip, servers);
     }
+}
+
+impl Run for Season {
+    fn world(&self) -> &World {
+        &self.world
+    }
+
+    fn world_mut(&mut self) -> &mut World {
+        &mut self.world
+    }
+
+    fn pass(&mut self, ms: u64) {
+        self.pass_until(self.world.now + ms);
+    }
+
+    fn end_faults(&mut self) {
+        if story::has_failed() {
+            return;
+        }
+        self.world.tell("the faults end");
+        for (_, later) in std::mem::take(&mut self.later) {
+            self.end(later);
+        }
+        self.later.clear();
+        self.slowest_ms = *HEALTHY_MS.end();
+        for computer in &self.world.computers {
+            computer.disk.set_write_ms(HEALTHY_MS);
+        }
+        self.world.net.heal();
+        self.world.net.throttle(0);
+        self.world.net.set_weather(Weather::CALM);
+        self.world.update_views();
+    }
+
+    fn launch_server(&mut self, _: char) -> usize {
+        let mut servers = self
+            .world
+            .computers
+            .iter()
+            .filter(|it| it.role.family == FAMILY);
+        let expect = servers.find_map(|it| it.role.expect);
+        self.launch(expect, None)
+    }
+}
+
+/// The names of all that the seasons must reach.
+pub fn counted() -> impl Iterator<Item = &'static str> {
+    Kind::names()
+        .chain(Target::names())
+        .chain(Operation::names())
 }

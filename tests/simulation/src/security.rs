@@ -1,157 +1,159 @@
 //! A secured cluster: mutual TLS, gossip encryption, default deny, and clients that enrol with the
-//! identity of their machine or with a join token.
+//! identity of their machine or with a join token. The servers start from the secret file, except
+//! where a run replaces a CA that the operator has made by hand.
+
+mod by_hand;
+mod secret_file;
+mod set_up;
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 
-use futures_util::future::join_all;
-use quorate::tls::make::{Ca, Wish};
-use serde_json::json;
 use tempfile::TempDir;
-use tokio::time::sleep;
 
-use crate::clock::{Clock, DAY_MS};
-use crate::computer::{Process, Running};
 use crate::platform::{ACCOUNTS, Platform};
+pub use set_up::{APPLICATION, CANARY, EXPIRING, READER};
 
-/// The operator's token. An open cluster ignores it, like the others.
-pub const MANAGEMENT: &str = "00000000-1111-4111-8111-000000000001";
-/// The token of the workload.
-pub const APPLICATION: &str = "00000000-1111-4111-8111-000000000002";
-/// A token that expires an hour after its creation, so it must outlast every run.
-pub const EXPIRING: &str = "00000000-1111-4111-8111-000000000003";
-const GOSSIP_KEY: &str = "c2ltdWxhdGVkLWdvc3NpcC1rZXktb2YtMzItYnl0ZXM=";
-const CLIENT_ACL: &str = r#"--hcl=acl { enabled = true, default_policy = "deny" }"#;
-const RULES: &str = r#"key_prefix "" { policy = "write" } session_prefix "" { policy = "write" }
-    service "web" { policy = "write" } node_prefix "" { policy = "read" }"#;
+/// The service that a reload grants to the machines of the first account, and takes away again.
+pub const GRANTED_SERVICE: &str = "granted";
 
 /// The secrets of one cluster.
 #[derive(Debug)]
 pub struct Security {
-    dir: TempDir,
-    platform: Arc<Platform>,
+    files: Arc<Files>,
     /// How many join tokens the operator creates.
     wanted: usize,
     /// The unused join tokens; `None` until the operator has set the cluster up.
     join_tokens: Mutex<Option<Vec<String>>>,
+    /// A session that only the operator may use.
+    canary_session: OnceLock<String>,
+    grants_service: AtomicBool,
+}
+
+/// What all datacenters share.
+#[derive(Debug)]
+struct Files {
+    dir: TempDir,
+    platform: Arc<Platform>,
+    is_by_hand: bool,
+    /// The token that the operator uses.
+    management_token: Mutex<String>,
+}
+
+/// What a client enrols with. Clones share the settings.
+#[derive(Debug, Clone, Default)]
+pub struct Proof {
+    /// Its number at the platform. Without one, it takes a join token.
+    pub instance: Option<usize>,
+    /// Whether its settings deny by default. Otherwise it learns that from the servers.
+    pub has_own_policy: bool,
+    /// The argument that it got at its first start. Nobody logs in to a client to change it.
+    pub argument: Arc<OnceLock<String>>,
 }
 
 impl Security {
-    /// Creates the CA and the servers' certificate.
+    /// Creates a secret file.
     pub fn new(join_tokens: usize) -> Arc<Self> {
-        let security = Self {
+        let security = Self::without_credentials(join_tokens, false);
+        security.create_secret_file();
+        security
+    }
+
+    fn without_credentials(join_tokens: usize, is_by_hand: bool) -> Arc<Self> {
+        let files = Files {
             dir: tempfile::tempdir().unwrap(),
             platform: Arc::new(Platform::new()),
-            wanted: join_tokens,
-            join_tokens: Mutex::default(),
+            is_by_hand,
+            management_token: Mutex::default(),
         };
-        security.create_ca("");
-        std::fs::copy(security.file("ca"), security.file("first-ca")).unwrap();
-        let key = security.platform.public_key_pem();
+        let key = files.platform.public_key_pem();
+        let security = Self::with_files(Arc::new(files), join_tokens);
         std::fs::write(security.file("platform-key"), key).unwrap();
-        Arc::new(security)
+        security
     }
 
-    /// Creates a CA and a certificate for the servers, in files whose names have this prefix.
-    fn create_ca(&self, prefix: &str) {
-        let months_ago = Clock::default();
-        months_ago.set_error(-60 * DAY_MS);
-        months_ago.enter();
-        let ca = Ca {
-            common_name: format!("{prefix}simulated"),
-            days: 365,
-            domains: Vec::new(),
-        };
-        let server = Wish {
-            name: "server.dc1.consul".to_owned(),
-            days: 300,
-            dns_names: Vec::new(),
-            addresses: Vec::new(),
-        };
-        let file = |name: &str| self.file(&format!("{prefix}{name}"));
-        let ca = ca.make().unwrap();
-        std::fs::write(file("ca"), ca.certificate).unwrap();
-        std::fs::write(file("ca-key"), ca.key).unwrap();
-        let server = server.make(&file("ca"), &file("ca-key")).unwrap();
-        std::fs::write(file("server"), server.certificate).unwrap();
-        std::fs::write(file("server-key"), server.key).unwrap();
+    fn with_files(files: Arc<Files>, wanted: usize) -> Arc<Self> {
+        Arc::new(Self {
+            files,
+            wanted,
+            join_tokens: Mutex::default(),
+            canary_session: OnceLock::new(),
+            grants_service: AtomicBool::new(false),
+        })
     }
 
-    /// Adds a second CA to the servers' `ca_file`.
-    pub fn add_ca(&self) {
-        self.create_ca("next-");
-        let both = ["ca", "next-ca"].map(|name| std::fs::read_to_string(self.file(name)).unwrap());
-        std::fs::write(self.file("ca"), both.concat()).unwrap();
+    /// The secrets of another datacenter or a successor, with the same secret file.
+    pub fn for_another_cluster(&self, join_tokens: usize) -> Arc<Self> {
+        Self::with_files(Arc::clone(&self.files), join_tokens)
     }
 
-    /// Gives the servers a certificate from the second CA, and takes the first away.
-    pub fn switch_ca(&self) {
-        for name in ["ca", "server", "server-key"] {
-            std::fs::copy(self.file(&format!("next-{name}")), self.file(name)).unwrap();
-        }
+    fn file(&self, name: &str) -> PathBuf {
+        self.files.dir.path().join(name)
     }
 
     /// The issuer of the machines' identities.
     pub fn platform(&self) -> Arc<Platform> {
-        Arc::clone(&self.platform)
+        Arc::clone(&self.files.platform)
     }
 
-    /// The arguments of a client with such an identity. They never change.
-    pub fn platform_words(&self) -> [String; 2] {
-        let ca = self.file("first-ca");
-        let settings = format!(
-            r#"--hcl=secure_join {{ enabled = true, platform = "gce" }}
-            tls {{ defaults {{ ca_file = {ca:?} }} }}"#
-        );
-        [CLIENT_ACL.to_owned(), settings]
+    /// The operator's token.
+    pub fn management_token(&self) -> String {
+        self.files.management_token.lock().unwrap().clone()
     }
 
-    /// The secrets of another datacenter, with the same CA.
-    pub fn for_datacenter(&self, name: &str, join_tokens: usize) -> Arc<Self> {
-        let other = Self::new(join_tokens);
-        let server = Wish {
-            name: format!("server.{name}.consul"),
-            days: 300,
-            dns_names: Vec::new(),
-            addresses: Vec::new(),
-        };
-        let server = server.make(&self.file("ca"), &self.file("ca-key")).unwrap();
-        std::fs::copy(self.file("ca"), other.file("ca")).unwrap();
-        std::fs::write(other.file("server"), server.certificate).unwrap();
-        std::fs::write(other.file("server-key"), server.key).unwrap();
-        other
+    /// A session that only the operator may use, once the cluster is set up.
+    pub fn canary_session(&self) -> Option<&str> {
+        self.canary_session.get().map(String::as_str)
     }
 
-    fn file(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
+    /// Sets whether the first rule grants [`GRANTED_SERVICE`], for servers that read their settings
+    /// from now on.
+    pub fn set_grant(&self, is_granted: bool) {
+        self.grants_service.store(is_granted, Ordering::Relaxed);
     }
 
-    /// The arguments of a server.
-    pub fn server_words(&self) -> Vec<String> {
-        let [ca, cert, key] = ["ca", "server", "server-key"].map(|name| self.file(name));
+    /// The argument of a server.
+    pub fn server_settings(&self) -> String {
         let issuer = self.file("platform-key");
+        let is_granted = self.grants_service.load(Ordering::Relaxed);
         let rules = ACCOUNTS.map(|account| {
+            let services = (is_granted && account == ACCOUNTS[0]).then_some(GRANTED_SERVICE);
             format!(
                 r#"rules {{ platform = "gce", project = "shop", service_account = "{account}"
-                           public_key_file = {issuer:?} }}"#
+                           public_key_file = {issuer:?}, dns = true, services = {:?} }}"#,
+                services.as_slice()
             )
         });
         let rules = rules.join("\n");
-        vec![format!(
-            r#"--hcl=encrypt = "{GOSSIP_KEY}"
-            secure_join {{ allow_tokens = true
-                           {rules} }}
-            acl {{ enabled = true, default_policy = "deny"
-                   tokens {{ initial_management = "{MANAGEMENT}", agent = "{MANAGEMENT}" }} }}
-            tls {{ defaults {{ ca_file = {ca:?}, cert_file = {cert:?}, key_file = {key:?} }}
-                   internal_rpc {{ verify_incoming = true, verify_server_hostname = true }} }}"#
-        )]
+        if self.files.is_by_hand {
+            return self.settings_by_hand(&rules);
+        }
+        let secret = self.file(secret_file::NAME);
+        format!("--hcl=secure_join {{ secret_file = {secret:?}\n{rules} }}")
     }
 
-    /// The arguments of a client with a join token.
-    pub fn client_words(join_token: &str) -> Vec<String> {
-        vec![CLIENT_ACL.to_owned(), format!("--join-token={join_token}")]
+    /// The arguments of a client; `None` until there are join tokens, if it needs one.
+    pub fn client_words(&self, proof: &Proof) -> Option<Vec<String>> {
+        if proof.argument.get().is_none() {
+            let argument = match proof.instance {
+                None => format!("--join-token={}", self.take_join_token()?),
+                Some(_) if self.files.is_by_hand => self.client_settings_by_hand(),
+                Some(_) => {
+                    let digest = self.show("ca-digest");
+                    format!(r#"--hcl=secure_join {{ ca_digest = "{digest}", platform = "gce" }}"#)
+                }
+            };
+            proof.argument.set(argument).unwrap();
+        }
+        let policy = r#"--hcl=acl { enabled = true, default_policy = "deny" }"#;
+        let policy = proof.has_own_policy.then(|| policy.to_owned());
+        Some(
+            policy
+                .into_iter()
+                .chain(proof.argument.get().cloned())
+                .collect(),
+        )
     }
 
     /// Whether the operator has created all tokens.
@@ -159,40 +161,8 @@ impl Security {
         self.join_tokens.lock().unwrap().is_some()
     }
 
-    /// Hands out a join token, once there are some.
-    pub fn take_join_token(&self) -> Option<String> {
+    fn take_join_token(&self) -> Option<String> {
         let mut tokens = self.join_tokens.lock().unwrap();
         Some(tokens.as_mut()?.pop().expect("too few join tokens"))
-    }
-
-    /// Acts as the operator at one server, until the set-up has succeeded at any.
-    pub async fn set_up(self: Arc<Self>, process: Process) {
-        while !self.is_set_up() {
-            sleep(Duration::from_millis(rand::random_range(100..600))).await;
-            let Some(agent) = process.agent().filter(|it| it.node.why().is_ready()) else {
-                continue;
-            };
-            if let Some(tokens) = self.create_tokens(&agent).await {
-                self.join_tokens.lock().unwrap().get_or_insert(tokens);
-            }
-        }
-    }
-
-    async fn create_tokens(&self, agent: &Running) -> Option<Vec<String>> {
-        let put = |path, body| agent.put(MANAGEMENT, path, body);
-        // An earlier attempt may have created these, so only the tokens' existence counts.
-        let policy = json!({"Name": "application", "Rules": RULES});
-        drop(put("/v1/acl/policy", policy).await);
-        for (secret, ttl) in [(APPLICATION, "0s"), (EXPIRING, "1h")] {
-            let policies = json!([{"Name": "application"}]);
-            let token = json!({"SecretID": secret, "Policies": policies, "ExpirationTTL": ttl});
-            drop(put("/v1/acl/token", token).await);
-            agent.get(secret, "/v1/acl/token/self").await.ok()?;
-        }
-        let created = (0..self.wanted).map(|_| put("/v1/secure-join/tokens", json!({"TTL": "1h"})));
-        let created = join_all(created).await.into_iter();
-        created
-            .map(|token| Some(token.ok()?["Token"].as_str()?.to_owned()))
-            .collect()
     }
 }

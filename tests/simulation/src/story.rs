@@ -1,9 +1,8 @@
 //! The timestamped trace of a run, and its failures.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
@@ -11,16 +10,21 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::{Context, Layer};
 use tracing_subscriber::prelude::*;
 
-static IS_TOLD: AtomicBool = AtomicBool::new(false);
-static JOINED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-static FAILURES: Mutex<Vec<String>> = Mutex::new(Vec::new());
+use crate::coverage::{self, BRANCHES};
 
-thread_local! {
-    static SPEAKER: RefCell<String> = const { RefCell::new(String::new()) };
-    static NOW: Cell<u64> = const { Cell::new(0) };
-    /// A hash of the whole trace, to compare two runs.
-    static SUM: Cell<u64> = const { Cell::new(0xCBF2_9CE4_8422_2325) };
-}
+/// The start of the message with which an agent says that it has joined others.
+pub const JOINED: &str = "Join cluster completed";
+/// The start of the message with which a server proposes a new cluster.
+pub const PROPOSED: &str = "Attempting bootstrap";
+
+static IS_TOLD: AtomicBool = AtomicBool::new(false);
+/// The agents that have logged each of the two messages above.
+static SPEAKERS: Mutex<BTreeMap<&str, Vec<String>>> = Mutex::new(BTreeMap::new());
+static FAILURES: Mutex<Vec<String>> = Mutex::new(Vec::new());
+static SPEAKER: Mutex<String> = Mutex::new(String::new());
+static NOW: AtomicU64 = AtomicU64::new(0);
+/// A hash of the whole trace, to compare two runs.
+static SUM: AtomicU64 = AtomicU64::new(0xCBF2_9CE4_8422_2325);
 
 /// Starts capturing agents' logs and panics. Prints the trace if `is_told`.
 pub fn begin(is_told: bool) {
@@ -32,25 +36,24 @@ pub fn begin(is_told: bool) {
 
 /// Sets the name and time for the following trace lines.
 pub fn set_speaker(name: &str, now: u64) {
-    SPEAKER.with_borrow_mut(|speaker| name.clone_into(speaker));
-    NOW.set(now);
+    name.clone_into(&mut SPEAKER.lock().unwrap());
+    NOW.store(now, Ordering::Relaxed);
 }
 
 /// The milliseconds since the run began.
 pub fn now() -> u64 {
-    NOW.get()
+    NOW.load(Ordering::Relaxed)
 }
 
 /// Adds a line to the trace.
 pub fn tell(text: &str) {
-    let now = NOW.get();
-    let line = SPEAKER
-        .with_borrow(|speaker| format!("{:>4}.{:03} {speaker:<8} {text}", now / 1000, now % 1000));
+    let (now, speaker) = (now(), SPEAKER.lock().unwrap().clone());
+    let line = format!("{:>4}.{:03} {speaker:<8} {text}", now / 1000, now % 1000);
     // FNV-1a (draft-eastlake-fnv).
-    let sum = line.bytes().fold(SUM.get(), |sum, byte| {
+    let sum = line.bytes().fold(sum(), |sum, byte| {
         (sum ^ u64::from(byte)).wrapping_mul(0x0100_0000_01B3)
     });
-    SUM.set(sum);
+    SUM.store(sum, Ordering::Relaxed);
     if IS_TOLD.load(Ordering::Relaxed) {
         println!("{line}");
     }
@@ -59,16 +62,17 @@ pub fn tell(text: &str) {
 /// Records a violated invariant.
 pub fn fail(text: &str) {
     tell(&format!("BROKEN: {text}"));
-    let now = NOW.get();
+    let now = now();
     FAILURES
         .lock()
         .unwrap()
         .push(format!("at {}.{:03} s: {text}", now / 1000, now % 1000));
 }
 
-/// Whether an agent's log has said that it joined others.
-pub fn has_joined(name: &str) -> bool {
-    JOINED.lock().unwrap().contains(name)
+/// The names of the agents that have logged [`JOINED`] or [`PROPOSED`], the earliest first.
+pub fn speakers(message: &str) -> Vec<String> {
+    let all = SPEAKERS.lock().unwrap();
+    all.get(message).cloned().unwrap_or_default()
 }
 
 /// Whether a violation has been recorded.
@@ -83,7 +87,7 @@ pub fn failures() -> Vec<String> {
 
 /// The hash of the trace so far.
 pub fn sum() -> u64 {
-    SUM.get()
+    SUM.load(Ordering::Relaxed)
 }
 
 /// Adds the agents' log lines to the trace.
@@ -94,10 +98,13 @@ impl<S: Subscriber> Layer<S> for Lines {
         let meta = event.metadata();
         let mut line = Line::default();
         event.record(&mut line);
-        if line.message.starts_with("Join cluster completed") {
-            let name = SPEAKER.with_borrow(String::clone);
-            JOINED.lock().unwrap().insert(name);
+        let is_logged = |start: &&str| line.message.starts_with(start);
+        if let Some(message) = [JOINED, PROPOSED].into_iter().find(is_logged) {
+            let (mut all, name) = (SPEAKERS.lock().unwrap(), SPEAKER.lock().unwrap().clone());
+            all.entry(message).or_default().push(name);
         }
+        let branches = BRANCHES.iter().copied();
+        branches.filter(is_logged).for_each(coverage::count);
         tell(&format!(
             "[{}] {}{}",
             meta.level(),

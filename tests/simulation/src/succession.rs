@@ -9,9 +9,11 @@ use quorate::types::ClusterId;
 use rand::RngExt as _;
 
 use crate::clock::{self, DAY_MS};
-use crate::computer::{Computer, Role, Running};
-use crate::security::{MANAGEMENT, Security};
+use crate::computer::{Computer, Role};
+use crate::process::Running;
+use crate::security::Security;
 use crate::story;
+use crate::workload::Load;
 use crate::world::World;
 
 /// The indexes of the computers.
@@ -27,9 +29,11 @@ const WATCH_MS: u64 = 15_000;
 /// Runs the scenario of a seed.
 pub fn run(seed: u64) {
     let mut world = World::new();
-    let security = (seed % 4 >= 2).then(|| Security::new(0));
+    let old = (seed % 4 >= 2).then(|| Security::new(0));
+    let new = old.as_ref().map(|it| it.for_another_cluster(0));
     for at in 0..NEW.end {
         let family = if NEW.contains(&at) { 'y' } else { 'x' };
+        let security = if family == 'x' { &old } else { &new };
         let role = Role {
             name: format!("{family}-{at}"),
             family,
@@ -40,35 +44,39 @@ pub fn run(seed: u64) {
         };
         let ip = world.new_ip();
         world.add(role, ip);
-        world.computers[at].instance = security
+        world.computers[at].proof.instance = security
             .as_ref()
             .map(|_| at)
             .filter(|_| CLIENTS.contains(&at));
         // The history of a family's writes does not carry over to another cluster.
-        world.computers[at].has_writers = !CLIENTS.contains(&at);
+        if CLIENTS.contains(&at) {
+            world.computers[at].load = Load::None;
+        }
         // A client that follows the successor gives up its session and its place in DNS.
         world.computers[at].has_service = !CLIENTS.contains(&at);
-        world.family(family).reasons.clusters_mixed();
     }
     world.update_views();
     (0..CLIENTS.end).for_each(|at| world.start(at));
     until(&mut world, "the old cluster serves", |it| {
         are_ready(it, 0..CLIENTS.end)
     });
-    let Some(old) = cluster(&world.computers[0]) else {
+    let is_secured = old.is_some();
+    let Some(old) = world.computers[0].cluster() else {
         return;
     };
-    if security.is_some() {
+    if is_secured {
         long_time_off(&mut world);
     }
+    world.mix('x');
+    world.mix('y');
     if seed.is_multiple_of(2) {
         beside_a_live_cluster(&mut world, old);
     } else {
         after_a_total_loss(&mut world, old);
     }
     until(&mut world, "the clients follow", |world| {
-        let new = cluster(&world.computers[NEW.start]);
-        let follows = |at: usize| cluster(&world.computers[at]) == new;
+        let new = world.computers[NEW.start].cluster();
+        let follows = |at: usize| world.computers[at].cluster() == new;
         new != Some(old) && are_ready(world, CLIENTS.start..NEW.end) && CLIENTS.clone().all(follows)
     });
 }
@@ -81,9 +89,10 @@ fn long_time_off(world: &mut World) {
     clock::skip(5 * DAY_MS);
     let path = format!("/v1/secure-join/node/{}", world.computers[at].role.name);
     let server = &world.computers[OLD.start];
-    if let Some(agent) = server.agent() {
+    if let (Some(agent), Some(security)) = (server.agent(), server.role.security.clone()) {
         server.spawn(async move {
-            if let Err(status) = agent.delete(MANAGEMENT, &path).await {
+            let (token, request) = (security.management_token(), format!("DELETE {path}"));
+            if let Err(status) = agent.send(&token, &request, "").await.ok() {
                 story::fail(&format!("{path}: status {status}"));
             }
         });
@@ -123,7 +132,7 @@ fn after_a_total_loss(world: &mut World, old: ClusterId) {
     world.run_until(world.now + WATCH_MS);
     if NEW
         .clone()
-        .any(|at| cluster(&world.computers[at]).is_some())
+        .any(|at| world.computers[at].cluster().is_some())
     {
         story::fail("I3: a cluster was bootstrapped before the old one was given up");
     }
@@ -163,7 +172,7 @@ fn introduce(world: &World) {
 fn stay(world: &mut World, agents: Range<usize>, old: ClusterId) {
     world.run_until(world.now + WATCH_MS);
     for computer in &world.computers[agents] {
-        if cluster(computer) != Some(old) {
+        if computer.cluster() != Some(old) {
             story::fail(&format!("I9: {} left its cluster", computer.role.name));
         }
     }
@@ -173,7 +182,7 @@ fn until(world: &mut World, what: &str, is_so: impl Fn(&World) -> bool) {
     let end = world.now + STAGE_MS;
     while !story::has_failed() && !is_so(world) {
         if world.now >= end {
-            return world.explain('y', &format!("did not happen: {what}"));
+            return world.explain(&format!("did not happen: {what}"));
         }
         world.run_until(world.now + 500);
     }
@@ -182,8 +191,4 @@ fn until(world: &mut World, what: &str, is_so: impl Fn(&World) -> bool) {
 
 fn are_ready(world: &World, agents: Range<usize>) -> bool {
     world.computers[agents].iter().all(Computer::is_ready)
-}
-
-fn cluster(computer: &Computer) -> Option<ClusterId> {
-    computer.with(|node| node.own().says.cluster)?
 }

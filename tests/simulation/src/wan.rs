@@ -1,8 +1,10 @@
-//! Several datacenters. [`run`] puts faults between three secured ones, and [`run_many`] measures
-//! what twenty of them cost.
+//! Several datacenters. [`run`] puts faults between three that share a secret file, and lets the
+//! operator work on them. [`run_many`] measures what twenty of them cost.
 //!
-//! Each datacenter is a family, so the oracle checks throughout that none loses a leader, a session
-//! or a place in DNS without a fault of its own.
+//! Each datacenter is a family, so the checks see throughout that none loses a leader, a session or
+//! a place in DNS without a fault of its own.
+
+mod cost;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -12,18 +14,22 @@ use std::time::Duration;
 use rand::RngExt as _;
 use serde_json::{Value, json};
 
-use crate::computer::{Computer, Role, Running};
+use crate::checks::Check;
+use crate::computer::Role;
+use crate::coverage::counted;
 use crate::net::What;
-use crate::security::{APPLICATION, MANAGEMENT, Security};
+use crate::operator::{self, Run};
+use crate::process::Running;
+use crate::security::{APPLICATION, Security};
 use crate::story;
+use crate::workload::Load;
 use crate::world::World;
+pub use cost::run_many;
 
-/// The primary and hub, a secondary that copies all tokens, and one without a replication token.
+/// The primary and hub, a secondary that copies all tokens, and one that copies those in use.
 const FAMILIES: [char; 3] = ['a', 'b', 'c'];
 /// What the distance between two datacenters adds to each way, in milliseconds.
 const DISTANCE_MS: u64 = 50;
-/// The time allowed for each stage, in milliseconds.
-const STAGE_MS: u64 = 90_000;
 /// How long after the beginning or end of a fault a request may still have any result, in
 /// milliseconds.
 const GRACE_MS: u64 = 20_000;
@@ -33,8 +39,6 @@ const WATCH_MS: u64 = 8_000;
 const ANSWER_MS: u64 = 2_000;
 /// The interval between requests, in milliseconds.
 const ASK_MS: u64 = 100;
-/// How long the traffic of idle servers is counted, in milliseconds.
-const IDLE_MS: u64 = 20_000;
 
 /// For requests from one family to another: whether they can work, and since when.
 type Paths = Arc<Mutex<BTreeMap<(char, char), (bool, u64)>>>;
@@ -47,6 +51,36 @@ enum Fault {
     Isolate(char),
     /// All servers of a datacenter lose their power.
     Lose(char),
+}
+
+counted! {
+    /// What the operator does after the faults. The seeds take these in turn.
+    pub enum Procedure {
+        /// Rotates the secret file in all datacenters.
+        RotateSecretFile,
+        /// Restores a backup in one.
+        Restore,
+        /// Recovers one from its last server.
+        RecoverQuorum,
+        /// Gives the backup of one to new servers.
+        RecoverFromBackup,
+    }
+}
+
+/// Three datacenters, and the requests that go between them.
+#[derive(Debug)]
+struct Wan {
+    world: World,
+    paths: Paths,
+    /// A datacenter whose state the operator is putting back. No request goes there meanwhile.
+    recovering: Option<char>,
+    /// Whether the datacenters have what the requests ask for.
+    is_asking: bool,
+}
+
+/// The names of all that these runs must reach.
+pub fn counted() -> impl Iterator<Item = &'static str> {
+    Procedure::names()
 }
 
 fn datacenter(family: char) -> String {
@@ -76,77 +110,293 @@ fn add(world: &mut World, (family, number): (char, u8), expect: Option<u32>, hub
         security: None,
     };
     let at = world.add(role, address(family, number));
-    world.computers[at].has_writers = expect.is_none();
+    world.computers[at].load = if expect.is_none() {
+        Load::Everything
+    } else {
+        Load::None
+    };
     at
 }
 
-/// Runs the faults of a seed.
+/// Runs the faults and the procedure of a seed.
 pub fn run(seed: u64) {
-    let (mut world, paths) = (three_secured(), Paths::default());
-    let is_hub_and_spoke = seed.is_multiple_of(2);
-    if is_hub_and_spoke {
-        cut(&world, 'b', 'c');
+    if Wan::new().run(seed).is_none() && !story::has_failed() {
+        story::fail("the run broke off");
     }
-    (0..world.computers.len()).for_each(|at| world.start(at));
-    world.settle();
-    for family in FAMILIES {
-        let name = json!(datacenter(family));
-        act(&mut world, family, |agent| async move {
-            agent.put(APPLICATION, "/v1/kv/name", name).await.map(drop)
-        });
-    }
-    // Stale reads of these keys must find them on the followers too.
-    world.run_until(world.now + 1_000);
-    if is_hub_and_spoke {
-        watch(&mut world, &paths, Some(Fault::Cut('b', 'c')));
-        let listed = act(&mut world, 'b', |agent| async move {
-            agent.get("", "/v1/catalog/datacenters").await
-        });
-        if listed.is_some_and(|it| it != json!(["dc-b", "dc-a"])) {
-            story::fail("a spoke does not list just itself and the hub");
-        }
-        world.net.heal();
-    }
-    watch(&mut world, &paths, None);
-    let first = world.rng.random_range(0..3);
-    let (one, other) = (FAMILIES[first], FAMILIES[(first + 1) % 3]);
-    let apart = [
-        Fault::Cut(one, other),
-        Fault::Cut(other, one),
-        Fault::Isolate(one),
-    ];
-    let lost = FAMILIES[(seed % 3) as usize];
-    for fault in [apart[world.rng.random_range(0..3)], Fault::Lose(lost)] {
-        check_new_token(&mut world);
-        endure(&mut world, &paths, fault);
-    }
-    check_new_token(&mut world);
-    check_writes(&mut world);
-    world.ask_all();
 }
 
-/// Three servers and a client in each datacenter, with certificates of one CA.
-fn three_secured() -> World {
-    let (mut world, ca) = (World::new(), Security::new(0));
-    world.net.set_distance(DISTANCE_MS);
-    for family in FAMILIES {
-        let security = ca.for_datacenter(&datacenter(family), 1);
-        for number in 1..=4 {
-            let at = add(&mut world, (family, number), (number < 4).then_some(3), 3);
-            let role = &mut world.computers[at].role;
-            role.security = Some(Arc::clone(&security));
-            role.words
-                .push(r#"--hcl=primary_datacenter = "dc-a""#.to_owned());
-            if family == 'b' {
-                role.words.push(format!(
-                    r#"--hcl=acl {{ enable_token_replication = true
-                                   tokens {{ replication = "{MANAGEMENT}" }} }}"#
-                ));
+impl Wan {
+    /// Three servers and an enrolled client in each datacenter.
+    fn new() -> Self {
+        let (mut world, shared) = (World::new(), Security::new(0));
+        world.net.set_distance(DISTANCE_MS);
+        for family in FAMILIES {
+            let security = shared.for_another_cluster(1);
+            for number in 1..=4 {
+                add_secured(
+                    &mut world,
+                    (family, number),
+                    (number < 4).then_some(3),
+                    &security,
+                );
             }
         }
+        world.update_views();
+        Self {
+            world,
+            paths: Paths::default(),
+            recovering: None,
+            is_asking: false,
+        }
     }
-    world.update_views();
-    world
+
+    fn run(&mut self, seed: u64) -> Option<()> {
+        let is_hub_and_spoke = seed.is_multiple_of(3);
+        if is_hub_and_spoke {
+            cut(&self.world, 'b', 'c');
+        }
+        (0..self.world.computers.len()).for_each(|at| self.world.start(at));
+        self.world.settle();
+        for family in FAMILIES {
+            self.at_client(
+                family,
+                APPLICATION,
+                "PUT /v1/kv/app/name",
+                json!(datacenter(family)),
+            )?;
+        }
+        // Stale reads of these keys must find them on the followers too.
+        self.pass(1_000);
+        self.is_asking = true;
+        if is_hub_and_spoke {
+            self.watch(Some(Fault::Cut('b', 'c')));
+            let listed = self.at_client('b', "", "GET /v1/catalog/datacenters", Value::Null)?;
+            Check::RemoteRequestNeedsOnlyItsPath.that(listed == json!(["dc-b", "dc-a"]), || {
+                format!("a spoke lists {listed}")
+            });
+            self.world.net.heal();
+        }
+        let first = self.world.rng.random_range(0..3);
+        let (one, other) = (FAMILIES[first], FAMILIES[(first + 1) % 3]);
+        let faults = [
+            Fault::Cut(one, other),
+            Fault::Isolate(one),
+            Fault::Lose(one),
+        ];
+        self.watch(None);
+        self.check_global_token()?;
+        self.endure(faults[(seed % 3) as usize]);
+        let procedure = Procedure::ALL[seed as usize % Procedure::ALL.len()];
+        let family = self.world.choose(&FAMILIES)?;
+        self.carry_out(procedure, family)?;
+        self.check_global_token()?;
+        for family in FAMILIES {
+            let request = "GET /v1/kv/app/for/?keys&separator=/";
+            let keys = self.at_client(family, APPLICATION, request, Value::Null)?;
+            let dc = datacenter(family);
+            Check::RightDatacenterAnswers.that(keys == json!([format!("app/for/{dc}/")]), || {
+                format!("{dc} holds {keys}")
+            });
+        }
+        self.world.ask_all();
+        Some(())
+    }
+
+    /// Causes a fault, ends it, and watches both.
+    fn endure(&mut self, fault: Fault) {
+        let (world, mut lost) = (&mut self.world, Vec::new());
+        world.tell(&format!("{fault:?}"));
+        match fault {
+            Fault::Cut(from, to) => cut(world, from, to),
+            Fault::Isolate(one) => {
+                for other in FAMILIES.into_iter().filter(|it| *it != one) {
+                    cut(world, one, other);
+                    cut(world, other, one);
+                }
+            }
+            Fault::Lose(family) => {
+                lost = world.server_numbers(family);
+                lost.iter()
+                    .for_each(|at| world.computers[*at].cut_power(&world.net));
+            }
+        }
+        self.watch(Some(fault));
+        self.world.net.heal();
+        lost.into_iter().for_each(|at| self.world.start(at));
+        self.paths.lock().unwrap().retain(|_, (works, _)| *works);
+        self.world.settle();
+        self.watch(None);
+    }
+
+    /// Carries out a procedure. Meanwhile no other datacenter may notice, and afterwards all must
+    /// reach each other without a further command.
+    fn carry_out(&mut self, procedure: Procedure, family: char) -> Option<()> {
+        self.world
+            .tell(&format!("{procedure:?} in {}", datacenter(family)));
+        let is_everywhere = procedure == Procedure::RotateSecretFile;
+        let is_spared = |(from, to): (char, char)| !is_everywhere && from != family && to != family;
+        self.paths
+            .lock()
+            .unwrap()
+            .retain(|path, _| is_spared(*path));
+        self.recovering = Some(family).filter(|_| !is_everywhere);
+        match procedure {
+            Procedure::RotateSecretFile => operator::rotate_secret_file(self, &FAMILIES),
+            Procedure::Restore => operator::restore(self, family),
+            Procedure::RecoverQuorum => operator::recover_quorum(self, family),
+            Procedure::RecoverFromBackup => operator::recover_from_backup(self, family),
+        }?;
+        procedure.count();
+        self.recovering = None;
+        FAMILIES
+            .into_iter()
+            .for_each(|family| self.reload_servers(family));
+        self.calm()?;
+        self.watch(None);
+        Some(())
+    }
+
+    /// Sends random requests while there is this fault, or none.
+    fn watch(&mut self, fault: Option<Fault>) {
+        let mut all = self.paths.lock().unwrap();
+        for path in FAMILIES
+            .into_iter()
+            .flat_map(|it| FAMILIES.map(|to| (it, to)))
+        {
+            let touches = |family| path.0 == family || path.1 == family;
+            let works = match fault {
+                None => true,
+                Some(Fault::Cut(one, other)) => !(touches(one) && touches(other)),
+                Some(Fault::Isolate(one)) => path.0 == path.1 || !touches(one),
+                Some(Fault::Lose(one)) => !touches(one),
+            };
+            if matches!(fault, Some(Fault::Lose(one)) if path.0 == one) {
+                // A client without servers holds a request as long as it does in any cluster.
+                all.remove(&path);
+            } else if all.get(&path).is_none_or(|it| it.0 != works) {
+                all.insert(path, (works, self.world.now));
+            }
+        }
+        drop(all);
+        self.pass(GRACE_MS + WATCH_MS);
+    }
+
+    /// Checks that a global token which is created anywhere works everywhere at its first use, and
+    /// nowhere a second after it was deleted.
+    fn check_global_token(&mut self) -> Option<()> {
+        let (home, operator) = (
+            self.world.choose(&FAMILIES)?,
+            self.security('a')?.management_token(),
+        );
+        let token = json!({"Policies": [{"Name": "application"}]});
+        let created = self.at_client(home, &operator, "PUT /v1/acl/token", token)?;
+        let (secret, accessor) = (
+            created["SecretID"].as_str()?,
+            created["AccessorID"].as_str()?,
+        );
+        for status in [200, 403] {
+            if status == 403 {
+                let (place, request) = (
+                    self.world.choose(&FAMILIES)?,
+                    format!("DELETE /v1/acl/token/{accessor}"),
+                );
+                self.at_client(place, &operator, &request, Value::Null)?;
+                self.pass(1_000);
+            }
+            for family in FAMILIES.into_iter().rev() {
+                let response = self.send(family, secret, "GET /v1/kv/app/name", "")?;
+                Check::GlobalTokenFollowsThePrimary.that(response.status == status, || {
+                    format!("{} gave {response}, not {status}", datacenter(family))
+                });
+            }
+        }
+        Some(())
+    }
+
+    /// Sends a request at a family's client, and fails the run if it does not succeed.
+    fn at_client(
+        &mut self,
+        family: char,
+        token: &str,
+        request: &str,
+        body: Value,
+    ) -> Option<Value> {
+        let mut all = self.world.computers.iter();
+        let at = all.position(|it| it.role.family == family && !it.is_server())?;
+        let (token, sent) = (token.to_owned(), request.to_owned());
+        let response = self.act(at, |agent| async move {
+            agent.send(&token, &sent, body.to_string()).await
+        })?;
+        let fail = |_: &u16| {
+            story::fail(&format!(
+                "{request} in {} gave {response}",
+                datacenter(family)
+            ))
+        };
+        response.ok().inspect_err(fail).ok()
+    }
+}
+
+impl Run for Wan {
+    fn world(&self) -> &World {
+        &self.world
+    }
+
+    fn world_mut(&mut self) -> &mut World {
+        &mut self.world
+    }
+
+    fn pass(&mut self, ms: u64) {
+        let (world, end) = (&mut self.world, story::now() + ms);
+        while world.now < end && !story::has_failed() {
+            let at = world.rng.random_range(0..world.computers.len());
+            let (to, kind) = (
+                FAMILIES[world.rng.random_range(0..3)],
+                world.rng.random_range(0..6),
+            );
+            let computer = &world.computers[at];
+            let path = (computer.role.family, to);
+            // An enrolled client's own token, which it answers DNS queries with, is a local one.
+            let is_possible = kind != 4 || computer.is_server() || path.0 == to;
+            let is_wanted =
+                is_possible && self.recovering.is_none_or(|it| it != path.0 && it != to);
+            if let Some(agent) = computer.agent().filter(|_| is_wanted && self.is_asking) {
+                computer.spawn(ask(agent, path, kind, Arc::clone(&self.paths)));
+            }
+            world.run_until(end.min(world.now + ASK_MS));
+        }
+    }
+
+    fn end_faults(&mut self) {}
+
+    fn launch_server(&mut self, family: char) -> usize {
+        let (security, number) = (
+            self.security(family).unwrap(),
+            self.world.computers.len() as u8,
+        );
+        let at = add_secured(&mut self.world, (family, number), Some(3), &security);
+        self.world.update_views();
+        self.world.start(at);
+        at
+    }
+}
+
+fn add_secured(
+    world: &mut World,
+    place: (char, u8),
+    expect: Option<u32>,
+    security: &Arc<Security>,
+) -> usize {
+    let at = add(world, place, expect, 3);
+    let role = &mut world.computers[at].role;
+    role.security = Some(Arc::clone(security));
+    role.words
+        .push(r#"--hcl=primary_datacenter = "dc-a""#.to_owned());
+    if place.0 == 'c' && expect.is_some() {
+        role.words
+            .push("--hcl=acl { enable_token_replication = false }".to_owned());
+    }
+    at
 }
 
 fn cut(world: &World, from: char, to: char) {
@@ -158,82 +408,24 @@ fn cut(world: &World, from: char, to: char) {
     }
 }
 
-/// Causes a fault, ends it, and watches both.
-fn endure(world: &mut World, paths: &Paths, fault: Fault) {
-    world.tell(&format!("{fault:?}"));
-    let mut lost = Vec::new();
-    match fault {
-        Fault::Cut(from, to) => cut(world, from, to),
-        Fault::Isolate(one) => {
-            for other in FAMILIES.into_iter().filter(|it| *it != one) {
-                cut(world, one, other);
-                cut(world, other, one);
-            }
-        }
-        Fault::Lose(family) => {
-            for (at, computer) in world.computers.iter_mut().enumerate() {
-                if computer.role.family == family && computer.is_server() {
-                    computer.cut_power(&world.net);
-                    lost.push(at);
-                }
-            }
-        }
-    }
-    watch(world, paths, Some(fault));
-    world.net.heal();
-    lost.into_iter().for_each(|at| world.start(at));
-    paths.lock().unwrap().retain(|_, (works, _)| *works);
-    world.settle();
-    watch(world, paths, None);
-}
-
-/// Sends random requests while there is this fault, or none.
-fn watch(world: &mut World, paths: &Paths, fault: Option<Fault>) {
-    let mut all = paths.lock().unwrap();
-    for path in FAMILIES
-        .into_iter()
-        .flat_map(|it| FAMILIES.map(|to| (it, to)))
-    {
-        let touches = |family| path.0 == family || path.1 == family;
-        let works = match fault {
-            None => true,
-            Some(Fault::Cut(one, other)) => !(touches(one) && touches(other)),
-            Some(Fault::Isolate(one)) => path.0 == path.1 || !touches(one),
-            Some(Fault::Lose(one)) => !touches(one),
-        };
-        if matches!(fault, Some(Fault::Lose(one)) if path.0 == one) {
-            // A client without servers holds a request as long as it does in any cluster.
-            all.remove(&path);
-        } else if all.get(&path).is_none_or(|it| it.0 != works) {
-            all.insert(path, (works, world.now));
-        }
-    }
-    drop(all);
-    let end = world.now + GRACE_MS + WATCH_MS;
-    while world.now < end && !story::has_failed() {
-        let at = world.rng.random_range(0..world.computers.len());
-        let to = FAMILIES[world.rng.random_range(0..3)];
-        let (computer, kind) = (&world.computers[at], world.rng.random_range(0..5));
-        if let Some(agent) = computer.agent() {
-            let path = (computer.role.family, to);
-            computer.spawn(ask(agent, path, kind, Arc::clone(paths)));
-        }
-        world.run_until(world.now + ASK_MS);
-    }
-}
-
 /// Sends one request, and checks who has answered and how soon.
 async fn ask(agent: Running, (from, to): (char, char), kind: u8, paths: Paths) {
     let (dc, began) = (datacenter(to), story::now());
     let url = match kind {
-        0 => format!("/v1/kv/name?raw&dc={dc}"),
-        1 => format!("/v1/kv/name?raw&stale&dc={dc}"),
+        0 => format!("/v1/kv/app/name?raw&dc={dc}"),
+        1 => format!("/v1/kv/app/name?raw&stale&dc={dc}"),
         2 => format!("/v1/catalog/nodes?dc={dc}"),
         3 => format!("/v1/health/service/web?cached&dc={dc}"),
-        _ => format!("/v1/kv/for/{dc}/{from}?dc={dc}"),
+        4 => format!("web.service.{dc}.consul."),
+        _ => format!("/v1/kv/app/for/{dc}/{from}?dc={dc}"),
     };
     let answer = match kind {
         0..4 => agent.get(APPLICATION, &url).await,
+        4 => agent
+            .resolve(&url)
+            .await
+            .map(|found| json!({"Addresses": found}))
+            .ok_or(500),
         _ => agent.put(APPLICATION, &url, json!(began)).await,
     };
     let is_there = |node: &Value| {
@@ -243,147 +435,32 @@ async fn ask(agent: Running, (from, to): (char, char), kind: u8, paths: Paths) {
     let is_right = match &answer {
         Ok(Value::String(name)) => *name == dc,
         Ok(Value::Array(nodes)) => nodes.iter().all(is_there),
+        Ok(Value::Object(found)) => {
+            let network = address(to, 0).to_string();
+            let is_there = |it: &Value| {
+                it.as_str()
+                    .is_some_and(|it| it.starts_with(&network[..network.len() - 1]))
+            };
+            found["Addresses"]
+                .as_array()
+                .is_some_and(|all| all.iter().all(is_there))
+        }
         Ok(other) => *other == json!(true),
         Err(status) => *status >= 500,
     };
     let what = format!("{url} in {} gave {answer:?}", datacenter(from));
-    if !is_right {
-        return story::fail(&format!("wrong answer: {what}"));
-    }
+    Check::RightDatacenterAnswers.that(is_right, || what.clone());
     let path = paths.lock().unwrap().get(&(from, to)).copied();
     let Some((works, _)) = path.filter(|(_, since)| since + GRACE_MS <= began) else {
         return;
     };
     let took = story::now() - began;
-    if works && answer.is_err() {
-        story::fail(&format!("isolation: {what}, although both are well"));
-    } else if !works && answer.is_ok() && kind != 3 {
-        story::fail(&format!("{what}, although there is no path"));
-    } else if took > ANSWER_MS {
-        story::fail(&format!("{what} after {took} ms"));
-    }
-}
-
-/// Checks that a global token which is created anywhere works everywhere at its first use.
-fn check_new_token(world: &mut World) {
-    let home = FAMILIES[world.rng.random_range(0..3)];
-    let created = act(world, home, |agent| async move {
-        let token = json!({"Policies": [{"Name": "application"}]});
-        agent.put(MANAGEMENT, "/v1/acl/token", token).await
+    // A cache needs no path, and DNS denies that an unknown datacenter exists.
+    let has_answer = answer
+        .as_ref()
+        .is_ok_and(|it| *it != json!({"Addresses": []}));
+    let fits = has_answer == works || has_answer && kind == 3;
+    Check::RemoteRequestNeedsOnlyItsPath.that(fits && took <= ANSWER_MS, || {
+        format!("{what} after {took} ms; there is a path: {works}")
     });
-    let Some(created) = created else { return };
-    for family in FAMILIES.into_iter().rev() {
-        let secret = created["SecretID"].as_str().unwrap().to_owned();
-        act(world, family, |agent| async move {
-            agent.get(&secret, "/v1/kv/name").await
-        });
-    }
-}
-
-/// Checks that no datacenter holds a write that was meant for another.
-fn check_writes(world: &mut World) {
-    for family in FAMILIES {
-        let keys = act(world, family, |agent| async move {
-            agent.get(APPLICATION, "/v1/kv/for/?keys&separator=/").await
-        });
-        let dc = datacenter(family);
-        if let Some(keys) = keys.filter(|it| *it != json!([format!("for/{dc}/")])) {
-            story::fail(&format!("wrong datacenter: {dc} holds {keys}"));
-        }
-    }
-}
-
-/// Sends requests at the last agent of a family, and fails the run if they do not succeed.
-fn act<T, F>(world: &mut World, family: char, requests: impl FnOnce(Running) -> F) -> Option<T>
-where
-    T: Send + 'static,
-    F: Future<Output = Result<T, u16>> + Send + 'static,
-{
-    let computer = world.members(family).last()?;
-    let Some(agent) = computer.agent().filter(|_| !story::has_failed()) else {
-        if !story::has_failed() {
-            story::fail(&format!("{} does not run", computer.role.name));
-        }
-        return None;
-    };
-    let (result, asking) = (Arc::new(Mutex::new(None)), requests(agent));
-    let shared = Arc::clone(&result);
-    computer.spawn(async move {
-        let answer = asking.await;
-        *shared.lock().unwrap() = Some(answer);
-    });
-    until(world, "an answer", |_| result.lock().unwrap().is_some());
-    let answer = result.lock().unwrap().take()?;
-    let fail = |status: &u16| story::fail(&format!("a request in dc-{family} gave {status}"));
-    answer.inspect_err(fail).ok()
-}
-
-fn until(world: &mut World, what: &str, is_so: impl Fn(&World) -> bool) {
-    let end = world.now + STAGE_MS;
-    while !story::has_failed() && !is_so(world) {
-        if world.now >= end {
-            return story::fail(&format!("did not happen: {what}"));
-        }
-        world.run_until(world.now + 10);
-    }
-}
-
-/// Grows to twenty datacenters of one server each.
-pub fn run_many() {
-    let mut world = World::new();
-    world.net.set_distance(DISTANCE_MS);
-    let mut per_datacenter = Vec::new();
-    for count in [5, 20] {
-        for family in ('a'..).take(count).skip(world.computers.len()) {
-            let at = add(&mut world, (family, 1), Some(1), 1);
-            world.computers[at].has_service = false;
-            world.update_views();
-            world.start(at);
-        }
-        until(&mut world, "all are ready", |world| {
-            world.computers.iter().all(Computer::is_ready)
-        });
-        world.run_until(world.now + GRACE_MS);
-        for family in ('a'..).take(count) {
-            let listed = act(&mut world, family, |agent| async move {
-                agent.get("", "/v1/catalog/datacenters").await
-            });
-            if listed.is_some_and(|it| it.as_array().map(Vec::len) != Some(count)) {
-                story::fail(&format!(
-                    "dc-{family} does not list all {count} datacenters"
-                ));
-            }
-        }
-        world.net.take_most_sent_far();
-        world.run_until(world.now + IDLE_MS);
-        let rate = world.net.take_most_sent_far() * 1_000 / IDLE_MS;
-        println!(
-            "{count} datacenters: an idle server sends at most {rate} bytes a second to others"
-        );
-        per_datacenter.push(rate / (count as u64 - 1));
-    }
-    // A quarter allows for the probes that fall just inside or outside of the time.
-    if per_datacenter[1] * 4 > per_datacenter[0] * 5 {
-        story::fail("traffic grows faster than the number of datacenters");
-    }
-    check_round_trips(&mut world);
-}
-
-/// Checks that a read on an open connection crosses the distance once in each direction.
-fn check_round_trips(world: &mut World) {
-    let slowest = act(world, 'b', |agent| async move {
-        let mut times = Vec::new();
-        for family in ['t', 'a'].into_iter().cycle().take(12) {
-            let (dc, began) = (datacenter(family), story::now());
-            agent.get("", &format!("/v1/catalog/nodes?dc={dc}")).await?;
-            times.push(story::now() - began);
-        }
-        // The first two open the connections.
-        Ok(times.into_iter().skip(2).max().unwrap_or(0))
-    });
-    let Some(slowest) = slowest else { return };
-    println!("a remote read takes at most {slowest} ms, {DISTANCE_MS} ms away");
-    if !(2 * DISTANCE_MS..3 * DISTANCE_MS).contains(&slowest) {
-        story::fail("a remote read does not take one round trip");
-    }
 }

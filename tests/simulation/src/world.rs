@@ -6,40 +6,25 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate::http::{Consistency, Node, Read};
-use quorate::state::{Command, Query};
+use quorate::raft::Status;
+use quorate::state::State;
 use quorate::types::MemberStatus;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
-use crate::clients::value_of;
-use crate::computer::{Computer, Role, Running};
+use crate::checks::{Check, Family, HEALING_MS, View};
+use crate::computer::{Computer, Role};
 use crate::disk::Disk;
-use crate::entropy;
-use crate::history::History;
-use crate::isolation::Isolation;
 use crate::net::{Net, TICK_MS};
-use crate::oracle::{Oracle, alive, configuration};
-use crate::reasons::Reasons;
-use crate::security::EXPIRING;
-use crate::story;
+use crate::oracle::{Oracle, alive};
+use crate::security::{APPLICATION, EXPIRING};
+use crate::workload::{History, Registers, read_all};
+use crate::{entropy, story};
 
 /// The interval between invariant checks, in milliseconds.
 const LOOK_MS: u64 = 50;
 /// The interval between the checks that visit every agent, in milliseconds.
 const SURVEY_MS: u64 = 250;
-/// How soon after the last fault every agent must be ready and served, in milliseconds.
-const CALM_MS: u64 = 90_000;
-
-/// What is recorded and checked for one family.
-#[derive(Debug, Default)]
-pub struct Family {
-    /// The operations on keys.
-    pub history: History,
-    /// The faults so far.
-    pub reasons: Reasons,
-    isolation: Isolation,
-}
 
 /// The whole state of a simulation.
 pub struct World {
@@ -107,6 +92,16 @@ impl World {
         self.families.entry(family).or_default()
     }
 
+    /// The newest state of a family's servers.
+    pub fn state(&self, family: char) -> &State {
+        self.families[&family].states.newest()
+    }
+
+    /// The history of a family's programs.
+    pub fn history(&self, family: char) -> &History {
+        &self.families[&family].history
+    }
+
     /// The computer that led a family last.
     pub fn leader(&self, family: char) -> Option<usize> {
         self.oracle.leader(family).map(|(at, _)| at)
@@ -126,12 +121,46 @@ impl World {
         let computer = &mut self.computers[at];
         story::set_speaker("world", self.now);
         story::tell(&format!("{} starts at {}", computer.role.name, computer.ip));
-        computer.start(&net, &history);
+        computer.start(at, &net, &history);
+    }
+
+    /// Switches a computer off for good.
+    pub fn terminate(&mut self, at: usize) {
+        let computer = &mut self.computers[at];
+        computer.is_terminated = true;
+        computer.cut_power(&self.net);
+        let family = computer.role.family;
+        self.family(family).reasons.server_stopped(at);
+        self.update_views();
+    }
+
+    /// Notes that a family's state is about to go back to that of time `to`. Returns what its
+    /// programs have written.
+    pub fn begin_recovery(&mut self, family: char, to: u64) -> Registers {
+        self.family(family).conditions.is_recovering = true;
+        self.family(family).history.end_era(to)
+    }
+
+    /// Notes that the operator is about to make a successor for a family's cluster.
+    pub fn replace_cluster(&mut self, family: char) {
+        self.oracle.replace_cluster(family);
+        self.family(family).replace_cluster();
+        self.mix(family);
+    }
+
+    /// Notes that the present agents of a family may meet another cluster, until they have all
+    /// found each other again.
+    pub fn mix(&mut self, family: char) {
+        let all = 0..self.computers.len();
+        self.family(family).reasons.set_mixed(all);
     }
 
     /// Notes that a computer has lost its raft data.
     pub fn wiped(&mut self, at: usize) {
         self.oracle.wiped(at);
+        let family = self.computers[at].role.family;
+        self.family(family).reasons.name_changed_hands(at);
+        self.family(family).history.lock().registered.remove(&at);
     }
 
     /// The computers that should be in a family's cluster.
@@ -144,6 +173,14 @@ impl World {
     pub fn servers(&self, family: char) -> Vec<IpAddr> {
         let servers = self.members(family).filter(|c| c.is_server());
         servers.map(|c| c.ip).collect()
+    }
+
+    /// The indexes of a family's servers.
+    pub fn server_numbers(&self, family: char) -> Vec<usize> {
+        let all = self.computers.iter().enumerate();
+        let servers =
+            all.filter(|(_, c)| c.role.family == family && c.is_member() && c.is_server());
+        servers.map(|(at, _)| at).collect()
     }
 
     /// Makes DNS return all of a cluster's servers to the computer at `at`.
@@ -164,12 +201,25 @@ impl World {
             self.now += TICK_MS;
             story::set_speaker("network", self.now);
             self.net.advance(self.now);
-            for computer in &mut self.computers {
-                computer.run(self.now);
+            for at in 0..self.computers.len() {
+                self.computers[at].run(self.now);
+                if self.computers[at].disk.has_died() {
+                    self.crash(at);
+                }
             }
             story::set_speaker("oracle", self.now);
+            for server in self
+                .computers
+                .iter()
+                .filter(|it| it.is_server() && !it.is_copy)
+            {
+                if let Some(family) = self.families.get_mut(&server.role.family) {
+                    family.states.follow(server, &family.history);
+                }
+            }
             if self.now.is_multiple_of(LOOK_MS) {
                 self.oracle.check(&self.computers);
+                self.each_family(Family::look);
             }
             if self.now.is_multiple_of(SURVEY_MS) {
                 self.survey();
@@ -177,17 +227,37 @@ impl World {
         }
     }
 
+    /// Restarts a computer whose disk has stopped in the middle of a write. What a kill leaves
+    /// unsynced, a later power cut may still lose.
+    fn crash(&mut self, at: usize) {
+        if self.rng.random() {
+            self.computers[at].kill();
+        } else {
+            self.computers[at].cut_power(&self.net);
+        }
+        self.start(at);
+    }
+
     fn survey(&mut self) {
         for computer in &self.computers {
             self.oracle.check_members(computer);
         }
+        self.each_family(Family::survey);
+        let is_mixed = self.families.values().any(|it| it.reasons.is_mixed());
+        if is_mixed && self.families.keys().all(|it| self.lack(*it).is_none()) {
+            self.each_family(|family, _| family.reasons.set_mixed([]));
+        }
+    }
+
+    fn each_family(&mut self, mut check: impl FnMut(&mut Family, &View<'_>)) {
         for (name, family) in &mut self.families {
             let all = self.computers.iter().enumerate();
-            let ours: Vec<_> = all.filter(|(_, c)| c.role.family == *name).collect();
-            family.reasons.check(&ours, &self.net);
-            family
-                .isolation
-                .check(&ours, &self.net, self.oracle.leader(*name));
+            let view = View {
+                computers: all.filter(|(_, c)| c.role.family == *name).collect(),
+                net: &self.net,
+                leader: self.oracle.leader(*name),
+            };
+            check(family, &view);
         }
     }
 
@@ -200,22 +270,15 @@ impl World {
     pub fn has_all_voters(&self, family: char) -> bool {
         let servers = self.members(family).filter(|c| c.is_server());
         let servers: Vec<_> = servers.map(|c| c.agent()?.raft_id).collect();
-        self.members(family).any(|computer| {
-            let Some(configuration) = configuration(computer) else {
-                return false;
-            };
-            let last = configuration.peers.iter().map(|peer| peer.last_index).max();
-            let leads = |p: &quorate::http::RaftPeer| p.is_leader && p.name == computer.role.name;
-            configuration.peers.len() == servers.len()
-                && configuration
-                    .peers
-                    .iter()
-                    .all(|peer| servers.contains(&Some(peer.raft_id)))
-                && configuration.peers.iter().any(leads)
-                && configuration
-                    .peers
-                    .iter()
-                    .all(|peer| peer.is_voter && peer.last_index + 20 >= last.unwrap_or(0))
+        let statuses = self.members(family).filter_map(Computer::raft_status);
+        statuses.filter(Status::is_leader).any(|status| {
+            let last = status.last_log.map_or(0, |(index, _)| index);
+            status.leader.is_some()
+                && status.peers.len() == servers.len()
+                && status.peers.iter().all(|peer| {
+                    let keeps_up = peer.matched.unwrap_or(0) + 20 >= last;
+                    servers.contains(&Some(peer.id)) && peer.is_voter && keeps_up
+                })
         })
     }
 
@@ -259,24 +322,28 @@ impl World {
 
     /// Waits for every family to recover, and fails with a diagnosis on timeout.
     pub fn settle(&mut self) {
-        let families: Vec<char> = self.families.keys().copied().collect();
+        let took = self.settle_within(HEALING_MS);
+        self.healed_ms = self.healed_ms.max(took);
+    }
+
+    /// Like [`Self::settle`], with another limit. Returns how long it took.
+    pub fn settle_within(&mut self, limit_ms: u64) -> u64 {
         let began = self.now;
-        while let Some((family, lack)) = families.iter().find_map(|it| Some((*it, self.lack(*it)?)))
-        {
-            if story::has_failed() {
-                return;
+        while let Some(lack) = self.families.keys().find_map(|it| self.lack(*it)) {
+            if self.now >= began + limit_ms {
+                self.explain(&format!(
+                    "{:?}: {limit_ms} ms after the faults, {lack}",
+                    Check::ClusterHeals
+                ));
             }
-            if self.now >= began + CALM_MS {
-                let seconds = CALM_MS / 1_000;
-                return self.explain(
-                    family,
-                    &format!("healing: {seconds} s after the faults, {lack}"),
-                );
+            if story::has_failed() {
+                return 0;
             }
             self.run_until(self.now + 500);
         }
-        self.healed_ms = self.healed_ms.max(self.now - began);
+        Check::ClusterHeals.count();
         self.tell("all is well");
+        self.now - began
     }
 
     /// What keeps a family from being one cluster that serves all its agents.
@@ -298,34 +365,44 @@ impl World {
         if !self.is_settled(family) {
             return Some(format!("the member lists of family {family} differ"));
         }
-        let isolation = &self.families[&family].isolation;
         let unserved = self
             .members(family)
-            .find(|c| c.has_service && !isolation.is_served(c))?;
+            .find(|c| c.has_service && !self.families[&family].is_served(c))?;
         Some(format!(
-            "{} has no session or is not in DNS",
+            "{} has no session, or the catalog is wrong about it",
             unserved.role.name
         ))
     }
 
-    /// Fails the run and reports the state of each computer in a family.
-    pub fn explain(&self, family: char, failure: &str) {
-        for computer in self.members(family) {
-            let own = computer.with(Node::own);
-            let stats = own.map(|own| own.stats["quorate"].clone());
-            let peers = configuration(computer).map(|c| c.peers);
+    /// Fails the run and reports the state of each computer.
+    pub fn explain(&self, failure: &str) {
+        for computer in self.computers.iter().filter(|it| it.is_member()) {
+            let why = computer.with(|node| node.why().line());
+            let (name, status) = (&computer.role.name, computer.raft_status());
             self.tell(&format!(
-                "{}: on {} alive {} {stats:?} {peers:?}",
-                computer.role.name,
-                computer.is_on(),
+                "{name}: {why:?}; {} alive; {status:?}",
                 alive(computer)
             ));
         }
         story::fail(failure);
     }
 
-    /// Writes through every agent, and reads all that was acknowledged.
+    /// Runs without faults until every program has been held to the promises of a quiet cluster for
+    /// `ms`.
+    pub fn stay_quiet(&mut self, ms: u64) {
+        let all = self
+            .computers
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| it.is_member());
+        let from = all.map(|(at, it)| self.families[&it.role.family].conditions.quiet_from(at));
+        self.run_until(from.max().unwrap_or(0).max(self.now) + ms);
+    }
+
+    /// Stops the programs. Then writes through every agent, reads all that was acknowledged, waits
+    /// for the short sessions to expire, and compares the servers.
     pub fn ask_all(&mut self) {
+        self.each_family(|family, _| family.history.lock().is_stopped = true);
         let missing = Arc::new(Mutex::new(BTreeSet::new()));
         for computer in self.computers.iter().filter(|c| c.is_member()) {
             let Some(agent) = computer.agent() else {
@@ -334,79 +411,46 @@ impl World {
             let name = computer.role.name.clone();
             missing.lock().unwrap().insert(name.clone());
             let history = self.families[&computer.role.family].history.clone();
-            let history = if computer.has_writers {
-                history
-            } else {
-                History::default()
-            };
-            let (is_secured, missing) = (computer.role.security.is_some(), Arc::clone(&missing));
+            let (reads, missing) = (computer.is_server(), Arc::clone(&missing));
+            let token = computer
+                .role
+                .security
+                .as_ref()
+                .map_or(APPLICATION, |_| EXPIRING);
             computer.spawn(async move {
-                if let Err(error) = last_word(&*agent.application, &history).await {
-                    story::fail(&format!("{name}: {error}"));
+                // A connection broken by an earlier fault may fail only now, so retry. The write is
+                // idempotent, and the caller enforces a deadline.
+                while agent
+                    .send(token, "PUT /v1/kv/app/last", "word")
+                    .await
+                    .status
+                    != 200
+                {
+                    tokio::time::sleep(Duration::from_millis(50)).await;
                 }
-                if is_secured {
-                    check_access(&agent).await;
+                if reads {
+                    Check::ReadIsLinearizable.passes(read_all(&agent, &history).await);
                 }
                 missing.lock().unwrap().remove(&name);
             });
         }
-        let until = self.now + 30_000;
-        while self.now < until && !missing.lock().unwrap().is_empty() && !story::has_failed() {
-            self.run_until(self.now + 100);
+        let (until, mut is_done) = (self.now + 30_000, false);
+        while !is_done && !story::has_failed() {
+            if self.now >= until {
+                let missing = missing.lock().unwrap();
+                story::fail(&format!(
+                    "no last write through {missing:?}, or a server lags"
+                ));
+            }
+            self.run_until(self.now + LOOK_MS);
+            is_done = missing.lock().unwrap().is_empty();
+            self.each_family(|family, view| {
+                is_done &= family.states.is_everywhere(view) && !family.awaits_expiry()
+            });
         }
-        let missing = missing.lock().unwrap();
-        if !missing.is_empty() && !story::has_failed() {
-            story::fail(&format!("no last word from {missing:?}"));
-        }
+        self.each_family(Family::survey);
     }
-}
 
-/// Checks that default deny holds, and that no wrong clock has ended a token early.
-async fn check_access(agent: &Running) {
-    for (token, status) in [("", 403), (EXPIRING, 404)] {
-        let found = agent.get(token, "/v1/kv/absent").await;
-        if found != Err(status) {
-            story::fail(&format!(
-                "a read with token {token:?} gave {found:?}, not {status}"
-            ));
-        }
-    }
-}
-
-/// A write, and a read of every key.
-async fn last_word(node: &dyn Node, history: &History) -> Result<(), String> {
-    let command = Command::KvSet {
-        key: "last".to_owned(),
-        value: "word".into(),
-        flags: 0,
-        cas: None,
-    };
-    // A connection broken by an earlier fault may fail only now, so retry. The write is idempotent,
-    // and the caller enforces a deadline.
-    while node.apply(command.clone()).await.is_err() {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    for (key, acknowledged) in history.acknowledged() {
-        let began = story::now();
-        let read = Read {
-            query: Query::KvGet { key: key.clone() },
-            consistency: Consistency::Default,
-            min_index: None,
-            wait: Duration::ZERO,
-        };
-        let found = node.read(read).await.map_err(|error| error.to_string())?;
-        let value = value_of(&found.answer);
-        if value < acknowledged {
-            return Err(format!(
-                "{key} holds {value}, but {acknowledged} was acknowledged"
-            ));
-        }
-        history.read(&key, value, (began, story::now()))?;
-    }
-    Ok(())
-}
-
-impl World {
     /// Picks a random element.
     pub fn choose<T: Copy>(&mut self, from: &[T]) -> Option<T> {
         if from.is_empty() {

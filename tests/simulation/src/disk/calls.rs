@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::debts::{Call, describe, is_log};
 use super::tree::Node;
-use super::{Disk, Inner};
+use super::{Disk, DiskEvent, Inner};
 use crate::story;
 
 impl Inner {
@@ -25,6 +25,7 @@ impl Inner {
             self.armed = calls.checked_sub(1).map(|calls| ("", calls));
             self.has_died = self.armed.is_none();
             if self.has_died {
+                DiskEvent::Died.count();
                 story::tell(&format!("the disk dies before: {}", describe(call, path)));
             }
         }
@@ -123,6 +124,7 @@ impl FileSystem for Disk {
         // A purged file that comes back is purged again. A repair removes only the last file.
         let is_newer = |other: &PathBuf| is_log(other) && other.as_path() > path;
         if is_log(path) && inner.tree.list(dir)?.iter().any(is_newer) {
+            DiskEvent::LogPurged.count();
             inner.debts.waive(dir);
         }
         Ok(())

@@ -12,6 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
+use super::DiskEvent;
+
 /// The bytes that reach the disk together.
 const SECTOR_BYTES: usize = 512;
 
@@ -73,7 +75,11 @@ impl Node {
     fn cut_power(&self, rng: &mut StdRng) {
         let mut content = self.get();
         if content.unsynced > 0 {
-            content.bytes = tear(&content.durable_bytes, &content.bytes, rng);
+            let left = tear(&content.durable_bytes, &content.bytes, rng);
+            if left != content.bytes {
+                DiskEvent::DataLost.count();
+            }
+            content.bytes = left;
             content.sync();
         }
         content.entries = content.durable_entries.clone();
@@ -175,6 +181,37 @@ impl Tree {
         Ok(())
     }
 
+    /// Copies a file or a directory to the real file system.
+    pub fn copy_out(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let node = self.find(from)?;
+        if !node.get().is_dir {
+            return std::fs::write(to, &node.get().bytes);
+        }
+        std::fs::create_dir_all(to)?;
+        let mut entries = self.list(from)?.into_iter();
+        entries.try_for_each(|entry| self.copy_out(&entry, &to.join(entry.file_name().unwrap())))
+    }
+
+    /// Durably copies a file or a directory from the real file system.
+    pub fn copy_in(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+        let node = if from.is_dir() {
+            Node::dir()
+        } else {
+            Node::default()
+        };
+        self.change(&[(to, Some(node.clone()))])?;
+        if from.is_dir() {
+            for entry in from.read_dir()? {
+                let entry = entry?;
+                self.copy_in(&entry.path(), &to.join(entry.file_name()))?;
+            }
+        } else {
+            node.get().bytes = std::fs::read(from)?;
+            node.get().sync();
+        }
+        self.sync_dir(to.parent().unwrap())
+    }
+
     /// Durably removes a path, if it exists.
     pub fn erase(&mut self, path: &Path) {
         if self.change(&[(path, None)]).is_ok() {
@@ -196,6 +233,8 @@ impl Tree {
         for edits in self.pending.drain(..) {
             if !undoes_all && rng.random_bool(0.5) {
                 make_durable(edits);
+            } else {
+                DiskEvent::NameLost.count();
             }
         }
         self.root.cut_power(rng);

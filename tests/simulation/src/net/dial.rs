@@ -43,7 +43,8 @@ impl Net {
             waker: None,
         };
         inner.dials.insert(number, dialling);
-        let due = inner.arrival();
+        let weather = inner.weather_between(from.ip(), to.ip());
+        let due = inner.arrival(weather);
         inner.schedule(due, Event::Syn(number));
         drop(inner);
         Dial {

@@ -154,13 +154,13 @@ impl Pipe {
 impl SimStream {
     /// Puts a segment on the wire; an empty one ends the stream.
     fn push(inner: &mut Inner, number: u64, bytes: Vec<u8>) {
-        let mut due = inner.arrival();
-        let loss = inner.weather.loss;
-        if inner.rng.random_bool(loss) {
+        let Some((from, to)) = inner.pipes.get(&number).map(|it| (it.from, it.to)) else {
+            return;
+        };
+        let weather = inner.weather_between(from.ip(), to.ip());
+        let mut due = inner.arrival(weather) + inner.travel(from, to, bytes.len());
+        if inner.rng.random_bool(weather.loss) {
             due += RESEND_MS;
-        }
-        if let Some((from, to)) = inner.pipes.get(&number).map(|it| (it.from, it.to)) {
-            due += inner.travel(from, to, bytes.len());
         }
         let Some(pipe) = inner.pipes.get_mut(&number) else {
             return;

@@ -3,15 +3,30 @@
 use rand::RngExt as _;
 
 use super::kinds::Kind;
-use super::{Later, Season};
+use super::{FAMILY, Later, Season};
 use crate::clock::{DAY_MS, HOUR_MS};
+use crate::coverage::Event;
 use crate::net::{TICK_MS, Weather, What};
+use crate::oracle::alive;
 
 /// The longest that a power cut waits for a write to interrupt, in milliseconds.
 const STRIKE_MS: u64 = 400;
 /// How long a `LongCut` lasts, in milliseconds: long enough for each side to declare the other
 /// failed and forget it.
 const LONG_CUT_MS: u64 = 26_000;
+/// From this many members on, gossip has a mode for large clusters.
+const LARGE_CLUSTER: usize = 64;
+/// Where a `CrashInWrite` begins to count the disk's calls: anywhere, or at a new file of the log, a
+/// snapshot, a record or a removal.
+const WRITES: [&str; 5] = [
+    "",
+    "create /data/raft/log/",
+    ".writing",
+    ".record",
+    "remove",
+];
+/// How many clients a `ScaleOut` adds.
+const SCALE_OUT: usize = 8;
 
 impl Season {
     pub(super) fn in_ms(&mut self, least: u64, most: u64) -> u64 {
@@ -42,6 +57,9 @@ impl Season {
         if self.later.iter().any(|(_, later)| is_copy(later)) {
             return;
         }
+        if !self.is_operating && self.world.rng.random_bool(0.15) && self.ambush().is_some() {
+            return;
+        }
         let kinds = self.kinds.clone();
         let Some(kind) = self.world.choose(&kinds) else {
             return;
@@ -49,14 +67,33 @@ impl Season {
         let Some(at) = self.victim(kind) else {
             return;
         };
-        if !self.is_possible(kind, at) {
-            return;
+        if self.is_possible(kind, at) {
+            self.inject(kind, at);
+        }
+    }
+
+    /// Injects a fault that begins with this computer.
+    pub(super) fn inject(&mut self, kind: Kind, at: usize) {
+        kind.count();
+        if alive(&self.world.computers[at]) >= LARGE_CLUSTER {
+            Event::FaultInLargeCluster.count();
         }
         let name = self.world.computers[at].role.name.clone();
         self.world.tell(&format!("{kind:?}, beginning with {name}"));
         match kind {
             Kind::Partition | Kind::OneWay | Kind::NoRpc | Kind::Isolate => self.cut(kind, at),
-            Kind::Storm => self.storm(),
+            Kind::Storm => {
+                let (weather, until) = (self.bad_weather(), self.in_ms(2_000, 10_000));
+                self.world.net.set_weather(weather);
+                self.later.push((until, Later::Calm));
+            }
+            Kind::BadLink => {
+                let (weather, until) = (self.bad_weather(), self.in_ms(2_000, 15_000));
+                self.world
+                    .net
+                    .set_link(self.world.computers[at].ip, weather);
+                self.later.push((until, Later::Heal));
+            }
             Kind::Pause | Kind::Suspend => {
                 match kind {
                     Kind::Pause => self.world.computers[at].pause(),
@@ -74,6 +111,15 @@ impl Season {
             Kind::Blackout => {
                 self.await_writes(&self.running());
                 self.stop_all(kind);
+            }
+            Kind::CrashInWrite => {
+                let (from, calls) = (
+                    self.world.choose(&WRITES).unwrap(),
+                    self.world.rng.random_range(0..6),
+                );
+                self.world.computers[at].disk.arm(from, calls);
+                let until = self.in_ms(5_000, 10_000);
+                self.later.push((until, Later::DiskGood(at)));
             }
             Kind::KillAll => self.stop_all(Kind::Kill),
             Kind::MoveAll => self.stop_all(Kind::Move),
@@ -118,6 +164,13 @@ impl Season {
             Kind::ReplaceClient => drop(self.replace(at)),
             Kind::RenameClient => self.rename(at),
             Kind::CloneClient => self.launch_from(at),
+            Kind::ScaleOut => {
+                for _ in 0..SCALE_OUT {
+                    self.launch(None, None);
+                }
+            }
+            Kind::Stranger => self.start_stranger(),
+            Kind::Reload => self.world.computers[at].reload(),
         }
     }
 
@@ -153,7 +206,7 @@ impl Season {
     /// Whether a fault may hit this computer now. A `Copy` is never combined with other faults,
     /// because behind a partition a copy cannot be told from the original (ADR 11). During a
     /// `LongCut`, no fault may change the sides or heal the partition early.
-    fn is_possible(&self, kind: Kind, at: usize) -> bool {
+    pub(super) fn is_possible(&self, kind: Kind, at: usize) -> bool {
         let is_cut = |(_, later): &(u64, Later)| matches!(later, Later::Reunite(_));
         if self.later.iter().any(is_cut) {
             return matches!(kind, Kind::Kill | Kind::PowerCut | Kind::SlowDisks);
@@ -166,8 +219,18 @@ impl Season {
             Kind::LongCut => !self.had_long_cut && self.is_quiet() && self.is_whole(at),
             // A token that is created with a wrong clock has a wrong expiry.
             Kind::ClockJump => self.security.as_ref().is_none_or(|it| it.is_set_up()),
-            Kind::AddClient | Kind::ReplaceClient | Kind::Wipe => self.spare_tokens > 0,
-            Kind::RenameClient => self.world.computers[at].instance.is_some(),
+            Kind::AddClient | Kind::ReplaceClient => self.spare_tokens > 0,
+            Kind::ScaleOut => self.spare_tokens >= SCALE_OUT,
+            // Wiping several at once could lose data irrecoverably.
+            Kind::Wipe => {
+                let is_early = self.world.now < self.last_wipe + 5_000;
+                self.spare_tokens > 0 && !is_early && self.is_quiet() && self.is_whole(at)
+            }
+            // Agents of different families can be told apart only once they have cluster ids.
+            Kind::Reuse => self.world.is_whole(FAMILY) && self.world.is_whole('y'),
+            Kind::Stranger => self.security.as_ref().is_some_and(|it| it.is_set_up()),
+            Kind::Reload => self.world.computers[at].is_running(),
+            Kind::RenameClient => self.world.computers[at].proof.instance.is_some(),
             Kind::CloneClient => {
                 self.security.is_some()
                     && self.spare_tokens > 0
@@ -187,10 +250,9 @@ impl Season {
         }
         self.world.see_all(ip, role.family);
         let at = self.world.add_from(of, role, ip);
-        let join_token = self.world.computers[of].join_token.clone();
-        self.world.computers[at].instance = self.world.computers[of].instance;
+        let proof = self.world.computers[of].proof.clone();
         let copy = &mut self.world.computers[at];
-        (copy.is_copy, copy.join_token) = (true, join_token);
+        (copy.is_copy, copy.proof) = (true, proof);
         if is_renamed {
             copy.disk.delete("node-id");
         }
@@ -277,15 +339,14 @@ impl Season {
         self.later.push((until, Later::Heal));
     }
 
-    fn storm(&mut self) {
-        let weather = Weather {
-            loss: self.world.rng.random_range(0.0..0.3),
+    /// Half of the time the weather is one that must cost no node anything.
+    fn bad_weather(&mut self) -> Weather {
+        let (loss, slowest_ms) = self.world.choose(&[(0.1, 30), (0.3, 400)]).unwrap();
+        Weather {
+            loss: self.world.rng.random_range(0.0..loss),
             doubled: self.world.rng.random_range(0.0..0.2),
-            slowest_ms: self.world.rng.random_range(6..400),
-        };
-        self.world.net.set_weather(weather);
-        let until = self.in_ms(2_000, 10_000);
-        self.later.push((until, Later::Calm));
+            slowest_ms: self.world.rng.random_range(6..slowest_ms),
+        }
     }
 
     /// Stops a computer, and starts it again later, elsewhere if it moves.
@@ -305,18 +366,12 @@ impl Season {
         self.later.push((until, Later::Start(at)));
     }
 
-    /// Wipes one computer of a complete cluster. Wiping several at once could lose data
-    /// irrecoverably.
+    /// Wipes one computer, in whole or in part.
     fn wipe(&mut self, at: usize) {
-        let is_early = self.world.now < self.last_wipe + 5_000;
-        if is_early || !self.is_quiet() || !self.is_whole(at) {
-            return;
-        }
         self.last_wipe = self.world.now;
         self.spare_tokens -= 1;
         let computer = &mut self.world.computers[at];
         computer.cut_power(&self.world.net);
-        let family = computer.role.family;
         let lost = match self.world.rng.random_range(0..4) {
             0 => {
                 computer.disk.delete("node-id");
@@ -325,13 +380,12 @@ impl Season {
             1 if computer.disk.clear("raft").is_ok() => "raft/",
             _ => {
                 computer.disk.wipe();
-                computer.join_token = Default::default();
+                computer.proof.argument = Default::default();
                 "everything"
             }
         };
         self.world.tell(&format!("it has lost {lost}"));
         self.world.wiped(at);
-        self.world.family(family).reasons.name_reused();
         let until = self.in_ms(100, 4_000);
         self.later.push((until, Later::Start(at)));
     }
@@ -347,14 +401,8 @@ impl Season {
         let Some(other) = self.world.choose(&others) else {
             return;
         };
-        // Agents of different families can be told apart only once they have cluster ids.
-        let both = [family, self.world.computers[other].role.family];
-        if !both.iter().all(|family| self.world.is_whole(*family)) {
-            return;
-        }
-        for family in both {
-            self.world.family(family).reasons.clusters_mixed();
-        }
+        self.world.mix(FAMILY);
+        self.world.mix('y');
         let ip = self.world.computers[at].ip;
         self.stop(at, Kind::Move);
         self.stop(other, Kind::PowerCut);

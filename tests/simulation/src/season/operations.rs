@@ -1,63 +1,106 @@
 //! What happens to the servers of a healthy cluster, step by step, while faults go on among the
 //! clients. Each step says what the cluster must still do.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use super::{FAMILY, Season};
+use crate::checks::Check;
+use crate::coverage::counted;
 use crate::disk::HEALTHY_MS;
-use crate::security::MANAGEMENT;
-use crate::story;
-
-/// All operations. Half of the seasons end with one.
-pub(super) const OPERATIONS: [Operation; 7] = [
-    Operation::ElectOnSlowDisks,
-    Operation::HangLeaderDisk,
-    Operation::RestartWithLeave,
-    Operation::ReplaceServers,
-    Operation::GrowAndShrink,
-    Operation::RevokeClient,
-    Operation::ReplaceCa,
-];
+use crate::operator::{self, Run as _, VOTERS_MS};
 
 /// How soon a write must succeed after a server is gone, in milliseconds.
 const WRITE_MS: u64 = 10_000;
-/// How soon the voters must be the servers of the scaling group again, in milliseconds.
-const VOTERS_MS: u64 = 60_000;
 /// How long a hung disk stays so, in milliseconds.
 const OUTAGE_MS: u64 = 15_000;
 
-/// A sequence of events among the servers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Operation {
-    /// Every sync takes up to 2 s on all servers, and the leader is killed.
-    ElectOnSlowDisks,
-    /// The leader's disk hangs.
-    HangLeaderDisk,
-    /// Each server in turn leaves and starts again.
-    RestartWithLeave,
-    /// Three servers in turn are terminated and replaced.
-    ReplaceServers,
-    /// Two servers with a higher `bootstrap_expect` are added, and terminated again.
-    GrowAndShrink,
-    /// In a secured cluster, a client is revoked.
-    RevokeClient,
-    /// In a secured cluster, the operator's CA is replaced.
-    ReplaceCa,
+counted! {
+    /// A sequence of events among the servers.
+    pub enum Operation {
+        /// Every sync takes up to 2 s on all servers, and the leader is killed.
+        ElectOnSlowDisks,
+        /// The leader's disk hangs.
+        HangLeaderDisk,
+        /// Each server in turn leaves and starts again.
+        RestartWithLeave,
+        /// Three servers in turn are terminated and replaced.
+        ReplaceServers,
+        /// Two servers with a higher `bootstrap_expect` are added, and terminated again.
+        GrowAndShrink,
+        /// A client is revoked.
+        RevokeClient,
+        /// A CA that the operator has made by hand is replaced.
+        ReplaceCa,
+        /// The secret file is rotated.
+        RotateSecretFile,
+        /// The gossip key is changed, and then a server is replaced.
+        RotateGossipKey,
+        /// Reloads change what a rule grants.
+        ChangeRule,
+        /// A backup is restored.
+        Restore,
+        /// All servers but one are lost.
+        RecoverQuorum,
+        /// All servers are lost, and there is a backup.
+        RecoverFromBackup,
+        /// Without other faults, nodes leave or die.
+        LoseNodes,
+        /// Without other faults, a minute passes.
+        LetThingsExpire,
+    }
+}
+
+impl Operation {
+    /// Whether it makes sense only in a secured cluster.
+    pub(super) const fn needs_security(self) -> bool {
+        use Operation::*;
+        matches!(
+            self,
+            RevokeClient
+                | ReplaceCa
+                | RotateSecretFile
+                | RotateGossipKey
+                | ChangeRule
+                | LetThingsExpire
+        )
+    }
+
+    /// How many clients it needs.
+    pub(super) const fn clients_needed(self) -> u32 {
+        use Operation::*;
+        match self {
+            ChangeRule | LoseNodes => 3,
+            RecoverQuorum | RecoverFromBackup => 2,
+            _ if self.needs_security() => 2,
+            _ => 0,
+        }
+    }
 }
 
 impl Season {
     /// Runs an operation. It ends early if the run fails.
     pub(super) fn operate(&mut self, operation: Operation) -> Option<()> {
         self.world.tell(&format!("{operation:?}"));
-        let all = self.world.computers.iter().enumerate();
-        let servers =
-            all.filter(|(_, it)| it.role.family == FAMILY && it.is_member() && it.is_server());
-        let servers: Vec<usize> = servers.map(|(at, _)| at).collect();
+        while self.clients().len() < operation.clients_needed() as usize {
+            self.spare_tokens += 1;
+            self.launch(None, None);
+            self.calm()?;
+        }
+        let servers = self.world.server_numbers(FAMILY);
         match operation {
             Operation::ElectOnSlowDisks => self.elect_on_slow_disks(&servers),
             Operation::RevokeClient => self.revoke_client(),
-            Operation::ReplaceCa => self.replace_ca(&servers),
+            Operation::ReplaceCa => {
+                // New machines would need the new CA in their settings.
+                self.spare_tokens = 0;
+                operator::replace_ca(self, FAMILY)
+            }
+            Operation::RotateSecretFile => operator::rotate_secret_file(self, &[FAMILY]),
+            Operation::RotateGossipKey => operator::rotate_gossip_key(self, FAMILY),
+            Operation::ChangeRule => self.change_rule(),
+            Operation::Restore => operator::restore(self, FAMILY),
+            Operation::RecoverQuorum => operator::recover_quorum(self, FAMILY),
+            Operation::RecoverFromBackup => operator::recover_from_backup(self, FAMILY),
+            Operation::LoseNodes => self.lose_nodes(),
+            Operation::LetThingsExpire => self.let_things_expire(),
             Operation::HangLeaderDisk => self.hang_leader_disk(),
             Operation::RestartWithLeave => self.restart_with_leave(&servers),
             Operation::ReplaceServers => servers.iter().take(3).try_for_each(|old| {
@@ -69,7 +112,7 @@ impl Season {
                 let expect = Some(servers.len() as u32 + 2);
                 let added = [self.launch(expect, None), self.launch(expect, None)];
                 self.expect_voters()?;
-                added.into_iter().for_each(|at| self.terminate(at));
+                added.into_iter().for_each(|at| self.world.terminate(at));
                 self.expect_write(WRITE_MS, "the group shrank")?;
                 self.expect_voters()
             }
@@ -82,7 +125,6 @@ impl Season {
         for at in servers {
             self.world.computers[*at].disk.set_write_ms(ms..=ms);
         }
-        let history = self.world.family(FAMILY).history.clone();
         for second in 0..8 {
             let since = self.world.now;
             // The last fault may have begun an election, which the slow disks now hold up.
@@ -91,7 +133,9 @@ impl Season {
             } else {
                 2_000
             };
-            self.expect(within, "slow disks: no read", |_| history.has_read(since))?;
+            self.expect(within, "slow disks: no read", |it| {
+                it.history(FAMILY).lock().registers.has_read(since)
+            })?;
             self.pass_until(since + 1_000);
         }
         self.expect_write(WRITE_MS + 4 * ms, "the disks became slow")?;
@@ -109,82 +153,53 @@ impl Season {
         let (leader, until) = (self.world.leader(FAMILY)?, self.world.now + OUTAGE_MS);
         self.world.computers[leader].disk.hang(until);
         self.expect(WRITE_MS, "a hung disk: no other leader", |it| {
-            it.world.leader(FAMILY) != Some(leader)
+            it.leader(FAMILY) != Some(leader)
         })?;
         self.expect_write(WRITE_MS, "the leader's disk hung")?;
         self.pass_until(until - 1_000);
-        let (agent, is_named) = (
-            self.world.computers[leader].agent()?,
-            Arc::new(AtomicBool::new(false)),
-        );
-        let result = Arc::clone(&is_named);
-        self.world.computers[leader].spawn(async move {
-            let why = agent
-                .get(MANAGEMENT, "/v1/agent/why")
-                .await
-                .unwrap_or_default();
-            let mut warnings = why["Warnings"].as_array().into_iter().flatten();
-            result.store(
-                warnings.any(|it| it["Code"] == "disk-slow"),
-                Ordering::Relaxed,
-            );
-        });
-        self.expect(500, "a hung disk: no warning", |_| {
-            is_named.load(Ordering::Relaxed)
+        let token = self
+            .security
+            .as_ref()
+            .map(|it| it.management_token())
+            .unwrap_or_default();
+        let why = self.act(leader, |agent| async move {
+            agent.send(&token, "GET /v1/agent/why", "").await
         })?;
+        Check::ReasonFitsAFault.that(why.contains("disk-slow"), || format!("a hung disk: {why}"));
         self.pass_until(until);
         Some(())
     }
 
     fn restart_with_leave(&mut self, servers: &[usize]) -> Option<()> {
         for at in servers {
-            self.world.computers[*at].is_terminated = true;
-            self.leave(*at);
+            self.world.computers[*at].leave();
             self.expect(30_000, "a leave: no end", |it| {
-                !it.world.computers[*at].is_running()
+                !it.computers[*at].is_running()
             })?;
             self.world.computers[*at].is_terminated = false;
             self.expect_write(WRITE_MS, "a server left")?;
             self.world.computers[*at].kill();
             self.world.start(*at);
             self.expect(VOTERS_MS, "a restart: not ready", |it| {
-                it.world.computers[*at].is_ready()
+                it.computers[*at].is_ready()
             })?;
         }
         Some(())
     }
 
     fn expect_write(&mut self, within_ms: u64, after: &str) -> Option<()> {
-        let (history, since) = (self.world.family(FAMILY).history.clone(), self.world.now);
-        self.expect(within_ms, &format!("{after}: no write"), |_| {
-            history.has_written(since)
+        let since = self.world.now;
+        self.expect(within_ms, &format!("{after}: no write"), |it| {
+            it.history(FAMILY).lock().registers.has_written(since)
         })
     }
 
     fn expect_voters(&mut self) -> Option<()> {
         self.expect(VOTERS_MS, "scaling: the voters are not the servers", |it| {
-            it.world.has_all_voters(FAMILY)
+            it.has_all_voters(FAMILY)
         })?;
         // A leader lists its new voters before that change is committed.
         self.pass_until(self.world.now + 1_000);
         Some(())
-    }
-
-    /// Lets time pass until a condition holds, and fails the run if that takes too long.
-    pub(super) fn expect(
-        &mut self,
-        within_ms: u64,
-        lack: &str,
-        is_so: impl Fn(&Self) -> bool,
-    ) -> Option<()> {
-        let until = self.world.now + within_ms;
-        while !story::has_failed() && !is_so(self) {
-            if self.world.now >= until {
-                self.world
-                    .explain(FAMILY, &format!("after {lack} within {within_ms} ms"));
-            }
-            self.pass_until(self.world.now + 100);
-        }
-        (!story::has_failed()).then_some(())
     }
 }

@@ -5,9 +5,11 @@ use std::net::IpAddr;
 use rand::RngExt as _;
 
 use super::{FAMILY, Later, Season};
+use crate::workload::Load;
 
-/// How many clients also write and read keys. All have a service and a session.
-const WRITING_CLIENTS: usize = 2;
+/// How many servers, and how many clients, run all programs. Every agent has a service and a session.
+const BUSY_SERVERS: usize = 3;
+const BUSY_CLIENTS: usize = 2;
 
 impl Season {
     /// Makes the image: a disk on which an agent has run without peers. As is usual, `node-id` is
@@ -27,12 +29,17 @@ impl Season {
     /// Adds a computer without power; a client if `expect` is none.
     pub(super) fn add(&mut self, family: char, expect: Option<u32>, ip: IpAddr) -> usize {
         let role = self.role(family, expect);
-        let writers = self
+        let peers = self
             .world
             .members(family)
-            .filter(|it| it.has_writers && !it.is_server())
-            .count();
-        let has_writers = expect.is_some() || writers < WRITING_CLIENTS;
+            .filter(|it| it.is_server() == expect.is_some());
+        let busy = peers.filter(|it| it.load == Load::Everything).count();
+        let load = match expect {
+            Some(_) if family == FAMILY && busy < BUSY_SERVERS => Load::Everything,
+            Some(_) => Load::Keys,
+            None if busy < BUSY_CLIENTS => Load::Everything,
+            None => Load::None,
+        };
         let image = if expect.is_some() {
             self.server_image
         } else {
@@ -42,9 +49,13 @@ impl Season {
             Some(image) => self.world.add_from(image, role, ip),
             None => self.world.add(role, ip),
         };
-        self.world.computers[at].has_writers = has_writers;
-        if self.security.is_some() && expect.is_none() && self.world.rng.random_bool(0.75) {
-            self.world.computers[at].instance = Some(at);
+        self.world.computers[at].load = load;
+        if self.security.is_some() && expect.is_none() {
+            // A rotation or a recovery voids the join tokens that were made before it.
+            let has_identity = self.is_operating || self.world.rng.random_bool(0.75);
+            let proof = &mut self.world.computers[at].proof;
+            proof.instance = has_identity.then_some(at);
+            proof.has_own_policy = self.world.rng.random();
         }
         self.world.computers[at]
             .disk
@@ -63,39 +74,26 @@ impl Season {
         at
     }
 
-    /// Switches a computer off for good.
-    pub(super) fn terminate(&mut self, at: usize) {
-        let computer = &mut self.world.computers[at];
-        computer.is_terminated = true;
-        computer.cut_power(&self.world.net);
-        if computer.is_server() {
-            self.world.family(FAMILY).reasons.server_terminated();
-        }
-        self.world.update_views();
+    /// The indexes of the clients.
+    pub(super) fn clients(&self) -> Vec<usize> {
+        let all = self.world.computers.iter().enumerate();
+        let clients = all.filter(|(_, it)| it.is_member() && !it.is_server());
+        clients.map(|(at, _)| at).collect()
     }
 
     /// Terminates a client, half of the time after it has left.
     pub(super) fn remove_client(&mut self, at: usize) {
         if self.world.rng.random_bool(0.5) {
-            return self.terminate(at);
+            return self.world.terminate(at);
         }
-        self.world.computers[at].is_terminated = true;
-        self.leave(at);
+        self.world.computers[at].leave();
         self.later
             .push((self.world.now + 3_000, Later::Terminate(at)));
     }
 
-    /// Makes an agent leave, as `leave_on_terminate` does.
-    pub(super) fn leave(&self, at: usize) {
-        let computer = &self.world.computers[at];
-        if let Some(agent) = computer.agent() {
-            computer.spawn(async move { drop(agent.node.leave(false).await) });
-        }
-    }
-
     /// Terminates a computer and launches another one, which may get its name and its address.
     pub(super) fn replace(&mut self, old: usize) -> usize {
-        self.terminate(old);
+        self.world.terminate(old);
         let (role, ip) = (
             self.world.computers[old].role.clone(),
             self.world.computers[old].ip,
@@ -104,7 +102,7 @@ impl Season {
         let new = self.launch(role.expect, ip);
         if self.world.rng.random_bool(0.5) {
             self.world.computers[new].role.name = role.name;
-            self.world.family(FAMILY).reasons.name_reused();
+            self.world.family(FAMILY).reasons.name_changed_hands(new);
         }
         new
     }

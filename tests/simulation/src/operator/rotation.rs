@@ -1,0 +1,147 @@
+//! Replaces the credentials of running clusters. No client is touched.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use serde_json::json;
+
+use super::{Run, VOTERS_MS};
+use crate::checks::Check;
+
+/// How soon all clients must have a new CA, in milliseconds. It covers the longest backoff.
+const LEARN_MS: u64 = 90_000;
+/// How often the operator tries a change of the keyring before waiting for the faults to end.
+const KEYRING_TRIES: usize = 3;
+
+/// Rotates the secret file. Each step is finished in all datacenters before the next.
+pub fn rotate_secret_file(run: &mut impl Run, families: &[char]) -> Option<()> {
+    let security = run.security(families[0])?;
+    let old_token = security.management_token();
+    for step in ["add", "switch", "finish"] {
+        run.world().tell(&format!("rotate {step}"));
+        security.rotate(step);
+        for family in families {
+            restart_servers(run, *family)?;
+        }
+        match step {
+            "add" => families.iter().try_for_each(|it| await_clients(run, *it))?,
+            "switch" => security.use_new_management_token(),
+            _ => run.pass(2_000),
+        }
+    }
+    for family in families.iter().copied() {
+        let response = run.send(family, &old_token, "GET /v1/acl/tokens", "")?;
+        Check::EndedTokenIsRefused.that(response.status == 403, || {
+            format!("the management token of the old file gave {response}")
+        });
+        change_gossip_key(run, family, &security.show("gossip-key"))?;
+        run.request(family, "PUT /v1/secure-join/rotate-ca", "")?;
+    }
+    Some(())
+}
+
+/// Replaces a CA that the operator has made by hand, with reloads.
+pub fn replace_ca(run: &mut impl Run, family: char) -> Option<()> {
+    let security = run.security(family)?;
+    security.add_ca();
+    run.reload_servers(family);
+    await_clients(run, family)?;
+    security.switch_ca();
+    run.reload_servers(family);
+    // Only a new connection shows whether the clients trust the new certificate.
+    restart_servers(run, family)
+}
+
+/// Changes the gossip key, and replaces a server with one that has only the file's first key.
+pub fn rotate_gossip_key(run: &mut impl Run, family: char) -> Option<()> {
+    change_gossip_key(run, family, &BASE64.encode(rand::random::<[u8; 32]>()))?;
+    let old = run.world().server_numbers(family)[0];
+    run.world_mut().terminate(old);
+    run.launch_server(family);
+    run.expect(
+        VOTERS_MS,
+        "a new gossip key: the new server does not vote",
+        |it| it.has_all_voters(family),
+    )
+}
+
+/// Restarts the servers one at a time, each once the last is ready.
+fn restart_servers(run: &mut impl Run, family: char) -> Option<()> {
+    for at in run.world().server_numbers(family) {
+        run.world_mut().computers[at].kill();
+        run.world_mut().family(family).reasons.server_stopped(at);
+        run.world_mut().start(at);
+        run.expect(VOTERS_MS, "a restart: not ready", |it| {
+            it.computers[at].is_ready() && it.has_all_voters(family)
+        })?;
+    }
+    Some(())
+}
+
+/// Waits until no client that exists lacks the new CA.
+fn await_clients(run: &mut impl Run, family: char) -> Option<()> {
+    let until = run.world().now + LEARN_MS;
+    for is_calm in [false, true] {
+        loop {
+            let records = run.request(family, "GET /v1/secure-join/nodes", "")?.json();
+            let lacks = |name: &str| {
+                let mut records = records.as_array().into_iter().flatten();
+                records.any(|it| it["Node"] == name && it["LacksCA"] == true)
+            };
+            let Some(client) = run.world().members(family).find(|it| lacks(&it.role.name)) else {
+                break;
+            };
+            if run.world().now >= until {
+                run.world()
+                    .explain(&format!("{} has not learnt the CA", client.role.name));
+            }
+            run.pass(1_000);
+        }
+        // A client may have been off, or may not have stored the CA yet.
+        if !is_calm {
+            run.calm()?;
+        }
+    }
+    let world = run.world_mut();
+    world.run_until(world.now + 1_000);
+    Some(())
+}
+
+fn change_gossip_key(run: &mut impl Run, family: char, key: &str) -> Option<()> {
+    run.world().tell("the gossip key changes");
+    // A change starts only if every live member answers, so faults can keep it from succeeding.
+    let mut is_done = false;
+    for _ in 0..KEYRING_TRIES {
+        is_done = is_done || try_keyring(run, family, key)?;
+    }
+    run.calm()?;
+    for _ in 0..KEYRING_TRIES {
+        is_done = is_done || try_keyring(run, family, key)? && run.calm().is_some();
+    }
+    let rings = run.request(family, "GET /v1/operator/keyring", "")?.json();
+    let primary = rings[0]["PrimaryKeys"].as_object()?;
+    Check::NewGossipKeyIsInUse.that(is_done && primary.keys().eq([key]), || rings.to_string());
+    Some(())
+}
+
+/// Installs and uses a key, and removes all others. Returns whether every command succeeded.
+fn try_keyring(run: &mut impl Run, family: char, key: &str) -> Option<bool> {
+    let token = run.security(family)?.management_token();
+    let mut command = |method: &str, key: &str| {
+        let request = format!("{method} /v1/operator/keyring");
+        let response = run.send(family, &token, &request, json!({"Key": key}).to_string())?;
+        if response.status != 200 {
+            run.world().tell(&format!("{request} gave {response}"));
+            run.pass(3_000);
+        }
+        response.ok().ok()
+    };
+    let mut change = || {
+        command("POST", key)?;
+        command("PUT", key)?;
+        let rings = command("GET", key)?;
+        let mut others = rings[0]["Keys"].as_object()?.keys().filter(|it| *it != key);
+        others.try_for_each(|old| command("DELETE", old).map(drop))
+    };
+    let is_done = change().is_some();
+    (!crate::story::has_failed()).then_some(is_done)
+}

@@ -1,0 +1,289 @@
+//! The process on a computer: a service manager that runs the agent, and the programs that use it.
+
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use hickory_proto::op::{Message, Query};
+use hickory_proto::rr::{Name, RecordType};
+use http::Request;
+use quorate::agent::{Agent, End, Internals};
+use quorate::config::{self, AgentConfig};
+use quorate::http::{Api, Node};
+use quorate::types::{NodeId, RaftId, SessionId};
+use serde_json::Value;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+
+use crate::checks::Check;
+use crate::clock::Clock;
+use crate::computer::Role;
+use crate::host::SimHost;
+use crate::security::Proof;
+use crate::story;
+use crate::workload::Users;
+
+/// How long the service manager waits before restarting an agent.
+const RESTART_AFTER: Duration = Duration::from_secs(1);
+
+/// The externally visible state of a process. Clones share it.
+#[derive(Clone, Default)]
+pub struct Process(Arc<Shared>);
+
+#[derive(Default)]
+struct Shared {
+    agent: Mutex<Option<Running>>,
+    session: Mutex<Option<SessionId>>,
+    /// The settings for the next start.
+    config: Mutex<Option<AgentConfig>>,
+    hurry: Notify,
+}
+
+/// An agent that runs.
+#[derive(Clone)]
+pub struct Running {
+    /// The agent for the operator.
+    pub node: Arc<dyn Node>,
+    /// Its raft node, DNS server and reload.
+    pub internals: Internals,
+    /// When it started.
+    pub started: u64,
+    /// Its node id.
+    pub id: NodeId,
+    /// Its raft id, if it is a server.
+    pub raft_id: Option<RaftId>,
+    api: Api,
+}
+
+/// A response of the HTTP API.
+#[derive(Debug, Clone)]
+pub struct Response {
+    /// The status code.
+    pub status: u16,
+    /// `X-Consul-Index`, or 0.
+    pub index: u64,
+    /// The body.
+    pub body: Bytes,
+}
+
+impl std::fmt::Debug for Process {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("process")
+    }
+}
+
+impl Process {
+    /// The agent, while one runs.
+    pub fn agent(&self) -> Option<Running> {
+        self.0.agent.lock().unwrap().clone()
+    }
+
+    /// Looks at the agent, while one runs.
+    pub fn with<T>(&self, look: impl FnOnce(&Running) -> T) -> Option<T> {
+        self.0.agent.lock().unwrap().as_ref().map(look)
+    }
+
+    /// The session that the application created last.
+    pub fn session(&self) -> Option<SessionId> {
+        *self.0.session.lock().unwrap()
+    }
+
+    /// Notes a new session of the application, or the end of its session.
+    pub fn set_session(&self, session: Option<SessionId>) {
+        *self.0.session.lock().unwrap() = session;
+    }
+
+    /// Replaces the settings that the agent starts with.
+    pub fn set_config(&self, config: AgentConfig) {
+        *self.0.config.lock().unwrap() = Some(config);
+    }
+
+    /// Ends the pauses of all programs, so that they send their next requests now.
+    pub fn hurry(&self) {
+        self.0.hurry.notify_waiters();
+    }
+
+    /// A program's pause between two requests.
+    pub async fn pause(&self, length: Duration) {
+        let _either = tokio::time::timeout(length, self.0.hurry.notified()).await;
+    }
+}
+
+impl Running {
+    /// Sends a request such as `GET /v1/kv/x` to the HTTP API.
+    pub async fn send(&self, token: &str, request: &str, body: impl Into<Bytes>) -> Response {
+        let (method, path) = request.split_once(' ').unwrap();
+        let request = Request::builder().method(method).uri(path);
+        let request = request.header("x-consul-token", token).body(body.into());
+        let broken_off = |error: String| {
+            let response = http::Response::builder().status(502);
+            response.body(error.into()).unwrap()
+        };
+        let response = self.api.send(request.unwrap()).await;
+        let (head, body) = response.unwrap_or_else(broken_off).into_parts();
+        let index = head.headers.get("x-consul-index");
+        Response {
+            status: head.status.as_u16(),
+            index: index.map_or(0, |index| index.to_str().unwrap().parse().unwrap()),
+            body,
+        }
+    }
+
+    /// A GET request. Returns the JSON body, or the status of a refusal.
+    pub async fn get(&self, token: &str, path: &str) -> Result<Value, u16> {
+        self.send(token, &format!("GET {path}"), "").await.ok()
+    }
+
+    /// Like [`Self::get`], for a PUT request.
+    pub async fn put(&self, token: &str, path: &str, body: Value) -> Result<Value, u16> {
+        let request = format!("PUT {path}");
+        self.send(token, &request, body.to_string()).await.ok()
+    }
+
+    /// Asks DNS for the addresses of a name. Returns `None` if the server failed.
+    pub async fn resolve(&self, name: &str) -> Option<Vec<IpAddr>> {
+        use hickory_proto::op::ResponseCode::{NXDomain, NoError};
+        let mut question = Message::query();
+        question.add_query(Query::query(Name::from_ascii(name).unwrap(), RecordType::A));
+        let question = question.to_vec().unwrap();
+        let answer = Message::from_vec(&self.internals.answer_dns(&question).await?).unwrap();
+        let addresses = answer.answers.iter().filter_map(|it| it.data.ip_addr());
+        matches!(answer.metadata.response_code, NoError | NXDomain).then(|| addresses.collect())
+    }
+}
+
+impl Response {
+    /// The body as JSON; null if it is none.
+    pub fn json(&self) -> Value {
+        serde_json::from_slice(&self.body).unwrap_or_default()
+    }
+
+    /// The JSON body, or the status of a refusal.
+    pub fn ok(&self) -> Result<Value, u16> {
+        (self.status == 200).then(|| self.json()).ok_or(self.status)
+    }
+
+    /// Whether the body has this text.
+    pub fn contains(&self, text: &str) -> bool {
+        String::from_utf8_lossy(&self.body).contains(text)
+    }
+}
+
+impl std::fmt::Display for Response {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (status, index) = (self.status, self.index);
+        let body = String::from_utf8_lossy(&self.body);
+        write!(f, "{status} at index {index}: {:.300}", body.trim())
+    }
+}
+
+/// What a service manager needs to run the agent.
+#[derive(Debug)]
+pub struct Service {
+    /// The computer's network and disk.
+    pub host: SimHost,
+    /// The agent's configuration.
+    pub role: Role,
+    /// What a secured client enrols with.
+    pub proof: Proof,
+    /// The computer's wall clock.
+    pub clock: Clock,
+    /// Whether the disk is a copy, with which the agent may refuse to start.
+    pub is_copy: bool,
+    /// The programs that use the agent.
+    pub users: Users,
+}
+
+impl Service {
+    /// Runs an agent and restarts it on failure.
+    pub async fn supervise(self, process: Process) {
+        loop {
+            match configure(&self.role, self.host.ip, &self.proof) {
+                Some(config) => break process.set_config(config),
+                None => sleep(RESTART_AFTER / 4).await,
+            }
+        }
+        loop {
+            let disk = &self.host.disk;
+            let is_excused =
+                || self.is_copy || disk.is_full() || disk.has_died() || self.clock.is_wrong();
+            let was_excused = is_excused();
+            let host = Arc::new(self.host.clone());
+            let platform = self.role.security.as_ref().map(|it| it.platform());
+            let io = self.host.discovery(platform.zip(self.proof.instance));
+            let config = process.0.config.lock().unwrap().clone().unwrap();
+            match Agent::start_with(host, io, config).await {
+                Ok(agent) => {
+                    Check::AgentStarts.count();
+                    match self.run(agent, &process).await {
+                        End::Left => return,
+                        End::Restart => continue,
+                        _ => {}
+                    }
+                }
+                Err(error) => {
+                    let first: &dyn std::error::Error = &error;
+                    let chain = std::iter::successors(Some(first), |error| error.source());
+                    let chain: Vec<String> = chain.map(ToString::to_string).collect();
+                    let text = format!("{} does not start: {}", self.role.name, chain.join(": "));
+                    story::tell(&text);
+                    Check::AgentStarts.that(was_excused || is_excused(), || text);
+                }
+            }
+            sleep(RESTART_AFTER).await;
+        }
+    }
+
+    /// Runs the programs until the agent has ended.
+    async fn run(&self, mut agent: Agent, process: &Process) -> End {
+        let says = agent.node().own().says;
+        let token = self.role.security.as_ref().map(|it| it.management_token());
+        let running = Running {
+            node: agent.node_with_token(&token.unwrap_or_default()),
+            internals: agent.internals(),
+            started: story::now(),
+            id: says.node_id,
+            raft_id: says.server().map(|it| it.raft_id),
+            api: agent.api(),
+        };
+        let in_use = Arc::downgrade(&running.node);
+        let mut programs = self.users.start(&running, process);
+        *process.0.agent.lock().unwrap() = Some(running);
+        let end = agent.ended().await;
+        *process.0.agent.lock().unwrap() = None;
+        story::tell(&format!("agent ended: {end:?}"));
+        agent.stop().await;
+        programs.shutdown().await;
+        // An operator's requests share the process, and keep the agent's ports open.
+        while in_use.strong_count() > 0 {
+            sleep(RESTART_AFTER / 20).await;
+        }
+        end
+    }
+}
+
+/// The configuration of an agent; `None` while a secured client has no join token.
+pub fn configure(role: &Role, ip: IpAddr, proof: &Proof) -> Option<AgentConfig> {
+    let mut words = vec![
+        "agent".to_owned(),
+        format!("--node={}", role.name),
+        format!("--bind={ip}"),
+        "--http-port=-1".to_owned(),
+        "--dns-port=-1".to_owned(),
+        "--data-dir=simulated".to_owned(),
+        r#"--hcl=session_ttl_min = "1s""#.to_owned(),
+    ];
+    if let Some(expect) = role.expect {
+        words.push("--server".to_owned());
+        words.push(format!("--bootstrap-expect={expect}"));
+        words.extend(role.security.iter().map(|it| it.server_settings()));
+    } else if let Some(security) = &role.security {
+        words.extend(security.client_words(proof)?);
+    }
+    words.extend(role.words.iter().cloned());
+    let matches = config::command().try_get_matches_from(words).unwrap();
+    let (mut config, _warnings) = AgentConfig::load(&matches, |_| Ok(())).unwrap();
+    config.reconnect_timeout = role.reconnect;
+    Some(config)
+}
