@@ -72,16 +72,16 @@ impl Disk {
             failure,
             sync_times: writer.sync_times.clone(),
         };
-        let writing = async move {
+        let work = async move {
             writer.run(queue, &failed).await;
             drop((lock, open));
         };
         if dir.simulated().is_some() {
-            tokio::spawn(writing);
+            tokio::spawn(work);
             return Ok((disk, contents, None));
         }
         let thread = thread::Builder::new().name("quorate-log".to_owned());
-        let thread = thread.spawn(move || writing.now_or_never().unwrap_or_default());
+        let thread = thread.spawn(move || work.now_or_never().unwrap_or_default());
         Ok((disk, contents, Some(thread.map_err(fail)?)))
     }
 
