@@ -100,6 +100,9 @@ fn add(world: &mut World, (family, number): (char, u8), expect: Option<u32>, hub
     ];
     if expect.is_some() && family != 'a' {
         words.extend((1..=hub).map(|it| format!("--retry-join-wan={}", address('a', it))));
+    } else if expect.is_some() && number > 4 {
+        // The spokes know only the hub's first addresses, so its replacements must find a spoke.
+        words.push(format!("--retry-join-wan={}", address('b', 1)));
     }
     let role = Role {
         name: format!("{family}-{number}"),
