@@ -41,7 +41,7 @@ const HARMLESS: [&str; 21] = [
     "tls.internal_rpc.key_file",
 ];
 
-fn is_guard(setting: &&Setting) -> bool {
+fn is_guard(setting: &Setting) -> bool {
     setting.group == Group::Trust || OTHER_GUARDS.iter().any(|it| setting.key.starts_with(it))
 }
 
@@ -61,7 +61,7 @@ pub(super) fn told(flags: &[&str]) -> Result<String, String> {
 
 #[test]
 fn no_empty_security_setting_goes_unnoticed() {
-    let guards = SETTINGS.iter().filter(is_guard);
+    let guards = SETTINGS.iter().filter(|it| is_guard(it));
     for setting in guards.filter(|it| !HARMLESS.contains(&it.key)) {
         let key = setting.key;
         let must_fail = key.starts_with("secure_join.") || key.ends_with("_policy");
@@ -81,7 +81,7 @@ fn no_empty_security_setting_goes_unnoticed() {
 
 #[test]
 fn empty_value_replaces_no_protection() {
-    let guards = SETTINGS.iter().filter(is_guard);
+    let guards = SETTINGS.iter().filter(|it| is_guard(it));
     for setting in guards.filter(|it| !HARMLESS.contains(&it.key) && it.kind == Kind::Text) {
         let flags = ["\"a\"", "\"\""].map(|value| hcl(setting.key, value));
         let errors = told(&[&flags[0], &flags[1]]).unwrap_err();

@@ -19,7 +19,10 @@ fn no_setting_shows_a_misplaced_secret() {
         let is_path = ["_file", "_path", "_command"]
             .iter()
             .any(|it| setting.key.ends_with(it));
-        let mut texts = vec![(secret.reveal(), key), (token.clone(), &token[15..40])];
+        let mut texts = vec![
+            (secret.reveal(), key),
+            (token.clone(), token.get(15..40).unwrap()),
+        ];
         texts.extend(is_path.then(|| (key.to_owned(), key)));
         for (text, part) in texts {
             let errors = told(&[&hcl(setting.key, &format!("{text:?}"))]).expect_err(setting.key);

@@ -64,6 +64,7 @@ async fn no_command_quotes_a_secret_that_stands_for_a_path() {
         &format!("https://{}:8501", world.addr(1)),
     );
     let agent = world.flags(1).join(" ");
+    let secrets = [&file, &token, part("gossip_key")];
     let mut quoting = Vec::new();
     for line in [
         "%",
@@ -81,13 +82,7 @@ async fn no_command_quotes_a_secret_that_stands_for_a_path() {
         &format!("{agent} -server -secret-file=%"),
         "config explain -dev -join-token-file=%",
     ] {
-        for secret in [
-            &file,
-            &token,
-            part("gossip_key"),
-            short_keys[0],
-            short_keys[1],
-        ] {
+        for secret in secrets.iter().chain(&short_keys) {
             let words: Vec<_> = line
                 .split_whitespace()
                 .map(|it| it.replace('%', secret))

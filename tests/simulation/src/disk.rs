@@ -202,7 +202,6 @@ impl Disk {
 }
 
 /// Stops a process between two steps of a write.
-
 impl Disk {
     /// Arms the disk to die. From the next call whose description contains `from`, `calls` calls
     /// that change or sync something succeed. All later ones fail, until the process ends.
