@@ -31,9 +31,11 @@ pub struct Voters {
 impl Voters {
     /// Looks at the leader's configuration.
     pub fn check(&mut self, view: &View<'_>, conditions: &Conditions) {
-        for (at, server) in view.servers() {
-            self.computers
-                .extend(server.agent().and_then(|it| it.raft_id).map(|id| (id, at)));
+        for (at, computer) in &view.computers {
+            // A copy of a disk may have the raft id of its original, or a new one.
+            if let Some(id) = computer.agent().and_then(|it| it.raft_id) {
+                self.computers.entry(id).or_insert(*at);
+            }
         }
         let leader = view
             .leader
