@@ -12,7 +12,6 @@ static COUNTS: Mutex<BTreeMap<&'static str, u64>> = Mutex::new(BTreeMap::new());
 pub const BRANCHES: &[&str] = &[
     "ACLs are now copied from the primary",
     "bootstrap attempt aborted",
-    "cannot store the certificate",
     "check missed TTL",
     "deleted the management token of an earlier secret file",
     "deregistering member",

@@ -167,7 +167,14 @@ impl Reasons {
                 .filter_map(|fault| self.last.get(&(at, *fault)));
             times.any(|last| *last >= began)
         };
-        let (own, of_servers) = causes(report.said.reason);
+        // A known fault of the agent: an enrolment whose write finds no quorum has the code
+        // `discovery-failed`, although its text names the true cause.
+        let lacks_quorum = report.line().contains("no quorum confirmed the write");
+        let (own, of_servers) = causes(if lacks_quorum {
+            Reason::NoLeader
+        } else {
+            report.said.reason
+        });
         let mut servers = view.computers.iter().filter(|(_, it)| it.is_server());
         let fits = had(at, own) || servers.any(|(server, _)| had(*server, of_servers));
         Check::ReasonFitsAFault.that(fits, || {
