@@ -26,6 +26,12 @@ const LOOK_MS: u64 = 50;
 /// The interval between the checks that visit every agent, in milliseconds.
 const SURVEY_MS: u64 = 250;
 
+/// From this many members on, gossip has a mode for large clusters.
+pub const LARGE_CLUSTER: usize = 64;
+/// In that mode a client may lack a member until its next exchange of lists, in milliseconds.
+const NEXT_EXCHANGE_MS: u64 = 120_000;
+const LISTS_DIFFER: &str = "the member lists differ";
+
 /// The whole state of a simulation.
 pub struct World {
     /// The network.
@@ -330,6 +336,13 @@ impl World {
     pub fn settle_within(&mut self, limit_ms: u64) -> u64 {
         let began = self.now;
         while let Some(lack) = self.families.keys().find_map(|it| self.lack(*it)) {
+            let is_large = self.computers.iter().any(|it| alive(it) >= LARGE_CLUSTER);
+            let waits_for_exchange = is_large && lack.starts_with(LISTS_DIFFER);
+            let limit_ms = if waits_for_exchange {
+                NEXT_EXCHANGE_MS
+            } else {
+                limit_ms
+            };
             if self.now >= began + limit_ms {
                 self.explain(&format!(
                     "{:?}: {limit_ms} ms after the faults, {lack}",
@@ -363,7 +376,7 @@ impl World {
             ));
         }
         if !self.is_settled(family) {
-            return Some(format!("the member lists of family {family} differ"));
+            return Some(format!("{LISTS_DIFFER} in family {family}"));
         }
         let unserved = self
             .members(family)

@@ -8,14 +8,14 @@ use crate::clock::{DAY_MS, HOUR_MS};
 use crate::coverage::Event;
 use crate::net::{TICK_MS, Weather, What};
 use crate::oracle::alive;
+use crate::world::LARGE_CLUSTER;
 
 /// The longest that a power cut waits for a write to interrupt, in milliseconds.
 const STRIKE_MS: u64 = 400;
 /// How long a `LongCut` lasts, in milliseconds: long enough for each side to declare the other
 /// failed and forget it.
 const LONG_CUT_MS: u64 = 26_000;
-/// From this many members on, gossip has a mode for large clusters.
-const LARGE_CLUSTER: usize = 64;
+
 /// Where a `CrashInWrite` begins to count the disk's calls: anywhere, or at a new file of the log, a
 /// snapshot, a record or a removal.
 const WRITES: [&str; 5] = [
