@@ -1,15 +1,15 @@
 //! `validate`: checks configuration files as an agent would, and writes nothing.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::agent::check_query;
 use super::{Failure, World};
 use crate::config::{self, Mode};
 use crate::datadir::DataDir;
 use crate::enrol::Rules;
-use crate::host::{Host as _, Real};
-use crate::tls::Expiry;
+use crate::host::{Host as _, Real, open_regular};
+use crate::tls::{ClusterSecret, Expiry, Settings};
 
 /// Check configuration files or directories without starting an agent
 #[derive(Debug, clap::Args)]
@@ -39,6 +39,12 @@ impl Validate {
             checked.map_err(Failure::context("Config validation failed"))?;
         Rules::validate(&config.enrolment).map_err(Failure::context("Config validation failed"))?;
         let ports = [config.tls_of_rpc(), config.tls_of_https()];
+        // Only warnings, because the files may be on another machine, or for another user.
+        let unusable: BTreeSet<_> = ports.iter().flat_map(Settings::unusable_files).collect();
+        warnings.extend(unusable);
+        if let Some(path) = &config.secret.file {
+            warnings.extend(check_secret_file(path)?);
+        }
         let expiries: BTreeSet<_> = ports.iter().flat_map(Expiry::of_files).collect();
         let now_ms = Real.now_ms();
         warnings.extend(expiries.iter().filter_map(|it| it.warning(now_ms)));
@@ -59,4 +65,16 @@ impl Validate {
         }
         Ok(())
     }
+}
+
+/// Fails if the content would keep a server from starting. Otherwise returns a warning, if any.
+fn check_secret_file(path: &Path) -> Result<Option<String>, Failure> {
+    let about = |what: &str| format!("the secret file {} {what}", path.display());
+    let file = match open_regular(path) {
+        Ok(file) => file,
+        Err(error) => return Ok(Some(about(&format!("cannot be read: {error}")))),
+    };
+    let secret = ClusterSecret::read(file).map_err(|why| about(&why));
+    secret.map_err(Failure::context("Config validation failed"))?;
+    Ok(ClusterSecret::is_exposed(path).then(|| about("is open to all users; run `chmod o-rw`")))
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_providers::{AwsSource, Io, aws_region, detect_cloud, instance_metadata};
+use quorate_providers::{AwsSource, Io, aws_region, decode_text, detect_cloud, instance_metadata};
 use tokio::io::AsyncReadExt as _;
 
 use super::message::Proof;
@@ -56,9 +56,10 @@ pub(super) async fn of_platform(
 /// Reads a file that holds one token.
 pub(crate) async fn read_token(path: &Path) -> Result<String, String> {
     let read = async {
-        let mut text = String::new();
+        let mut bytes = Vec::new();
         let file = tokio::fs::File::open(path).await?;
-        file.take(FILE_BYTES_MAX).read_to_string(&mut text).await?;
+        file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).await?;
+        let text = decode_text(&bytes).map_err(|it| std::io::Error::other(it.why))?;
         Ok(text.trim().to_owned())
     };
     read.await

@@ -14,12 +14,13 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::issuer::check_form;
 use super::message::{self, Proof, Request};
+use super::proof::read_token;
 use super::response::Response;
 use crate::host::{Host as _, Real};
 use crate::rpc::{Caller, Identity, Limits, Listener, Pool, Refusal, Service};
 use crate::tls::make::{Ca, Wish};
 use crate::tls::{Issued, NodeCertificate, Registry, Settings, Tls, create_ca, sha256};
-use crate::types::NodeId;
+use crate::types::{JoinTokenText, NodeId};
 
 const SERVER: &str = "server.dc1.consul";
 
@@ -287,4 +288,20 @@ fn bytes_of_an_enrolment_are_pinned() {
     ];
     let lines = responses.map(|it| HEXLOWER.encode(&postcard::to_stdvec(&it).unwrap()) + "\n");
     crate::formats::pin_lines("enrolment-response", &lines.concat());
+}
+
+#[tokio::test]
+async fn token_may_begin_with_a_byte_order_mark() {
+    let token = JoinTokenText {
+        secret: [1; 32],
+        pin: [2; 32],
+    };
+    let marked = format!("\u{feff}{}\r\n", token.reveal());
+    assert_eq!(marked.parse(), Ok(token.clone()));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [utf16, marked.into_bytes()] {
+        std::fs::write(&file, bytes).unwrap();
+        assert_eq!(read_token(file.path()).await, Ok(token.reveal()));
+    }
 }

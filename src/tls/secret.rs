@@ -4,6 +4,8 @@
 
 use std::fmt;
 use std::io::Read;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 use std::time::Duration;
 
 use data_encoding::{BASE64, HEXLOWER};
@@ -144,15 +146,19 @@ impl ClusterSecret {
     }
 
     /// Parses the file. The error continues a sentence that names its source.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, &'static str> {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
         if u64::try_from(bytes.len()).is_ok_and(|len| len > SECRET_BYTES_MAX) {
-            return Err("is larger than 64 KiB; check that it is the right file");
+            return Err("is larger than 64 KiB; check that it is the right file".to_owned());
         }
+        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
         let parsed = serde_json::from_slice::<Self>(bytes).ok();
-        let secret = parsed.filter(|it| it.version == VERSION).ok_or(
-            "is not a secret file that this version can read; `quorate secure-join init` creates \
-             one",
-        )?;
+        let secret = parsed.filter(|it| it.version == VERSION).ok_or_else(|| {
+            format!(
+                "{}; use the cluster's file as `quorate secure-join` wrote it (`init` is only for \
+                 a new cluster)",
+                why_unreadable(bytes)
+            )
+        })?;
         secret.generations().try_for_each(Generation::check)?;
         Ok(secret)
     }
@@ -162,7 +168,13 @@ impl ClusterSecret {
         let mut bytes = Vec::new();
         let read = from.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes);
         read.map_err(|error| format!("cannot be read: {error}"))?;
-        Self::parse(&bytes).map_err(str::to_owned)
+        Self::parse(&bytes)
+    }
+
+    /// Whether every user of this machine may read or change the file at `path`.
+    pub(crate) fn is_exposed(path: &Path) -> bool {
+        let metadata = path.metadata();
+        metadata.is_ok_and(|it| it.permissions().mode() & 0o006 != 0)
     }
 
     /// The text of the file.
@@ -220,6 +232,21 @@ impl ClusterSecret {
             self.next = Some(Generation::new().map_err(|error| error.to_string())?);
         }
         Ok(())
+    }
+}
+
+/// Says what was found in place of a secret file. The parser's own error could quote the secret.
+fn why_unreadable(bytes: &[u8]) -> &'static str {
+    let text = String::from_utf8_lossy(bytes);
+    let packed: String = text.split_whitespace().collect();
+    let decoded = BASE64.decode(packed.as_bytes());
+    match serde_json::from_slice::<serde_json::Value>(bytes) {
+        _ if packed.is_empty() => "is empty",
+        _ if bytes.contains(&0) => "is in UTF-16 or binary, not in UTF-8",
+        _ if decoded.is_ok_and(|it| it.starts_with(b"{")) => "is in base64",
+        Err(error) if error.is_eof() => "is cut short",
+        Err(_) if text.contains("\"ca_key\"") => "has other text before, in or after the secret",
+        _ => "is not a secret file that this version can read",
     }
 }
 
@@ -295,5 +322,25 @@ mod tests {
         }
         let endless = ClusterSecret::read(std::io::repeat(b' ')).unwrap_err();
         assert!(endless.contains("64 KiB"), "{endless}");
+    }
+
+    #[test]
+    fn unreadable_secret_file_is_described_and_not_quoted() {
+        let secret = ClusterSecret::new().unwrap();
+        let file = secret.reveal();
+        let marked = format!("\u{feff}{file}");
+        assert_eq!(ClusterSecret::parse(marked.as_bytes()).unwrap(), secret);
+        let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for (bytes, wanted) in [
+            (b" \n".to_vec(), "is empty"),
+            (utf16, "UTF-16"),
+            (BASE64.encode(file.as_bytes()).into(), "is in base64"),
+            (file.as_bytes()[..file.len() / 2].into(), "is cut short"),
+            (format!("{file}done\n").into(), "has other text"),
+            (format!("logged in\n{file}").into(), "has other text"),
+        ] {
+            let error = ClusterSecret::parse(&bytes).unwrap_err();
+            assert!(error.contains(wanted) && error.len() < 160, "{error}");
+        }
     }
 }

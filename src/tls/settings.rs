@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use super::files;
 use crate::types::Datacenter;
 
 /// The minimum TLS version. rustls supports nothing older than 1.2.
@@ -44,6 +45,21 @@ pub struct Settings {
     pub verify_server_hostname: bool,
     /// The name in server certificates: `server.<datacenter>.consul`.
     pub server_name: String,
+}
+
+impl Settings {
+    /// The error of each file that is missing or has the wrong content.
+    pub(crate) fn unusable_files(&self) -> Vec<String> {
+        let certificate = |path| files::certificates("cert_file", path).err();
+        let errors = [
+            self.ca_file
+                .as_deref()
+                .and_then(|it| files::roots(it).err()),
+            self.cert_file.as_deref().and_then(certificate),
+            self.key_file.as_deref().and_then(|it| files::key(it).err()),
+        ];
+        errors.iter().flatten().map(ToString::to_string).collect()
+    }
 }
 
 /// The name that a server's certificate must be valid for, as in Consul.

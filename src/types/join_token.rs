@@ -29,7 +29,8 @@ impl FromStr for JoinTokenText {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let decode = |part: &str| BASE64.decode(part).ok()?.try_into().ok();
         let parse = || {
-            let (secret, pin) = text.trim().strip_prefix(PREFIX)?.split_once('.')?;
+            let text = text.trim_start_matches('\u{feff}').trim();
+            let (secret, pin) = text.strip_prefix(PREFIX)?.split_once('.')?;
             Some(Self {
                 secret: decode(secret)?,
                 pin: decode(pin)?,

@@ -13,7 +13,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use crate::agent::common::AgentError;
 use crate::agent::common::members::alive;
@@ -45,6 +45,10 @@ pub(super) async fn load(mut config: AgentConfig) -> Result<AgentConfig, AgentEr
         let failed = |why: String| format!("the secret file {} {why}", path.display());
         let secret = file.and_then(ClusterSecret::read).map_err(failed);
         config.secret.content = Some(secret.map_err(AgentError::Enrolment)?);
+        if ClusterSecret::is_exposed(path) {
+            warn!(target: "agent", file = %path.display(),
+                "the secret file is open to all users; run `chmod o-rw`");
+        }
     } else if let [program, arguments @ ..] = &config.secret.command.0[..] {
         let output = timeout(COMMAND_TIMEOUT, Box::pin(output_of(program, arguments))).await;
         let secret = output.unwrap_or_else(|_| Err("it did not end within a minute".to_owned()));

@@ -308,3 +308,41 @@ async fn validate_checks_files() {
     );
     assert!(ran.stderr.contains("bootstap"), "{}", ran.stderr);
 }
+
+/// Validates the file of a server with these settings.
+async fn validate_server(settings: &str) -> super::Ran {
+    let file = NamedTempFile::with_suffix(".hcl").unwrap();
+    let text = format!("server = true\ndata_dir = \"/nowhere\"\n{settings}");
+    std::fs::write(&file, text).unwrap();
+    run_alone(&["validate", file.path().to_str().unwrap()]).await
+}
+
+#[tokio::test]
+async fn validate_names_each_missing_certificate_file_once() {
+    let files = r#"ca_file = "no.ca" cert_file = "no.pem" key_file = "no.key""#;
+    let settings = format!("ports {{ https = 8501 }}\ntls {{ defaults {{ {files} }} }}");
+    let ran = validate_server(&settings).await;
+    assert_eq!(ran.code, 0, "{ran:?}");
+    for name in ["no.ca", "no.pem", "no.key"] {
+        assert_eq!(ran.stderr.matches(name).count(), 1, "{ran:?}");
+    }
+}
+
+#[tokio::test]
+async fn validate_reads_the_secret_file_if_it_can() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("cluster.secret").display().to_string();
+    let settings = format!("secure_join {{ secret_file = {path:?} }}");
+    let says = async |words: &str| {
+        let ran = validate_server(&settings).await;
+        (ran.code, ran.stderr.contains(words))
+    };
+    assert_eq!(says("cannot be read").await, (0, true));
+    run_alone(&["secure-join", "init", &path]).await;
+    assert_eq!(says("secret file").await, (0, false));
+    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
+    assert_eq!(says("is open to all users").await, (0, true));
+    std::fs::write(&path, "").unwrap();
+    assert_eq!(says("is empty").await, (1, true));
+}
