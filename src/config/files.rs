@@ -8,8 +8,10 @@ use quorate_providers::decode_text;
 
 use super::error::ConfigError;
 use super::layer::Layers;
+use super::merged::Merged;
 use super::place::Place;
 use super::report::Report;
+use super::settings;
 use super::syntax::Format;
 use crate::host::open_regular;
 
@@ -65,14 +67,26 @@ fn find_in_dir(
             // Consul's packages install this file, which holds environment variables for the
             // systemd unit. Skip it without a warning.
             None if path.ends_with("consul.env") => {}
-            None => report.warn(format!(
-                "skipping file {}, extension must be .hcl, .json or .toml, or config format must \
-                 be set",
-                path.display()
-            )),
+            None => report.skipped.push(path),
         }
     }
     Ok(())
+}
+
+/// Warns of the skipped files, except those that a setting names, such as the secret file.
+pub(super) fn warn_of_skipped(merged: &Merged, report: &mut Report) {
+    for path in std::mem::take(&mut report.skipped) {
+        let real = path.canonicalize().ok();
+        let files = settings::all().filter(|it| it.key.ends_with("_file"));
+        let mut named = files.filter_map(|it| fs::canonicalize(merged.text(it.key)?).ok());
+        if !named.any(|it| Some(it) == real) {
+            report.warn(format!(
+                "skipping file {}, extension must be .hcl, .json or .toml, or config format must \
+                 be set",
+                path.display()
+            ));
+        }
+    }
 }
 
 fn format_of(path: &Path) -> Option<Format> {

@@ -205,10 +205,13 @@ fn load_given(
     add_sources(given, &mut layers);
     let (layers, report) = layers.finish();
     let merged = Merged::new(layers).map_err(ConfigErrors::one)?;
+    files::warn_of_skipped(&merged, report);
     let found = report.errors.len();
     let checked = settings::read(&merged, machine, check_query, dev, report);
     report.drop_consequences(found);
-    let Report { errors, warnings } = std::mem::take(report);
+    let Report {
+        errors, warnings, ..
+    } = std::mem::take(report);
     if let Some(errors) = ConfigErrors::from_list(errors) {
         return Err(errors);
     }

@@ -1,5 +1,7 @@
 //! Collects errors and warnings, so that an operator sees all of them together.
 
+use std::path::PathBuf;
+
 use super::error::ConfigError;
 
 /// The errors and warnings so far.
@@ -9,6 +11,8 @@ pub(super) struct Report {
     pub(super) errors: Vec<ConfigError>,
     /// Warnings, which are logged once.
     pub(super) warnings: Vec<String>,
+    /// Files of a configuration directory that are in no known format.
+    pub(super) skipped: Vec<PathBuf>,
 }
 
 impl Report {

@@ -1,4 +1,4 @@
-//! Finds settings of secure join that no proof can ever match, and shows the right form.
+//! Finds settings of secure join that no proof can ever match, or that are unsafe, and shows the right form.
 //!
 //! `validate` refuses them. An agent only warns: earlier versions started with them, and the other
 //! rules of the file may be in use.
@@ -22,8 +22,21 @@ fn is_uuid(text: &str) -> bool {
     text.len() == 36 && text.parse::<NodeId>().is_ok()
 }
 
+/// Whether a cloud exchanges a pod's token for this audience for its own credentials.
+fn is_for_cloud(audience: &str) -> bool {
+    let services = [
+        ".amazonaws.com",
+        "azureadtokenexchange",
+        ".googleapis.com",
+        ".svc.id.goog",
+        "sts.aliyuncs.com",
+    ];
+    let audience = audience.to_ascii_lowercase();
+    services.iter().any(|it| audience.contains(it))
+}
+
 impl SecureJoin {
-    /// What cannot work, each with what to write instead.
+    /// What cannot work or is unsafe, each with what to write instead.
     pub(super) fn flaws(&self) -> Vec<(String, String)> {
         let rules = self.rules.iter().filter_map(|rule| {
             let text = format!("secure_join.rules: {} can never match", rule.describe());
@@ -34,7 +47,19 @@ impl SecureJoin {
             let text = "secure_join.audience cannot be used in Azure".to_owned();
             (text, format!("write {AZURE_AUDIENCE}"))
         });
-        rules.chain(client).collect()
+        let risky = self.rules.iter().filter(|rule| {
+            rule.platform == Platform::Kubernetes && rule.get("audience").is_some_and(is_for_cloud)
+        });
+        let risky = risky.map(|rule| {
+            let rule = rule.describe();
+            let text =
+                format!("secure_join.rules: {rule} takes tokens that give rights in a cloud");
+            (
+                text,
+                "write an `audience` that only this cluster uses".to_owned(),
+            )
+        });
+        rules.chain(risky).chain(client).collect()
     }
 }
 

@@ -148,7 +148,8 @@ reasons! {
          none must be restarted. The fingerprint identifies this agent's key.";
     TlsMismatch, Refused, "tls-mismatch",
         "this agent and a server do not agree about TLS on the server port",
-        "Give every agent a certificate from the same CA (for `server.<datacenter>.consul` on \
+        "With a secret file, give all servers the same one, and clients its `ca_digest`. Otherwise \
+         give every agent a certificate from the same CA (for `server.<datacenter>.consul` on \
          servers) and the same settings in the `tls` block. `quorate tls` creates the files, and \
          a reload applies them. An enrolled node may have been revoked; see `quorate secure-join \
          list`.";

@@ -43,6 +43,7 @@ pub(crate) async fn open(
     let (configured, has_file) = (of(config)?, !config.disable_keyring_file);
     let is_client = config.mode == Mode::Client;
     let secret = config.secret.content.as_ref();
+    let moves_to_secret = secret.is_some() && configured.is_some();
     let first = secret.filter(|_| configured.is_none());
     let first = first.map(|it| Key::new(&it.active.gossip_key_bytes()));
     let first = first.transpose()?;
@@ -64,8 +65,16 @@ pub(crate) async fn open(
         if has_file && is_new {
             keys = adopt(dir, &mut keyring)?.or(keys);
         }
+        // The members have this key and not the file's, so it has to outlast `encrypt`.
+        if let Some(keys) = keys.as_ref().filter(|_| moves_to_secret) {
+            keyring.store(keys).map_err(AgentError::Keyring)?;
+        }
         // The secret file has only the key to begin with. Later the keyring counts.
         if let Some(first) = first.filter(|_| is_new || keys.is_none()) {
+            if has_file && !is_new {
+                warn!(target: "agent", key = %first.fingerprint(),
+                    "no gossip key is stored, using the secret file's; members with another cannot join");
+            }
             let first = keys.insert(Keys::new(first, Vec::new()));
             keyring.store(first).map_err(AgentError::Keyring)?;
         }
@@ -133,5 +142,25 @@ impl KeyringFile for DataDir {
             None => self.remove(RECORD),
         };
         saved.map_err(|error| chain(&error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::common::dev_config;
+    use crate::tls::ClusterSecret;
+
+    #[tokio::test]
+    async fn server_with_a_secret_file_keeps_its_key_when_encrypt_is_removed() {
+        let place = tempfile::tempdir().unwrap();
+        let dir = DataDir::open(place.path()).unwrap();
+        let mut config = AgentConfig::from(dev_config(&["--encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="]));
+        config.disable_keyring_file = false;
+        config.secret.content = Some(ClusterSecret::new().unwrap());
+        let configured = of(&config).unwrap();
+        assert_eq!(open(&config, &dir, false).await.unwrap().1, configured);
+        config.encrypt = None;
+        assert_eq!(open(&config, &dir, false).await.unwrap().1, configured);
     }
 }

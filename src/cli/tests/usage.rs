@@ -346,3 +346,21 @@ async fn validate_reads_the_secret_file_if_it_can() {
     std::fs::write(&path, "").unwrap();
     assert_eq!(says("is empty").await, (1, true));
 }
+
+#[tokio::test]
+async fn validate_refuses_an_audience_with_rights_in_a_cloud() {
+    for (audience, code) in [
+        ("quorate-prod", 0),
+        ("sts.amazonaws.com", 1),
+        ("pods.eks.amazonaws.com", 1),
+        ("api://AzureADTokenExchange", 1),
+        ("//iam.googleapis.com/projects/1", 1),
+        ("shop.svc.id.goog", 1),
+    ] {
+        let rule = r#"platform = "k8s" namespace = "a" service_account = "b""#;
+        let rule = format!("secret_file = \"/no\"\nrules {{ {rule} audience = {audience:?} }}");
+        let ran = validate_server(&format!("secure_join {{ {rule} }}")).await;
+        assert_eq!(ran.code, code, "{ran:?}");
+        assert_eq!(ran.stderr.contains("`audience`"), code == 1, "{ran:?}");
+    }
+}

@@ -325,6 +325,19 @@ fn directory_loads_known_formats_in_name_order() {
 }
 
 #[test]
+fn file_that_a_setting_names_is_skipped_without_a_warning() {
+    let files = Files::new(&[("join.token", "")]);
+    let dir = format!("--config-dir={}", files.path("").display());
+    let token = format!("--join-token-file={}", files.path("join.token").display());
+    let is_warned = |words: &[&str]| {
+        let warnings = load(words).unwrap().warnings;
+        warnings.concat().contains("skipping file")
+    };
+    assert!(is_warned(&["--data-dir=/data", &dir]));
+    assert!(!is_warned(&["--data-dir=/data", &dir, &token]));
+}
+
+#[test]
 fn files_and_directories_are_read_in_the_order_given() {
     let files = Files::new(&[("a.hcl", "datacenter = \"file\"")]);
     let others = Files::new(&[("a.hcl", "datacenter = \"dir\"")]);
