@@ -25,15 +25,11 @@ pub(super) fn parse_address(address: &str, wants_tls: bool) -> Result<Target, Cl
         None => (format!("{scheme}://{address}"), None),
         Some(("http", rest)) => (format!("{scheme}://{rest}"), None),
         Some(("https", rest)) => (format!("https://{rest}"), None),
-        Some(("unix", path)) => (format!("{scheme}://localhost"), Some(PathBuf::from(path))),
+        Some(("unix", path)) if !path.is_empty() => {
+            (format!("{scheme}://localhost"), Some(PathBuf::from(path)))
+        }
         Some(_) => return Err(wrong(address, ADDRESS_HINT)),
     };
-    if socket.as_ref().is_some_and(|path| !path.is_absolute()) {
-        return Err(wrong(
-            address,
-            "use an absolute path, such as unix:///run/consul.sock",
-        ));
-    }
     let url = Url::parse(&text).map_err(|_not_a_url| wrong(address, ADDRESS_HINT))?;
     if url.query().is_some() || url.fragment().is_some() || !url.username().is_empty() {
         return Err(wrong(address, "remove the user, query or fragment"));
@@ -104,12 +100,13 @@ mod tests {
             ("http://a:1", true, "https://a:1/"),
             ("https://a:1", false, "https://a:1/"),
             ("unix:///run/api.sock", false, "http://localhost/"),
+            ("unix://run/api.sock", false, "http://localhost/"),
         ] {
             let target = parse_address(address, wants_tls).unwrap();
             assert_eq!(target.base.as_str(), wanted);
             assert_eq!(target.socket.is_some(), address.starts_with("unix"));
         }
-        for address in ["unix://run/api.sock", "tcp://a:1", "a:1?b"] {
+        for address in ["unix://", "tcp://a:1", "a:1?b"] {
             assert!(parse_address(address, false).is_err(), "{address}");
         }
     }

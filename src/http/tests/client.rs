@@ -124,10 +124,7 @@ async fn live_agent_may_respond_slowly() {
 #[test]
 fn invalid_address_is_explained() {
     for (address, why) in [
-        (
-            "unix://run/agent.sock",
-            "use an absolute path, such as unix:///run/consul.sock",
-        ),
+        ("unix://", WAYS),
         ("ftp://127.0.0.1", WAYS),
         ("127.0.0.1:port", WAYS),
         ("", WAYS),
