@@ -137,6 +137,16 @@ impl Query {
         self.values.contains_key(key)
     }
 
+    /// A hint if a value is in single quotes, which are no quotes here. Only `command` has its own.
+    pub(crate) fn quotes_hint(&self) -> Option<String> {
+        let (key, _) = self.values.iter().find(|(key, value)| {
+            *key != "command" && value.starts_with('\'') && value.ends_with('\'')
+        })?;
+        Some(format!(
+            "the single quotes in `{key}` are part of the value; use double quotes"
+        ))
+    }
+
     /// The provider's definition of the key `name`; `None` if it has no such key.
     pub fn key(&self, name: &str) -> Option<&'static Key> {
         let mut keys = self.keys.iter().copied().flatten();

@@ -29,7 +29,12 @@ pub(crate) async fn run(
         ),
     };
     seen.gaps.extend(skipped.try_iter());
-    finish(choose(provider, &policy, seen), failure)
+    let outcome = finish(choose(provider, &policy, seen), failure);
+    let Some(hint) = lookup.query.quotes_hint() else {
+        return outcome;
+    };
+    io.hint(&hint);
+    outcome.map_err(|error| error.with("hint", &hint))
 }
 
 /// Chooses the addresses of each instance.

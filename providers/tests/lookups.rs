@@ -7,8 +7,8 @@ use super::{End, Scripted, parse};
 use crate::common::resolve::run;
 use crate::tests::mock::contact_list;
 use crate::{
-    Answer, BoxFuture, Dns, Environment, FakeDns, Fate, Found, Io, Kind, Limits, Lookup, Question,
-    Record, RecordData, RecordKind, ResolveError, lookup,
+    Answer, BoxFuture, Dns, Environment, FakeDns, Fate, Found, Io, Kind, Limits, Lookup, Notes,
+    Question, Record, RecordData, RecordKind, ResolveError, lookup,
 };
 
 fn closed() -> Io {
@@ -178,4 +178,29 @@ async fn result_has_outcome_of_every_instance() {
         .collect();
     let kept = |ip: &str| (ip.to_owned(), true);
     assert_eq!(fates, TWO.iter().map(|ip| kept(ip)).collect::<Vec<_>>());
+}
+
+#[tokio::test]
+async fn single_quotes_are_named_if_a_lookup_fails_or_finds_nothing() {
+    for (value, has_hint) in [("'hunter2'", true), ("\"hunter2\"", false)] {
+        for end in [Scripted::default().end, End::Fails(Kind::Credentials)] {
+            let query = parse(&format!("provider=scripted tag_key={value}")).unwrap();
+            let notes = Notes::default();
+            let lookup = Lookup {
+                query: &query,
+                io: &closed().with_notes(&notes),
+                limits: &Limits::default(),
+            };
+            let provider = Scripted {
+                end,
+                ..Scripted::default()
+            };
+            let said = match run(&provider, lookup).await {
+                Ok(answer) => answer.why_empty(&notes).unwrap(),
+                Err(error) => error.to_string(),
+            };
+            assert_eq!(said.contains("quotes in `tag_key`"), has_hint, "{said}");
+            assert!(!said.contains("hunter2"), "{said}");
+        }
+    }
 }

@@ -74,7 +74,7 @@ pub enum ConfigError {
         why: String,
     },
     /// An unknown setting.
-    #[error("{place}: invalid config key {key}{}", did_you_mean(*nearest))]
+    #[error("{place}: invalid config key {key}{}", did_you_mean(key, *nearest))]
     UnknownKey {
         /// Where the setting was given.
         place: String,
@@ -203,6 +203,9 @@ impl ConfigError {
     }
 }
 
-fn did_you_mean(nearest: Option<&str>) -> String {
+fn did_you_mean(key: &str, nearest: Option<&str>) -> String {
+    if let Some(entry) = super::nearest::replacing_join(key) {
+        return format!("; write retry_join = [\"{entry}\"]");
+    }
     nearest.map_or_else(String::new, |name| format!("; did you mean {name}?"))
 }

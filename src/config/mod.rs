@@ -59,6 +59,7 @@ pub use http::{ApiAddress, ApiPlace, ApiPort, HttpConfig, UnixSockets, WRITE_BYT
 pub(crate) use join_source::JoinSource;
 pub(crate) use machine::host_node_id;
 pub use nearest::nearest;
+pub(crate) use nearest::replacing_join;
 pub(crate) use rule_forms::{AZURE_AUDIENCE, azure_application};
 pub use secret::GossipKey;
 pub use services::{Definitions, ScriptChecks, UiConfig};

@@ -24,9 +24,12 @@ impl Answer {
             [] => String::new(),
             places => format!(" in {}", places.join(", ")),
         };
+        let hint = notes
+            .hint()
+            .map_or_else(String::new, |it| format!("; {it}"));
         let mut reasons = self.reasons();
         if reasons.is_empty() {
-            return Some(format!("nothing was found{places}"));
+            return Some(format!("nothing was found{places}{hint}"));
         }
         let all = self.seen.len();
         if reasons.len() > REASONS_MAX {
@@ -34,7 +37,9 @@ impl Answer {
             reasons.push("and more".to_owned());
         }
         let reasons = reasons.join("; ");
-        Some(format!("{all} found{places}, all left out: {reasons}"))
+        Some(format!(
+            "{all} found{places}, all left out: {reasons}{hint}"
+        ))
     }
 
     /// Describes why instances were excluded, with one entry per reason, such as

@@ -14,6 +14,7 @@ pub struct Notes(Arc<Mutex<Lines>>);
 struct Lines {
     places: Vec<String>,
     steps: Vec<String>,
+    hint: Option<String>,
     was_throttled: bool,
 }
 
@@ -34,6 +35,14 @@ impl Notes {
     /// runs on many machines should then repeat its lookups less often.
     pub fn was_throttled(&self) -> bool {
         self.lines().was_throttled
+    }
+
+    pub(super) fn hint(&self) -> Option<String> {
+        self.lines().hint.clone()
+    }
+
+    pub(crate) fn set_hint(&self, hint: &str) {
+        self.lines().hint = Some(hint.to_owned());
     }
 
     pub(crate) fn add_throttling(&self) {

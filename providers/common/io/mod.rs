@@ -140,6 +140,13 @@ impl Io {
         }
     }
 
+    /// Records a likely mistake in the query, which the user is told if the lookup finds nothing.
+    pub(crate) fn hint(&self, hint: &str) {
+        if let Some(notes) = &self.notes {
+            notes.set_hint(hint);
+        }
+    }
+
     /// Records that the API has throttled a call.
     pub(crate) fn throttled(&self) {
         if let Some(notes) = &self.notes {

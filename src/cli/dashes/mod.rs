@@ -14,14 +14,14 @@ use std::path::PathBuf;
 use clap::builder::PossibleValue;
 use clap::{Arg, ArgAction, Command};
 
-use crate::config::{nearest, parse_switch};
+use crate::config::{nearest, parse_switch, replacing_join};
 
 /// An invalid command-line flag. If Go's `flag` package has an error for the same mistake, this
 /// error's message starts with Go's wording.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FlagError {
     /// The command has no such flag.
-    #[error("flag provided but not defined: -{name}{}", did_you_mean(nearest.as_deref()))]
+    #[error("flag provided but not defined: -{name}{}", did_you_mean(name, nearest.as_deref()))]
     Unknown {
         /// The given name, without dashes.
         name: String,
@@ -53,7 +53,10 @@ pub(super) enum FlagError {
     },
 }
 
-fn did_you_mean(nearest: Option<&str>) -> String {
+fn did_you_mean(name: &str, nearest: Option<&str>) -> String {
+    if let Some(entry) = replacing_join(name) {
+        return format!("; write -retry-join \"{entry}\"");
+    }
     nearest.map_or_else(String::new, |name| format!("; did you mean -{name}?"))
 }
 

@@ -364,3 +364,15 @@ async fn validate_refuses_an_audience_with_rights_in_a_cloud() {
         assert_eq!(ran.stderr.contains("`audience`"), code == 1, "{ran:?}");
     }
 }
+
+#[tokio::test]
+async fn early_forms_of_cloud_auto_join_are_told_their_replacement() {
+    for (cloud, provider) in [("ec2", "aws"), ("azure", "azure"), ("gce", "gce")] {
+        let block = validate_server(&format!("retry_join_{cloud} {{ tag_value = \"a\" }}")).await;
+        let wanted = format!("; write retry_join = [\"provider={provider} ...\"]");
+        assert!(block.stderr.contains(&wanted), "{block:?}");
+        let flag = run_alone(&["agent", &format!("-retry-join-{cloud}-tag-value=a")]).await;
+        let wanted = format!("; write -retry-join \"provider={provider} ...\"");
+        assert!(flag.stderr.contains(&wanted), "{flag:?}");
+    }
+}
