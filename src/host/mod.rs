@@ -43,7 +43,7 @@ pub(crate) use log_limit::{LogLimiter, Refusal};
 pub(crate) use panics::{lock, propagate_panic};
 pub(crate) use private::create_private_dir;
 pub use real::Real;
-pub(crate) use real::{host_name, ipv6_loopback_for};
+pub(crate) use real::{boot_id, host_name, ipv6_loopback_for};
 pub use regular::open_regular;
 pub(crate) use store::Volume;
 pub use store::{Storage, Store};

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
-use super::{Datagrams, Host, Listener, Store, Stream};
+use super::{Datagrams, Host, Listener, Store, Stream, Volume};
 
 /// The listen backlog. Matches tokio's default.
 const BACKLOG: u32 = 1024;
@@ -138,6 +138,13 @@ impl Datagrams for RealDatagrams {
             .map(|it| it.map(|(length, from)| (length, canonical(from))))
             .boxed()
     }
+}
+
+/// A text that changes whenever the machine boots. Empty if the system has none, or is simulated.
+pub(crate) fn boot_id(host: &dyn Host) -> String {
+    let is_real = matches!(Volume::of(host), Volume::Nowhere);
+    let id = is_real.then(|| std::fs::read_to_string("/proc/sys/kernel/random/boot_id"));
+    id.and_then(Result::ok).unwrap_or_default()
 }
 
 /// This machine's host name, if it has one.

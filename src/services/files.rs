@@ -1,8 +1,11 @@
 //! Stores registered services and checks in files, so that they survive a restart. The files have
 //! the same names and contents as Consul's.
 
+use std::collections::BTreeMap;
+
 use futures_util::future::BoxFuture;
 use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::acl::{ApiCaller, TokenSetting};
@@ -15,6 +18,18 @@ pub(super) const SERVICES: &str = "services";
 pub(super) const CHECKS: &str = "checks";
 /// The directory that stores the last reported state of each TTL check.
 pub(super) const STATES: &str = "checks/state";
+
+/// The file in [`STATES`] that holds [`Runs`]. Consul has no such file, and ignores it.
+pub(super) const RUNS: &str = "last-runs";
+
+/// When the checks with an interval last ran.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Runs {
+    /// Identifies the machine's boot; empty if that is unknown.
+    pub(super) boot: String,
+    /// By check id, in milliseconds since the Unix epoch.
+    pub(super) ended_ms: BTreeMap<String, u64>,
+}
 
 /// The names and contents of files.
 type Files = Vec<(String, Vec<u8>)>;
@@ -86,6 +101,16 @@ impl FileChange {
         Self {
             is_synced: false,
             ..Self::of(STATES, id, Some(&content))
+        }
+    }
+
+    /// The write skips fsync, because the file does not count after a power failure.
+    pub(super) fn runs(runs: &Runs) -> Self {
+        Self {
+            folder: STATES,
+            name: RUNS.to_owned(),
+            content: serde_json::to_vec(runs).ok(),
+            is_synced: false,
         }
     }
 

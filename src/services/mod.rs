@@ -80,6 +80,7 @@ struct Shared {
     progress: watch::Sender<Progress>,
     /// Whether this node is in the catalog.
     is_listed: watch::Sender<bool>,
+    runs: watch::Sender<files::Runs>,
 }
 
 impl fmt::Debug for Services {
@@ -121,6 +122,7 @@ impl Services {
                 compare_requests: watch::Sender::default(),
                 progress: watch::Sender::new(Progress::IDLE),
                 is_listed: watch::Sender::default(),
+                runs: watch::Sender::default(),
             }),
             ApiCaller::default(),
         )
@@ -158,7 +160,8 @@ impl Services {
         let synchronising = Box::pin(self.synchronise(&catalog));
         let running = Box::pin(run::supervise(self.clone(), Arc::clone(&catalog)));
         let watching = Box::pin(self.run_timers());
-        tokio::join!(synchronising, running, watching);
+        let storing = Box::pin(self.store_runs());
+        tokio::join!(storing, synchronising, running, watching);
     }
 
     /// Whether this node is in the catalog.

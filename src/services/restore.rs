@@ -1,19 +1,30 @@
 //! Loads services and checks at startup: from configuration files, and from the API registrations
-//! persisted before the restart.
+//! persisted before the restart. Also decides which earlier results of checks still count.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::Value;
 use tracing::{debug, warn};
 
 use super::Services;
-use super::files::{self, CHECKS, FileChange, SERVICES, STATES};
-use super::table::{Origin, Table};
+use super::files::{self, CHECKS, FileChange, RUNS, Runs, SERVICES, STATES};
+use super::table::{Moment, Origin, Table};
 use crate::acl::{ApiCaller, TokenSetting};
 use crate::definition::{
     CheckDefinition, DefinitionError, ServiceDefinition, StoredCheck, read_check, read_service,
 };
 use crate::types::{Health, Loose};
+
+/// For how many intervals a check's last result counts after a restart. Chosen: one until the next
+/// run was due, and two for the restart.
+const INTERVALS_MAX: u32 = 3;
+/// Minimum pause between two writes of [`Runs`]. Chosen: many checks must not keep the disk busy.
+const STORE_PAUSE: Duration = Duration::from_secs(1);
+/// What a restart adds to a TTL, because nobody could report while the API was away. Chosen: one
+/// second for the rounding of the stored expiry, and two for the service's next attempt.
+const TTL_GRACE: Duration = Duration::from_secs(3);
 
 impl Services {
     /// Loads the services and checks from the configuration files, replacing those loaded earlier.
@@ -130,25 +141,62 @@ impl Services {
         }
         let states = self.load(STATES, Ok).await.into_iter();
         let states: Vec<Value> = states.map(|(state, _)| state).collect();
+        self.load_runs().await;
+        let (runs, now_ms) = (
+            self.0.runs.borrow().ended_ms.clone(),
+            self.0.keeper.now_ms(),
+        );
         self.change(|table, at| {
-            let ids: Vec<String> = table.checks.keys().cloned().collect();
-            for id in ids {
-                let has_ttl = table
-                    .checks
-                    .get(&id)
-                    .is_some_and(|row| row.expires.is_some());
-                if has_ttl && let Some((status, output)) = self.last_ttl_state(&id, &states) {
-                    // Restore the check's last status, and restart its TTL from now, as Consul
-                    // does. Clients had no way to renew the check while the agent was down.
-                    table.set_state(&id, status, &output, at);
-                } else if let Some(row) = table.checks.get_mut(&id) {
-                    let definition = row.definition.as_ref();
-                    row.is_restored = definition.is_some_and(|it| !it.interval.is_zero());
-                }
+            for (id, row) in &mut table.checks {
+                let age = runs.get(id).and_then(|ended| now_ms.checked_sub(*ended));
+                let known = row.definition.as_ref().zip(age.map(Duration::from_millis));
+                row.is_restored =
+                    known.is_some_and(|(it, age)| age < it.interval.saturating_mul(INTERVALS_MAX));
+            }
+            for state in &states {
+                table.restore_ttl(state, now_ms, at);
             }
             table.refresh_aliases(at);
         });
         drop(self.persist(outdated).await);
+    }
+
+    /// Names the machine's current boot. Call it before [`Self::restore`].
+    pub(crate) fn set_boot(&self, boot: String) {
+        self.0.runs.send_modify(|runs| runs.boot = boot);
+    }
+
+    /// Takes over the stored runs, unless the machine has booted since: that ended the services too.
+    async fn load_runs(&self) {
+        let files = self.0.keeper.kept(STATES).await.unwrap_or_default();
+        let file = files.iter().find(|(name, _)| name == RUNS);
+        let stored = file.and_then(|(_, bytes)| serde_json::from_slice::<Runs>(bytes).ok());
+        if let Some(stored) = stored.filter(|it| it.boot == self.0.runs.borrow().boot) {
+            self.0.runs.send_replace(stored);
+        }
+    }
+
+    /// Notes that a check has just finished a run.
+    pub(super) fn note_run(&self, id: &str) {
+        let run = [(id.to_owned(), self.0.keeper.now_ms())];
+        self.0.runs.send_modify(|runs| runs.ended_ms.extend(run));
+    }
+
+    /// Stores when the checks last ran. Never returns.
+    pub(super) async fn store_runs(&self) {
+        let mut runs = self.0.runs.subscribe();
+        while runs.changed().await.is_ok() {
+            self.0.runs.send_if_modified(|runs| {
+                self.read(|table| runs.ended_ms.retain(|id, _| table.checks.contains_key(id)));
+                false
+            });
+            let file = FileChange::runs(&runs.borrow_and_update());
+            // No warning each second: an outdated file only makes a restart distrust the results.
+            if let Err(error) = self.0.keeper.keep(vec![file]).await {
+                debug!(target: "agent", %error, "cannot store when the checks ran");
+            }
+            tokio::time::sleep(STORE_PAUSE).await;
+        }
     }
 
     /// Restores a persisted check. Returns false if the check already exists, its service is gone,
@@ -172,19 +220,6 @@ impl Services {
         debug!(target: "agent", check = check.id, "restored health check from file");
         self.change(|table, at| table.set_check(check, definition, (Origin::Api, caller), at));
         true
-    }
-
-    /// The latest reported state of a TTL check, unless that state has expired.
-    fn last_ttl_state(&self, id: &str, states: &[Value]) -> Option<(Health, String)> {
-        let text = |state: &Value, field: &str| {
-            let value = state.get(field).and_then(Value::as_str);
-            value.unwrap_or_default().to_owned()
-        };
-        let state = states.iter().find(|state| text(state, "CheckID") == id)?;
-        let expires = state.get("Expires").and_then(Value::as_u64)?;
-        let is_fresh = self.0.keeper.now_ms() / 1000 < expires;
-        let health = text(state, "Status").parse().ok()?;
-        is_fresh.then(|| (health, text(state, "Output")))
     }
 
     /// Reads and parses the files in a directory. Invalid files, such as those truncated by a
@@ -214,5 +249,27 @@ impl Services {
             }
         }
         all
+    }
+}
+
+impl Table {
+    /// Gives a TTL check its last report, for the time that the report has left.
+    fn restore_ttl(&mut self, state: &Value, now_ms: u64, at: Moment) -> Option<()> {
+        let text = |field: &str| state.get(field).and_then(Value::as_str);
+        let (id, status) = (text("CheckID")?, text("Status")?.parse().ok()?);
+        let expiry = Duration::from_secs(state.get("Expires")?.as_u64()?);
+        let left = expiry.saturating_sub(Duration::from_millis(now_ms));
+        let row = self.checks.get_mut(id)?;
+        let whole = row.expires?.saturating_duration_since(at.now);
+        if left.is_zero() {
+            // The definition's `status` holds only until the first report.
+            Arc::make_mut(&mut row.check).status = Health::Critical;
+            return None;
+        }
+        let expires = Some(at.now + left.saturating_add(TTL_GRACE).min(whole));
+        row.expires = expires;
+        self.wake_at(expires);
+        self.set_state(id, status, text("Output").unwrap_or_default(), at);
+        Some(())
     }
 }

@@ -82,7 +82,7 @@ pub(super) struct CheckRow {
     /// of that run carries the old version and is ignored.
     pub(super) run: u64,
     pub(super) counter: Counter,
-    /// True if the check was restored when the agent started, and has not produced a result since.
+    /// True if the check ran shortly before the agent started, and has not produced a result since.
     pub(super) is_restored: bool,
     /// When a TTL check expires.
     pub(super) expires: Option<Instant>,

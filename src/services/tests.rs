@@ -356,9 +356,11 @@ async fn restart_keeps_services_and_check_status() {
     // No process listens there, and the first run comes within a second.
     run["Check"] = json!({"TCP": "127.0.0.1:1", "Interval": "1h", "Status": "passing"});
     world.register(run).await;
+    world.services.note_run("service:run");
     world.services.maintain(None, true, "work").await.unwrap();
     let passing = Some(Health::Passing);
     let state = |world: &World, id: &str| world.health(id).map(|(status, _)| status);
+    tokio::task::yield_now().await;
     assert_eq!(state(&world, "service:run"), passing);
     let world = world.restarted(&[]).await;
     assert_eq!(world.service_ids(), ["run", "web"]);
@@ -372,6 +374,52 @@ async fn restart_keeps_services_and_check_status() {
     world.services.deregister("web").await.unwrap();
     let world = world.restarted(&[]).await;
     assert_eq!(world.service_ids(), ["run"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn result_counts_after_a_restart_only_if_it_is_recent_and_of_this_boot() {
+    let world = World::new().await;
+    let set_clock = |seconds: u64| *world.keeper.now_ms.lock().unwrap() = seconds * 1000;
+    set_clock(100);
+    world.services.set_boot("first".to_owned());
+    // This kind of check ends without any input or output.
+    let check = json!({"OSService": "unit", "Interval": "10s"});
+    world.register(json!({"Name": "web", "Check": check})).await;
+    sleep(Duration::from_secs(3)).await;
+    world.running.abort();
+    let mut found = world.items();
+    Arc::make_mut(&mut found.checks[0].check).status = Health::Passing;
+    for (boot, seconds, expected) in [
+        ("first", 129, Health::Passing),
+        ("first", 131, Health::Critical),
+        ("first", 99, Health::Critical),
+        ("second", 101, Health::Critical),
+    ] {
+        set_clock(seconds);
+        let keeper = Arc::<MemoryKeeper>::clone(&world.keeper);
+        let services = Services::new(RULES, node("n1"), keeper);
+        services.set_boot(boot.to_owned());
+        services.restore().await;
+        services.change(|table, _| table.compare(Some(&found)));
+        let status = services.checks()[0].check.status;
+        assert_eq!(status, expected, "{boot} {seconds}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn restart_does_not_renew_a_ttl() {
+    let files = [json!({"name": "web", "check": {"ttl": "30s", "status": "passing"}})];
+    let status = |world: &World| world.health("service:web").unwrap().0;
+    let world = World::on(Arc::default(), Arc::default(), &files).await;
+    world.update_ttl("service:web", Health::Passing, "").await;
+    *world.keeper.now_ms.lock().unwrap() = 20_000;
+    let world = world.restarted(&files).await;
+    sleep(Duration::from_secs(11)).await;
+    assert_eq!(status(&world), Health::Passing);
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!(status(&world), Health::Critical);
+    *world.keeper.now_ms.lock().unwrap() = 34_000;
+    assert_eq!(status(&world.restarted(&files).await), Health::Critical);
 }
 
 #[tokio::test(start_paused = true)]

@@ -268,6 +268,7 @@ async fn services(config: &Config, base: &Base, gossip: &Gossip) -> Services {
     services
         .take_files(&definitions.services, &definitions.checks)
         .await;
+    services.set_boot(crate::host::boot_id(&*base.host));
     services.restore().await;
     services
 }

@@ -159,6 +159,7 @@ async fn repeat(
         let outcome = resources.run(&check, &tls, max).await;
         debug!(target: "agent", check = check.id, status = %outcome.health, "check ran");
         services.report(run, &check.id, &outcome);
+        services.note_run(&check.id);
         sleep(pause).await;
         pause = check.interval;
     }
