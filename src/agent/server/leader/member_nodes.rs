@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::raft::Raft;
-use crate::state::{Command, NodeInfo, Registration, SERF_HEALTH, State};
+use crate::state::{Command, Deregistration, NodeInfo, Registration, SERF_HEALTH, State};
 use crate::types::{Check, Health, Member, MemberStatus, NodeId, ServerRole, Service};
 
 /// Name and id of the service that every server has.
@@ -27,7 +27,7 @@ pub(crate) struct MemberNodes {
 
 impl MemberNodes {
     /// Updates the catalog for each gossip member whose record is missing or outdated. All
-    /// updates go into a single raft write. A failed member becomes critical only if `is_gone`.
+    /// registrations go into a single raft write. A failed member becomes critical only if `is_gone`.
     ///
     /// Returns `false` if the same members have to be swept again.
     pub(crate) async fn sweep(
@@ -40,18 +40,19 @@ impl MemberNodes {
             return false;
         }
         let missing = missing(members, &raft.state(), is_gone);
-        if missing.is_empty() {
-            return true;
-        }
         for registration in &missing {
             log_registration(registration);
         }
-        let written = raft.write(Command::Register(missing)).await;
-        self.failed_at = written.err().map(|error| {
-            warn!(target: "agent.server", %error, "cannot write members to the catalog, will retry");
-            Instant::now()
-        });
-        self.failed_at.is_none()
+        let removals = former_servers(members, &raft.state());
+        let registration = (!missing.is_empty()).then_some(Command::Register(missing));
+        for command in registration.into_iter().chain(removals) {
+            if let Err(error) = raft.write(command).await {
+                warn!(target: "agent.server", %error, "cannot write members to the catalog, will retry");
+                self.failed_at = Some(Instant::now());
+                return false;
+            }
+        }
+        true
     }
 }
 
@@ -114,6 +115,27 @@ fn missing(
         .collect()
 }
 
+/// The commands that take the `consul` service from servers that have returned as clients.
+fn former_servers(members: &[Member], state: &State) -> Vec<Command> {
+    let former = members.iter().filter(|member| {
+        let name = member.says.name.as_str();
+        // A client may have its own service with this id, and would register it again and again.
+        let is_leaders = |it: &Service| it.meta.contains_key("serf_protocol_current");
+        member.status == MemberStatus::Alive
+            && member.says.server().is_none()
+            && state.node_id(name) == Some(member.says.node_id)
+            && state
+                .service(name, CONSUL)
+                .is_some_and(|it| is_leaders(&it))
+    });
+    let removals = former.map(|member| Deregistration {
+        node: member.says.name.to_string(),
+        service_id: Some(CONSUL.to_owned()),
+        check_id: None,
+    });
+    removals.map(Command::Deregister).collect()
+}
+
 fn check(health: Health) -> Check {
     let output = match health {
         Health::Critical => "Agent not live or unreachable",
@@ -164,7 +186,7 @@ fn node(member: &Member) -> NodeInfo {
 mod tests {
     use super::*;
     use crate::http::fake::{member, server};
-    use crate::types::Role;
+    use crate::types::{RaftId, Role};
 
     #[test]
     fn members_are_registered_and_updated_on_status_change() {
@@ -206,5 +228,22 @@ mod tests {
         state.apply(3, &Command::Register(failed));
         let revived = missing(&web(6, MemberStatus::Alive), &state, |_| false);
         assert!(revived.is_empty());
+    }
+
+    #[tokio::test]
+    async fn server_that_returns_as_a_client_loses_the_consul_service() {
+        use crate::raft::tests::{Cluster, leader};
+        let nodes = Cluster::in_memory().bootstrap(&[RaftId::new(1)]).await;
+        let (raft, mut sweeper) = (leader(&nodes).await, MemberNodes::default());
+        let client = |n, status| member(n, "s1", status, Role::Client);
+        for (member, is_listed) in [
+            (server(1, "s1", MemberStatus::Alive), true),
+            (client(2, MemberStatus::Alive), true),
+            (client(1, MemberStatus::Left), true),
+            (client(1, MemberStatus::Alive), false),
+        ] {
+            assert!(sweeper.sweep(&raft, &[member], |_| false).await);
+            assert_eq!(raft.state().service("s1", CONSUL).is_some(), is_listed);
+        }
     }
 }
