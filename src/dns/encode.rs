@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use hickory_proto::ProtoError;
 use hickory_proto::op::Message;
-use hickory_proto::rr::{Name, RData};
+use hickory_proto::rr::{Name, RData, Record, RecordType};
 use hickory_proto::serialize::binary::{BinEncodable as _, BinEncoder, NameEncoding};
 
 use super::Transport;
@@ -59,15 +59,19 @@ pub(super) fn write(
 ) -> Result<Vec<u8>, ProtoError> {
     let is_compressed = !settings.disable_compression;
     let whole = message.answers.len();
-    if whole > limits.answers {
-        message.answers.truncate(limits.answers);
+    // Aliases do not count, because they are useless without an address at their end.
+    let is_alias = |it: &&Record| matches!(it.record_type(), RecordType::CNAME | RecordType::DNAME);
+    let aliases = message.answers.iter().take_while(is_alias).count();
+    let most = limits.answers.saturating_add(aliases);
+    if whole > most {
+        message.answers.truncate(most);
         drop_unneeded(message);
     }
     let mut written = match encode(message, limits.bytes, is_compressed)? {
         Some(written) => written,
         None => write_part(message, limits.bytes, is_compressed)?,
     };
-    if settings.enable_truncate
+    if (settings.enable_truncate || (1..=aliases).contains(&message.answers.len()))
         && message.answers.len() < whole
         && let Some(flags) = written.get_mut(2)
     {
@@ -150,8 +154,7 @@ fn drop_unneeded(message: &mut Message) {
 #[cfg(test)]
 mod tests {
     use hickory_proto::op::{OpCode, Query};
-    use hickory_proto::rr::rdata::{A, SRV};
-    use hickory_proto::rr::{Record, RecordType};
+    use hickory_proto::rr::rdata::{A, CNAME, SRV};
 
     use super::*;
     use crate::dns::tests::settings;
@@ -261,5 +264,24 @@ mod tests {
             written(answer(RecordType::TXT, vec![record]), limits, &settings(""));
         assert!(length > 512);
         assert_eq!(message.answers.len(), 1);
+    }
+
+    #[test]
+    fn chain_of_aliases_ends_in_an_address_or_is_marked_as_truncated() {
+        let settings = settings("");
+        for (aliases, addresses, is_truncated) in [(3, 3, false), (9, 0, true)] {
+            let host = |n: usize| format!("{}.test.", n.to_string().repeat(60));
+            let alias = |n| {
+                let target = RData::CNAME(CNAME(name(&host(n + 1))));
+                Record::from_rdata(name(&host(n)), 0, target)
+            };
+            let ends = (1..=5).map(|last| address(&host(aliases), last));
+            let whole = answer(RecordType::A, (0..aliases).map(alias).chain(ends).collect());
+            let limits = Limits::new(Transport::Udp, None, &settings);
+            let (_, message) = written(whole, limits, &settings);
+            let kinds = message.answers.iter().map(Record::record_type);
+            assert_eq!(kinds.filter(|it| *it == RecordType::A).count(), addresses);
+            assert_eq!(message.metadata.truncation, is_truncated);
+        }
     }
 }
