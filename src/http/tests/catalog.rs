@@ -227,6 +227,7 @@ async fn session_locks_key_and_unknown_renewal_is_404() {
     );
     let rows = [
         ("PUT /v1/kv/a?acquire=x", 500, "invalid session \"x\""),
+        ("PUT /v1/kv/leader?release=x", 200, "false"),
         (
             "PUT /v1/kv/a?acquire=x&cas=1",
             400,
@@ -423,4 +424,27 @@ async fn prepared_query_is_created_run_replaced_and_deleted() {
     assert_eq!(call(&format!("DELETE {path}"), "").await.0, 200);
     assert_eq!(call("GET /v1/query/web/execute", "").await.0, 404);
     assert_eq!(call(&format!("PUT {path}"), template).await.0, 500);
+}
+
+#[tokio::test]
+async fn malformed_session_in_a_transaction_holds_no_lock() {
+    let agent = DevAgent::start().await;
+    for (verb, status) in [("set", 200), ("unlock", 409), ("check-session", 409)] {
+        let body = json!([{"KV": {"Verb": verb, "Key": "a", "Session": "x"}}]);
+        assert_eq!(
+            write(&agent, "PUT /v1/txn", &body).await.0,
+            status,
+            "{verb}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn usage_says_whether_a_leader_is_known() {
+    let agent = DevAgent::start().await;
+    for target in ["/v1/operator/usage", "/v1/operator/usage?global"] {
+        let found = json_of(&agent, target).await;
+        assert_eq!(found["KnownLeader"], true);
+        assert_eq!(found["Usage"]["dc1"]["Nodes"], 1);
+    }
 }

@@ -195,10 +195,13 @@ fn lock(params: &Params) -> Result<Option<Lock>, Refusal> {
         return Ok(None);
     };
     let text = params.value(name).unwrap_or_default();
-    let session = text
-        .parse()
-        .map_err(|_no_id| Refusal::failed(format!("invalid session {text:?}")))?;
-    Ok(Some((session, name == "release")))
+    let is_release = name == "release";
+    match text.parse() {
+        Ok(session) => Ok(Some((session, is_release))),
+        // A malformed id becomes the all-zero id, which holds no lock.
+        Err(_no_id) if is_release && !text.is_empty() => Ok(Some((SessionId::default(), true))),
+        Err(_no_id) => Err(Refusal::failed(format!("invalid session {text:?}"))),
+    }
 }
 
 async fn delete(context: Context, request: ApiRequest) -> HandlerResult {

@@ -230,7 +230,11 @@ fn key_operation(kv: &mut Loose) -> Result<TxnOp, Refusal> {
         .map_err(|_no_base64| Refusal::decode(&"KV.Value: base64 is expected"))?;
     let session = kv.text("Session")?;
     let session = Some(session).filter(|session| !session.is_empty());
-    let session = session.map(|session| session.parse()).transpose();
+    let session = match session.map(|session| session.parse()).transpose() {
+        // A malformed id becomes the all-zero id, which holds no lock.
+        Err(_no_id) if verb != KvVerb::Lock => Ok(Some(crate::types::SessionId::default())),
+        parsed => parsed,
+    };
     Ok(TxnOp::Kv {
         verb,
         key,

@@ -33,33 +33,33 @@ struct UsageJson {
 }
 
 /// Counts services and their instances; with `?global`, in every datacenter.
-pub(in crate::http) async fn usage(context: Context, request: ApiRequest) -> HandlerResult {
-    if request.params.has("global") {
-        return Box::pin(global(context, request)).await;
-    }
-    let datacenter = context.own.datacenter.clone();
-    listing::serve(&context, &request, query::usage(), move |usage, json| {
-        let usage = BTreeMap::from([(datacenter.as_str(), count(usage))]);
-        json.value(&serde_json::json!({ "Usage": usage }))
-    })
-    .await
-}
-
+///
 /// Only the own datacenter's read may block. One that cannot be read fails the request, because a
 /// sum without it would be wrong.
-async fn global(context: Context, request: ApiRequest) -> HandlerResult {
+pub(in crate::http) async fn usage(context: Context, request: ApiRequest) -> HandlerResult {
     let own = listing::read(&context, &request, query::usage()).await?;
     let mut usage = BTreeMap::from([(context.own.datacenter.clone(), count(own.value()?))]);
     let options = Options {
         consistency: request.params.consistency()?,
         ..Options::default()
     };
-    for other in super::catalog::listed(&context).await?.into_iter().skip(1) {
+    let mut datacenters = Vec::new();
+    if request.params.has("global") {
+        datacenters = super::catalog::listed(&context).await?;
+    }
+    for other in datacenters.into_iter().skip(1) {
         let reader = context.reader.in_datacenter(other.name.as_str());
         let found = reader.read(query::usage(), options).await?;
         usage.insert(other.name, count(found.value()?));
     }
-    let reply = Reply::json(&request.params, &serde_json::json!({ "Usage": usage }))?;
+    // Consul repeats these headers in the body, with the age in nanoseconds.
+    let body = serde_json::json!({
+        "Usage": usage,
+        "Index": own.reading.index,
+        "KnownLeader": own.reading.known_leader,
+        "LastContact": own.reading.last_contact_ms.saturating_mul(1_000_000),
+    });
+    let reply = Reply::json(&request.params, &body)?;
     Ok(reply.with_freshness(&own.reading, options.consistency))
 }
 

@@ -18,7 +18,7 @@ use crate::http::server::endpoints::Handler;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
 use crate::state::acl::{ListFilter, Lookup};
-use crate::types::parse_switch;
+use crate::types::{NodeId, parse_switch};
 
 /// Lists the objects of a kind.
 pub(in crate::http) struct List(pub(in crate::http) Kind);
@@ -51,7 +51,7 @@ impl Handler for Named {
         async move {
             let name = request.require_rest(&format!("{} Name", kind.as_str()))?;
             show(
-                kind,
+                absent(kind),
                 &context,
                 &request,
                 Lookup::Name(kind, name.to_owned()),
@@ -104,11 +104,12 @@ async fn get(kind: Kind, context: Context, request: ApiRequest) -> HandlerResult
     let id = path_id(kind, &request)?;
     let is_expanded = request.params.value("expanded");
     let is_expanded = is_expanded.is_some_and(|it| it.is_empty() || parse_switch(it) == Some(true));
+    let absent = malformed(kind, &id).unwrap_or_else(|| absent(kind));
     if kind != Kind::Token || !is_expanded {
-        return show(kind, &context, &request, Lookup::Id(kind, id)).await;
+        return show(absent, &context, &request, Lookup::Id(kind, id)).await;
     }
     let found = read(&context, &request, Lookup::Expanded(id)).await?;
-    let (token, linked) = found.value()?.split_first().ok_or_else(|| absent(kind))?;
+    let (token, linked) = found.value()?.split_first().ok_or(absent)?;
     let of_kind = |kind| {
         let all = linked.iter().filter(move |it| it.kind() == kind);
         all.map(|it| encode(it, false)).collect()
@@ -131,7 +132,7 @@ async fn get(kind: Kind, context: Context, request: ApiRequest) -> HandlerResult
 /// Shows the caller's own token.
 pub(in crate::http) async fn own_token(context: Context, request: ApiRequest) -> HandlerResult {
     let lookup = Lookup::Secret(context.reader.caller().token.unwrap_or_default());
-    let shown = show(Kind::Token, &context, &request, lookup).await;
+    let shown = show(absent(Kind::Token), &context, &request, lookup).await;
     shown.map_err(|refusal| {
         if refusal.kind == ErrorKind::UnknownToken {
             absent(Kind::Token)
@@ -142,14 +143,14 @@ pub(in crate::http) async fn own_token(context: Context, request: ApiRequest) ->
 }
 
 async fn show(
-    kind: Kind,
+    absent: Refusal,
     context: &Context,
     request: &ApiRequest,
     lookup: Lookup,
 ) -> HandlerResult {
     let found = read(context, request, lookup).await?;
     if found.value()?.is_empty() {
-        return Err(absent(kind));
+        return Err(absent);
     }
     listing::reply(context, request, &found, |all, json| {
         json.value(&all.first().map(|it| encode(it, false)))
@@ -165,6 +166,13 @@ fn absent(kind: Kind) -> Refusal {
             kind.as_str()
         )),
     }
+}
+
+/// The error for an id that no object can have. Clients take a 404 for an object that was deleted.
+fn malformed(kind: Kind, id: &str) -> Option<Refusal> {
+    let is_malformed = kind != Kind::AuthMethod && id.parse::<NodeId>().is_err();
+    let kind = kind.as_str();
+    is_malformed.then(|| Refusal::failed(format!("failed acl {kind} lookup: the id is no UUID")))
 }
 
 fn path_id(kind: Kind, request: &ApiRequest) -> Result<String, Refusal> {
@@ -208,13 +216,13 @@ async fn write(context: &Context, edit: Edit) -> Result<Object, Refusal> {
 }
 
 async fn delete(kind: Kind, context: Context, request: ApiRequest) -> HandlerResult {
-    let edit = Edit::Delete(kind, path_id(kind, &request)?);
+    let id = path_id(kind, &request)?;
+    let absent = || Refusal::not_found(format!("Cannot find {} to delete", kind.as_str()));
+    let absent = malformed(kind, &id).unwrap_or_else(absent);
+    let edit = Edit::Delete(kind, id);
     match context.acls()?.edit(context.reader.caller(), edit).await? {
         Some(_) => Reply::json(&request.params, &true),
-        None => Err(Refusal::not_found(format!(
-            "Cannot find {} to delete",
-            kind.as_str()
-        ))),
+        None => Err(absent),
     }
 }
 

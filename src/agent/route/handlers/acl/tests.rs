@@ -447,3 +447,22 @@ async fn pull_gets_only_what_its_token_allows() {
         assert_eq!(text.contains("Initial Management"), has_tokens, "{text}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn malformed_id_is_an_error_and_not_an_absent_object() {
+    let cluster = Cluster::start().await;
+    for method in ["GET", "DELETE"] {
+        for (path, status) in [
+            ("policy/x", 500),
+            ("role/x", 500),
+            ("token/x?expanded", 500),
+            ("binding-rule/x", 500),
+            ("auth-method/x", 404),
+            (&format!("policy/{}", cluster.session), 404),
+        ] {
+            let path = format!("/v1/acl/{path}");
+            let response = cluster.send(ROOT, method, &path, "").await;
+            assert_eq!(response.status(), status, "{method} {path}");
+        }
+    }
+}
