@@ -148,7 +148,7 @@ impl Reader {
             .or_insert(serde_json::Value::Null);
         let delay = fields.remove("LockDelay");
         let id = text(record, "ID").parse()?;
-        let mut session = session(Loose::new(body)?, "", id).map_err(Refusal::into_text)?;
+        let mut session = session(Loose::new(body)?, Some(""), id).map_err(Refusal::into_text)?;
         let delay = delay.as_ref().and_then(duration::from_json);
         session.lock_delay = delay.unwrap_or(Duration::ZERO);
         let at = self.indexes(record);

@@ -203,13 +203,16 @@ fn kind_of(definition: &str) -> &'static str {
     found.map_or("", |(_, kind)| kind)
 }
 
-/// Parses the body of `PUT /v1/session/create`. `own` is this agent's node name.
+/// Parses the body of `PUT /v1/session/create`. `own` is the default of `Node`, if it has one.
 pub(in crate::http) fn session(
     mut body: Loose,
-    own: &str,
+    own: Option<&str>,
     id: SessionId,
 ) -> Result<Session, Refusal> {
-    let node = body.text("Node")?;
+    let node = Some(body.text("Node")?).filter(|node| !node.is_empty());
+    let node = node.or_else(|| own.map(str::to_owned)).ok_or_else(|| {
+        Refusal::bad("Must provide Node: a session in another datacenter needs a node there")
+    })?;
     let behavior = body.text("Behavior")?;
     let behavior = match behavior.as_str() {
         "" | "release" => SessionBehavior::Release,
@@ -224,11 +227,7 @@ pub(in crate::http) fn session(
     Ok(Session {
         id,
         name: body.text("Name")?,
-        node: if node.is_empty() {
-            own.to_owned()
-        } else {
-            node
-        },
+        node,
         lock_delay: lock_delay(&mut body)?,
         behavior,
         ttl,

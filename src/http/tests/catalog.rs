@@ -448,3 +448,15 @@ async fn usage_says_whether_a_leader_is_known() {
         assert_eq!(found["Usage"]["dc1"]["Nodes"], 1);
     }
 }
+
+#[tokio::test]
+async fn session_in_another_datacenter_needs_a_node() {
+    let (agent, request) = (DevAgent::start().await, "PUT /v1/session/create?dc=dc2");
+    let (status, text) = write(&agent, request, &json!({})).await;
+    assert!(
+        status == 400 && text.contains("Must provide Node"),
+        "{text}"
+    );
+    let (_, text) = write(&agent, request, &json!({"Node": "far"})).await;
+    assert_eq!(text, "No path to datacenter");
+}

@@ -14,9 +14,10 @@ use crate::types::{SESSION_TTL_MAX, SessionId, duration};
 /// Creates a session, and returns its id.
 pub(in crate::http) async fn create(context: Context, request: ApiRequest) -> HandlerResult {
     let params = request.params.clone();
-    let own = context.own.name.clone();
+    // A node in another datacenter may have this agent's name, but is another machine.
+    let own = (!context.is_remote()).then(|| context.own.name.as_str());
     let id = SessionId::random(rand::random());
-    let session = catalog_body::session(request.into_object().await?, own.as_str(), id)?;
+    let session = catalog_body::session(request.into_object().await?, own, id)?;
     // The leader checks the TTL, but one of an earlier version does not, and cannot time any TTL.
     if session.ttl.is_some_and(|ttl| ttl > SESSION_TTL_MAX) {
         let settings = context.node.own().settings;
