@@ -229,6 +229,23 @@ impl Selection {
         )
     }
 
+    /// If this reads an empty prefix, the folder that contains it. The root does not count, because
+    /// every write is below it.
+    pub(crate) fn parent_if_empty(&self, state: &State) -> Option<Query> {
+        let (Subject::Query(query) | Subject::Plain(query)) = &self.subject else {
+            return None;
+        };
+        let (Query::Tree { prefix } | Query::KvKeys { prefix, .. } | Query::KvList { prefix }) =
+            query
+        else {
+            return None;
+        };
+        let (parent, _) = prefix.trim_end_matches('/').rsplit_once('/')?;
+        (state.rows_read(query, 1) == 0).then(|| Query::Tree {
+            prefix: format!("{parent}/"),
+        })
+    }
+
     /// Whether two results with the same index are equal. Distances change without the index.
     pub(crate) fn is_versioned(&self) -> bool {
         self.criteria.near.is_none()

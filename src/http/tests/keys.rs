@@ -202,6 +202,38 @@ async fn blocking_read_returns_when_its_own_key_changes() {
 }
 
 #[tokio::test]
+async fn only_an_empty_folder_wakes_for_a_write_below_its_parent() {
+    let agent = DevAgent::start().await;
+    agent.set("other/full/a", b"").await;
+    agent.set("config/full/a", b"").await;
+    let index = agent.set("config/shop/colour", b"red").await;
+    let block = |path: &str| {
+        let (agent, target) = (&agent, format!("/v1/kv/{path}&index={index}"));
+        Box::pin(async move { get(agent, &target).await })
+    };
+    let woken = ["config/application/?recurse", "config/app.yml?keys"];
+    let asleep = [
+        "config/full/?recurse",
+        "config/a?",
+        "other/a/?keys",
+        "a/?keys",
+    ];
+    let mut woken = futures_util::future::join_all(woken.map(block));
+    let mut asleep = futures_util::future::select_all(asleep.map(block));
+    let early = futures_util::future::select(&mut woken, &mut asleep);
+    let early = tokio::time::timeout(Duration::from_secs(2), early).await;
+    assert!(early.is_err());
+    drop(early);
+    let index = agent.set("config/shop/colour", b"blue").await.to_string();
+    let woken = tokio::time::timeout(Duration::from_secs(30), woken).await;
+    for seen in woken.unwrap() {
+        assert_eq!((seen.status, seen.header("x-consul-index")), (404, &*index));
+    }
+    let late = tokio::time::timeout(Duration::from_millis(200), asleep).await;
+    assert!(late.is_err());
+}
+
+#[tokio::test]
 async fn blocking_read_times_out_with_unchanged_value() {
     let agent = DevAgent::start().await;
     let index = agent.set("a", b"1").await.to_string();

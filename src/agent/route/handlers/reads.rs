@@ -7,7 +7,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::TryFutureExt as _;
+use futures_util::future::{BoxFuture, pending};
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -31,6 +32,10 @@ const INLINE_ROWS_MAX: usize = INLINE_BYTES_MAX / ROW_BYTES;
 /// How long a stale blocking read may stay at a server without a quorum. Without it, such reads
 /// would move from server to server in a busy loop while there is no leader anywhere.
 const STALE_STAY: Duration = Duration::from_secs(2);
+
+/// How long a read of an empty folder waits at least, if only its neighbours change. Chosen: hardly
+/// noticed, and a busy parent folder costs each such watcher one request a second.
+const NEIGHBOUR_PAUSE: Duration = Duration::from_secs(1);
 
 /// How many bytes of looked-up services are kept although no read waits for them.
 const LOOKUP_BYTES_MAX: usize = 8 << 20;
@@ -252,6 +257,7 @@ impl Reads {
         let mut slot = self.slot(selection, &authorizer);
         let rights = self.guard.config.enabled.then(|| rights(caller, selection));
         let watch = self.raft.watch(selection.dependencies().chain(rights));
+        let (mut neighbour, mut has_neighbour_changed) = (self.neighbour_changed(selection), false);
         let (mut seen, mut is_over) = (None, false);
         loop {
             let (index, data) = self.shared(&slot, selection, &authorizer).await?;
@@ -265,15 +271,35 @@ impl Reads {
             // An index covers more than a result shows. For example, a check's output moves the
             // index of its service, but not the list of the service's addresses.
             let is_same = seen.is_some_and(|seen| Arc::ptr_eq(&seen, &data));
-            if index > min && (!is_same || selection.wakes_at_every_write()) {
+            if index > min
+                && (!is_same || has_neighbour_changed || selection.wakes_at_every_write())
+            {
                 return Ok((index, Some(data)));
             }
             if is_over {
                 return Ok((index, None));
             }
             seen = Some(data);
-            is_over = timeout_at(deadline, watch.changed()).await.is_err();
+            tokio::select! {
+                biased;
+                woken = timeout_at(deadline, watch.changed()) => is_over = woken.is_err(),
+                () = &mut neighbour, if !has_neighbour_changed => has_neighbour_changed = true,
+            }
         }
+    }
+
+    /// For a read of an empty folder, completes after a write below its parent. Spring Cloud Consul
+    /// blocks on each of its folders in turn, so an empty one would hold up the others.
+    fn neighbour_changed(&self, selection: &Selection) -> BoxFuture<'static, ()> {
+        let Some(parent) = selection.parent_if_empty(&self.raft.shared_state()) else {
+            return pending().boxed();
+        };
+        let (watch, pause) = (self.raft.watch([parent]), sleep(NEIGHBOUR_PAUSE));
+        Box::pin(async move {
+            watch.changed().await;
+            drop(watch);
+            pause.await;
+        })
     }
 
     /// The current result.
