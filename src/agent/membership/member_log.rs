@@ -1,29 +1,46 @@
-//! One log line for each member that joins, leaves or fails, using Consul's wording.
+//! One log line for each member that joins, leaves or fails, using Consul's wording. Members that
+//! were down before this agent heard of them share one line, because alerts count the others.
 
 use tokio::sync::watch;
 use tracing::info;
 
 use crate::gossip::Roster;
-use crate::types::{Member, MemberStatus};
+use crate::types::{Member, MemberStatus, short_list};
 
 /// A member's generation (a number that grows with each restart) and status, as last logged.
 type Logged = (u64, MemberStatus);
+
+/// What was last logged of a member, and the member as it is now.
+type Change<'a> = (Option<Logged>, &'a Member);
 
 /// Logs the changes of the member list until gossip shuts down.
 pub(crate) async fn run(mut members: watch::Receiver<Roster>) {
     let mut logged = Roster::default();
     loop {
         let now = members.borrow_and_update().clone();
-        for (old, new) in now.changes_since(&logged) {
-            if let Some(member) = new {
-                log_change(old.map(|it| (it.says.generation, it.status)), member);
-            }
+        let (down, changes) = compare(&logged, &now);
+        for (before, member) in changes {
+            log_change(before, member);
+        }
+        if !down.is_empty() {
+            let names = short_list(down.iter().map(|(_, it)| &it.says.name));
+            info!(target: "agent.serf.lan", count = down.len(), member = names,
+                "learned of members that had already failed or left");
         }
         logged = now;
         if members.changed().await.is_err() {
             return;
         }
     }
+}
+
+/// The members that are new and already down, and then all other changes.
+fn compare<'a>(logged: &'a Roster, now: &'a Roster) -> (Vec<Change<'a>>, Vec<Change<'a>>) {
+    now.changes_since(logged)
+        .filter_map(|(old, new)| Some((old.map(|it| (it.says.generation, it.status)), new?)))
+        .partition(|(before, member)| {
+            before.is_none() && matches!(member.status, MemberStatus::Failed | MemberStatus::Left)
+        })
 }
 
 fn log_change(before: Option<Logged>, now: &Member) {
@@ -57,4 +74,21 @@ fn log_change(before: Option<Logged>, now: &Member) {
         server.rpc_addr,
         says.datacenter
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::fake::server;
+
+    #[test]
+    fn members_that_arrive_as_down_are_no_events() {
+        use MemberStatus::{Alive, Failed, Left};
+        let logged = Roster::of(&[server(1, "s1", Alive)]);
+        let members = [(1, Failed), (2, Failed), (3, Left), (4, Alive)];
+        let now = Roster::of(&members.map(|(n, status)| server(n, &format!("s{n}"), status)));
+        let (down, changes) = compare(&logged, &now);
+        let names = [down, changes].map(|all| short_list(all.iter().map(|it| &it.1.says.name)));
+        assert_eq!(names, ["s2, s3", "s1, s4"]);
+    }
 }
