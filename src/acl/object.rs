@@ -295,6 +295,12 @@ impl Object {
         }
     }
 
+    /// Whether it is a token or binding rule of the auth method with this name.
+    pub(crate) fn is_of_method(&self, name: &str) -> bool {
+        self.auth_method()
+            .is_some_and(|it| it.eq_ignore_ascii_case(name))
+    }
+
     /// The links of a token or role.
     pub(crate) const fn links(&self) -> Option<&Links> {
         match &self.body {

@@ -35,6 +35,8 @@ pub(crate) const V0_2: Version = (0, 2);
 pub(crate) const V0_3: Version = (0, 3);
 /// Adds requests between datacenters, and what enrolment grants.
 pub(crate) const V0_4: Version = (0, 4);
+/// Adds the deletion of an auth method that spares copied tokens.
+pub(crate) const V0_5: Version = (0, 5);
 
 /// The first version that understands a request. What it carries may need a later one.
 pub(crate) const fn request_since(request: &Request) -> Version {
@@ -75,6 +77,7 @@ pub(crate) const fn request_since(request: &Request) -> Version {
 /// The first version that can apply a command.
 const fn command_since(command: &Command) -> Version {
     match command {
+        Command::Acl(change) if matches!(*change.0, Change::DeleteLocalMethod(_)) => V0_5,
         Command::Acl(change) if matches!(*change.0, Change::Replicate(_)) => V0_4,
         Command::Enrolment(it)
             if matches!(

@@ -46,6 +46,8 @@ pub(crate) enum Change {
     SetDefault(DefaultPolicy),
     /// Changes the copy of the primary datacenter's objects.
     Replicate(Batch),
+    /// Deletes an auth method, but not the copied tokens of the primary's method of the same name.
+    DeleteLocalMethod(String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -327,6 +329,10 @@ impl Acls {
                 }
                 Ok(())
             }
+            Change::DeleteLocalMethod(name) => {
+                self.delete_method(name, |it| !it.is_global());
+                Ok(())
+            }
             Change::Bootstrap(_, last) if *last != self.bootstrap_index => {
                 Err(self.bootstrap_closed())
             }
@@ -440,16 +446,18 @@ impl Acls {
         self.remove(kind, id);
         match kind {
             Kind::Policy | Kind::Role => self.floor = index,
-            Kind::AuthMethod => {
-                let owned = |it: &&Arc<Object>| {
-                    it.auth_method()
-                        .is_some_and(|it| it.eq_ignore_ascii_case(id))
-                };
-                for object in self.objects.clone().values().filter(owned) {
-                    self.remove(object.kind(), &object.id);
-                }
-            }
+            Kind::AuthMethod => self.delete_method(id, |_| true),
             Kind::Token | Kind::BindingRule => {}
+        }
+    }
+
+    /// Deletes an auth method, and those of its binding rules and tokens for which `goes` holds.
+    fn delete_method(&mut self, name: &str, goes: fn(&Object) -> bool) {
+        self.remove(Kind::AuthMethod, name);
+        for object in self.objects.clone().values() {
+            if object.is_of_method(name) && goes(object) {
+                self.remove(object.kind(), &object.id);
+            }
         }
     }
 

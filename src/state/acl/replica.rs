@@ -116,6 +116,15 @@ impl Acls {
         self.by_secret(secret).is_some_and(|it| !it.is_global())
     }
 
+    /// The change that deletes this auth method, if a plain deletion would take copied tokens along.
+    pub(crate) fn delete_sparing_copy(&self, method: &Object) -> Option<Change> {
+        let is_copied = |it: &Object| it.is_global() && it.is_of_method(&method.id);
+        let is_needed = method.kind() == Kind::AuthMethod
+            && self.source.is_some()
+            && self.all(Kind::Token).any(is_copied);
+        is_needed.then(|| Change::DeleteLocalMethod(method.id.clone()))
+    }
+
     pub(crate) fn global_secrets(&self) -> impl Iterator<Item = Secret> {
         let tokens = self.all(Kind::Token).filter_map(Object::token);
         tokens.filter(|it| !it.is_local).map(|it| it.secret.clone())

@@ -203,6 +203,29 @@ fn copy_follows_the_primary_and_keeps_local_tokens() {
 }
 
 #[test]
+fn deleting_an_auth_method_in_a_secondary_spares_copied_tokens() {
+    let (mut primary, mut copy) = primary_and_copy();
+    let method = Object::new("jwt", "", Body::AuthMethod(AuthMethod::default()));
+    for (state, mut object) in [
+        (&mut primary, token(4, "a")),
+        (&mut copy, local_token(5, "a")),
+    ] {
+        if let Body::Token(token) = &mut object.body {
+            token.auth_method = "jwt".to_owned();
+        }
+        put(state, method.clone(), true);
+        assert_eq!(apply(state, Change::Create(object)), Applied::Done);
+    }
+    replicate(&mut copy, &primary, 1, Scope::Tokens, false);
+    assert_eq!(primary.acls.delete_sparing_copy(&method), None);
+    let change = copy.acls.delete_sparing_copy(&method).unwrap();
+    apply(&mut copy, change);
+    let tokens = [4, 5].map(|number| copy.acls.get(Kind::Token, &id(number)).is_some());
+    assert_eq!(tokens, [true, false]);
+    assert_eq!(copy.acls.get(Kind::AuthMethod, "jwt"), None);
+}
+
+#[test]
 fn new_primary_takes_nothing_away_without_consent() {
     let (primary, copy) = primary_and_copy();
     let mut edited = primary.clone();

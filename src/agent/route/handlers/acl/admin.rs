@@ -12,7 +12,7 @@ use super::guard::{Guard, management_token};
 use super::logins::{Logins, check_binding, uuid, verifier_of};
 use super::replica::Replica;
 use crate::acl::{ApiCaller, Body, DENIED, DefaultPolicy, Kind, NOT_FOUND, Object, Secret};
-use crate::agent::protocol::Response;
+use crate::agent::protocol::{Response, upgrade};
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::agent::route::handlers::writes::Writes;
 use crate::api::{Edit, ErrorKind, NodeError};
@@ -108,7 +108,10 @@ impl AclAdmin {
     async fn write(&self, change: Change) -> Result<Option<Object>, Rejection> {
         let written = match &change {
             Change::Create(it) | Change::Update(it) | Change::Bootstrap(it, _) => Some(it.clone()),
-            Change::Delete(..) | Change::SetDefault(_) | Change::Replicate(_) => None,
+            Change::Delete(..)
+            | Change::SetDefault(_)
+            | Change::Replicate(_)
+            | Change::DeleteLocalMethod(_) => None,
         };
         match self.writes.write(&change.into()).await {
             Response::Written(Applied::Done) => {}
@@ -137,7 +140,10 @@ impl AclAdmin {
                 "Deletion of the request's authorization token is not permitted",
             ));
         }
-        self.write(change).await?;
+        // An upgrade must not hold up a revocation, so older servers get the plain deletion.
+        let sparing = self.raft.shared_state().acls().delete_sparing_copy(object);
+        let sparing = sparing.filter(|_| self.writes.all_run(upgrade::V0_5));
+        self.write(sparing.unwrap_or(change)).await?;
         Ok(Some(object.clone()))
     }
 
