@@ -36,7 +36,9 @@ pub(crate) async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Resu
     let mut signals = Signals::new()?;
     let reload = Arc::new(reload);
     let manager = Manager::of_process();
-    let mut agent = start(&config).await?;
+    let Some(mut agent) = start(&config, &mut signals).await? else {
+        return Ok(1);
+    };
     loop {
         let running = crate::telemetry::wording("Quorate agent running!", "Consul agent running!");
         info!(target: "agent", "{running}");
@@ -51,26 +53,34 @@ pub(crate) async fn run_agent(mut config: AgentConfig, reload: Reloader) -> Resu
     }
 }
 
-async fn start(config: &AgentConfig) -> Result<Agent, AgentError> {
-    Agent::start_with(Arc::new(Real), Io::real(), config.clone()).await
+/// Returns `None` if a signal ends a start with `secret_command`, which may take a minute. Other
+/// starts finish first, so that the agent can leave.
+async fn start(config: &AgentConfig, signals: &mut Signals) -> Result<Option<Agent>, AgentError> {
+    tokio::select! {
+        agent = Agent::start_with(Arc::new(Real), Io::real(), config.clone()) => agent.map(Some),
+        () = signals.any(), if !config.secret.command.0.is_empty() => {
+            info!(target: "agent", "caught a signal during the start, exiting");
+            Ok(None)
+        }
+    }
 }
 
 /// Starts the agent again, once the stopped one has released its locks and ports. Work that cannot
 /// be cancelled, such as an fsync, holds them until it ends. Returns `None` if a signal comes first.
 async fn restart(config: &AgentConfig, signals: &mut Signals) -> Result<Option<Agent>, AgentError> {
     for pause in RESTART_PAUSES_MS.map(Duration::from_millis) {
-        match start(config).await {
+        match start(config, signals).await {
             Err(error) if is_in_use(&error) => {
                 warn!(target: "agent", "data directory or a port is still in use, will retry");
             }
-            started => return started.map(Some),
+            started => return started,
         }
         if tokio::time::timeout(pause, signals.any()).await.is_ok() {
             info!(target: "agent", "caught a signal during the restart, exiting");
             return Ok(None);
         }
     }
-    start(config).await.map(Some)
+    start(config, signals).await
 }
 
 /// Whether the data directory or the raft log is locked, or a port is taken.

@@ -7,6 +7,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use rand::seq::SliceRandom as _;
 use tokio::io::AsyncReadExt as _;
@@ -28,6 +29,9 @@ use crate::types::Reason;
 
 /// How long `secret_command` may run. Chosen: a cloud's command line tool with a few retries.
 const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
+/// How long the output may stay open after the program has ended, as a child of it keeps it. What
+/// the program wrote is in the pipe by then, so any short time would do.
+const OUTPUT_GRACE: Duration = Duration::from_millis(500);
 /// How often a server signs a new certificate. It costs a millisecond, and leaves nearly the whole
 /// validity for clocks that differ.
 const RENEWAL_MS: u64 = 3_600_000;
@@ -50,9 +54,10 @@ pub(super) async fn load(mut config: AgentConfig) -> Result<AgentConfig, AgentEr
                 "the secret file is open to all users; run `chmod o-rw`");
         }
     } else if let [program, arguments @ ..] = &config.secret.command.0[..] {
+        let shown = config.secret.command.shown();
+        info!(target: "agent", program = shown, "running secure_join.secret_command");
         let output = timeout(COMMAND_TIMEOUT, Box::pin(output_of(program, arguments))).await;
         let secret = output.unwrap_or_else(|_| Err("it did not end within a minute".to_owned()));
-        let shown = config.secret.command.shown();
         let failed = |why: String| format!("run secure_join.secret_command {shown}: {why}");
         config.secret.content = Some(secret.map_err(failed).map_err(AgentError::Enrolment)?);
     }
@@ -75,8 +80,14 @@ async fn output_of(program: &str, arguments: &[String]) -> Result<ClusterSecret,
     let mut bytes = Vec::new();
     if let Some(output) = child.stdout.take() {
         let mut output = output.take(SECRET_BYTES_MAX + 1);
-        let read = output.read_to_end(&mut bytes).await;
-        read.map_err(|error| error.to_string())?;
+        let ended = child.wait().then(|_| sleep(OUTPUT_GRACE));
+        tokio::select! {
+            biased;
+            read = output.read_to_end(&mut bytes) => {
+                read.map_err(|error| error.to_string())?;
+            }
+            () = ended => {}
+        }
     }
     let status = child.wait().await.map_err(|error| error.to_string())?;
     if !status.success() {

@@ -288,6 +288,25 @@ async fn unusable_secret_keeps_a_server_from_starting() {
 }
 
 #[tokio::test]
+async fn secret_command_holds_up_neither_a_signal_nor_the_start() {
+    let world = World::new();
+    let (path, _) = init(&world, "cluster.secret").await;
+    let server = |n, script: &str| {
+        let command = format!("secret_command = [\"/bin/sh\", \"-c\", {script:?}]");
+        let command = format!("-hcl=secure_join {{ {command} }}");
+        world.agent(n, &["-server", "-bootstrap", &command])
+    };
+    // It keeps the output open for as long as the agent lives.
+    let linger = "tail -f /dev/null --pid=$PPID";
+    let mut waiting = server(1, linger);
+    waiting.logged("running secure_join.secret_command").await;
+    waiting.signal("TERM").await;
+    assert_eq!(waiting.ended().await, Some(1));
+    waiting.logged("caught a signal during the start").await;
+    says(&server(2, &format!("cat {path}; {linger} &")), "ready", "").await;
+}
+
+#[tokio::test]
 async fn server_signs_a_new_certificate_as_its_clock_advances() {
     let world = World::new();
     let (path, digest) = init(&world, "cluster.secret").await;
