@@ -265,6 +265,10 @@ impl Issuer {
         caller: Caller,
     ) -> Result<Grant, Denial> {
         check_form(request, challenge, &self.tls.server_name()).map_err(refused)?;
+        // Before the rules, which would offer a new name once its platform calls it otherwise.
+        if self.is_revoked(request) {
+            return Err(refused("the node is revoked"));
+        }
         let (admitted, basis) = self.verify(server, request, challenge).await?;
         let has_token = admitted.method != Method::AutoEncrypt
             && server.authorize(&ApiCaller::default())?.is_enforced();
@@ -362,6 +366,12 @@ impl Issuer {
             Proof::IntroToken(jwt) => policy.rules.check_intro(jwt, name).await?,
         };
         Ok((admitted, Basis::Verified))
+    }
+
+    fn is_revoked(&self, request: &Request) -> bool {
+        let state = self.raft.shared_state();
+        let record = state.enrolment().record(request.name.as_str());
+        record.is_some_and(|it| it.is_revoked && it.public_key == request.public_key)
     }
 
     /// Admits a node whose proof works only once by the key in its record.

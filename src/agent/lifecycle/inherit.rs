@@ -31,6 +31,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// otherwise. 10,000 clients then send at most 170 and 17 requests a second.
 const PAUSE_DENIED: Duration = Duration::from_mins(1);
 const PAUSE: Duration = Duration::from_mins(10);
+/// The pause before a client gives up a given name under which it never enrolled. A restart resets
+/// the backoff of its joins, which reaches its default maximum within this time.
+const RENAME_PAUSE: Duration = Duration::from_mins(1);
 
 /// The name under which the agent runs.
 pub(super) async fn name(config: &AgentConfig, dir: &DataDir) -> NodeName {
@@ -54,6 +57,15 @@ pub(super) async fn take_name(parts: Arc<Parts>, host: NodeName) {
         let Some(name) = parts.joiner.as_ref().and_then(|it| it.offered_name()) else {
             continue;
         };
+        let is_outside = || parts.joiner.as_ref().is_some_and(|it| it.awaits_keys());
+        if parts.config.node_name != host && is_outside() {
+            warn!(target: "agent", member = %name, wait_ms = RENAME_PAUSE.as_millis(),
+                "the servers' rule gives yet another name; does `instance_name` change with each proof?");
+            sleep(RENAME_PAUSE).await;
+            if !is_outside() {
+                return;
+            }
+        }
         let record = [host.clone(), name.clone()];
         if let Err(error) = parts
             .dir

@@ -89,3 +89,39 @@ async fn google_instance_joins_once_issuer_is_reachable() {
     }
     cluster.servers[0].logged("the claim project is").await;
 }
+
+#[tokio::test]
+async fn changing_instance_name_ends_no_revocation_and_causes_no_restart_loop() {
+    let issuer = Issuer::start().await;
+    let rule = format!(
+        "secure_join {{ rules {{ platform = \"gce\" project = \"shop\" service_account = \"a@shop\" \
+         name = \"${{instance_name}}\" issuer = \"{}\" }} }}",
+        issuer.url
+    );
+    let cluster = Secured::start(World::new(), 1, &rule).await;
+    let start = async |n: u8, name: &str| {
+        let engine = json!({"project_id": "shop", "instance_id": name, "instance_name": name});
+        let claims = json!({"email": "a@shop", "google": {"compute_engine": engine}});
+        let mut flags = cluster.world.flags(n);
+        flags.retain(|flag| !flag.starts_with("-node="));
+        flags.extend(cluster.world.list([1]));
+        let platform = "-hcl=secure_join { enabled = true platform = \"gce\" }";
+        flags.extend([cluster.trust(), platform.to_owned(), EAGER.to_owned()]);
+        Agent::start_with(cluster.world.addr(n), flags, issuer.machine(claims).await)
+    };
+    let mut client = start(2, "first").await;
+    cluster.admits(&client, "first").await;
+    cluster.run(&["secure-join", "revoke", "first"]).await;
+    client.kill().await;
+    let client = start(2, "second").await;
+    client.logged("the node is revoked").await;
+    assert!(!client.log_text().contains("a rule admits it as"));
+
+    // This one is given the revoked name, so it has not enrolled when it is offered the next.
+    let mut client = start(3, "first").await;
+    client.logged("the node is revoked").await;
+    client.kill().await;
+    let client = start(3, "third").await;
+    client.logged("gives yet another name").await;
+    assert!(!client.log_text().contains("taking the node name"));
+}
