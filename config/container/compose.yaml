@@ -2,6 +2,8 @@
 #   docker compose -f config/container/compose.yaml up --build --wait
 # The API and the web page are at http://127.0.0.1:8500, and DNS is at 127.0.0.1:8600.
 # While server-1 is down, use 8510 and 8610 of server-2, or 8520 and 8620 of server-3.
+# For a single server:
+#   SERVERS=1 docker compose -f config/container/compose.yaml up --build --wait server-1
 
 name: quorate
 
@@ -12,12 +14,12 @@ x-server: &server
   command:
     - agent
     - -server
-    - -bootstrap-expect=3
+    - -bootstrap-expect=${SERVERS:-3}
     - -client=0.0.0.0
     - -ui
-    - -retry-join=server-1
-    - -retry-join=server-2
-    - -retry-join=server-3
+    - -retry-join=servers
+  # One name for those that run: a name that does not resolve would hold back the bootstrap.
+  networks: {default: {aliases: [servers]}}
   healthcheck:
     test: [CMD, curl, -fsS, "http://127.0.0.1:8500/v1/status/ready"]
     interval: 5s

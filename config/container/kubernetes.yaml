@@ -56,6 +56,7 @@ metadata:
   name: quorate
 spec:
   serviceName: quorate-servers
+  # For a single server, set this and -bootstrap-expect to 1.
   replicas: 3
   # No server is ready before the others have started.
   podManagementPolicy: Parallel

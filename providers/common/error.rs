@@ -41,8 +41,8 @@ pub enum Kind {
     Answer,
     /// A bug in this crate.
     Internal,
-    /// The `provider=...` string names a group, cluster or project that does not exist but may be
-    /// created later.
+    /// The `provider=...` string names a group, cluster, project or DNS name that does not exist
+    /// but may be created later.
     Absent,
 }
 

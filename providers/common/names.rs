@@ -83,7 +83,7 @@ pub(crate) async fn lookup(host: &str, io: &Io, limits: &Limits) -> Result<Answe
     if let Some(error) = known.error {
         // Both error kinds allow a retry. A name that does not exist now may be created later.
         let kind = if error.is_absence() {
-            Kind::Answer
+            Kind::Absent
         } else {
             Kind::Unavailable
         };
@@ -115,8 +115,8 @@ pub(crate) fn shortest(records: &[Record]) -> Option<Duration> {
 /// The error for a failed DNS query.
 pub(crate) fn failed(lookup: Lookup<'_>, name: &str, error: DnsError) -> ResolveError {
     let (kind, cause) = match error {
-        DnsError::NoName { .. } => (Kind::Answer, "there is no such name"),
-        DnsError::NoAddress { .. } => (Kind::Answer, "the name has no such record"),
+        DnsError::NoName { .. } => (Kind::Absent, "there is no such name"),
+        DnsError::NoAddress { .. } => (Kind::Absent, "the name has no such record"),
         DnsError::Unavailable { .. } => (
             Kind::Unavailable,
             "the name servers failed or did not respond",

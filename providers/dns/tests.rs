@@ -67,7 +67,7 @@ async fn name_without_records_is_gap_or_error() {
     assert_eq!(answer.gaps[0].part, "name nobody");
     let query = Query::parse("provider=dns name=nobody").unwrap();
     let error = resolve(&query, &io()).await.unwrap_err();
-    assert_eq!(error.kind(), Kind::Answer);
+    assert_eq!(error.kind(), Kind::Absent);
 }
 
 #[tokio::test]

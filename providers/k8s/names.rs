@@ -124,7 +124,7 @@ async fn namespace(lookup: Lookup<'_>) -> Result<String, ResolveError> {
 
 fn failed(name: &str, error: DnsError) -> ResolveError {
     let kind = match error {
-        DnsError::NoAddress { .. } | DnsError::NoName { .. } => Kind::Answer,
+        DnsError::NoAddress { .. } | DnsError::NoName { .. } => Kind::Absent,
         DnsError::Unavailable { .. } => Kind::Unavailable,
         DnsError::Shut { .. } => Kind::Internal,
     };

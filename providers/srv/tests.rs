@@ -165,7 +165,7 @@ async fn unresolved_target_is_gap() {
         ("target broken.example.com", Kind::Unavailable),
         ("target half.example.com", Kind::Unavailable),
         ("target no name", Kind::Answer),
-        ("target nobody.example.com", Kind::Answer),
+        ("target nobody.example.com", Kind::Absent),
     ];
     assert_eq!(gaps(&answer), wanted);
 }
@@ -179,8 +179,8 @@ async fn absent_service_and_server_failure_are_distinct_errors() {
     );
     let broken = FakeDns::default().with_failure(question(NAME, RecordKind::Srv));
     let rows = [
-        (empty, Kind::Answer, "there is no such name", true),
-        (text, Kind::Answer, "the name has no such record", true),
+        (empty, Kind::Absent, "there is no such name", true),
+        (text, Kind::Absent, "the name has no such record", true),
         (
             broken,
             Kind::Unavailable,

@@ -158,7 +158,7 @@ async fn failed_address_family_is_gap() {
 #[tokio::test(start_paused = true)]
 async fn unknown_name_and_dns_timeout_are_errors() {
     let absent = lookup("nobody.example", &closed()).await.unwrap_err();
-    assert_eq!(absent.kind(), Kind::Answer);
+    assert_eq!(absent.kind(), Kind::Absent);
     let io = Io::new(Environment::fixed([]), HangingDns);
     let late = tokio::time::timeout(Duration::from_secs(31), lookup("slow.example", &io));
     assert_eq!(late.await.unwrap().unwrap_err().kind(), Kind::Timeout);

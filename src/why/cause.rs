@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use super::{Facts, Said, Warning, WarningCode};
+use super::{Facts, Said, Source, Warning, WarningCode};
 use crate::types::{ClusterId, Reason, short_list};
 
 /// The observed cause of a reason.
@@ -70,7 +70,7 @@ type Rule = fn(&Said, &Facts, &Signs) -> Explained;
 
 /// Returns the status to report instead of `said`, and its cause if one was observed.
 pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
-    let rules: [Rule; 14] = [
+    let rules: [Rule; 15] = [
         address_gone,
         disk,
         copied,
@@ -84,6 +84,7 @@ pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option
         foreign,
         listed_client,
         silent_addresses,
+        awaited_source,
         cluster_gone,
     ];
     let Some((said, code, advice)) = rules.iter().find_map(|rule| rule(&said, facts, signs)) else {
@@ -426,6 +427,25 @@ fn silent_addresses(said: &Said, _facts: &Facts, _signs: &Signs) -> Explained {
     })
 }
 
+/// The source's error is reported, which does not say that nothing else keeps the cluster from
+/// forming.
+fn awaited_source(said: &Said, facts: &Facts, _signs: &Signs) -> Explained {
+    let waits = facts.founding.as_ref().filter(|_| facts.lacking == 0)?;
+    let is_awaited =
+        |it: &Source| it.failure == Some(said.reason) && waits.missing.contains(&it.name);
+    let is_cause =
+        waits.reason == Reason::WaitingUnknownPeers && facts.sources.iter().any(is_awaited);
+    is_cause.then(|| {
+        let advice = format!(
+            "{} The bootstrap waits for this source, because it may list the servers of an \
+             existing cluster. If there is none, remove it from `retry_join`, or set \
+             `bootstrap_safety = \"open\"` for the first start.",
+            said.reason.advice()
+        );
+        (said.clone(), WarningCode::SourceAwaited, advice)
+    })
+}
+
 fn cluster_gone(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
     let waits = facts.is_server && said.reason == Reason::Joining;
     let (cluster, clients) = signs.gone.as_ref().filter(|_| waits)?;
@@ -499,5 +519,30 @@ mod tests {
         let (said, code) = explained(Reason::Ready, stall(&["s3"], true));
         assert_eq!(code, Some(WarningCode::ReplicationStalled));
         assert_eq!(said.missing, ["s3"]);
+    }
+
+    #[test]
+    fn failed_source_that_alone_holds_back_the_bootstrap_names_the_way_out() {
+        let source = Source {
+            name: "servers.test".to_owned(),
+            failure: Some(Reason::DiscoveryFailed),
+            refused: Vec::new(),
+            ..super::super::testing::waiting().sources.remove(0)
+        };
+        for (lacking, names_way_out) in [(0, true), (2, false)] {
+            let facts = Facts {
+                lacking,
+                founding: Some(Said {
+                    missing: vec![source.name.clone()],
+                    ..Said::plain(Reason::WaitingUnknownPeers)
+                }),
+                sources: vec![source.clone()],
+                ..super::super::tests::server()
+            };
+            let (said, cause) = explain(super::super::decide(&facts), &facts, &Signs::default());
+            assert_eq!(said.reason, Reason::DiscoveryFailed);
+            let is_named = cause.is_some_and(|it| it.advice.contains("bootstrap_safety"));
+            assert_eq!(is_named, names_way_out);
+        }
     }
 }

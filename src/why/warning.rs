@@ -37,6 +37,7 @@ codes! {
     DiskWriteFailed, "disk-write-failed";
     ServerPortClosed, "server-port-closed";
     GossipPortClosed, "gossip-port-closed";
+    SourceAwaited, "source-awaited";
     NotQuorate, "not-a-quorate-agent";
     ListedClient, "listed-agent-is-client";
     ClusterGone, "cluster-gone";

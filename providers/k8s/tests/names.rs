@@ -71,7 +71,7 @@ async fn service_dns_returns_one_family_by_default() {
         .unwrap();
     assert_eq!(contact_list(&answer), ["fd00::5"]);
     let error = ask(&FakeDns::default(), SERVICE).await.unwrap_err();
-    assert_eq!(error.kind(), Kind::Answer);
+    assert_eq!(error.kind(), Kind::Absent);
 }
 
 #[tokio::test]
@@ -97,5 +97,5 @@ async fn srv_source_reports_unresolved_pod_as_gap() {
     assert_eq!(answer.contacts[0].name, Some(pod(0)));
     assert_eq!(answer.gaps[0].part, format!("name {}", pod(1)));
     let error = ask(&dns, &format!("{SERVICE} port_name=grpc")).await;
-    assert_eq!(error.unwrap_err().kind(), Kind::Answer);
+    assert_eq!(error.unwrap_err().kind(), Kind::Absent);
 }

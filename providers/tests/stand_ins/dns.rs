@@ -155,7 +155,7 @@ async fn bind_nxdomain_differs_from_failure() {
     for name in absent {
         let string = bind.string(&format!("dns name={name}"));
         let error = ask(&string).await.unwrap_err();
-        assert_eq!(error.kind(), Kind::Answer, "{name}: {error}");
+        assert_eq!(error.kind(), Kind::Absent, "{name}: {error}");
         let empty = ask(&format!("{string} min_records=0")).await.unwrap();
         assert!(empty.contacts.is_empty() && empty.is_complete(), "{name}");
         let more = format!("dns name=a.peers.test,{name}");
@@ -206,5 +206,5 @@ async fn bind_srv_resolves_with_gap_for_missing_target() {
     let error = ask(&bind.string("srv service=other domain=peers.test"))
         .await
         .unwrap_err();
-    assert_eq!(error.kind(), Kind::Answer, "{error}");
+    assert_eq!(error.kind(), Kind::Absent, "{error}");
 }

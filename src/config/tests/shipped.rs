@@ -157,3 +157,20 @@ fn example_files_are_valid() {
         assert!(!config.retry_join.is_empty(), "{name}");
     }
 }
+
+#[test]
+fn manifests_join_by_a_name_that_one_starting_server_has() {
+    let read = |name| fs::read_to_string(path("container").join(name)).unwrap();
+    let compose = read("compose.yaml");
+    let sources = compose
+        .lines()
+        .filter_map(|it| it.split_once("-retry-join="));
+    assert_eq!(sources.map(|it| it.1).collect::<Vec<_>>(), ["servers"]);
+    let (shared, _) = compose.split_once("\nservices:").unwrap();
+    assert!(shared.contains("aliases: [servers]"));
+    let kubernetes = read("kubernetes.yaml");
+    let headless = kubernetes
+        .split("---")
+        .find(|it| it.contains("clusterIP: None"));
+    assert!(headless.unwrap().contains("publishNotReadyAddresses: true"));
+}

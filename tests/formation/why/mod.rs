@@ -258,6 +258,25 @@ async fn duplicate_node_id_stops_server_and_is_reported() {
 }
 
 #[tokio::test]
+async fn single_server_whose_join_name_does_not_resolve_is_told_a_way_out_that_works() {
+    let world = World::new();
+    let flags = [
+        "-server",
+        "-bootstrap-expect=1",
+        "-retry-join=no-such-host.invalid",
+    ];
+    let mut server = world.agent(1, &flags);
+    eventually("it names the way out", || async {
+        let (_, body) = server.try_get("/v1/agent/why").await?;
+        (body.contains("source-awaited") && body.contains("bootstrap_safety")).then_some(())
+    })
+    .await;
+    server.kill().await;
+    let server = world.agent(1, &[&flags[..], &["-bootstrap-safety=open"]].concat());
+    server.led().await;
+}
+
+#[tokio::test]
 async fn source_that_does_not_resolve_is_named_with_its_error_and_next_attempt() {
     let world = World::new();
     let source = "-retry-join=no-such-host.invalid";
