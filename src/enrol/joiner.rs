@@ -37,6 +37,9 @@ const SPREAD: Duration = Duration::from_millis(10);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum backoff of a renewal. At least a fifth of a day is left when it begins.
 const BACKOFF_MAX: Duration = Duration::from_mins(1);
+/// A refusal has no code, so the advice names each case by its words.
+const NAME_IN_USE: &str = "If another node has this name, the agent gets in by itself soon after \
+    that node has stopped; if both should run, set another `node_name`.";
 
 /// What is stored. The key is stored before it is sent, so that a lost response locks nobody out.
 #[derive(Clone, Serialize, Deserialize)]
@@ -385,12 +388,13 @@ impl Joiner {
                  their port {port}. If they use another, set the same `ports.server` on {name}."
             ),
             (Reason::Credentials | Reason::TlsMismatch, ProofKind::JoinToken) => format!(
-                "Unless the node is revoked or its name is in use, create a new token with `quorate \
-                 secure-join token create` and give it to {name}. Nothing has to be deleted."
+                "{NAME_IN_USE} Otherwise, unless the node is revoked, create a new token with \
+                 `quorate secure-join token create` and give it to {name}. Nothing has to be deleted."
             ),
             (Reason::Credentials, _) => format!(
-                "Give {name} an identity that the servers' rules admit; the leader's log says which \
-                 claim failed. `quorate secure-join list` shows whether it is revoked."
+                "{NAME_IN_USE} If no rule admits {name}, give it an identity that one does; the \
+                 leader's log says which claim failed. `quorate secure-join list` shows whether it \
+                 is revoked."
             ),
             (Reason::TlsMismatch, _) => format!(
                 "Configure {name} with the CA that has signed the servers' certificates, and let \

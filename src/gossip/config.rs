@@ -40,12 +40,15 @@ pub struct GossipConfig {
 /// Additional settings. They are separate from [`GossipConfig`] because adding a field to that
 /// struct would break the public API.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct Options {
     /// `encrypt_verify_incoming = false`.
     pub(crate) accepts_unencrypted: bool,
     /// `encrypt_verify_outgoing = false`.
     pub(crate) sends_unencrypted: bool,
     pub(crate) disable_coordinates: bool,
+    /// Whether [`GossipConfig::keys`] only stand in until the agent has enrolled.
+    pub(crate) awaits_keys: bool,
     /// The keyring that [`GossipConfig::keys`] came from.
     pub(crate) keyring: Keyring,
     /// The clusters that this agent's cluster replaces.

@@ -111,6 +111,7 @@ impl Gossip {
             .coordinates
             .take_if(|_| options.disable_coordinates);
         machine.detector.swim.set_spread(options.spread);
+        machine.report.awaits_keys = options.awaits_keys;
         machine.with_table(Instant::now(), |it| {
             it.claims.remember_old_addresses(&config.homes);
             it.list.predecessors = options.predecessors;

@@ -36,6 +36,7 @@ pub(crate) async fn start(
         accepts_unencrypted: !config.encrypt_verify_incoming,
         sends_unencrypted: !config.encrypt_verify_outgoing,
         disable_coordinates: config.disable_coordinates,
+        awaits_keys: joiner.is_some_and(crate::enrol::Joiner::awaits_keys),
         keyring,
         predecessors: base.membership.predecessors(),
         spread: spread(config),

@@ -96,8 +96,7 @@ impl Gatherer {
             tls_called: conflicts::tls(&inputs.tls, &roster, false),
             tls_caller: conflicts::tls(&inputs.tls, &roster, true),
             is_called_with_another_key: self
-                .is_called_with_another_key(inputs.gossip.counters().turned_key, is_alone)
-                && !inputs.joiner.as_ref().is_some_and(|it| it.awaits_keys()),
+                .is_called_with_another_key(inputs.gossip.counters().turned_key, is_alone),
             founding: inputs.bootstrap.as_ref().map(|bootstrap| bootstrap.said()),
             voters: status
                 .map(|status| voters(&status, &members))

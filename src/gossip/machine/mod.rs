@@ -410,6 +410,7 @@ impl Machine {
     /// Replaces the keys, and may turn encryption on or off.
     pub(crate) fn replace_keys(&mut self, keys: Option<Keys>) {
         self.report.key_uses.clear();
+        self.report.awaits_keys = false;
         self.encryption.replace(keys);
     }
 

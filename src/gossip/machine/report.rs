@@ -52,6 +52,9 @@ pub(crate) struct Report {
     pub(crate) was_called: bool,
     /// The last agent that advertised this agent's address when the two spoke, and the time.
     pub(crate) same_address: Option<(NodeId, Instant)>,
+    /// Whether the agent has yet to receive its keys. Members that look for an earlier owner of its
+    /// address then have another key, which is no mistake.
+    pub(crate) awaits_keys: bool,
     tcp_only: VecDeque<(NodeId, Instant)>,
     log: LogLimiter<LogKey>,
 }
@@ -115,10 +118,12 @@ impl Report {
     /// Counts a failed outgoing member list exchange.
     pub(crate) const fn exchange_failed(&mut self, error: &GossipError) {
         use GossipError::{KeyAbsentThere, KeyMismatch, KeyMissing};
-        if matches!(
-            error,
-            KeyMismatch { .. } | KeyAbsentThere { .. } | KeyMissing { .. }
-        ) {
+        if !self.awaits_keys
+            && matches!(
+                error,
+                KeyMismatch { .. } | KeyAbsentThere { .. } | KeyMissing { .. }
+            )
+        {
             self.counters.turned_key += 1;
         }
         self.counters.exchanges_failed += 1;
@@ -142,6 +147,9 @@ impl Report {
         addr: SocketAddr,
         why: Mismatch,
     ) {
+        if self.awaits_keys {
+            return;
+        }
         self.counters.turned_key += 1;
         let refusal = Refusal {
             what: "gossip encryption key mismatch",

@@ -105,6 +105,20 @@ async fn repeated_request_does_not_bring_a_removed_key_back() {
 }
 
 #[tokio::test]
+async fn other_key_is_no_mismatch_until_the_agent_has_its_own() {
+    let options = Options {
+        awaits_keys: true,
+        ..Options::default()
+    };
+    let (agent, theirs) = (agent(1, keys(1, &[]), options), keys(2, &[]));
+    send(&agent, Some(&theirs), None).await.unwrap_err();
+    assert_eq!(agent.counters().turned_key, 0);
+    agent.adopt_keys(Some(keys(3, &[])));
+    send(&agent, Some(&theirs), None).await.unwrap_err();
+    assert_eq!(agent.counters().turned_key, 1);
+}
+
+#[tokio::test]
 async fn change_that_cannot_be_stored_is_not_applied() {
     #[derive(Debug)]
     struct Full;
