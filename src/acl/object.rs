@@ -301,6 +301,12 @@ impl Object {
             .is_some_and(|it| it.eq_ignore_ascii_case(name))
     }
 
+    /// Whether it is a token that has expired at this time, in milliseconds since 1970.
+    pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
+        let expires = self.token().and_then(|token| token.expires);
+        expires.is_some_and(|at| at / 1_000_000 <= now_ms)
+    }
+
     /// The links of a token or role.
     pub(crate) const fn links(&self) -> Option<&Links> {
         match &self.body {

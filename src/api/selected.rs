@@ -9,10 +9,10 @@ use tokio::sync::OnceCell;
 
 use super::selection::Data;
 use super::{INLINE_BYTES_MAX, NodeError, Workers};
-use crate::acl::Rule;
+use crate::acl::{Kind, Object, Rule};
 use crate::host::lock;
 use crate::state::acl::View;
-use crate::state::{Answer, Applied, PreparedAnswer};
+use crate::state::{AclObjects, Answer, Applied, PreparedAnswer};
 use crate::types::encoded_len;
 
 /// How long a large encoding is kept for further callers. The watchers of one change arrive within
@@ -65,6 +65,21 @@ impl Selected {
             super::wan::translate(answer);
         }
         Self::new(data, is_filtered)
+    }
+
+    /// The same result without expired tokens, which may be stored for days (ADR 37).
+    pub(crate) fn without_expired(self: Arc<Self>, now_ms: impl FnOnce() -> u64) -> Arc<Self> {
+        let Data::Answer(Answer::Acl(AclObjects(all))) = &self.data else {
+            return self;
+        };
+        let now_ms = now_ms();
+        if !all.iter().any(|it| it.is_expired(now_ms)) {
+            return self;
+        }
+        // Any other object is a role or policy of the one token that was asked for.
+        let is_shown = |it: &&Object| it.kind() == Kind::Token && !it.is_expired(now_ms);
+        let shown = AclObjects(all.iter().filter(is_shown).cloned().collect());
+        Self::new(Data::Answer(Answer::Acl(shown)), self.is_filtered)
     }
 
     /// Whether ACLs hid something.

@@ -246,9 +246,10 @@ impl Selection {
         })
     }
 
-    /// Whether two results with the same index are equal. Distances change without the index.
+    /// Whether two results with the same index are equal. Distances change without the index, and
+    /// tokens expire.
     pub(crate) fn is_versioned(&self) -> bool {
-        self.criteria.near.is_none()
+        self.criteria.near.is_none() && !self.is_acl()
     }
 
     /// Whether [`Self::index`] has to visit every key under a prefix.

@@ -37,7 +37,8 @@ impl Acls {
         now: u64,
     ) -> Result<Change, String> {
         let (kind, id) = (object.kind(), object.id.clone());
-        let old = self.get(kind, &id).filter(|_| !is_new);
+        let old = self.get(kind, &id);
+        let old = old.filter(|it| !is_new && !it.is_expired(now / 1_000_000));
         ensure(is_new || old.is_some(), || match kind {
             Kind::Token => format!("Cannot find token {id:?}"),
             _ => format!("cannot find {} {id}", kind.as_str()),

@@ -463,10 +463,9 @@ impl Acls {
 
     /// The accessors of the tokens that have expired.
     pub(crate) fn expired(&self, now_ms: u64) -> impl Iterator<Item = String> {
-        let is_over = move |at: u64| at / 1_000_000 <= now_ms;
-        let tokens = self.all(Kind::Token);
-        let expired =
-            tokens.filter(move |it| it.token().and_then(|it| it.expires).is_some_and(is_over));
+        let expired = self
+            .all(Kind::Token)
+            .filter(move |it| it.is_expired(now_ms));
         expired.map(|token| token.id.clone())
     }
 

@@ -1,7 +1,7 @@
 //! What lists, waiting queries, the cache and DNS show to whom.
 
 use hickory_proto::op::ResponseCode;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{ROOT, Token, acl, client, get, put, register, send, server};
 use crate::formation::dns::ask;
@@ -193,7 +193,7 @@ async fn default_allow_counts_and_logs_what_deny_would_refuse() {
 }
 
 #[tokio::test]
-async fn expired_token_is_refused_although_it_is_cached() {
+async fn expired_token_is_refused_although_it_is_cached_and_hidden_although_it_is_stored() {
     let world = World::new();
     let is_slow = world.path("clock-is-slow");
     let env = Clock::new(&world).env_while(-600, &is_slow);
@@ -207,10 +207,27 @@ async fn expired_token_is_refused_although_it_is_cached() {
     let token = put(&server, "acl/token", token).await;
     let secret = token["SecretID"].as_str().unwrap();
     assert_eq!(get(&server, secret, "kv/k").await.status, 404);
+    let id = token["AccessorID"].as_str().unwrap();
+    assert!(get(&server, ROOT, "acl/tokens").await.text.contains(id));
     std::fs::remove_file(is_slow).unwrap();
     for path in ["kv/k", "agent/self", "acl/token/self"] {
         assert_eq!(get(&server, secret, path).await.status, 403, "{path}");
     }
+    let listed = get(&server, ROOT, "acl/tokens").await.text;
+    assert!(listed.contains(ROOT) && !listed.contains(id), "{listed}");
+    for path in [
+        "token/ID",
+        "token/ID?expanded",
+        "explain?resource=key&access=read&accessor=ID",
+    ] {
+        let path = format!("acl/{}", path.replace("ID", id));
+        assert_eq!(get(&server, ROOT, &path).await.status, 403, "{path}");
+    }
+    let path = format!("acl/token/{id}");
+    let updated = send(&server, ROOT, "PUT", &path, &json!({})).await.text;
+    assert!(updated.contains("Cannot find token"), "{updated}");
+    let deleted = send(&server, ROOT, "DELETE", &path, &Value::Null).await;
+    assert_eq!(deleted.status, 200, "it was still stored");
 }
 
 #[tokio::test]

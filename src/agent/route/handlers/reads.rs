@@ -92,6 +92,7 @@ impl Reads {
         select: &Select,
     ) -> impl Future<Output = Result<Response, Rejection>> {
         self.find(admitted, select).map_ok(|(index, data)| {
+            let data = data.map(|it| it.without_expired(|| self.guard.now_ms()));
             let payload = data.map_or(Payload::Known, Payload::Local);
             Response::Selected(self.reading(index, payload))
         })
@@ -120,6 +121,7 @@ impl Reads {
             found = self.find((caller, authorizer), &select).await?;
         }
         let (reading, data) = (self.reading(found.0, ()), found.1);
+        let data = data.map(|it| it.without_expired(|| self.guard.now_ms()));
         let bytes = data.as_ref().map_or(0, |data| data.size());
         let copy = move || data.and_then(|it| it.answer()).ok_or(NodeError::NoLeader);
         Ok(Response::Found(Box::new(Found {

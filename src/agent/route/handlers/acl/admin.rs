@@ -409,6 +409,7 @@ fn keep(field: &mut String, old: &str, what: &str) -> Result<(), String> {
 
 fn clone(acls: &Acls, id: &str, description: String, now: u64) -> Result<Change, String> {
     let original = acls.get(Kind::Token, id);
+    let original = original.filter(|it| !it.is_expired(now / 1_000_000));
     let original = original.ok_or_else(|| format!("{NOT_FOUND}: token does not exist"))?;
     if original.auth_method().is_some() {
         return Err("Cannot clone a token created from an auth method".to_owned());

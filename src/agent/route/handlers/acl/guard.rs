@@ -192,6 +192,7 @@ impl Guard {
             return self.grant(caller, &state);
         };
         let token = state.acls().get(Kind::Token, accessor);
+        let token = token.filter(|it| !it.is_expired(self.now_ms()));
         let token = token.ok_or_else(not_found)?;
         Ok(state.acls().grant(token, &self.datacenter, default))
     }
