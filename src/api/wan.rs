@@ -59,7 +59,7 @@ pub(crate) trait Wan: Send + Sync {
     fn fail_over(&self, caller: ApiCaller, failover: Failover) -> Pending<'_, FailedOver>;
 }
 
-/// Replaces the addresses of nodes and services by those that are tagged `wan`.
+/// Replaces the addresses of nodes and services by those for other datacenters.
 pub(super) fn translate(answer: &mut Answer) {
     match answer {
         Answer::CatalogNodes(nodes) => nodes.iter_mut().for_each(translate_node),
@@ -77,22 +77,70 @@ pub(crate) fn translate_instance(instance: &mut Instance) {
     translate_service(&mut instance.service);
 }
 
+/// The first tagged address that is not the same as `own`, which is the default of each tag.
+fn public_address<'a>(own: &str, find: impl Fn(&str) -> Option<&'a String>) -> Option<String> {
+    // The family stays, because a client may have only one.
+    let family = if own.contains(':') {
+        "wan_ipv6"
+    } else {
+        "wan_ipv4"
+    };
+    let mut tagged = ["wan", family].into_iter().filter_map(find);
+    tagged.find(|it| !it.is_empty() && *it != own).cloned()
+}
+
 fn translate_node(node: &mut CatalogNode) {
-    let wan = node.info.tagged_addresses.get("wan");
-    if let Some(address) = wan.filter(|it| !it.is_empty()).cloned() {
-        node.info.address = address;
+    let info = &mut node.info;
+    if let Some(address) = public_address(&info.address, |tag| info.tagged_addresses.get(tag)) {
+        info.address = address;
     }
 }
 
 fn translate_service(entry: &mut ServiceEntry) {
-    let Some(wan) = entry.service.tagged_addresses.get("wan").cloned() else {
-        return;
-    };
-    let service = Arc::make_mut(&mut entry.service);
-    if !wan.address.is_empty() {
-        service.address = wan.address;
+    let tagged = &entry.service.tagged_addresses;
+    let address = public_address(&entry.service.address, |tag| {
+        Some(&tagged.get(tag)?.address)
+    });
+    // As in Consul, only `wan` changes the port.
+    let port = tagged.get("wan").map(|it| it.port).filter(|it| *it != 0);
+    if let Some(address) = address {
+        Arc::make_mut(&mut entry.service).address = address;
     }
-    if wan.port != 0 {
-        service.port = wan.port;
+    if let Some(port) = port {
+        Arc::make_mut(&mut entry.service).port = port;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{Service, ServiceAddress};
+
+    #[test]
+    fn service_gets_the_first_wan_address_that_is_not_its_own() {
+        let own = "10.0.0.1";
+        for (tagged, expected) in [
+            (["", "192.0.2.4", "2001:db8::6"], "192.0.2.4"),
+            ([own, "192.0.2.4", ""], "192.0.2.4"),
+            (["192.0.2.1", "192.0.2.4", ""], "192.0.2.1"),
+            (["", own, "2001:db8::6"], own),
+        ] {
+            let tags = ["wan", "wan_ipv4", "wan_ipv6"].map(str::to_owned);
+            let addresses = tagged.map(|it| ServiceAddress {
+                address: it.to_owned(),
+                port: 0,
+            });
+            let mut entry = ServiceEntry {
+                service: Arc::new(Service {
+                    address: own.to_owned(),
+                    tagged_addresses: tags.into_iter().zip(addresses).collect(),
+                    ..Service::default()
+                }),
+                create_index: 1,
+                modify_index: 1,
+            };
+            translate_service(&mut entry);
+            assert_eq!(entry.service.address, expected, "{tagged:?}");
+        }
     }
 }

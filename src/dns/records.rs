@@ -77,6 +77,8 @@ impl<'a> Endpoint<'a> {
         // `wan` comes first, because `wan_ipv4` defaults to the LAN address.
         match find("wan").map(|text| Self::read(text)) {
             Some(host @ Self::Host(name)) if !name.is_empty() => Some(host),
+            // So does an agent's `wan`.
+            _ if find("wan") == find(lan) => read(wan).or_else(|| read("wan")),
             _ => read("wan").or_else(|| read(wan)),
         }
     }

@@ -75,7 +75,7 @@ async fn reads_stay_apart(client: &Agent) {
 
 async fn query_fails_over_to_translated_addresses(client: &Agent) {
     let far = json!({"Datacenter": "dc2", "Node": "far", "Address": "192.0.2.2",
-        "TaggedAddresses": {"wan": "198.51.100.2", "lan_ipv4": "192.0.2.2"},
+        "TaggedAddresses": {"wan": "192.0.2.2", "wan_ipv4": "198.51.100.2", "lan_ipv4": "192.0.2.2"},
         "Service": {"Service": "web", "Port": 80}});
     let registered = client.put("/v1/catalog/register", &far.to_string()).await;
     assert_eq!(registered.0, 200, "{registered:?}");
