@@ -192,3 +192,17 @@ async fn certificate_names_the_datacenter_and_without_one_the_gossip_key_admits(
     warns(&other_key, &["datacenter-refused", "gossip keys differ"]).await;
     lists(&plain, json!(["dc4", "dc6"])).await;
 }
+
+#[tokio::test]
+async fn server_without_a_cluster_is_not_taken_for_a_closed_port() {
+    let world = World::new();
+    let one = server(&world, 1, "dc1", &[&join_wan(&world, 2)]);
+    let _two = world.agent(2, &["-server", "-bootstrap-expect=3", "-datacenter=dc2"]);
+    warns(
+        &one,
+        &["datacenter-unreachable", "or for `replace-cluster`"],
+    )
+    .await;
+    let (_, why) = one.get("/v1/agent/why").await;
+    assert!(!why.contains("force-leave"), "{why}");
+}

@@ -94,7 +94,7 @@ impl Hints {
             let trouble = attempts.trouble.as_ref()?;
             let is_shown = match attempts.origin {
                 Origin::Caller => true,
-                Origin::Source => is_alone || trouble.kind != TroubleKind::Unreachable,
+                Origin::Source => is_alone || trouble.kind >= TroubleKind::Refused,
                 Origin::Report => trouble.kind == TroubleKind::Conflict,
             };
             is_shown.then_some(trouble)

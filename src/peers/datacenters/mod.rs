@@ -50,6 +50,8 @@ pub(crate) struct Met {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum TroubleKind {
     Unreachable,
+    /// The server answers, but is in no cluster yet.
+    Waiting,
     /// A certificate, a gossip key, a setting or a removal stands in the way.
     Refused,
     /// Two clusters have one name.
@@ -514,9 +516,11 @@ impl Table {
         let of_rows = self.rows.values().filter_map(|row| {
             let troubles = row.servers.iter().filter_map(Server::trouble);
             let worst = troubles.max_by_key(|it| it.kind);
-            worst.filter(|it| row.is_silent() || it.kind != TroubleKind::Unreachable)
+            worst.filter(|it| row.is_silent() || it.kind >= TroubleKind::Refused)
         });
         let of_hints = self.hints.troubles(self.rows.is_empty());
-        of_rows.chain(of_hints).collect()
+        // An address of a silent row may be a hint too.
+        let (all, mut seen) = (of_rows.chain(of_hints), BTreeSet::new());
+        all.filter(|it| seen.insert((it.addr, it.kind))).collect()
     }
 }

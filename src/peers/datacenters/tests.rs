@@ -238,6 +238,25 @@ fn caller_that_cannot_be_called_back_is_a_warning_until_it_stops_calling() {
 }
 
 #[test]
+fn address_that_is_both_a_server_and_a_hint_is_reported_once() {
+    let mut table = linked(&[2]);
+    table.set_listed(0, &[addr(2, 3)]);
+    for now in 1..4 {
+        for to in table.next_round(at(now)) {
+            let trouble = Trouble {
+                kind: TroubleKind::Conflict,
+                name: Some(dc(2)),
+                addr: to.addr,
+                cause: String::new(),
+            };
+            table.record(&to, Err(trouble), at(now));
+        }
+    }
+    assert_eq!(table.hints.troubles(false).count(), 1);
+    assert_eq!(table.troubles().len(), 1);
+}
+
+#[test]
 fn datacenters_and_hints_are_limited() {
     let mut table = linked(&(2..130).collect::<Vec<_>>());
     assert_eq!(table.judge(OWN, &claim(200, 200)), Err(Rejection::Full));

@@ -290,7 +290,7 @@ impl Datacenters {
     fn explain(&self, to: &Contact, failure: Failure) -> Trouble {
         let kind = |rejection| match rejection {
             Rejection::Conflict(_) => TroubleKind::Conflict,
-            Rejection::NoCluster => TroubleKind::Unreachable,
+            Rejection::NoCluster => TroubleKind::Waiting,
             _ => TroubleKind::Refused,
         };
         let (kind, cause) = match failure {

@@ -38,12 +38,19 @@ const ROUND: Duration = Duration::from_secs(1);
 /// The pause after the record could not be written.
 const STORE_RETRY: Duration = Duration::from_secs(30);
 
-const WARNINGS: [(TroubleKind, WarningCode, &str); 3] = [
+const WARNINGS: [(TroubleKind, WarningCode, &str); 4] = [
     (
         TroubleKind::Unreachable,
         WarningCode::DatacenterUnreachable,
         "Open the server port of that address to this server, or correct `advertise_addr_wan` there. \
-         If a datacenter is gone for good, run `quorate force-leave -wan '*.NAME'`.",
+         If its servers were replaced, run `quorate info -why` on a new one. If a datacenter is gone \
+         for good, run `quorate force-leave -wan '*.NAME'`.",
+    ),
+    (
+        TroubleKind::Waiting,
+        WarningCode::DatacenterUnreachable,
+        "Run `quorate info -why` on the server that is in no cluster yet: it waits for other \
+         servers, or for `replace-cluster`. The link then comes up by itself.",
     ),
     (
         TroubleKind::Refused,
@@ -352,10 +359,18 @@ impl Datacenters {
         }
         lock(&self.pools).retain(|name, _| names.contains(name));
         *before = names;
-        for (kind, code, advice) in WARNINGS {
-            let line = short_list(troubles.iter().filter(|it| it.kind == kind));
-            let is_raised = troubles.iter().any(|it| it.kind == kind);
-            warnings.set(code, is_raised.then(|| Warning::new(line, advice)));
+        for (_, code, _) in WARNINGS {
+            warnings.set(code, warning(code, &troubles));
         }
     }
+}
+
+/// The warning with this code. It has the advice for each kind of trouble that it lists.
+fn warning(code: WarningCode, troubles: &[Trouble]) -> Option<Warning> {
+    let (mut listed, mut advice) = (Vec::new(), Vec::new());
+    for (kind, _, text) in WARNINGS.into_iter().filter(|it| it.1 == code) {
+        listed.extend(troubles.iter().filter(|it| it.kind == kind));
+        advice.extend(troubles.iter().any(|it| it.kind == kind).then_some(text));
+    }
+    (!listed.is_empty()).then(|| Warning::new(short_list(listed), advice.join(" ")))
 }
