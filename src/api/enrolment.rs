@@ -34,6 +34,8 @@ pub(crate) enum Operation {
         is_prefix: bool,
         rights: crate::acl::NodeRights,
     },
+    /// Asks which of these nodes get their gossip keys from the servers. Since version 0.5.
+    GettingKeys(Vec<String>),
 }
 
 impl Operation {
@@ -58,7 +60,7 @@ impl Operation {
     pub(crate) const fn is_change(&self) -> bool {
         !matches!(
             self,
-            Self::Roots | Self::Nodes | Self::Tokens | Self::HasOtherCas(..)
+            Self::Roots | Self::Nodes | Self::Tokens | Self::HasOtherCas(..) | Self::GettingKeys(_)
         )
     }
 }

@@ -18,6 +18,7 @@ use super::{
     AccessControl, ApiCaller, Consistency, NodeError, Reading, Resolution, Slots, Source, Workers,
 };
 use crate::acl::Authorizer;
+use crate::gossip::{KeyChange, KeyringReport};
 use crate::state::PreparedAnswer;
 
 /// How to read.
@@ -133,6 +134,11 @@ impl Reader {
         operation: super::enrolment::Operation,
     ) -> Result<serde_json::Value, NodeError> {
         self.source.enrolment(&self.caller, operation).await
+    }
+
+    /// Lists or changes the gossip keys of the members.
+    pub(crate) async fn keyring(&self, change: Option<KeyChange>) -> KeyringReport {
+        self.source.keyring(&self.caller, change).await
     }
 
     /// Performs a read.

@@ -14,6 +14,7 @@ use super::{
     AccessControl, ApiCaller, Consistency, NodeError, ROW_BYTES, Selected, Selection, Workers,
     filter,
 };
+use crate::gossip::{KeyChange, KeyringReport};
 use crate::state::acl::View;
 use crate::state::{Answer, Query};
 use crate::types::encoded_len;
@@ -73,6 +74,15 @@ pub(crate) trait Source: Send + Sync + 'static {
         std::future::ready(operation.unsupported("this agent has no secure join")).boxed()
     }
 
+    /// Lists or changes the gossip keys of the members. A backend without gossip has none.
+    fn keyring<'a>(
+        &'a self,
+        _caller: &'a ApiCaller,
+        _change: Option<KeyChange>,
+    ) -> BoxFuture<'a, KeyringReport> {
+        std::future::ready(KeyringReport::default()).boxed()
+    }
+
     /// Whether this agent answers such a read from its own state, so that sharing saves no request.
     fn is_local(&self, _consistency: Consistency) -> bool {
         false
@@ -96,6 +106,16 @@ pub(crate) trait Source: Send + Sync + 'static {
 impl Source for (Arc<dyn Node>, Workers) {
     fn select<'a>(&'a self, _caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
         select_by_queries(select, &self.1, |read| self.0.read(read)).boxed()
+    }
+
+    fn keyring<'a>(
+        &'a self,
+        _caller: &'a ApiCaller,
+        change: Option<KeyChange>,
+    ) -> BoxFuture<'a, KeyringReport> {
+        let skipped = Vec::new();
+        let report = |members| KeyringReport { members, skipped };
+        self.0.keyring(change).map(report).boxed()
     }
 
     fn workers(&self) -> &Workers {

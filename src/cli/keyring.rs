@@ -1,5 +1,6 @@
 //! `keyring`: lists and rotates the gossip keys of all members.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use reqwest::Method;
@@ -13,14 +14,14 @@ const PATH: &str = "/v1/operator/keyring";
 /// List and rotate the gossip encryption keys
 ///
 /// To rotate: install a key from `quorate keygen`, use it, then remove the old one. A change is made
-/// only if it is possible on all live members.
+/// only if it is possible on all live members, except enrolled clients, which catch up.
 #[derive(Debug, clap::Args)]
 pub(super) struct Keyring {
     /// Install this key on all members
     #[arg(long, value_name = "KEY")]
     install: Option<Secret>,
 
-    /// Make this installed key the primary key, which is used to encrypt
+    /// Make this key the primary key, which is used to encrypt; members that missed -install get it
     #[arg(long = "use", value_name = "KEY")]
     primary: Option<Secret>,
 
@@ -84,7 +85,11 @@ impl Keyring {
                 .out
                 .line(format!("==> {doing} gossip encryption key..."));
             let body = serde_json::json!({ "Key": key }).to_string();
-            client.request(method, PATH, body.into()).await.map(drop)
+            let got = client.request(method, PATH, body.into()).await;
+            got.and_then(|it| it.json_or_null()).map(|json| {
+                let messages = json.get("Messages").cloned().map(serde_json::from_value);
+                print_messages(messages.and_then(Result::ok).unwrap_or_default(), world);
+            })
         } else {
             self.print(&client, world).await
         };
@@ -111,23 +116,35 @@ impl Keyring {
     }
 
     async fn print(&self, client: &Client, world: &mut World) -> Result<(), ClientError> {
-        let (out, which) = (&mut world.out, if self.list { "" } else { "primary " });
-        out.line(format!("==> Gathering installed {which}encryption keys..."));
+        let which = if self.list { "" } else { "primary " };
+        world
+            .out
+            .line(format!("==> Gathering installed {which}encryption keys..."));
         let local = self.local_only.then_some(("local-only", "true"));
         let pools: Vec<KeyringJson> = client.get(PATH, "", local.as_slice()).await?.json()?;
         for pool in pools {
             let lan = format!("{} (LAN):", pool.datacenter);
-            out.line("");
-            out.line(if pool.wan { "WAN:" } else { &lan });
+            world.out.line("");
+            world.out.line(if pool.wan { "WAN:" } else { &lan });
+            print_messages(pool.messages, world);
             let keys = if self.list {
                 pool.keys
             } else {
                 pool.primary_keys
             };
             for (key, count) in keys {
-                out.line(format!("  {key} [{count}/{}]", pool.num_nodes));
+                world
+                    .out
+                    .line(format!("  {key} [{count}/{}]", pool.num_nodes));
             }
         }
         Ok(())
+    }
+}
+
+/// Names the members that were skipped, in the form in which Consul shows a member's message.
+fn print_messages(messages: BTreeMap<String, String>, world: &mut World) {
+    for (member, message) in messages {
+        world.out.line(format!("  ===> {member}: {message}"));
     }
 }

@@ -44,6 +44,7 @@ impl Issuer {
             Operation::Roots => return self.roots(server).await,
             Operation::RotateCa => return done(self.add_ca(server, false).await?),
             Operation::Nodes => return Ok(self.nodes()),
+            Operation::GettingKeys(names) => return Ok(self.getting_keys(names)),
             Operation::HasOtherCas(name, cas) => {
                 let is_outdated = self.has_other_cas(name, cas) || self.is_rule_uncertain(name);
                 return Ok((server.is_upgraded() && is_outdated).into());
@@ -99,6 +100,19 @@ impl Issuer {
         let lacks_ca = |it: &Record| cas.iter().any(|ca| lacks(&state, it, ca, &cas));
         let records = state.enrolment().records();
         records.map(|it| show_record(it, lacks_ca(it))).collect()
+    }
+
+    /// Whether the node has enrolled in a way that gives it the gossip keys. So has one that is
+    /// revoked: it must not hold up a rotation, and the server port refuses all its requests.
+    pub(crate) fn gives_keys_to(&self, name: &str) -> bool {
+        let state = self.raft.shared_state();
+        let record = state.enrolment().record(name);
+        record.is_some_and(|it| it.method != Method::AutoEncrypt)
+    }
+
+    fn getting_keys(&self, names: &[String]) -> Value {
+        let getting = names.iter().filter(|it| self.gives_keys_to(it));
+        getting.cloned().collect()
     }
 
     /// Compares this server's CAs with those that a node has, and with those recorded for it.

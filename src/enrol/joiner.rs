@@ -172,6 +172,11 @@ impl Joiner {
         self.client.kind != ProofKind::AclToken && lock(&self.stored).held.is_none()
     }
 
+    /// Whether the gossip keys come from the servers.
+    pub(crate) fn gets_keys(&self) -> bool {
+        self.client.kind != ProofKind::AclToken
+    }
+
     /// The name under which a rule would admit this machine, once a server has refused its own.
     pub(crate) fn offered_name(&self) -> Option<&NodeName> {
         self.client.offered_name.get()

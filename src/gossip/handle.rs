@@ -19,7 +19,7 @@ use super::config::{GossipConfig, Options, Tuning};
 use super::conflict_log::SeenConflict;
 use super::counters::Counters;
 use super::detector::Check;
-use super::driver::keyring::{self, MemberKeys};
+use super::driver::keyring::{self, KeyringReport, MemberKeys};
 use super::driver::{
     CALLS_MAX, Driver, Sockets, bind, exchange, join, lineage, ping, run_calls, run_datagrams,
     run_listener,
@@ -393,7 +393,24 @@ impl Gossip {
     /// If a member fails midway or the future is cancelled, the change may have reached only some
     /// members. Call this method again to complete the change.
     pub async fn keyring(&self, change: Option<KeyChange>) -> Vec<MemberKeys> {
-        keyring::operate(&self.driver, change).await
+        let nobody = |_| std::future::ready(BTreeSet::new());
+        self.keyring_skipping(change, nobody).await.members
+    }
+
+    /// Like [`Self::keyring`]. `fetching` gets the members that have failed, and returns the names of
+    /// those that fetch the keys by themselves. The operation goes on without these.
+    pub(crate) async fn keyring_skipping<F: Future<Output = BTreeSet<String>>>(
+        &self,
+        change: Option<KeyChange>,
+        fetching: impl Fn(Vec<Arc<Announcement>>) -> F,
+    ) -> KeyringReport {
+        keyring::operate(&self.driver, change, fetching).await
+    }
+
+    /// Returns once a live member has turned out to have other keys, since the last call. For one
+    /// caller only.
+    pub(crate) async fn doubted_keys(&self) {
+        self.driver.key_doubts.notified().await;
     }
 
     /// This agent's network coordinate; `None` if coordinates are disabled.

@@ -47,6 +47,7 @@ pub(crate) use config::{Options, Spread};
 pub use conflict::{Conflict, ConflictKind, Party, RefusedBy};
 pub use conflict_log::SeenConflict;
 pub use counters::Counters;
+pub(crate) use driver::keyring::KeyringReport;
 pub use driver::keyring::MemberKeys;
 pub use error::GossipError;
 pub use handle::{Gossip, JoinReport};

@@ -196,6 +196,7 @@ impl<S: Dispatch> Inbound<S> {
         }
         let bytes = payload.len();
         self.running_bytes = self.running_bytes.saturating_add(bytes);
+        let is_node = self.node.is_some();
         let caller = Caller {
             remote: Arc::clone(&self.remote),
             cluster,
@@ -205,7 +206,7 @@ impl<S: Dispatch> Inbound<S> {
             mut reply,
             runtime,
             is_cancellable,
-        } = Arc::clone(&self.shared.service).dispatch(caller, payload);
+        } = Arc::clone(&self.shared.service).dispatch(caller, is_node, payload);
         if is_cancellable {
             let (work, handle) = abortable(reply);
             self.cancellable.insert(id, handle);

@@ -109,8 +109,9 @@ impl From<Reply> for Work {
 /// Like [`Service`], but chooses how each request runs.
 pub(crate) trait Dispatch: Send + Sync + 'static {
     /// Returns the work for a request. The connection waits meanwhile, so this should do little
-    /// more than decode the request.
-    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work;
+    /// more than decode the request. `is_node` says that the caller has shown the certificate of the
+    /// enrolled node whose name it gives.
+    fn dispatch(self: Arc<Self>, caller: Caller, is_node: bool, payload: Bytes) -> Work;
 
     /// The names and addresses of the servers, for which the port keeps room. Asked only when a
     /// limit is reached.
@@ -120,7 +121,7 @@ pub(crate) trait Dispatch: Send + Sync + 'static {
 }
 
 impl<S: Service> Dispatch for S {
-    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work {
+    fn dispatch(self: Arc<Self>, caller: Caller, _is_node: bool, payload: Bytes) -> Work {
         let reply: Reply = Box::pin(async move { self.call(caller, payload).await });
         reply.into()
     }

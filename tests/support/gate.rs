@@ -1,7 +1,7 @@
 //! A gate in front of an agent: a proxy whose server port can be closed while gossip continues.
 //!
 //! It needs no root rights and no firewall. The agent listens on one address and advertises that of
-//! the gate. The gate always forwards port 8301 (TCP and UDP), and port 8300 only while it is open.
+//! the gate. The gate forwards port 8301 (TCP and UDP), and port 8300 only while it is open.
 //! What the agent itself sends does not pass through the gate.
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 
 /// The ports for servers and gossip.
 const SERVER: u16 = 8300;
@@ -32,6 +32,7 @@ pub(crate) enum Door {
 #[derive(Debug)]
 pub(crate) struct Gate {
     door: watch::Sender<Door>,
+    gossip_streams: AbortHandle,
     _tasks: JoinSet<()>,
 }
 
@@ -44,12 +45,18 @@ impl Gate {
         let servers = TcpListener::bind((front, SERVER)).await.unwrap();
         let mut tasks = JoinSet::new();
         tasks.spawn(pass_datagrams(datagrams, (behind, GOSSIP).into()));
-        tasks.spawn(pass_streams(gossip, (behind, GOSSIP).into()));
+        let gossip_streams = tasks.spawn(pass_streams(gossip, (behind, GOSSIP).into()));
         tasks.spawn(guard(servers, (behind, SERVER).into(), seen));
         Self {
             door,
+            gossip_streams,
             _tasks: tasks,
         }
+    }
+
+    /// Refuses connections to the gossip port for good. Datagrams still pass.
+    pub(crate) fn refuse_gossip_streams(&self) {
+        self.gossip_streams.abort();
     }
 
     /// Sets the state of the server port, for existing and new connections.

@@ -1,5 +1,6 @@
 //! Connects the HTTP API's handlers to the running agent.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -19,14 +20,14 @@ use crate::api::{
     AccessControl, ApiCaller, ErrorKind, Outcome, Select, Source, Workers, select_by_queries,
 };
 use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
-use crate::gossip::{KeyChange, MemberKeys};
+use crate::gossip::{KeyChange, KeyringReport, MemberKeys};
 use crate::http::{
     Abandoned, AutopilotReport, Consistency, Found, Node, NodeError, Own, PeerName,
     RaftConfiguration, Read, SnapshotDownload,
 };
 use crate::services::Services;
 use crate::state::{Applied, Command, SessionEntry};
-use crate::types::{Coordinate, Member, SessionId};
+use crate::types::{Announcement, Coordinate, Member, SessionId};
 use crate::why::{Details, Report, ServerWord};
 
 /// A running agent as the backend of HTTP and DNS. Its requests to servers name one caller.
@@ -54,6 +55,24 @@ impl AgentNode {
 
     fn caller(&self) -> ApiCaller {
         self.parts.access.identify(&self.caller)
+    }
+
+    /// The names of those members that fetch gossip keys as soon as they lack one. Earlier versions
+    /// do so only after they have failed. Without an answer from the leader, nobody counts.
+    async fn fetching_keys(self, mut members: Vec<Arc<Announcement>>) -> BTreeSet<String> {
+        members.retain(|it| it.server().is_none() && upgrade::runs(upgrade::V0_5, it));
+        let is_too_old = upgrade::has_server_before(upgrade::V0_5, &self.parts.gossip.servers());
+        if members.is_empty() || is_too_old {
+            return BTreeSet::new();
+        }
+        let names = members.iter().map(|it| it.name.to_string()).collect();
+        let json = self
+            .ask(call::enrolment(Operation::GettingKeys(names)))
+            .await;
+        let names = json
+            .ok()
+            .and_then(|it| serde_json::from_str(it.expose()).ok());
+        names.unwrap_or_default()
     }
 
     /// Asks the servers again with the caller's token. They tell a client's probe only their code.
@@ -121,6 +140,15 @@ impl Source for AgentNode {
             }
         }
         .boxed()
+    }
+
+    fn keyring<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+        change: Option<KeyChange>,
+    ) -> BoxFuture<'a, KeyringReport> {
+        let fetching = move |failed| self.for_caller(caller.clone()).fetching_keys(failed);
+        self.parts.gossip.keyring_skipping(change, fetching).boxed()
     }
 
     fn is_local(&self, consistency: Consistency) -> bool {

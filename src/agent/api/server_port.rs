@@ -126,6 +126,15 @@ impl ServerPort {
         Ok(Response::GossipKeys(offer))
     }
 
+    fn gossip_keys_for_node(&self, caller: &Caller) -> Result<Response, Refusal> {
+        let (name, local) = (caller.remote.party.name.as_str(), self.router.local());
+        if !local.is_some_and(|it| it.issuer().gives_keys_to(name)) {
+            return Err(Refusal::new("this node was issued only a certificate"));
+        }
+        let offer = gossip_keys::offer(&self.gossip, self.membership.cluster());
+        Ok(Response::GossipKeys(offer))
+    }
+
     /// Like [`Self::start`], after checking which datacenter a request comes from and is for.
     ///
     /// A server of another datacenter may ask for the table, and send what its users could. It never
@@ -221,10 +230,13 @@ impl ServerPort {
 }
 
 impl Dispatch for ServerPort {
-    fn dispatch(self: Arc<Self>, caller: Caller, payload: Bytes) -> Work {
+    fn dispatch(self: Arc<Self>, caller: Caller, is_node: bool, payload: Bytes) -> Work {
         crate::telemetry::series::RPC_REQUEST.count();
         let decoded = protocol::decode_request(&payload).map_err(malformed);
         let started = decoded.and_then(|(target, user, envelope)| {
+            if is_node && matches!(envelope.request, Request::GossipKeys) {
+                return Ok(reply(ready(self.gossip_keys_for_node(&caller))).into());
+            }
             let runtime = is_heavy(&envelope.request).then(runtime::for_users);
             let is_cancellable = matches!(
                 envelope.request,

@@ -1,14 +1,24 @@
-//! Starts gossip from the agent's configuration.
+//! Starts gossip from the agent's configuration, and keeps an enrolled client's keys current.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+use tracing::info;
 
 use super::start::Base;
 use crate::agent::common::AgentError;
 use crate::agent::membership::gossip_keys;
+use crate::agent::protocol::{call, upgrade};
+use crate::agent::running::Parts;
 use crate::config::AgentConfig;
 use crate::gossip::{Gossip, GossipConfig, Options, Spread, Tuning};
 use crate::types::{Announcement, Role, ServerRole};
+
+/// The pause after a client has asked for the gossip keys. Chosen: half the time that a probe waits
+/// for its answer, so that a second try comes before any suspicion.
+const KEYS_PAUSE: Duration = Duration::from_millis(250);
 
 /// Starts gossip. `role` is set on servers.
 pub(crate) async fn start(
@@ -53,6 +63,28 @@ pub(crate) async fn start(
     let gossip = Gossip::start_with(settings, options)?;
     base.generations.follow(&gossip);
     Ok(gossip)
+}
+
+/// Takes the keys of this client's server whenever a live member has others. Unlike an enrolment,
+/// that needs no proof and no leader, so it is done before the client is taken for failed.
+#[expect(clippy::infinite_loop, reason = "the agent's stop cancels the task")]
+pub(super) async fn follow_keys(parts: Arc<Parts>) {
+    loop {
+        parts.gossip.doubted_keys().await;
+        // Not the keys after the answer: a keyring operation may have overtaken that.
+        let before = parts.gossip.keys();
+        if !upgrade::has_server_before(upgrade::V0_5, &parts.gossip.servers())
+            && let Ok(offer) = parts.router.ask(call::gossip_keys()).await
+            && gossip_keys::outranks(&offer, parts.membership.cluster())
+            && let Some(keys) = gossip_keys::of_offer(&offer)
+            && before.as_ref() != Some(&keys)
+        {
+            let (gossip, key) = (parts.gossip.clone(), keys.own().fingerprint());
+            parts.dir.work(move |_| gossip.adopt_keys(Some(keys))).await;
+            info!(target: "agent", %key, "took the gossip keys from a server");
+        }
+        sleep(KEYS_PAUSE).await;
+    }
 }
 
 /// The intervals and timeouts of gossip.

@@ -2,6 +2,7 @@
 //!
 //! Nothing here needs a leader: a replacement server is needed most when there is none.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -164,10 +165,13 @@ impl Upkeep {
     pub(super) async fn run(self, parts: Arc<Parts>) {
         let (mut found, asked) = (self.found, self.asked);
         let relay = async {
+            let mut mismatches = 0;
             while !matches!(timeout(POLL_INTERVAL, found.changed()).await, Ok(Err(_))) {
                 let mut evidence = found.borrow_and_update().clone();
                 if self.secret.is_some() {
-                    Box::pin(fetch_keys(&parts, &evidence)).await;
+                    let before =
+                        std::mem::replace(&mut mismatches, parts.gossip.counters().turned_key);
+                    Box::pin(fetch_keys(&parts, &evidence, mismatches > before)).await;
                 }
                 let clients = waiting_clients(&parts, &evidence);
                 evidence.reached.extend(clients);
@@ -200,23 +204,54 @@ fn waiting_clients(parts: &Parts, evidence: &Evidence) -> Vec<SocketAddr> {
     addresses.filter(is_client).collect()
 }
 
-/// Asks the listed hosts that gossip does not reach for their keys, if this server may lack them.
-async fn fetch_keys(parts: &Parts, evidence: &Evidence) {
-    let cluster = parts.membership.cluster();
-    if cluster.is_some() && !parts.gossip.is_alone() {
+/// The gossip addresses and server ports of the servers that raft or gossip knows, alive or not.
+fn known_servers(parts: &Parts) -> BTreeMap<SocketAddr, SocketAddr> {
+    let (peers, port) = (
+        parts.raft_view.borrow().peers.clone(),
+        parts.config.ports.serf_lan,
+    );
+    let in_raft = peers
+        .into_iter()
+        .map(|(_, to)| (SocketAddr::new(to.ip(), port), to));
+    let members = parts.gossip.servers();
+    let says = members.iter().map(|it| &it.says);
+    let in_gossip = says.filter_map(|it| Some((it.gossip_addr, it.server()?.rpc_addr)));
+    in_raft.chain(in_gossip).collect()
+}
+
+/// Asks the hosts that gossip does not reach for their keys, if this server may lack them: it is new
+/// or alone, or it has just met other keys (`has_mismatch`) and gossips with no leader.
+///
+/// A server that has company takes only the leader's keys, so that two sides never swap theirs.
+async fn fetch_keys(parts: &Parts, evidence: &Evidence, has_mismatch: bool) {
+    let (cluster, leader) = (parts.membership.cluster(), parts.raft_view.borrow().leader);
+    let is_alone = cluster.is_none() || parts.gossip.is_alone();
+    let has_leader = leader.is_some_and(|it| parts.router.servers().contains(&it));
+    if !is_alone && (has_leader || !has_mismatch) {
         return;
     }
+    let mut known = known_servers(parts);
+    known.retain(|_, _| has_mismatch);
     let members = parts.gossip.members();
     let is_alive = |addr: &SocketAddr| alive(&members).any(|it| it.says.gossip_addr == *addr);
-    let listed = evidence.listed.iter().copied();
-    let mut targets: Vec<SocketAddr> = listed.filter(|addr| !is_alive(addr)).collect();
+    let listed = evidence.listed.iter().filter(|it| !known.contains_key(it));
+    let listed = listed.map(|it| (*it, SocketAddr::new(it.ip(), parts.config.ports.server)));
+    let all = listed.chain(known.clone());
+    let mut targets: Vec<_> = all.filter(|(addr, _)| !is_alive(addr)).collect();
     targets.shuffle(&mut rand::rng());
+    targets.sort_by_key(|(addr, _)| !known.contains_key(addr));
     let pool = &parts.router.pool().without_cluster();
-    let asked = targets.into_iter().take(ASKED_MAX).map(|addr| async move {
-        let to = SocketAddr::new(addr.ip(), parts.config.ports.server);
-        let offer = call::gossip_keys().send(pool, to, KEYS_TIMEOUT).await;
-        Some((addr, offer.ok()?))
-    });
+    let asked = targets
+        .into_iter()
+        .take(ASKED_MAX)
+        .map(|(addr, to)| async move {
+            if !is_alone {
+                let leader = call::leader().send(pool, to, KEYS_TIMEOUT).await;
+                leader.ok()?.filter(|it| *it == to)?;
+            }
+            let offer = call::gossip_keys().send(pool, to, KEYS_TIMEOUT).await;
+            Some((addr, offer.ok()?))
+        });
     let offers = join_all(asked).await.into_iter().flatten();
     let offers = offers.filter(|(_, offer)| gossip_keys::outranks(offer, cluster));
     let Some((addr, offer)) = offers.max_by_key(|(_, offer)| offer.alive) else {

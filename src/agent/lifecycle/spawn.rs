@@ -103,6 +103,9 @@ pub(super) fn renewal(parts: &Arc<Parts>, tasks: &Tasks) {
         };
         let watcher = Arc::clone(joiner).watch_cas(parts.gossip.clone(), ask);
         tasks.spawn("server-cas", watcher);
+        if joiner.gets_keys() {
+            tasks.spawn("gossip-keys", super::gossip::follow_keys(Arc::clone(parts)));
+        }
     }
     if let Some(local) = parts.router.local().cloned() {
         tasks.spawn(

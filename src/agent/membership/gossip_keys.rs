@@ -108,8 +108,8 @@ pub(crate) fn of_offer(offer: &KeyOffer) -> Option<Keys> {
     })
 }
 
-/// Whether a server that is new, or alone in its cluster `own`, takes the keys of an offer. Two
-/// servers that are both alone cannot tell whose keys are newer.
+/// Whether an agent that is new, or in the cluster `own`, may take the keys of an offer. A server
+/// that is alone may be the one that has missed a change.
 pub(crate) fn outranks(offer: &KeyOffer, own: Option<ClusterId>) -> bool {
     offer.cluster.is_some() && (own.is_none() || own == offer.cluster && offer.alive > 1)
 }

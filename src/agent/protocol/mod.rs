@@ -109,7 +109,8 @@ pub(crate) enum Request {
     PullAcls(Pull),
     /// Asks about the copy of those in a secondary datacenter. Handled only by its leader.
     Replication(Replication),
-    /// Asks for the gossip keys. Only a server with a certificate gets them.
+    /// Asks for the gossip keys. Only a server with a certificate gets them, and since version 0.5
+    /// a node whose enrolment has included them.
     GossipKeys,
     /// Names the datacenter of the request that follows in the same frame. A server that cannot
     /// decode this cannot answer for the wrong datacenter.

@@ -44,6 +44,7 @@ pub(crate) const fn request_since(request: &Request) -> Version {
         return V0_4;
     }
     match request {
+        Request::Enrolment(Operation::GettingKeys(_)) => V0_5,
         Request::Raft(_)
         | Request::Founding(_)
         | Request::Write(_)

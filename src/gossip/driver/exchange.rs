@@ -75,6 +75,9 @@ fn finish(
     driver.step(take).inspect_err(|error| {
         debug!(%addr, %error, "push/pull failed");
         driver.step(|machine, _| machine.report.exchange_failed(error));
+        if matches!(error, GossipError::KeyMismatch { .. }) {
+            driver.step(|machine, _| machine.doubt_keys(addr));
+        }
     })
 }
 

@@ -3,18 +3,21 @@
 //!
 //! A change takes two phases. First, the agent reads every member's keyring and checks that the
 //! change is valid for all members. Only then does the agent apply the change. The check keeps a
-//! key from becoming primary while a live member lacks that key.
+//! key from becoming primary while a live member lacks that key. A member that fails in either phase
+//! stops the change, unless it can fetch the keys by itself (ADR 22).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use tracing::info;
+use tracing::{debug, info};
 
 use super::Driver;
 use super::exchange::request;
+use crate::gossip::key::Key;
 use crate::gossip::keys::{KeyChange, Keys};
-use crate::gossip::wire::{KeyringRequest, KeyringResponse, Message};
+use crate::gossip::wire::{Encryption, KeyringRequest, KeyringResponse, Message};
 use crate::host::{Volume, lock};
 use crate::types::{Announcement, MemberStatus};
 
@@ -35,32 +38,109 @@ pub struct MemberKeys {
     pub keys: Result<Keys, String>,
 }
 
-/// Reads the keyrings of all live members, and applies the change if there is one.
-pub(crate) async fn operate(driver: &Arc<Driver>, change: Option<KeyChange>) -> Vec<MemberKeys> {
-    let members = driver.published.members();
-    let alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
-    let reads = alive.map(|it| (Arc::clone(&it.says), None)).collect();
+/// The result of a keyring operation.
+#[derive(Debug, Default)]
+pub(crate) struct KeyringReport {
+    /// The members that took part. An error here means that the operation has failed.
+    pub(crate) members: Vec<MemberKeys>,
+    /// The members that were left to fetch the keys by themselves, each with its error.
+    pub(crate) skipped: Vec<MemberKeys>,
+}
+
+/// Reads the keyrings of all live members, and applies the change if there is one. `fetching` gets
+/// the members that have failed, and returns the names of those that may be skipped.
+pub(crate) async fn operate<F: Future<Output = BTreeSet<String>>>(
+    driver: &Arc<Driver>,
+    change: Option<KeyChange>,
+    fetching: impl Fn(Vec<Arc<Announcement>>) -> F,
+) -> KeyringReport {
+    let reads = alive(driver).into_iter().map(|it| (it, None)).collect();
     let mut answers = ask_all(driver, reads).await;
-    if let Some(change) = change {
-        let mut writes = Vec::new();
-        for (member, answer) in &mut answers {
-            let Ok((keys, version)) = answer else {
-                continue;
-            };
-            match keys.changed(&change) {
-                Ok(_) => writes.push((Arc::clone(member), Some((change.clone(), *version)))),
-                Err(error) => *answer = Err(error),
-            }
+    let steps = change.map_or_else(Vec::new, |it| plan(it, &mut answers));
+    let (mut steps, mut skipped, mut has_begun) = (steps.into_iter(), Vec::new(), false);
+    loop {
+        let failed = answers.iter().filter(|(_, answer)| answer.is_err());
+        let failed: Vec<_> = failed.map(|(member, _)| Arc::clone(member)).collect();
+        if !failed.is_empty() {
+            let names = fetching(failed).await;
+            skipped.extend(answers.extract_if(.., |(it, _)| names.contains(it.name.as_str())));
         }
-        if writes.len() == answers.len() {
-            answers = ask_all(driver, writes).await;
+        let is_possible = answers.iter().all(|(_, answer)| answer.is_ok());
+        let Some(step) = steps.next().filter(|_| is_possible) else {
+            break;
+        };
+        // They may lack an earlier change, on which this one builds.
+        alert(driver, skipped.iter().map(|(member, _)| member));
+        let mut writes: PerMember<KeyringRequest> = Vec::new();
+        for (member, answer) in answers {
+            writes.push((member, answer.ok().map(|(_, it)| (step.clone(), it))));
         }
+        // Servers first, because the others may ask them at any time.
+        writes.sort_by_key(|(member, _)| member.server().is_none());
+        answers = ask_all(driver, writes).await;
+        has_begun = true;
     }
-    let results = answers.into_iter().map(|(member, answer)| MemberKeys {
+    if has_begun {
+        // This includes those that have joined meanwhile.
+        let asked: BTreeSet<_> = answers.iter().map(|(it, _)| it.node_id).collect();
+        let members = alive(driver);
+        alert(
+            driver,
+            members.iter().filter(|it| !asked.contains(&it.node_id)),
+        );
+    }
+    let result = |(member, answer): (_, KeyringResponse)| MemberKeys {
         member,
         keys: answer.map(|(keys, _)| keys),
-    });
-    results.collect()
+    };
+    KeyringReport {
+        members: answers.into_iter().map(result).collect(),
+        skipped: skipped.into_iter().map(result).collect(),
+    }
+}
+
+fn alive(driver: &Driver) -> Vec<Arc<Announcement>> {
+    let members = driver.published.members();
+    let alive = members.iter().filter(|it| it.status == MemberStatus::Alive);
+    alive.map(|it| Arc::clone(&it.says)).collect()
+}
+
+/// Returns the steps of a change, and turns the answer of each member that cannot take them into an
+/// error. A key that nobody has is not installed on the way, because it is probably a mistake.
+fn plan(change: KeyChange, answers: &mut PerMember<KeyringResponse>) -> Vec<KeyChange> {
+    let mut steps = Vec::new();
+    if let KeyChange::Use(key) = &change {
+        let rings = || answers.iter().filter_map(|(_, it)| it.as_ref().ok());
+        let having = rings().filter(|(keys, _)| keys.all().any(|it| it == key));
+        if (1..rings().count()).contains(&having.count()) {
+            steps.push(KeyChange::Install(key.clone()));
+        }
+    }
+    steps.push(change);
+    for (_, answer) in answers {
+        if let Ok((keys, _)) = answer
+            && let Err(error) = steps
+                .iter()
+                .try_fold(keys.clone(), |all, it| all.changed(it))
+        {
+            *answer = Err(error);
+        }
+    }
+    steps
+}
+
+/// Sends each member a datagram that it cannot decrypt, which makes it fetch the keys. If that is
+/// lost, the first probe that it cannot decrypt has the same effect.
+fn alert<'a>(driver: &Driver, members: impl Iterator<Item = &'a Arc<Announcement>>) {
+    for member in members {
+        let key = Key::new(&rand::random::<[u8; 32]>()).ok();
+        let encryption = key.map(|key| Encryption::new(Some(Keys::new(key, Vec::new()))));
+        if let Some(datagram) = encryption.and_then(|it| it.wrap(member.cluster, &[]))
+            && let Err(error) = driver.socket.send(member.gossip_addr, &datagram)
+        {
+            debug!(addr = %member.gossip_addr, %error, "failed to send a gossip datagram");
+        }
+    }
 }
 
 type PerMember<T> = Vec<(Arc<Announcement>, T)>;

@@ -51,6 +51,8 @@ pub(crate) struct Driver {
     conflicts: watch::Sender<Arc<[SeenConflict]>>,
     /// When this agent last rejoined after being declared down.
     pub(super) rejoined_at: watch::Sender<Option<Instant>>,
+    /// See [`Effects::doubts_keys`].
+    pub(super) key_doubts: Notify,
     calls: mpsc::Sender<Call>,
     timer_changed: Notify,
 }
@@ -76,6 +78,7 @@ impl Driver {
             published,
             conflicts: watch::Sender::new(Arc::default()),
             rejoined_at: watch::Sender::new(None),
+            key_doubts: Notify::new(),
             calls,
             timer_changed: Notify::new(),
         }
@@ -114,6 +117,9 @@ impl Driver {
         }
         if *self.rejoined_at.borrow() != machine.detector.rejoined_at {
             self.rejoined_at.send_replace(machine.detector.rejoined_at);
+        }
+        if effects.doubts_keys {
+            self.key_doubts.notify_one();
         }
         for call in effects.calls {
             if self.calls.try_send(call).is_err() {

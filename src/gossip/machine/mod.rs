@@ -36,12 +36,12 @@ use super::detector::{Check, Detector, LARGE_CLUSTER, Phase, read_news};
 use super::error::GossipError;
 use super::identity::Identity;
 use super::keys::{Keys, ShownKeys};
-use super::table::{Roster, Table};
+use super::table::{Entry, Roster, Table};
 use super::wire::swim::State;
 use super::wire::{
     Dropped, Encryption, MemberList, Message, Mismatch, check_size, has_cluster_tag,
 };
-use crate::types::{Announcement, ClusterId, NodeId};
+use crate::types::{Announcement, ClusterId, MemberStatus, NodeId};
 
 /// How long an agent waits between announcing that it will leave and declaring itself down. This
 /// allows four gossip rounds of 20 ms. The agent waits longer if the cluster has more than two
@@ -71,6 +71,8 @@ pub(crate) struct Effects {
     pub(crate) roster: Option<Roster>,
     /// The recent conflicts, if they have changed.
     pub(crate) conflicts: Option<Arc<[SeenConflict]>>,
+    /// Whether this agent and a member that it takes for alive have turned out to have other keys.
+    pub(crate) doubts_keys: bool,
 }
 
 /// The gossip state of one agent.
@@ -81,6 +83,8 @@ pub(crate) struct Machine {
     pub(crate) detector: Detector,
     schedule: Schedule,
     encryption: Encryption,
+    /// A server that is listed as left, but has sent a datagram with another key since the last tick.
+    locked_out: Option<Identity>,
     pub(crate) report: Report,
     effects: Effects,
 }
@@ -103,6 +107,7 @@ impl Machine {
             admission: Admission::default(),
             schedule: Schedule::new(now, tuning.push_pull, rng),
             encryption,
+            locked_out: None,
             report: Report::default(),
             effects: Effects::default(),
         })
@@ -243,7 +248,7 @@ impl Machine {
         let failed = self
             .schedule
             .random_failed(now, &self.table.list, rejoined_at);
-        if let Some(member) = failed {
+        for member in failed.into_iter().chain(self.locked_out.take()) {
             self.detector.swim.reconnect(member);
         }
         let (table, calls) = (&mut self.table, &mut self.effects.calls);
@@ -421,6 +426,26 @@ impl Machine {
     pub(crate) fn key_mismatch(&mut self, now: Instant, from: SocketAddr, mismatch: Mismatch) {
         self.report
             .key_mismatch(now, &self.table.list, from, mismatch);
+        if mismatch == Mismatch::WrongKey {
+            self.doubt_keys(from);
+            // Nobody contacts a server that autopilot has removed. Without a reply it could not
+            // tell a retired key from a cut.
+            let mut there = self
+                .table
+                .list
+                .servers()
+                .filter(|it| it.says.gossip_addr == from);
+            let left = there.find(|it| it.member().status == MemberStatus::Left);
+            self.locked_out = left.map(Entry::identity).or(self.locked_out);
+        }
+    }
+
+    /// Notes that the agent at `addr` has other keys. Only live members count: those that are down
+    /// or foreign may keep calling, and are no reason to burden the servers.
+    pub(crate) fn doubt_keys(&mut self, addr: SocketAddr) {
+        let mut up = self.table.list.iter().filter(|it| !it.is_down());
+        let host = addr.ip().to_canonical();
+        self.effects.doubts_keys |= up.any(|it| it.says.gossip_addr.ip() == host);
     }
 
     pub(crate) fn counters(&self) -> Counters {

@@ -1,5 +1,6 @@
 //! Keyring operations between members.
 
+use futures_util::FutureExt as _;
 use tokio::net::TcpStream;
 
 use super::*;
@@ -57,21 +58,38 @@ async fn send(
 }
 
 #[tokio::test]
-async fn use_key_fails_while_a_member_lacks_it() {
+async fn use_installs_the_key_where_it_is_missing_unless_nobody_has_it() {
     let (a, b) = (
         agent(1, keys(1, &[2]), lenient()),
         agent(2, keys(1, &[]), lenient()),
     );
     join(&a, &b).await;
-    assert_eq!(
-        errors(&a, Use(key(2))).await,
-        "s2: Requested key is not in the keyring"
-    );
+    let error = errors(&a, Use(key(3))).await;
+    assert!(error.ends_with("s2: Requested key is not in the keyring"));
     assert_eq!(listed(&b).await, [keys(1, &[2]), keys(1, &[])]);
-    for change in [Install(key(2)), Use(key(2)), Remove(key(1))] {
+    for change in [Use(key(2)), Remove(key(1))] {
         assert_eq!(errors(&a, change).await, "");
     }
     assert_eq!(listed(&b).await, [keys(2, &[]), keys(2, &[])]);
+}
+
+#[tokio::test]
+async fn member_that_cannot_make_a_change_stops_it_unless_it_fetches_keys() {
+    let (a, b) = (
+        agent(1, keys(2, &[1]), Options::default()),
+        agent(2, keys(1, &[2]), Options::default()),
+    );
+    join(&a, &b).await;
+    let error = errors(&a, Remove(key(1))).await;
+    assert_eq!(error, "s2: Removing the primary key is not allowed");
+    assert_eq!(a.keys(), Some(keys(2, &[1])));
+    assert!(b.doubted_keys().now_or_never().is_none());
+
+    let fetching = |_| std::future::ready(["s2".to_owned()].into());
+    let report = a.keyring_skipping(Some(Remove(key(1))), fetching).await;
+    assert_eq!(report.skipped[0].member.name.as_str(), "s2");
+    assert_eq!(a.keys(), Some(keys(2, &[])));
+    timeout(DEADLINE, b.doubted_keys()).await.unwrap();
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::acl::{Level, Resource};
 use crate::config::{GossipKey, parse_switch};
-use crate::gossip::{Key, KeyChange, MemberKeys};
+use crate::gossip::{Key, KeyChange, KeyringReport, MemberKeys};
 use crate::http::server::endpoint::Context;
 use crate::http::server::reply::{HandlerResult, Refusal, Reply};
 use crate::http::server::request::ApiRequest;
@@ -23,6 +23,9 @@ pub(crate) struct KeyringJson {
     pub(crate) wan: bool,
     pub(crate) datacenter: String,
     segment: String,
+    /// The members that were skipped, and why.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) messages: BTreeMap<String, String>,
     pub(crate) keys: BTreeMap<String, usize>,
     pub(crate) primary_keys: BTreeMap<String, usize>,
     pub(crate) num_nodes: usize,
@@ -41,17 +44,32 @@ pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> Han
         Method::PUT => KeyChange::Use,
         Method::DELETE => KeyChange::Remove,
         _ => {
-            let members = operate(&context, None).await?;
-            let wan = (!is_local).then(|| pool(&members, true));
-            let pools: Vec<_> = wan.into_iter().chain([pool(&members, false)]).collect();
+            let report = operate(&context, None).await?;
+            let wan = (!is_local).then(|| pool(&report.members, true));
+            let mut lan = pool(&report.members, false);
+            lan.messages = messages(&report);
+            lan.num_nodes += report.skipped.len();
+            let pools: Vec<_> = wan.into_iter().chain([lan]).collect();
             return Reply::json(&request.params, &pools);
         }
     };
+    let params = request.params.clone();
     let key = GossipKey::parse(&request.into_object().await?.text("Key")?);
     let key = key.map_err(|why| Refusal::bad(format!("Key {why}")))?;
     let key = Key::new(key.as_bytes()).map_err(|error| Refusal::decode(&error))?;
-    operate(&context, Some(change(key))).await?;
-    Ok(Reply::empty())
+    let messages = messages(&operate(&context, Some(change(key))).await?);
+    if messages.is_empty() {
+        return Ok(Reply::empty());
+    }
+    Reply::json(&params, &serde_json::json!({ "Messages": messages }))
+}
+
+fn messages(report: &KeyringReport) -> BTreeMap<String, String> {
+    let message = |it: &MemberKeys| {
+        let error = it.keys.as_ref().err()?;
+        Some((it.member.name.to_string(), format!("skipped: {error}")))
+    };
+    report.skipped.iter().filter_map(message).collect()
 }
 
 /// Validates a keyring request's query parameters and returns the value of `?local-only`. Consul's
@@ -74,8 +92,9 @@ fn check_params(request: &ApiRequest) -> Result<bool, Refusal> {
 
 /// Applies a key change on all members, or lists their keys if `change` is `None`. The error has
 /// one line per member that failed.
-async fn operate(context: &Context, change: Option<KeyChange>) -> Result<Vec<MemberKeys>, Refusal> {
-    let members = context.node.keyring(change).await;
+async fn operate(context: &Context, change: Option<KeyChange>) -> Result<KeyringReport, Refusal> {
+    let report = context.reader.keyring(change).await;
+    let members = &report.members;
     let Some(first) = members.first() else {
         return Err(Refusal::failed("this agent knows no live members"));
     };
@@ -88,9 +107,10 @@ async fn operate(context: &Context, change: Option<KeyChange>) -> Result<Vec<Mem
     };
     let lines: Vec<String> = members.iter().filter_map(line).collect();
     if lines.is_empty() {
-        return Ok(members);
+        return Ok(report);
     }
-    let (datacenter, failed, all) = (&first.member.datacenter, lines.len(), members.len());
+    let (datacenter, failed) = (&first.member.datacenter, lines.len());
+    let all = members.len() + report.skipped.len();
     let summary = format!("{datacenter} (LAN) error: {failed}/{all} nodes reported failure");
     Err(Refusal::failed(summary + &lines.concat()))
 }

@@ -4,6 +4,7 @@ mod aws;
 mod azure;
 mod consul;
 mod damage;
+mod keys;
 mod life;
 mod mistakes;
 mod platforms;

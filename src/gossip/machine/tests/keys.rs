@@ -4,6 +4,7 @@ use super::*;
 use crate::gossip::key::Fingerprint;
 use crate::gossip::keys::{KeyUse, Keys};
 use crate::gossip::testing::{key, keys};
+use crate::types::{RaftId, Role, ServerRole};
 
 /// Long enough for all agents to exchange datagrams.
 const WHILE: Duration = Duration::from_secs(10);
@@ -50,6 +51,33 @@ fn key_rotation_in_three_rounds_loses_no_datagram() {
     assert_eq!(turned(&world), 0);
     let shown = world.machines[&addr(1)].shown_keys().unwrap();
     assert_eq!((shown.own, shown.accepted), (key(2).fingerprint(), vec![]));
+}
+
+#[test]
+fn removed_server_with_a_retired_key_meets_the_new_one() {
+    let mut world = World::new();
+    for number in 1..=2 {
+        let mut says = says(&format!("s{number}"), number);
+        says.role = Role::Server(ServerRole {
+            raft_id: RaftId::new(number.into()),
+            rpc_addr: addr(number),
+            expect: None,
+            bootstrap: false,
+        });
+        world.start_behind(Encryption::new(Some(keys(1, &[]))), says);
+    }
+    world.exchange(addr(2), addr(1)).unwrap();
+    world.cut(1, 2);
+    world.pass(WHILE * 3);
+    world.step(1, |machine, now| {
+        machine.with_table(now, |table| table.force_leave("s2", false));
+        machine.renew_keys(keys(2, &[]));
+    });
+    world.pass(WHILE);
+    assert_eq!(world.status(1, "s2"), Some(MemberStatus::Left));
+    world.cut.clear();
+    world.pass(WHILE);
+    assert_ne!(world.machines[&addr(2)].counters().turned_key, 0);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use super::agreement::{Agreement, Comparison, Own};
 use crate::acl::Level::{Read, Write};
-use crate::acl::Resource::{Acl, Agent, Operator};
+use crate::acl::Resource::{Acl, Agent, Keyring, Operator};
 use crate::acl::{
     ApiCaller, Authorizer, Body, DENIED, DISABLED, DefaultPolicy, Denial, Grant, Holder, Kind,
     Link, MANAGEMENT_ID, Object, Secret, Token,
@@ -363,6 +363,7 @@ impl Guard {
             Request::Why => authorizer
                 .require(Agent, Read, &self.node)
                 .or_else(|_| authorizer.require(Operator, Read, "")),
+            Request::Enrolment(Operation::GettingKeys(_)) => authorizer.require(Keyring, Read, ""),
             Request::Enrolment(operation) if !operation.is_change() => authorizer.require(Acl, Read, ""),
             Request::Resolve(Some(_)) => authorizer.require(Acl, Read, ""),
             // A token may see its own rules, and delete itself.
