@@ -96,8 +96,7 @@ impl State {
     pub(crate) fn export(&self, to: &mut impl Write) -> io::Result<()> {
         let mut state = self.clone().with_removals(Removals::default());
         state.tables.restores.upload = None;
-        // No restore changes whose ACL objects a cluster copies.
-        state.acls.source = None;
+        state.acls.lineage = super::acl::Lineage::default();
         let (version, layout) = Layout::oldest(Layout::BACKUPS, &state);
         to.write_all(&MAGIC)?;
         write!(to, "{version}")?;

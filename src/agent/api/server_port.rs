@@ -318,7 +318,10 @@ fn forward(
 fn is_heavy(request: &Request) -> bool {
     match request {
         Request::Select(select) => select.min_index.is_some() || !select.selection.is_key(),
-        Request::Read(_) | Request::PullAcls(_) | Request::Write(Command::Txn(_)) => true,
+        Request::Read(_)
+        | Request::PullAcls(_)
+        | Request::AskPrimary(_)
+        | Request::Write(Command::Txn(_)) => true,
         _ => false,
     }
 }

@@ -18,9 +18,9 @@ use crate::http::{
     SavedSnapshot,
 };
 use crate::rpc::{Pool, RpcError};
-use crate::state::acl::{Offer, Pull};
+use crate::state::acl::{Comparison, Offer, Piece, Pull, Question};
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
-use crate::types::{NodeName, RaftId, SessionId};
+use crate::types::{ClusterId, NodeName, RaftId, SessionId};
 use crate::why::Said;
 
 /// A request whose result is a `T`.
@@ -170,6 +170,17 @@ calls! {
     }
     pull_acls(pull: Pull) -> Offer {
         Request::PullAcls(pull), Response::AclOffer(offer) => *offer
+    }
+    compare_acls(comparison: Comparison) -> Piece {
+        Request::AskPrimary(Box::new(Question::Differences(comparison))),
+        Response::AclPiece(piece) => *piece
+    }
+    has_inherited(cluster: ClusterId, digests: Vec<u64>) -> bool {
+        Request::AskPrimary(Box::new(Question::Inherited(cluster, digests))),
+        Response::AclInherited(has) => has
+    }
+    report_hold(datacenter: String, is_held: bool) -> () {
+        Request::AskPrimary(Box::new(Question::Held(datacenter, is_held))), Response::Changed => ()
     }
     replication(what: Replication) -> ReplicationStatus {
         Request::Replication(what), Response::Replication(status) => *status

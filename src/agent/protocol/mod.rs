@@ -24,7 +24,7 @@ use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
     SavedSnapshot,
 };
-use crate::state::acl::{Offer, Pull};
+use crate::state::acl::{Offer, Piece, Pull, Question};
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{ClusterId, NodeName, RaftId, Reason, SessionId, encode_exact};
 use crate::why::Said;
@@ -117,6 +117,8 @@ pub(crate) enum Request {
     To(Box<Target>),
     /// A request that concerns several datacenters.
     Wan(WanRequest),
+    /// From a secondary datacenter to the leader of its primary.
+    AskPrimary(Box<Question>),
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -223,6 +225,7 @@ impl Request {
             | Self::Chunk { .. }
             | Self::Resolve(_)
             | Self::PullAcls(_)
+            | Self::AskPrimary(_)
             | Self::Replication(Replication::Status)
             | Self::Enrolment(_)
             | Self::Predecessors
@@ -263,6 +266,12 @@ impl Request {
         matches!(self, Self::Wan(WanRequest::Relay(_)))
     }
 
+    /// Whether the response may be so large that no probe should wait behind it.
+    pub(crate) const fn is_bulk(&self) -> bool {
+        let is_pull = matches!(self, Self::PullAcls(Pull { known: None, .. }));
+        is_pull || self.is_relay() || matches!(self, Self::AskPrimary(_))
+    }
+
     /// Whether only the agents of the receiver's own cluster may send this.
     pub(crate) const fn is_internal(&self) -> bool {
         match self {
@@ -292,6 +301,7 @@ impl Request {
             | Self::Resolve(_)
             | Self::Acl(_)
             | Self::PullAcls(_)
+            | Self::AskPrimary(_)
             | Self::Replication(_)
             | Self::To(_)
             | Self::Wan(_) => false,
@@ -375,6 +385,10 @@ pub(crate) enum Response {
     FailedOver(Box<crate::api::wan::FailedOver>),
     /// The receiver is not the cluster in `To`, or does not deal with the sender's. Nothing was done.
     NotLinked(String),
+    /// The response to `Question::Differences`.
+    AclPiece(Box<Piece>),
+    /// The response to `Question::Inherited`.
+    AclInherited(bool),
 }
 
 /// The result of a `Select`.

@@ -72,6 +72,7 @@ pub(crate) const fn request_since(request: &Request) -> Version {
         | Request::GossipKeys
         | Request::To(_)
         | Request::Wan(_) => V0_4,
+        Request::AskPrimary(_) => V0_5,
     }
 }
 
@@ -80,6 +81,7 @@ const fn command_since(command: &Command) -> Version {
     match command {
         Command::Acl(change) if matches!(*change.0, Change::DeleteLocalMethod(_)) => V0_5,
         Command::Acl(change) if matches!(*change.0, Change::Replicate(_)) => V0_4,
+        Command::Acl(change) if matches!(*change.0, Change::TakeOver | Change::KeepCopy) => V0_5,
         Command::Enrolment(it)
             if matches!(
                 *it.change,
@@ -271,7 +273,9 @@ fn outdated(
 fn state_since(state: &State) -> Version {
     use Section::{AclSource, Acls, Catalog, Enrolment, GivenCas, Granted, Prepared, Sessions};
     let uses = |sections: &[Section]| sections.iter().any(|section| section.is_used(state));
-    if uses(&[AclSource, GivenCas, Granted]) {
+    if uses(&[Section::AclLineage]) {
+        V0_5
+    } else if uses(&[AclSource, GivenCas, Granted]) {
         V0_4
     } else if uses(&[Acls, Enrolment, Prepared]) {
         V0_3

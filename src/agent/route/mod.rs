@@ -433,7 +433,7 @@ impl Router {
             // leader's own wait for the commit.
             timeout += self.hold / 2;
         }
-        let is_chunk = matches!(request, Request::Chunk { .. }) || request.is_relay();
+        let is_chunk = matches!(request, Request::Chunk { .. }) || request.is_bulk();
         let is_bulk = payload.len() > INLINE_BYTES_MAX || is_chunk;
         let pool = if is_bulk { &self.bulk } else { &self.pool };
         let answer = match pool.call(*to, payload, timeout).await {

@@ -74,7 +74,7 @@ impl Router {
             Ok(payload) => payload,
             Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
         };
-        let is_bulk = payload.len() > INLINE_BYTES_MAX || request.is_relay();
+        let is_bulk = payload.len() > INLINE_BYTES_MAX || request.is_bulk();
         let pools = wan.pools(&name);
         let pool = if is_bulk { pools.bulk } else { pools.small };
         // Like `send`, but shorter than the wait of a client, which should hear of a failure.

@@ -146,6 +146,17 @@ impl Link for Weak<super::Parts> {
         self.upgrade()?.access.tokens.now().replication.clone()
     }
 
+    fn takes_questions(&self, primary: &str) -> bool {
+        use crate::agent::protocol::upgrade::{V0_5, runs};
+        let parts = self.upgrade();
+        let all = parts.and_then(|it| Some(it.router.datacenters()?.listed()));
+        // The first is the own datacenter, whose other servers may have to pass the request on.
+        let all = all.into_iter().flatten().enumerate();
+        let both = all.filter(|(at, it)| *at == 0 || it.name.as_str() == primary);
+        let mut servers = both.flat_map(|(_, it)| it.servers);
+        servers.all(|it| it.status == crate::types::MemberStatus::Left || runs(V0_5, &it.says))
+    }
+
     fn ask(
         &self,
         datacenter: &str,

@@ -1,5 +1,6 @@
 //! The table of ACL objects, and what they allow in the other tables.
 
+mod difference;
 mod edit;
 mod permission;
 mod replica;
@@ -19,7 +20,8 @@ use crate::acl::{
     Source,
 };
 use crate::types::ClusterId;
-pub(crate) use replica::{Batch, Offer, Plan, Pull, Scope};
+pub(crate) use difference::{Comparison, Piece};
+pub(crate) use replica::{Batch, Lineage, Offer, Plan, Pull, Question, Scope};
 pub(crate) use visible::View;
 
 /// A change of ACL objects. Only the leader creates one, after checking it.
@@ -48,6 +50,10 @@ pub(crate) enum Change {
     Replicate(Batch),
     /// Deletes an auth method, but not the copied tokens of the primary's method of the same name.
     DeleteLocalMethod(String),
+    /// Makes the copy this datacenter's own, and records what it held.
+    TakeOver,
+    /// Tells the next restore that this is a secondary, all of whose servers know the rules for that.
+    KeepCopy,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,7 +116,7 @@ impl ListFilter {
     }
 }
 
-type Key = (Kind, String);
+pub(crate) type Key = (Kind, String);
 
 fn key(kind: Kind, id: &str) -> Key {
     (kind, id.to_lowercase())
@@ -160,6 +166,9 @@ pub(crate) struct Acls {
     /// own in a snapshot.
     #[serde(skip)]
     pub(super) source: Option<ClusterId>,
+    /// It has a section of its own too.
+    #[serde(skip)]
+    pub(super) lineage: Lineage,
 }
 
 reindex_on_load!(Acls);
@@ -344,6 +353,14 @@ impl Acls {
                 (self.default, self.floor) = (Some(*policy), index);
                 Ok(())
             }
+            Change::TakeOver => {
+                self.take_over();
+                Ok(())
+            }
+            Change::KeepCopy => {
+                self.lineage.keeps_copy = true;
+                Ok(())
+            }
             Change::Replicate(batch) => {
                 affects_rights = self.apply_batch(index, batch);
                 Ok(())
@@ -478,7 +495,7 @@ impl Acls {
     /// enforcement off, and a backup with ACL objects switches it on.
     pub(super) fn prepare_to_replace(&mut self, old: &Self, index: u64) {
         let has_objects = !self.objects.is_empty();
-        self.source = old.source;
+        self.restore_copy(old, index);
         self.default = old
             .default
             .or_else(|| has_objects.then(DefaultPolicy::default));

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Acls, Change, Key, Lookup, alias, key};
+use super::difference::{Comparison, measure};
+use super::{Acls, BUILTINS, Change, Key, Lookup, alias, key};
 use crate::acl::{Kind, Object, Secret};
 use crate::state::State;
 use crate::types::{ClusterId, encode_exact};
@@ -21,6 +22,9 @@ const BATCH_BYTES: usize = 512 << 10;
 
 /// How many objects one batch deletes, at about 40 bytes each.
 const DELETIONS_MAX: usize = 4_096;
+
+/// The source of objects from a backup that names none. No cluster has this id.
+const UNKNOWN_SOURCE: ClusterId = ClusterId::new(0);
 
 /// How much of the primary's objects is copied. Each scope includes the one before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -59,6 +63,25 @@ pub(crate) struct Offer {
     pub(crate) objects: Vec<Object>,
 }
 
+/// What a secondary says to a primary of version 0.5 or later.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Question {
+    Differences(Comparison),
+    /// Did this cluster have the objects with these digests when it became the primary?
+    Inherited(ClusterId, Vec<u64>),
+    /// Tells whether replication is held in this datacenter.
+    Held(String, bool),
+}
+
+/// What the ACL table remembers of its copy, besides the source. It is in no backup.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Lineage {
+    /// In a primary that was a secondary, the digests of the objects that it had copied.
+    inherited: Arc<BTreeSet<u64>>,
+    /// Set by [`Change::KeepCopy`].
+    pub(super) keeps_copy: bool,
+}
+
 /// One log entry that changes the copy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Batch {
@@ -74,8 +97,11 @@ pub(crate) struct Plan {
     source: ClusterId,
     /// Whether the copy is not from this cluster so far.
     pub(crate) is_new_source: bool,
-    /// How many stored objects would be deleted or overwritten.
-    pub(crate) lost: usize,
+    /// The stored objects that would be deleted or overwritten.
+    pub(crate) lost: BTreeSet<Key>,
+    /// For a new source, the digests of those that it is known to lack or to have changed.
+    pub(crate) lost_digests: Vec<u64>,
+    scope: Scope,
     delete: Vec<Key>,
     put: Vec<Object>,
 }
@@ -84,17 +110,32 @@ impl State {
     /// What this primary offers. `scope` is what the token of the pull allows.
     pub(crate) fn offer(&self, cluster: ClusterId, scope: Scope, pull: &Pull) -> Offer {
         let offered = self.acls.offered(scope, &pull.secrets);
-        let versions: Vec<_> = offered.iter().map(|it| (&it.id, it.modify_index)).collect();
-        // A restore changes objects without raising their indexes.
-        let restored = self.index_floor(&Lookup::Rights.into());
-        let hasher = BuildHasherDefault::<DefaultHasher>::default();
         let sent = offered.iter().filter(|_| pull.known.is_none());
+        Offer {
+            objects: sent.map(|it| self.acls.resolved(it)).collect(),
+            ..self.bare_offer(cluster, scope, pull, &offered)
+        }
+    }
+
+    /// The offer of these objects, without them.
+    pub(super) fn bare_offer(
+        &self,
+        cluster: ClusterId,
+        scope: Scope,
+        pull: &Pull,
+        offered: &[&Object],
+    ) -> Offer {
+        let versions: Vec<_> = offered.iter().map(|it| (&it.id, it.modify_index)).collect();
+        // A restore changes objects without raising their indexes, and a takeover may end a hold.
+        let restored = self.index_floor(&Lookup::Rights.into());
+        let history = (restored, self.acls.lineage.inherited.len());
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
         Offer {
             cluster,
             scope,
             index: self.acls.index,
-            fingerprint: hasher.hash_one((cluster, scope == pull.scope, restored, versions)),
-            objects: sent.map(|it| self.acls.resolved(it)).collect(),
+            fingerprint: hasher.hash_one((cluster, scope == pull.scope, history, versions)),
+            objects: Vec::new(),
         }
     }
 }
@@ -141,7 +182,7 @@ impl Acls {
         })
     }
 
-    fn offered(&self, scope: Scope, secrets: &[Secret]) -> Vec<&Object> {
+    pub(super) fn offered(&self, scope: Scope, secrets: &[Secret]) -> Vec<&Object> {
         let mut found: Vec<&Object> = if scope == Scope::Tokens {
             self.all(Kind::Token).collect()
         } else {
@@ -192,10 +233,19 @@ impl Acls {
         let replaced = replaced.map(|it| key(it.kind(), &it.id));
         let stored = replaced.filter(|it| self.objects.contains_key(it));
         let lost: BTreeSet<Key> = stored.chain(delete.iter().cloned()).collect();
+        let listed = |it: &&Key| offer.scope > Scope::Named || it.0 == Kind::Token;
+        let unlisted: BTreeSet<&Key> = delete.iter().filter(|it| !listed(it)).collect();
+        let known = lost
+            .iter()
+            .filter(|it| is_new_source && !unlisted.contains(it));
+        let known = known.filter_map(|it| self.objects.get(it));
+        let lost_digests = known.map(|it| measure(&self.content(it)).0).collect();
         Plan {
             source: offer.cluster,
             is_new_source,
-            lost: lost.len(),
+            lost,
+            lost_digests,
+            scope: offer.scope,
             delete,
             put,
         }
@@ -212,9 +262,67 @@ impl Acls {
     }
 
     /// Indexes do not count: each datacenter has its own.
-    fn differs(&self, new: &Object) -> bool {
+    pub(crate) fn differs(&self, new: &Object) -> bool {
         let old = self.get(new.kind(), &new.id).map(|it| self.resolved(it));
         old.is_none_or(|old| old.description != new.description || old.body != new.body)
+    }
+
+    pub(super) fn take_over(&mut self) {
+        let copied = self.objects.values().filter(|it| it.is_global());
+        let digests = copied.map(|it| measure(&self.content(it)).0).collect();
+        (self.source, self.lineage.inherited) = (None, Arc::new(digests));
+    }
+
+    /// Whether this primary was a secondary and had these objects then. If they are gone or
+    /// different now, somebody has changed them here on purpose.
+    pub(crate) fn has_inherited(&self, digests: &[u64]) -> bool {
+        let inherited = &self.lineage.inherited;
+        !inherited.is_empty() && digests.iter().all(|it| inherited.contains(it))
+    }
+
+    /// Decides about the global objects of this backup, which replaces `old`. A secondary keeps its
+    /// copy if the backup is an earlier state of that, because the backup would undo revocations.
+    /// Other objects keep their own source, so that the primary cannot delete them unasked.
+    ///
+    /// Every server runs this for a log entry, so what [`Self::plan`] makes of it must not change.
+    pub(super) fn restore_copy(&mut self, old: &Self, index: u64) {
+        let saved = std::mem::replace(&mut self.source, old.source);
+        self.lineage = Lineage::default();
+        if !old.lineage.keeps_copy {
+            return;
+        }
+        let Some(cluster) = old.source else {
+            self.source = saved;
+            return;
+        };
+        let is_builtin = |id: &str| BUILTINS.iter().any(|it| it.id == id);
+        let all = self.objects.iter();
+        let brought = all.filter(|(_, it)| it.is_global() && !is_builtin(&it.id));
+        let brought: Vec<&Key> = brought.map(|(key, _)| key).collect();
+        let is_earlier =
+            saved == old.source || brought.iter().any(|it| old.objects.contains_key(*it));
+        if !brought.is_empty() && (!is_earlier || cluster == UNKNOWN_SOURCE) {
+            self.source = saved.or(Some(UNKNOWN_SOURCE));
+            return;
+        }
+        let copy = old.offered(Scope::Tokens, &[]);
+        let offer = Offer {
+            cluster,
+            scope: Scope::Tokens,
+            index,
+            fingerprint: 0,
+            objects: copy.into_iter().map(|it| old.resolved(it)).collect(),
+        };
+        let Plan { delete, put, .. } = self.plan(offer, true);
+        let source = old.source;
+        self.apply_batch(
+            index,
+            &Batch {
+                source,
+                delete,
+                put,
+            },
+        );
     }
 
     pub(super) fn keeps_source(&self, batch: &Batch) -> bool {
@@ -233,6 +341,7 @@ impl Acls {
     pub(super) fn apply_batch(&mut self, index: u64, batch: &Batch) -> bool {
         let mut affects_rights = self.source != batch.source || !batch.delete.is_empty();
         self.source = batch.source;
+        self.lineage.inherited = Arc::default();
         if self.bootstrap_index == 0 {
             // Otherwise anyone could bootstrap once this datacenter becomes a primary.
             self.close_bootstrap(index);
@@ -267,8 +376,26 @@ impl Acls {
 
 impl Plan {
     /// Whether only an operator may carry it out: another cluster would take something away.
-    pub(crate) const fn needs_consent(&self) -> bool {
-        self.is_new_source && self.lost > 0
+    pub(crate) fn needs_consent(&self) -> bool {
+        self.is_new_source && !self.lost.is_empty()
+    }
+
+    /// Only records the new source.
+    pub(crate) fn into_adoption(mut self) -> Self {
+        self.delete.clear();
+        self.put.clear();
+        self
+    }
+
+    /// Only deletes and overwrites what is not `doubted`, and leaves the copy with its `source`. It
+    /// adds nothing, because anyone may have bootstrapped a primary that came back empty.
+    pub(crate) fn into_revocations(mut self, source: ClusterId, doubted: &BTreeSet<Key>) -> Self {
+        let is_revoked = |it: &Key| self.lost.contains(it) && !doubted.contains(it);
+        let is_listed = |it: &Key| self.scope > Scope::Named || it.0 == Kind::Token;
+        self.delete.retain(|it| is_revoked(it) && is_listed(it));
+        self.put.retain(|it| is_revoked(&key(it.kind(), &it.id)));
+        (self.source, self.is_new_source) = (source, false);
+        self
     }
 
     /// The log entries, in their order; none if the copy is up to date.

@@ -144,17 +144,24 @@ fn backup_keeps_all_objects_and_auth_method_delete_cascades() {
 #[test]
 fn bytes_of_the_table_are_pinned() {
     crate::formats::pin::<Acls>("acls");
+    crate::formats::pin::<Lineage>("acl-lineage");
+}
+
+/// Fetches an offer in pieces. Also returns the size of each in bytes.
+fn fetch(to: &State, from: &State, cluster: u128, pull: &Pull) -> (Offer, Vec<usize>) {
+    let (mut draft, mut sizes) = (to.acls.draft(pull.clone()), Vec::new());
+    loop {
+        let piece = from.piece(ClusterId::new(cluster), pull.scope, &draft.next);
+        sizes.push(difference::measure(&piece).1);
+        if let Some(offer) = draft.add(piece).unwrap() {
+            return (offer, sizes);
+        }
+    }
 }
 
 /// Copies from a primary with this cluster id. Returns `false` if that needs consent and has none.
 fn replicate(to: &mut State, from: &State, cluster: u128, scope: Scope, consents: bool) -> bool {
-    let pull = Pull {
-        scope,
-        secrets: to.acls.global_secrets().collect(),
-        ..Pull::default()
-    };
-    let offer = from.offer(ClusterId::new(cluster), scope, &pull);
-    let plan = to.acls.plan(offer, true);
+    let plan = plan_for(to, from, cluster, scope);
     if plan.needs_consent() && !consents {
         return false;
     }
@@ -162,6 +169,22 @@ fn replicate(to: &mut State, from: &State, cluster: u128, scope: Scope, consents
         assert_eq!(apply(to, change), Applied::Done);
     }
     true
+}
+
+fn plan_for(to: &State, from: &State, cluster: u128, scope: Scope) -> Plan {
+    let pull = Pull {
+        scope,
+        secrets: to.acls.global_secrets().collect(),
+        ..Pull::default()
+    };
+    let (offer, _) = fetch(to, from, cluster, &pull);
+    // Version 0.4 sends this instead.
+    let whole = from.offer(ClusterId::new(cluster), scope, &pull);
+    assert_eq!(offer.fingerprint, whole.fingerprint);
+    assert_eq!(offer.objects.len(), whole.objects.len());
+    assert!(offer.objects.iter().all(|it| !from.acls.differs(it)));
+    assert!(offer.objects.is_sorted_by_key(|it| it.token().is_some()));
+    to.acls.plan(offer, true)
 }
 
 fn local_token(number: u8, policy: &str) -> Object {
@@ -272,17 +295,142 @@ fn fingerprint_ignores_local_tokens() {
 }
 
 #[test]
-fn source_is_kept_in_snapshots_but_not_in_backups() {
+fn only_differences_travel_and_in_bounded_pieces() {
+    let (mut primary, mut copy) = primary_and_copy();
+    for number in 10..210 {
+        let mut large = policy(number, &format!("p{number}"));
+        large.description = "x".repeat(5_000);
+        apply(&mut primary, Change::Create(large));
+    }
+    let all = Pull {
+        scope: Scope::Tokens,
+        ..Pull::default()
+    };
+    let (_, sizes) = fetch(&copy, &primary, 1, &all);
+    assert!(sizes.len() > 3 && sizes.iter().all(|it| *it < 300_000));
+    replicate(&mut copy, &primary, 1, Scope::Tokens, false);
+    apply(&mut primary, Change::Delete(Kind::Token, vec![id(2)]));
+    let (_, sizes) = fetch(&copy, &primary, 1, &all);
+    assert!(sizes.iter().sum::<usize>() < 100, "{sizes:?}");
+    assert!(difference::measure(&copy.acls.draft(all).next).1 < 3_000);
+    replicate(&mut copy, &primary, 1, Scope::Tokens, false);
+    assert_eq!(
+        (copy.acls.len(), copy.acls.by_secret(&id(102))),
+        (201, None)
+    );
+}
+
+#[test]
+fn groups_and_digests_are_pinned() {
+    let pull = Pull {
+        scope: Scope::Tokens,
+        ..Pull::default()
+    };
+    crate::formats::pin_as("acl-digests", |(): ()| {
+        let draft = primary_and_copy().1.acls.draft(pull.clone());
+        postcard::to_allocvec(&draft.next).unwrap()
+    });
+}
+
+#[test]
+fn promoted_secondary_vouches_only_for_what_it_has_copied() {
+    let (mut old, mut new) = primary_and_copy();
+    let other = new.clone();
+    let is_vouched = |to: &State, new: &State, scope| {
+        let plan = plan_for(to, new, 2, scope);
+        assert!(plan.needs_consent());
+        new.acls.has_inherited(&plan.lost_digests)
+    };
+    assert!(!is_vouched(&other, &State::default(), Scope::Named));
+    apply(&mut new, Change::TakeOver);
+    apply(&mut new, Change::Delete(Kind::Token, vec![id(2)]));
+    put(&mut new, policy(1, "b"), false);
+    for scope in [Scope::Named, Scope::Policies, Scope::Tokens] {
+        assert!(is_vouched(&other, &new, scope) && is_vouched(&old, &new, scope));
+    }
+    put(&mut old, token(4, "a"), true);
+    assert!(!is_vouched(&old, &new, Scope::Tokens), "it never had that");
+}
+
+#[test]
+fn held_copy_takes_revocations_but_nothing_new() {
+    for scope in [Scope::Named, Scope::Tokens] {
+        let (mut recovered, mut copy) = primary_and_copy();
+        put(&mut copy, token(4, "global-management"), true);
+        let doubted = plan_for(&copy, &recovered, 2, scope).lost;
+        apply(&mut recovered, Change::Delete(Kind::Token, vec![id(2)]));
+        put(&mut recovered, token(5, "a"), true);
+        let plan = plan_for(&copy, &recovered, 2, scope);
+        for change in plan
+            .into_revocations(ClusterId::new(1), &doubted)
+            .into_changes()
+        {
+            apply(&mut copy, change);
+        }
+        let ids: Vec<String> = copy.acls.objects.keys().map(|it| it.1.clone()).collect();
+        assert_eq!(ids, [id(1), id(4)]);
+        assert_eq!(copy.acls.source(), Some(ClusterId::new(1)));
+    }
+}
+
+/// Restores the backup of `saved`, as the leader of a secondary does if `is_announced`.
+fn restored(mut state: State, saved: &State, is_announced: bool) -> State {
+    let mut backup = Vec::new();
+    saved.export(&mut backup).unwrap();
+    if is_announced {
+        apply(&mut state, Change::KeepCopy);
+    }
+    let append = RestoreStep::Append(backup.into());
+    for step in [RestoreStep::Begin, append, RestoreStep::Commit] {
+        let index = state.last_index() + 1;
+        let applied = state.apply(index, &Command::Restore { id: 1, step });
+        assert_eq!(applied, Applied::Done);
+    }
+    state
+}
+
+#[test]
+fn restore_in_a_secondary_revives_nothing_and_is_held_against_an_empty_primary() {
+    let (mut primary, mut saved) = primary_and_copy();
+    let mut copy = saved.clone();
+    put(&mut saved, local_token(4, "a"), true);
+    apply(&mut primary, Change::Delete(Kind::Token, vec![id(2)]));
+    replicate(&mut copy, &primary, 1, Scope::Tokens, false);
+    let (empty, mut rebuilt) = (State::default(), State::default());
+    replicate(&mut rebuilt, &empty, 2, Scope::Tokens, false);
+    // Backups of version 0.4 and of Consul name no source.
+    for source in [saved.acls.source, None] {
+        saved.acls.source = source;
+        let mut live = restored(copy.clone(), &saved, true);
+        assert_eq!(live.acls.by_secret(&id(102)), None);
+        assert!(authorizer(&live, 4).allows(Resource::Key, Level::Read, "a"));
+        assert!(replicate(&mut live, &primary, 1, Scope::Tokens, false));
+        let mut first = restored(rebuilt.clone(), &saved, true);
+        assert!(!replicate(&mut first, &empty, 2, Scope::Tokens, false));
+        assert!(first.acls.is_copy() && first.acls.by_secret(&id(102)).is_some());
+        assert_eq!(restored(empty.clone(), &saved, true).acls.source, source);
+        // Without the announcement, a server of version 0.4 may apply the same entries.
+        let mixed = restored(rebuilt.clone(), &saved, false).acls;
+        assert_eq!(mixed.objects, saved.acls.objects);
+        assert_eq!(mixed.source, rebuilt.acls.source);
+    }
+}
+
+#[test]
+fn lineage_is_kept_in_snapshots_but_not_in_backups() {
     use crate::state::codec::Layout;
     let (_, copy) = primary_and_copy();
-    let (mut snapshot, mut backup) = (Vec::new(), Vec::new());
-    Layout::Tagged.write(&copy, &mut snapshot).unwrap();
-    assert_eq!(Layout::Tagged.read(&mut &snapshot[..]).unwrap(), copy);
-    copy.export(&mut backup).unwrap();
-    let mut imported = State::import(&mut &backup[..]).unwrap();
-    assert_eq!(imported.acls.source(), None);
-    imported.acls.prepare_to_replace(&copy.acls, 100);
-    assert_eq!(imported.acls.source(), Some(ClusterId::new(1)));
+    let mut promoted = copy.clone();
+    apply(&mut promoted, Change::TakeOver);
+    for state in [copy, promoted] {
+        let (mut snapshot, mut backup) = (Vec::new(), Vec::new());
+        Layout::Tagged.write(&state, &mut snapshot).unwrap();
+        assert_eq!(Layout::Tagged.read(&mut &snapshot[..]).unwrap(), state);
+        state.export(&mut backup).unwrap();
+        let imported = State::import(&mut &backup[..]).unwrap().acls;
+        assert_eq!(imported.source, state.acls.source);
+        assert_eq!(imported.lineage, Lineage::default());
+    }
 }
 
 #[test]

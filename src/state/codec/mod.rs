@@ -74,6 +74,7 @@ sections! {
     AclSource = "acl-source" => acls.source,
     GivenCas = "given-cas" => given_cas,
     Granted = "granted" => granted,
+    AclLineage = "acl-lineage" => acls.lineage,
 }
 
 /// Why a stored state cannot be read.

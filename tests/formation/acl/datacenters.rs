@@ -126,6 +126,113 @@ async fn follows(primary: &Agent, secondary: &Agent) {
     assert!(again.text.contains("primary datacenter dc1"), "{again:?}");
 }
 
+/// Replaces the primary by a new and empty cluster.
+async fn rebuild(world: &World, primary: &mut Agent, secondary: &Agent) {
+    primary.kill().await;
+    // `join -wan` gives a name to a new cluster only once the old one counts as silent.
+    eventually("the secondary lists the primary as failed", || async {
+        let members = output(secondary, ROOT, "members|-wan").await;
+        members.contains("failed").then_some(())
+    })
+    .await;
+    world.wipe(1);
+    primary.restart();
+    ready(primary).await;
+    until_write(primary, ROOT, "a", 200).await;
+    output(secondary, ROOT, &format!("join|-wan|{}", world.addr(1))).await;
+}
+
+async fn snapshot(world: &World, agent: &Agent, verb: &str) {
+    let line = format!("snapshot|{verb}|{}", world.path("backup").display());
+    output(agent, ROOT, &line).await;
+}
+
+#[tokio::test]
+async fn edit_during_a_hold_is_in_force_or_names_the_hold() {
+    let world = World::new();
+    let (mut primary, secondary) = tokio::join!(
+        server(&world, 1, &[]),
+        server(&world, 2, &[PRIMARY, COPIES_ALL]),
+    );
+    status(&secondary, has_copied).await;
+    let here = Token::create(&secondary, "key_prefix * write").await;
+    let there = Token::create(&secondary, "key_prefix * write").await;
+    snapshot(&world, &primary, "save").await;
+    let newer = json!({"Policies": [{"ID": here.policy["ID"]}]});
+    let newer = put(&secondary, "acl/token", newer).await;
+    rebuild(&world, &mut primary, &secondary).await;
+    snapshot(&world, &primary, "restore").await;
+    status(&secondary, |it| it["Held"]["Objects"] == 1).await;
+    warns(&primary, "acl-replication-held").await;
+
+    let refused = send(&secondary, ROOT, "PUT", "acl/token", &json!({})).await;
+    assert!(refused.status == 500 && refused.text.contains("is held"));
+    here.delete(&secondary).await;
+    assert_eq!(write(&secondary, &here.secret, "a").await, 403);
+    there.delete(&primary).await;
+    until_write(&secondary, &there.secret, "a", 403).await;
+
+    let secret = newer["SecretID"].as_str().unwrap();
+    assert_eq!(write(&secondary, secret, "a").await, 200);
+    let path = format!("acl/token/{}", newer["AccessorID"].as_str().unwrap());
+    let deleted = send(&secondary, ROOT, "DELETE", &path, &json!({})).await;
+    assert_eq!(deleted.status, 200, "{}", deleted.text);
+    assert_eq!(write(&secondary, secret, "a").await, 403);
+    status(&secondary, |it| !it["Held"].is_object()).await;
+    eventually("the primary no longer warns", || async {
+        let why = get(&primary, ROOT, "agent/why").await;
+        (!why.text.contains("acl-replication-held")).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn promoted_secondary_is_followed_although_it_has_deleted_a_token() {
+    let world = World::new();
+    let (mut old, mut new) = tokio::join!(
+        server(&world, 1, &[]),
+        server(&world, 2, &[PRIMARY, COPIES_ALL]),
+    );
+    status(&new, has_copied).await;
+    let revoked = Token::create(&new, "key_prefix * write").await;
+    new.kill().await;
+    new = server(&world, 2, &[]).await;
+    until_write(&new, ROOT, "a", 200).await;
+    revoked.delete(&new).await;
+    old.kill().await;
+    old = server(
+        &world,
+        1,
+        &["-hcl=primary_datacenter = \"dc2\"", COPIES_ALL],
+    )
+    .await;
+    status(&old, has_copied).await;
+    until_write(&old, &revoked.secret, "a", 403).await;
+}
+
+#[tokio::test]
+async fn restored_secondary_revives_no_token_and_loses_none_to_an_empty_primary() {
+    let world = World::new();
+    let (mut primary, secondary) = tokio::join!(
+        server(&world, 1, &[]),
+        server(&world, 2, &[PRIMARY, COPIES_ALL]),
+    );
+    status(&secondary, has_copied).await;
+    let token = Token::create(&secondary, "key_prefix * write").await;
+    snapshot(&world, &secondary, "save").await;
+    token.delete(&secondary).await;
+    primary.kill().await;
+    snapshot(&world, &secondary, "restore").await;
+    assert_eq!(write(&secondary, &token.secret, "a").await, 403);
+
+    rebuild(&world, &mut primary, &secondary).await;
+    status(&secondary, |it| it["Held"].is_object()).await;
+    output(&secondary, ROOT, "acl|replication|accept").await;
+    snapshot(&world, &secondary, "restore").await;
+    status(&secondary, |it| it["Held"].is_object()).await;
+    assert_eq!(write(&secondary, &token.secret, "a").await, 200);
+}
+
 #[tokio::test]
 async fn empty_primary_deletes_nothing_until_it_is_accepted() {
     let world = World::new();
@@ -140,18 +247,7 @@ async fn empty_primary_deletes_nothing_until_it_is_accepted() {
     let early = run(&secondary, ROOT, "acl|replication|accept").await;
     assert!(early.stderr.contains("not held"), "{early:?}");
 
-    primary.kill().await;
-    // `join -wan` gives a name to a new cluster only once the old one counts as silent.
-    eventually("the secondary lists the primary as failed", || async {
-        let members = output(&secondary, ROOT, "members|-wan").await;
-        members.contains("failed").then_some(())
-    })
-    .await;
-    world.wipe(1);
-    primary.restart();
-    ready(&primary).await;
-    until_write(&primary, ROOT, "a", 200).await;
-    output(&secondary, ROOT, &format!("join|-wan|{}", world.addr(1))).await;
+    rebuild(&world, &mut primary, &secondary).await;
     let held = status(&secondary, |it| it["Held"].is_object()).await;
     assert_eq!(held["Held"]["Objects"], 3, "a policy and two tokens");
     warns(&secondary, "acl-replication-held").await;

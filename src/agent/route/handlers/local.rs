@@ -27,7 +27,7 @@ use crate::http::{
     SavedSnapshot,
 };
 use crate::raft::{Freshness, Raft, ServerState, Status};
-use crate::state::acl::{Pull, View};
+use crate::state::acl::{Pull, Question, View};
 use crate::state::{Answer, Applied, Command, Query, Removal, RestoreStep, SessionsOf};
 use crate::types::{NodeName, RaftId, SessionId};
 
@@ -210,6 +210,7 @@ impl Local {
                 edited.map_or_else(|it| it, |object| Response::Acl(object.map(Box::new)))
             }
             Request::PullAcls(pull) => Box::pin(self.offer_acls(pull)).await,
+            Request::AskPrimary(question) => Box::pin(self.answer_secondary(question)).await,
             Request::Replication(what) => Box::pin(self.replica().operate(*what)).await,
             Request::Chunk { id, offset } => self.chunk(*id, *offset),
             Request::Leader => Response::Leader(self.leader()),
@@ -251,6 +252,11 @@ impl Local {
             Some(Err(response)) => response,
             None => Response::NotLeader,
         }
+    }
+
+    async fn answer_secondary(&self, question: &Question) -> Response {
+        let answering = self.replica().answer(self.gossip.own().cluster, question);
+        answering.await.unwrap_or_else(|it| it)
     }
 
     fn chunk(&self, id: u64, offset: usize) -> Response {
@@ -309,7 +315,11 @@ impl Local {
         {
             return Response::Failed(NodeError::Failed(text));
         }
-        let mut response = self.writes.write(command).await;
+        let mut response = if is_restore {
+            Box::pin(self.replica().restore(command)).await
+        } else {
+            self.writes.write(command).await
+        };
         if let Response::Written(applied) = &mut response {
             View::new(Some(authorizer)).filter_results(applied);
             if matches!(applied, Applied::Txn(_)) {

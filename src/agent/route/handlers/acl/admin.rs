@@ -111,6 +111,8 @@ impl AclAdmin {
             Change::Delete(..)
             | Change::SetDefault(_)
             | Change::Replicate(_)
+            | Change::TakeOver
+            | Change::KeepCopy
             | Change::DeleteLocalMethod(_) => None,
         };
         match self.writes.write(&change.into()).await {
@@ -264,7 +266,12 @@ impl AclAdmin {
         }
         if self.replica.primary().is_none() && state.acls().source().is_some() {
             // From now on the objects are this datacenter's own, and only consent replaces them.
-            self.write(Change::Replicate(Batch::default())).await?;
+            let change = if self.writes.all_run(upgrade::V0_5) {
+                Change::TakeOver
+            } else {
+                Change::Replicate(Batch::default())
+            };
+            self.write(change).await?;
         } else if is_start && self.replica.primary().is_some() {
             self.replica.catch_up_soon();
         }

@@ -377,6 +377,7 @@ impl Guard {
             | Request::Leader
             | Request::Peers
             | Request::PullAcls(_)
+            | Request::AskPrimary(_)
             | Request::Removal(_)
             | Request::Chunk { .. }
             | Request::SnapshotChunk(_)
@@ -428,6 +429,7 @@ pub(super) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
         | Request::Replication(Replication::Status)
         // It carries its own token, which decides how much it gets.
         | Request::PullAcls(_)
+        | Request::AskPrimary(_)
         // Only the caller that was admitted knows the random id.
         | Request::Chunk { .. }
         | Request::SnapshotChunk(_) => true,

@@ -4,6 +4,7 @@
 //! one. A waiting pull only tells it when a round is due. Requests that need the primary hand it a job,
 //! and share the next round.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -13,16 +14,17 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::info;
 
 use super::guard::{Guard, is_open};
+use super::primary::bytes_of;
 use crate::acl::{ApiCaller, Object, Secret};
 use crate::agent::protocol::call::{self, Call};
-use crate::agent::protocol::{Request, Response};
+use crate::agent::protocol::{Request, Response, upgrade};
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::agent::route::handlers::writes::Writes;
 use crate::api::{Edit, NodeError, ROW_BYTES, Replication, ReplicationStatus, Workers};
 use crate::host::lock;
 use crate::raft::{Freshness, Raft, ServerState};
-use crate::state::State;
-use crate::state::acl::{Offer, Plan, Pull, Scope};
+use crate::state::acl::{Change, Key, Offer, Plan, Pull, Scope};
+use crate::state::{Command, State};
 use crate::telemetry::series;
 use crate::types::ClusterId;
 use crate::why::{Warning, WarningCode};
@@ -41,11 +43,16 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const WAIT: Duration = Duration::from_secs(30);
 /// How long replication may fail without a warning. Chosen: longer than an election.
 const GRACE: Duration = Duration::from_secs(10);
+/// How many digests one question names: 160 kB on the wire.
+const DIGESTS_MAX: usize = 16_384;
 
 /// What replication needs from the rest of the agent.
 pub(crate) trait Link: std::fmt::Debug + Send + Sync {
     /// The current `acl.tokens.replication`.
     fn token(&self) -> Option<Secret>;
+
+    /// Whether all servers here and in the primary know `Request::AskPrimary`.
+    fn takes_questions(&self, primary: &str) -> bool;
 
     fn ask(
         &self,
@@ -73,6 +80,10 @@ struct Progress {
     status: ReplicationStatus,
     /// Since when the rounds have had the error in `status`, or another.
     failing_since: Option<Instant>,
+    /// The stored objects that this new cluster has lacked, or had differently, in every round.
+    doubted: Option<(ClusterId, BTreeSet<Key>)>,
+    /// Whether the primary was last told that replication is held.
+    has_reported: bool,
 }
 
 /// Replication at one server.
@@ -86,6 +97,10 @@ pub(crate) struct Replica {
     jobs: mpsc::Sender<Job>,
     inbox: Mutex<Option<mpsc::Receiver<Job>>>,
     progress: Mutex<Progress>,
+    /// Keeps a restore from coming between a plan and its log entries.
+    turn: tokio::sync::Mutex<()>,
+    /// In a primary, when each secondary has last reported a hold.
+    pub(super) reports: Mutex<BTreeMap<String, Instant>>,
 }
 
 impl Replica {
@@ -105,6 +120,8 @@ impl Replica {
             jobs,
             inbox: Mutex::new(Some(inbox)),
             progress: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
+            reports: Mutex::default(),
         }
     }
 
@@ -188,17 +205,28 @@ impl Replica {
         drop(self.jobs.try_send((Need::Everything, oneshot::channel().0)));
     }
 
-    async fn wait_for(&self, need: Need) {
+    /// Returns whether a round has begun and ended in time, with whatever result.
+    async fn wait_for(&self, need: Need) -> bool {
         let (sender, ended) = oneshot::channel();
-        let round = async {
-            if self.jobs.send((need, sender)).await.is_ok() {
-                let _dropped_at_its_end = ended.await;
-            }
-        };
-        let _the_state_tells_the_result = timeout(PATIENCE, round).await;
+        let round = async { self.jobs.send((need, sender)).await.is_ok() && ended.await.is_err() };
+        timeout(PATIENCE, round).await.unwrap_or(false)
     }
 
-    /// Has the primary perform an edit, and returns when the copy has its result.
+    /// Writes the last step of a restore.
+    pub(in crate::agent::route) async fn restore(&self, commit: &Command) -> Response {
+        let _turn = self.turn.lock().await;
+        let is_enforced = self.guard.enforced(&self.raft.shared_state()).is_some();
+        if self.primary().is_some() && is_enforced && self.writes.all_run(upgrade::V0_5) {
+            let response = self.writes.write(&Change::KeepCopy.into()).await;
+            if !matches!(response, Response::Written(_)) {
+                return response;
+            }
+        }
+        lock(&self.progress).doubted = None;
+        self.writes.write(commit).await
+    }
+
+    /// Has the primary perform an edit, and succeeds only if that is in force here.
     pub(super) async fn edit_at_primary(
         &self,
         caller: &ApiCaller,
@@ -206,24 +234,93 @@ impl Replica {
     ) -> Result<Option<Object>, Rejection> {
         // Two datacenters that name each other as primary must not pass an edit back and forth.
         let has_copied = || self.raft.shared_state().acls().source().is_some();
-        if !has_copied() {
+        if !has_copied() || self.hold().is_some() {
             self.catch_up().await;
         }
-        if !has_copied() {
-            let why = self.status().last_error;
+        let is_deletion = matches!(edit, Edit::Delete(..) | Edit::Logout);
+        let hold = self.hold();
+        if !has_copied() || (hold.is_some() && !is_deletion) {
+            let why = hold.unwrap_or_else(|| self.status().last_error);
             return Err(failed(self.failure(&why)));
         }
-        let is_deletion = matches!(edit, Edit::Delete(..) | Edit::Logout);
+        let named = match &edit {
+            Edit::Delete(kind, id) => Some((*kind, id.clone())),
+            _ => None,
+        };
         let object = self.ask(caller.clone(), call::edit_acl(edit)).await;
-        let object = object.map_err(|error| match error {
-            NodeError::NoLeader | NodeError::NoServers => failed(self.failure(&error.to_string())),
+        let object = object.map_err(|error| match (&error, hold) {
+            (_, Some(hold)) => failed(self.failure(&format!("{error}; {hold}"))),
+            (NodeError::NoLeader | NodeError::NoServers, _) => {
+                failed(self.failure(&error.to_string()))
+            }
             _ => failed(error),
         })?;
-        let token = object.as_ref().and_then(Object::token);
-        let token = token.filter(|_| !is_deletion);
-        self.wait_for(token.map_or(Need::Everything, |it| Need::Token(it.secret.clone())))
-            .await;
-        Ok(object)
+        let key = object.as_ref().map(|it| (it.kind(), it.id.clone()));
+        let enforced = match (key.or(named), &object) {
+            (Some(key), _) if is_deletion => self.enforce_deletion(key).await,
+            (_, Some(object)) => self.enforce_put(object).await.map(|()| None),
+            _ => Ok(None),
+        };
+        let (primary, own) = (self.primary().unwrap_or_default(), &self.guard.datacenter);
+        let deleted = enforced.map_err(|why| {
+            failed(NodeError::Failed(format!(
+                "the change was made in the primary datacenter {primary}, but is not in force in \
+                 {own} yet: {why}"
+            )))
+        })?;
+        Ok(object.or(deleted))
+    }
+
+    /// Removes from the copy what the primary no longer has. Returns it, unless the round did that.
+    /// A round does not if it fails, is held, or lists no policies.
+    async fn enforce_deletion(&self, (kind, id): Key) -> Result<Option<Object>, String> {
+        let has_ended = self.wait_for(Need::Everything).await;
+        let left = self.raft.shared_state().acls().get(kind, &id).cloned();
+        let Some(left) = left.filter(Object::is_global) else {
+            return Ok(None);
+        };
+        if !has_ended {
+            // An older offer may still be on its way, and would bring the object back.
+            return Err(self.delay());
+        }
+        let written = self.write(Change::Delete(kind, vec![id])).await;
+        written.map_err(|error| error.to_string())?;
+        self.catch_up_soon();
+        Ok(Some(left))
+    }
+
+    /// Waits until the copy has no earlier version of an object.
+    async fn enforce_put(&self, object: &Object) -> Result<(), String> {
+        let is_stored = |state: &State| state.acls().get(object.kind(), &object.id).is_some();
+        let new_token = object
+            .token()
+            .filter(|_| !is_stored(&self.raft.shared_state()));
+        let need = new_token.map_or(Need::Everything, |it| Need::Token(it.secret.clone()));
+        let has_ended = self.wait_for(need).await;
+        self.hold().map_or(Ok(()), Err)?;
+        let state = self.raft.shared_state();
+        // After a good round, a difference is somebody else's later change.
+        let is_good = has_ended && self.leads() && lock(&self.progress).failing_since.is_none();
+        if !is_good && is_stored(&state) && state.acls().differs(object) {
+            return Err(self.delay());
+        }
+        Ok(())
+    }
+
+    /// Why the copy is behind.
+    fn delay(&self) -> String {
+        let progress = lock(&self.progress);
+        let error = progress.failing_since.map(|_| &progress.status.last_error);
+        error.map_or_else(|| "it is still being copied".to_owned(), String::clone)
+    }
+
+    /// The explanation for a caller, while replication is held.
+    fn hold(&self) -> Option<String> {
+        let (cluster, lost) = lock(&self.progress).status.held?;
+        Some(format!(
+            "replication is held, because cluster {cluster} would delete or overwrite {lost} of \
+             the objects here; restore its snapshot, or run `quorate acl replication accept`"
+        ))
     }
 
     fn failure(&self, why: &str) -> NodeError {
@@ -237,6 +334,11 @@ impl Replica {
     async fn ask<T>(&self, caller: ApiCaller, call: Call<T>) -> Result<T, NodeError> {
         let (link, primary) = (self.link.get().zip(self.primary())).ok_or(NodeError::NoLeader)?;
         (call.answer)(link.ask(primary, caller, call.request).await?)
+    }
+
+    fn takes_questions(&self) -> bool {
+        let both = self.link.get().zip(self.primary());
+        both.is_some_and(|(link, primary)| link.takes_questions(primary))
     }
 
     /// The replication token. With a secret file, its management token is the default.
@@ -296,7 +398,7 @@ impl Replica {
         let held = primary.zip(status.held).map(|(primary, (cluster, lost))| {
             Warning::new(
                 format!(
-                    "{primary} is cluster {cluster}, from which nothing was copied so far; copying \
+                    "{primary} is cluster {cluster}, from which the ACLs here do not come; copying \
                      would delete or overwrite {lost} of the policies, roles and global tokens here"
                 ),
                 format!(
@@ -305,6 +407,7 @@ impl Replica {
                 ),
             )
         });
+        let held = held.or_else(|| self.held_secondaries().filter(|_| self.leads()));
         [
             (WarningCode::AclReplicationFailing, failing),
             (WarningCode::AclReplicationHeld, held),
@@ -347,7 +450,7 @@ impl Replica {
                 // The waiting pull does not name the new tokens.
                 Some(true) => due = Box::pin(self.due(None, not_before)),
                 None => {
-                    let watch = Box::pin(self.round(secrets, accepted)).await;
+                    let watch = Box::pin(self.round(&secrets, accepted)).await;
                     not_before = Instant::now() + if watch.is_some() { PAUSE } else { RETRY };
                     due = Box::pin(self.due(watch, not_before));
                 }
@@ -368,11 +471,12 @@ impl Replica {
         };
         let changed = async {
             let is_same = |offer: Offer| watch.known == Some(offer.fingerprint);
+            self.report_hold().await;
             while self.pull(&watch).await.is_ok_and(is_same) {
-                let mut progress = lock(&self.progress);
-                if progress.status.held.is_none() {
-                    progress.status.last_success_ms = Some(self.guard.now_ms());
+                if self.hold().is_none() {
+                    lock(&self.progress).status.last_success_ms = Some(self.guard.now_ms());
                 }
+                self.report_hold().await;
             }
         };
         tokio::select! {
@@ -386,6 +490,37 @@ impl Replica {
         self.ask(ApiCaller::default(), call).await
     }
 
+    /// Gets the primary's objects. Only what differs from the copy travels, if the primary can.
+    async fn objects(&self, pull: &Pull) -> Result<Offer, NodeError> {
+        if !self.takes_questions() {
+            return self.pull(pull).await;
+        }
+        let (state, own) = (self.raft.shared_state(), pull.clone());
+        let bytes = bytes_of(&state, pull.scope, pull);
+        let work = move || Ok(state.acls().draft(own));
+        let mut draft = self.workers.run(bytes, work).await?;
+        loop {
+            let call = call::compare_acls(draft.next.clone());
+            let piece = self.ask(ApiCaller::default(), call).await?;
+            if let Some(offer) = draft.add(piece).map_err(NodeError::Failed)? {
+                return Ok(offer);
+            }
+        }
+    }
+
+    /// Lets the primary warn while its changes do not arrive here.
+    async fn report_hold(&self) {
+        let is_held = self.hold().is_some();
+        let has_reported = lock(&self.progress).has_reported;
+        if (is_held || has_reported) && self.takes_questions() {
+            // The primary may take the report although this is cancelled.
+            lock(&self.progress).has_reported = true;
+            let call = call::report_hold(self.guard.datacenter.clone(), is_held);
+            let is_told = self.ask(ApiCaller::default(), call).await.is_ok();
+            lock(&self.progress).has_reported = is_held || !is_told;
+        }
+    }
+
     /// Copies single tokens. Returns whether it stored any; `None` if that needs a whole round.
     async fn add(&self, secrets: &[Secret]) -> Result<Option<bool>, NodeError> {
         series::ACL_REPLICATION_LOOKUP.count();
@@ -393,12 +528,13 @@ impl Replica {
             secrets: secrets.into(),
             ..Pull::default()
         };
-        let offer = self.pull(&pull).await?;
+        let offer = self.objects(&pull).await?;
         if self.status().held.is_some_and(|it| it.0 == offer.cluster) {
             return Ok(Some(false));
         }
+        let _turn = self.turn.lock().await;
         let plan = self.plan(offer, false).await?;
-        if plan.is_new_source || plan.lost > 0 {
+        if plan.is_new_source || !plan.lost.is_empty() {
             return Ok(None);
         }
         self.store(plan).await.map(Some)
@@ -406,7 +542,7 @@ impl Replica {
 
     /// Brings the whole copy up to date, and notes the result. Returns the pull that waits for the
     /// next change; `None` after a failure.
-    async fn round(&self, secrets: Vec<Secret>, accepted: Option<ClusterId>) -> Option<Pull> {
+    async fn round(&self, secrets: &[Secret], accepted: Option<ClusterId>) -> Option<Pull> {
         if !self.leads() || self.guard.enforced(&self.raft.shared_state()).is_none() {
             *lock(&self.progress) = Progress::default();
             return None;
@@ -442,47 +578,104 @@ impl Replica {
         copied.ok().map(|_| pull)
     }
 
+    /// Completes `pull`, and gets all objects that its token allows.
+    async fn whole_offer(
+        &self,
+        pull: &mut Pull,
+        secrets: &[Secret],
+        is_accepted: bool,
+    ) -> Result<Offer, NodeError> {
+        if pull.scope == Scope::Tokens {
+            let offer = self.objects(pull).await?;
+            if offer.scope == Scope::Tokens {
+                return Ok(offer);
+            }
+        }
+        let (state, mut secrets) = (self.raft.shared_state(), secrets.to_vec());
+        // An independent datacenter keeps its secrets to itself.
+        if state.acls().is_copy() || is_accepted {
+            secrets.extend(state.acls().global_secrets());
+            // It works here before the first copy, and must not depend on the primary afterwards.
+            secrets.extend(self.guard.config.initial_management.clone());
+        }
+        drop(state);
+        pull.secrets = secrets.into();
+        self.objects(pull).await
+    }
+
     /// Completes `pull`, and stores its result unless that is held. Returns the granted scope.
     async fn copy(
         &self,
         pull: &mut Pull,
-        mut secrets: Vec<Secret>,
+        secrets: &[Secret],
         accepted: Option<ClusterId>,
     ) -> Result<Scope, NodeError> {
-        let mut offer = None;
-        if pull.scope == Scope::Tokens {
-            offer = Some(self.pull(pull).await?).filter(|it| it.scope == Scope::Tokens);
-        }
-        let offer = if let Some(offer) = offer {
-            offer
-        } else {
-            let state = self.raft.shared_state();
-            // An independent datacenter keeps its secrets to itself.
-            if state.acls().is_copy() || accepted.is_some() {
-                secrets.extend(state.acls().global_secrets());
-                // It works here before the first copy, and must not depend on the primary afterwards.
-                secrets.extend(self.guard.config.initial_management.clone());
+        loop {
+            let offer = self.whole_offer(pull, secrets, accepted.is_some()).await?;
+            let (cluster, scope, index) = (offer.cluster, offer.scope, offer.index);
+            let known = Some(offer.fingerprint);
+            let _turn = self.turn.lock().await;
+            let plan = self.plan(offer, true).await?;
+            if !plan.needs_consent() || accepted == Some(cluster) {
+                self.follow(cluster, index, plan).await?;
+            } else if !self.hold_back(cluster, plan).await? {
+                // The cluster is the source now, and may be asked for more.
+                continue;
             }
-            drop(state);
-            pull.secrets = secrets.into();
-            self.pull(pull).await?
-        };
-        pull.known = Some(offer.fingerprint);
-        let (cluster, scope, index) = (offer.cluster, offer.scope, offer.index);
-        let plan = self.plan(offer, true).await?;
-        let (is_new_source, count) = (plan.is_new_source, plan.lost);
-        let is_held = plan.needs_consent() && accepted != Some(cluster);
-        lock(&self.progress).status.held = is_held.then_some((cluster, count));
-        if !is_held {
-            self.store(plan).await?;
-            if is_new_source {
-                info!(target: "agent.acl", %cluster, count, "ACLs are now copied from the primary");
-            }
-            let mut progress = lock(&self.progress);
-            progress.status.index = index;
-            progress.status.last_success_ms = Some(self.guard.now_ms());
+            pull.known = known;
+            return Ok(scope);
         }
-        Ok(scope)
+    }
+
+    async fn follow(&self, cluster: ClusterId, index: u64, plan: Plan) -> Result<(), NodeError> {
+        let (is_new_source, count) = (plan.is_new_source, plan.lost.len());
+        self.store(plan).await?;
+        if is_new_source {
+            info!(target: "agent.acl", %cluster, count, "ACLs are now copied from the primary");
+        }
+        let mut progress = lock(&self.progress);
+        (progress.status.held, progress.doubted) = (None, None);
+        progress.status.index = index;
+        progress.status.last_success_ms = Some(self.guard.now_ms());
+        Ok(())
+    }
+
+    /// Handles a new cluster that would take something away. What it once had, it has changed on
+    /// purpose. Returns whether more is at stake; otherwise the cluster becomes the source.
+    async fn hold_back(&self, cluster: ClusterId, plan: Plan) -> Result<bool, NodeError> {
+        let source = self.raft.shared_state().acls().source();
+        let mut doubted = plan.lost.clone();
+        // An independent datacenter may have created more since the last round.
+        if let (Some(_), Some((of, before))) = (source, &lock(&self.progress).doubted)
+            && *of == cluster
+        {
+            doubted.retain(|it| before.contains(it));
+        }
+        if doubted.is_empty() || self.has_inherited(cluster, &plan.lost_digests).await? {
+            let index = self.status().index;
+            self.follow(cluster, index, plan.into_adoption()).await?;
+            return Ok(false);
+        }
+        lock(&self.progress).status.held = Some((cluster, doubted.len()));
+        if let Some(source) = source {
+            let revocations = plan.into_revocations(source, &doubted);
+            lock(&self.progress).doubted = Some((cluster, doubted));
+            self.store(revocations).await?;
+        }
+        Ok(true)
+    }
+
+    async fn has_inherited(&self, cluster: ClusterId, digests: &[u64]) -> Result<bool, NodeError> {
+        // It is asked even about nothing, because only a former secondary says yes.
+        let parts = digests.chunks(DIGESTS_MAX).map(<[u64]>::to_vec);
+        let parts: Vec<Vec<u64>> = parts.chain([Vec::new()]).collect();
+        for part in parts {
+            let call = call::has_inherited(cluster, part);
+            if !self.takes_questions() || !self.ask(ApiCaller::default(), call).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// What the copy lacks because of the replication token.
@@ -522,12 +715,16 @@ impl Replica {
         let changes = plan.into_changes();
         let has_changes = !changes.is_empty();
         for change in changes {
-            match self.writes.write(&change.into()).await {
-                Response::Written(_) => {}
-                Response::Failed(error) => return Err(error),
-                _ => return Err(NodeError::NoLeader),
-            }
+            self.write(change).await?;
         }
         Ok(has_changes)
+    }
+
+    async fn write(&self, change: Change) -> Result<(), NodeError> {
+        match self.writes.write(&change.into()).await {
+            Response::Written(_) => Ok(()),
+            Response::Failed(error) => Err(error),
+            _ => Err(NodeError::NoLeader),
+        }
     }
 }

@@ -13,7 +13,7 @@ use crate::agent::protocol::call::Call;
 use crate::api::enrolment::Operation;
 use crate::api::{Consistency, Edit, Replication, Select, query};
 use crate::http::{PeerName, Read, plain_http, route_of, routes};
-use crate::state::acl::{Change, Lookup, Pull, Scope};
+use crate::state::acl::{Change, Lookup, Pull, Question, Scope};
 use crate::state::{Command, KvVerb, NodeRecord, Query, Removal, RestoreStep, SessionsOf};
 use crate::types::{NodeId, RaftId};
 
@@ -437,14 +437,20 @@ async fn pull_gets_only_what_its_token_allows() {
         (reader.as_str(), true, false),
         (ROOT, true, true),
     ] {
-        let pull = Request::PullAcls(Pull {
+        let pull = Pull {
             scope: Scope::Tokens,
             token: Some(token.into()),
             ..Pull::default()
-        });
-        let text = cluster.call(&ApiCaller::default(), pull).await;
-        assert_eq!(text.contains("global-read-only"), has_policies, "{text}");
-        assert_eq!(text.contains("Initial Management"), has_tokens, "{text}");
+        };
+        let mut comparison = crate::state::acl::Comparison::default();
+        comparison.pull = pull.clone();
+        let question = Box::new(Question::Differences(comparison));
+        for request in [Request::PullAcls(pull), Request::AskPrimary(question)] {
+            assert!(request.is_bulk(), "no probe may wait behind it");
+            let text = cluster.call(&ApiCaller::default(), request).await;
+            assert_eq!(text.contains("global-read-only"), has_policies, "{text}");
+            assert_eq!(text.contains("Initial Management"), has_tokens, "{text}");
+        }
     }
 }
 
