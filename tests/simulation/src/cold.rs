@@ -13,11 +13,11 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use rand::RngExt as _;
 
+use crate::cloud;
 use crate::computer::{Computer, Role};
 use crate::oracle::alive;
 use crate::story;
 use crate::world::World;
-use crate::{cloud, coverage};
 
 /// The label of the one cluster that all servers should form.
 const FAMILY: char = 'x';
@@ -27,9 +27,6 @@ const START_MS: u64 = 20_000;
 const LATE_MS: u64 = 15_000;
 /// How soon there must be a leader once there are enough servers, in milliseconds.
 const LED_MS: u64 = 5_000;
-/// The same after several aborted proposals. This is a known weakness of the agent: a proposer whose
-/// source lists fewer servers than its peers' sources do is refused again and again.
-const LED_AFTER_ABORTS_MS: u64 = 10_000;
 /// How soon all servers must have joined once all are running and listed, in milliseconds.
 const JOINED_MS: u64 = 30_000;
 /// The interval between checks, in milliseconds.
@@ -143,17 +140,11 @@ impl Cold {
             return;
         }
         let waits = self.enough_since.map_or(0, |since| self.world.now - since);
-        let aborts = coverage::counts().get("bootstrap attempt aborted").copied();
-        let limit_ms = if aborts > Some(2) {
-            LED_AFTER_ABORTS_MS
-        } else {
-            LED_MS
-        };
         if self.world.computers.iter().any(knows_leader) {
             self.led_ms = Some(waits);
-        } else if waits > limit_ms {
+        } else if waits > LED_MS {
             let failure =
-                format!("no leader {limit_ms} ms after enough servers could know each other");
+                format!("no leader {LED_MS} ms after enough servers could know each other");
             self.world.explain(&failure);
         }
     }

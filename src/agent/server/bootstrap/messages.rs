@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::autopilot::QuorumLost;
-use crate::bootstrap::Waiting;
+use crate::bootstrap::{Aborted, Waiting};
 use crate::types::{ClusterId, Member, MemberStatus, Reason};
 use crate::why::Said;
 
@@ -13,6 +13,19 @@ pub(super) fn waiting(waiting: &Waiting) -> Said {
         reason: waiting.reason(),
         line: waiting.to_string(),
         missing: waiting.missing(),
+    }
+}
+
+/// Builds the status message for the time between an aborted proposal and the next one.
+pub(super) fn aborted(why: &Aborted) -> Said {
+    let reason = match why {
+        Aborted::TooFew { .. } => Reason::WaitingUnknownPeers,
+        _ => Reason::FoundingInProgress,
+    };
+    Said {
+        reason,
+        line: format!("the last bootstrap attempt was aborted, and will be repeated: {why}"),
+        missing: Vec::new(),
     }
 }
 

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Mutex, Notify, OwnedMutexGuard, watch};
+use tokio::time::timeout_at;
 use tracing::{debug, info, warn};
 
 use crate::agent::common::{End, chain, publish};
@@ -225,7 +226,13 @@ impl BootstrapDriver {
             Decision::Write { ledger, change } => self.record(ledger, change).await?,
             Decision::Initialize(proposal) => self.initialize(&proposal).await?,
             Decision::Ask(questions) => self.ask(questions).await,
-            Decision::Propose(draft) => self.propose(draft, failures).await?,
+            Decision::Propose(draft) => match failures.backoff(&draft) {
+                // The loop keeps running, so that the other servers keep hearing from this one.
+                Some((until, said)) => {
+                    let _woken_or_over = timeout_at(until, self.wait(said, events)).await;
+                }
+                None => self.propose(draft, failures).await?,
+            },
             Decision::Wipe(cluster) => self.wipe(cluster).await,
             Decision::Join(cluster) => {
                 let gossip = &self.deps.gossip;

@@ -1,20 +1,22 @@
 //! The proposer's side of one bootstrap round.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use rand::RngExt as _;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
-use super::{ASK_DEADLINE, BootstrapDriver, BootstrapError};
+use super::{ASK_DEADLINE, BootstrapDriver, BootstrapError, messages};
 use crate::agent::common::join_with;
 use crate::agent::protocol::call;
 use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
 use crate::raft::Peer;
 use crate::rpc::Pool;
 use crate::types::{ClusterId, RaftId};
+use crate::why::Said;
 
 /// Timeout for one attempt to bootstrap a cluster on fast disks. It allows for a hundred round trips.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
@@ -32,6 +34,23 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Failures {
     all: u32,
     timeouts: u32,
+    /// The servers that the failed proposals have asked.
+    asked: BTreeSet<RaftId>,
+    /// When the backoff ends, and the status to report until then.
+    backoff: Option<(Instant, Said)>,
+}
+
+impl Failures {
+    /// The backoff that `draft` has to wait for. A server that was never asked ends the backoff,
+    /// because it may be the one that was missing.
+    pub(super) fn backoff(&mut self, draft: &Draft) -> Option<(Instant, Said)> {
+        let known = self.asked.len();
+        self.asked.extend(draft.ask.iter().map(|it| it.raft_id));
+        if self.asked.len() > known {
+            (self.all, self.backoff) = (0, None);
+        }
+        self.backoff.clone().filter(|it| Instant::now() < it.0)
+    }
 }
 
 impl BootstrapDriver {
@@ -70,7 +89,7 @@ impl BootstrapDriver {
             .saturating_mul(2_u32.saturating_pow(failures.all))
             .min(BACKOFF_MAX);
         let pause = rand::rng().random_range(Duration::ZERO..=most);
-        sleep(pause).await;
+        failures.backoff = Some((Instant::now() + pause, self.said()));
         Ok(())
     }
 
@@ -90,10 +109,7 @@ impl BootstrapDriver {
             }
             match timeout_at(until, answers.next()).await {
                 Ok(Some(Some(answer))) => {
-                    let (from, standing) = (answer.from, Some(answer.standing));
-                    self.deps
-                        .peers
-                        .table(|table, now| table.note_standing(from, standing, now));
+                    self.note_standing(&answer);
                     tally.hear(&answer);
                 }
                 Ok(Some(None)) => {}
@@ -123,6 +139,7 @@ impl BootstrapDriver {
                 self.write(&mut ledger_store, ledger).await?;
                 drop(ledger_store);
                 warn!(target: "agent.server", reason = %why, "bootstrap attempt aborted");
+                self.publish_status(messages::aborted(&why));
                 self.broadcast_abort(tally).await;
                 Ok(Some(false))
             }
@@ -138,7 +155,17 @@ impl BootstrapDriver {
             .asked()
             .iter()
             .map(|server| send(&self.deps.pool, server, message.clone(), ASK_DEADLINE));
-        futures_util::future::join_all(told).await;
+        // Without these answers, the servers would still count as bound to the proposal.
+        for answer in futures_util::future::join_all(told).await.iter().flatten() {
+            self.note_standing(answer);
+        }
+    }
+
+    fn note_standing(&self, answer: &Answer) {
+        let (from, standing) = (answer.from, Some(answer.standing));
+        self.deps
+            .peers
+            .table(|table, now| table.note_standing(from, standing, now));
     }
 }
 
