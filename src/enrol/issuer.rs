@@ -30,7 +30,7 @@ use crate::state::enrolment::{
 };
 use crate::state::{Applied, Command, EnrolmentCommand, SERF_HEALTH};
 use crate::tls::{self, Channel, NodeCertificate, Tls, sha256};
-use crate::types::{Announcement, ClusterId, Health, MemberStatus, NodeId, NodeName};
+use crate::types::{Announcement, ClusterId, ErrorKind, Health, MemberStatus, NodeId, NodeName};
 
 /// Maximum number of open enrolments. Each may hold 64 KiB.
 const CONNECTIONS_MAX: usize = 512;
@@ -100,7 +100,10 @@ impl From<NodeError> for Denial {
         if error.is_refusal() {
             return refused(error.to_string());
         }
-        Failure::Unavailable(error.to_string()).into()
+        Self {
+            lacks_quorum: matches!(error.kind(), ErrorKind::NoLeader | ErrorKind::Other),
+            ..Failure::Unavailable(error.to_string()).into()
+        }
     }
 }
 
@@ -239,6 +242,7 @@ impl Issuer {
             failure,
             detail,
             other_name,
+            lacks_quorum,
         } = match self.enrol(server, request, challenge, caller).await {
             Ok(grant) => return Response::Granted(Box::new(grant)),
             Err(denial) => denial,
@@ -253,6 +257,7 @@ impl Issuer {
         match (failure, other_name.filter(|_| caller.generation.is_some())) {
             (Failure::Refused(reason), Some(name)) => Response::OtherName(name, reason),
             (Failure::Refused(reason), None) => Response::Refused(reason),
+            (Failure::Unavailable(_), _) if lacks_quorum => Response::NoLeader,
             (Failure::Unavailable(reason), _) => Response::Unavailable(reason),
         }
     }

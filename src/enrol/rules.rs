@@ -30,6 +30,8 @@ pub(super) struct Denial {
     pub(super) detail: String,
     /// A name under which a rule would admit the joiner.
     pub(super) other_name: Option<NodeName>,
+    /// Whether the proof was not the problem: the servers could not commit the enrolment.
+    pub(super) lacks_quorum: bool,
 }
 
 impl From<Failure> for Denial {
@@ -38,6 +40,7 @@ impl From<Failure> for Denial {
             failure,
             detail: String::new(),
             other_name: None,
+            lacks_quorum: false,
         }
     }
 }

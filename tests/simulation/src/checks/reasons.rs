@@ -45,11 +45,13 @@ const fn causes(reason: Reason) -> (&'static [Fault], &'static [Fault]) {
             (&[PartialList], &[])
         }
         Reason::Throttled => (&[Throttling], &[]),
-        Reason::PeersUnreachable | Reason::NoServers => (&[Network, PartialList], &[Down]),
+        Reason::PeersUnreachable => (&[Network, PartialList], &[Down]),
+        // A client stays with its lost servers until it has found their successor.
+        Reason::NoServers => (&[Network, PartialList, OtherCluster], &[Down]),
         Reason::Looking => (&[Network, Throttling], &[Down]),
         Reason::PortUnreached => (&[Network], &[Down]),
         // Servers also refuse a client whose certificate they cannot verify.
-        Reason::ServersSilent => (&[Network, Clock], &[Down, Clock]),
+        Reason::ServersSilent => (&[Network, Clock, OtherCluster], &[Down, Clock]),
         Reason::WaitingForServers | Reason::WaitingUnknownPeers | Reason::WaitingForProposer => (
             &[Network, PartialList, Throttling],
             &[Network, Down, PartialList, Throttling],
@@ -167,14 +169,7 @@ impl Reasons {
                 .filter_map(|fault| self.last.get(&(at, *fault)));
             times.any(|last| *last >= began)
         };
-        // A known fault of the agent: an enrolment whose write finds no quorum has the code
-        // `discovery-failed`, although its text names the true cause.
-        let lacks_quorum = report.line().contains("no quorum confirmed the write");
-        let (own, of_servers) = causes(if lacks_quorum {
-            Reason::NoLeader
-        } else {
-            report.said.reason
-        });
+        let (own, of_servers) = causes(report.said.reason);
         let mut servers = view.computers.iter().filter(|(_, it)| it.is_server());
         let fits = had(at, own) || servers.any(|(server, _)| had(*server, of_servers));
         Check::ReasonFitsAFault.that(fits, || {

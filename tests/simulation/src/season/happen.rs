@@ -361,6 +361,9 @@ impl Season {
             let ip = self.world.new_ip();
             self.world.computers[at].ip = ip;
             self.world.update_views();
+            // Its old address does not answer, so it is refused until that has failed (ADR 11).
+            let family = self.world.computers[at].role.family;
+            self.world.family(family).reasons.name_changed_hands(at);
         }
         let until = self.in_ms(100, 8_000);
         self.later.push((until, Later::Start(at)));
