@@ -38,6 +38,7 @@ counted! {
         CutOffServerRefuses,
         WriteHasItsEffect,
         WriteIsAppliedOnce,
+        WriteWaitsForTheDisk,
         CompareAndSet,
         Transaction,
         // Locks and sessions.

@@ -15,6 +15,9 @@ const AFTER_BACKUP_MS: u64 = 3_000;
 const SYNC_MS: u64 = 130_000;
 /// How far a healthy follower may be behind its leader, in milliseconds.
 const LAG_MS: u64 = 1_000;
+/// How long clients that are not held need to follow a successor, in milliseconds: a little more than
+/// the `retry_interval` of a season.
+const FOLLOW_MS: u64 = 12_000;
 /// A key that is written after the backup.
 const LATER: &str = "/v1/kv/app/after-the-backup";
 
@@ -45,6 +48,7 @@ pub fn recover_from_backup(run: &mut impl Run, family: char) -> Option<()> {
         |it| new.iter().all(|at| it.computers[*at].is_ready()),
     )?;
     run.request(family, "PUT /v1/snapshot", backup)?;
+    run.pass(FOLLOW_MS);
     let new_id = run.world().computers[new[0]].cluster();
     for client in clients.iter().map(|at| &run.world().computers[*at]) {
         Check::HeldClientsWait.that(client.cluster() != new_id, || client.role.name.clone());

@@ -9,7 +9,10 @@ use crate::checks::Check;
 
 /// How soon all clients must have a new CA, in milliseconds. It covers the longest backoff.
 const LEARN_MS: u64 = 90_000;
-/// How often the operator tries a change of the keyring before waiting for the faults to end.
+/// How soon a client that a change of the gossip key has skipped must have the key, in milliseconds.
+const CATCH_UP_MS: u64 = 3_000;
+/// How often the operator tries a change of the keyring while the faults go on. A member that has
+/// just gone holds one up if its enrolment has passed to a new name.
 const KEYRING_TRIES: usize = 3;
 
 /// Rotates the secret file. Each step is finished in all datacenters before the next.
@@ -108,15 +111,13 @@ fn await_clients(run: &mut impl Run, family: char) -> Option<()> {
 
 fn change_gossip_key(run: &mut impl Run, family: char, key: &str) -> Option<()> {
     run.world().tell("the gossip key changes");
-    // A change starts only if every live member answers, so faults can keep it from succeeding.
     let mut is_done = false;
     for _ in 0..KEYRING_TRIES {
         is_done = is_done || try_keyring(run, family, key)?;
     }
     run.calm()?;
-    for _ in 0..KEYRING_TRIES {
-        is_done = is_done || try_keyring(run, family, key)? && run.calm().is_some();
-    }
+    let world = run.world_mut();
+    world.run_until(world.now + CATCH_UP_MS);
     let rings = run.request(family, "GET /v1/operator/keyring", "")?.json();
     let primary = rings[0]["PrimaryKeys"].as_object()?;
     Check::NewGossipKeyIsInUse.that(is_done && primary.keys().eq([key]), || rings.to_string());

@@ -75,7 +75,7 @@ impl Season {
         let token = self
             .request(FAMILY, "PUT /v1/acl/token", token.to_string())?
             .json();
-        let token = token["SecretID"].as_str()?;
+        let (token, issued) = (token["SecretID"].as_str()?, self.world.now);
         let check = json!({"TTL": "1s", "DeregisterCriticalServiceAfter": "1m"});
         let service = json!({"Name": "job", "ID": "critical", "Check": check});
         self.act(host, |agent| async move {
@@ -98,7 +98,8 @@ impl Season {
             "too late".to_owned()
         });
 
-        self.pass(created + MINUTE_MS + 1_000 - self.world.now);
+        // So soon that the leader has not deleted the token yet.
+        self.pass(issued + MINUTE_MS + 100 - self.world.now);
         let ended = (token.to_owned(), self.world.now);
         self.world
             .family(FAMILY)
@@ -110,7 +111,7 @@ impl Season {
         Check::EndedTokenIsRefused.that(refused.status == 403, || {
             format!("it has expired: {refused}")
         });
-        self.pass(5_000);
+        self.pass(created + MINUTE_MS + 6_000 - self.world.now);
         let listed = self.request(FAMILY, list, "")?;
         Check::CriticalServiceIsRemoved
             .that(!listed.contains("critical"), || "too late".to_owned());

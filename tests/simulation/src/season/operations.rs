@@ -138,6 +138,16 @@ impl Season {
             })?;
             self.pass_until(since + 1_000);
         }
+        for _ in 0..2 {
+            // The second write begins in the middle of a sync that is too early to hold it.
+            self.pass(ms / 2);
+            let began = self.world.now;
+            self.request(FAMILY, "PUT /v1/kv/app/slow", "")?;
+            let took = self.world.now - began;
+            Check::WriteWaitsForTheDisk.that(took >= ms, || {
+                format!("a write took {took} ms, and a sync {ms} ms")
+            });
+        }
         self.expect_write(WRITE_MS + 4 * ms, "the disks became slow")?;
         let leader = self.world.leader(FAMILY)?;
         self.world.computers[leader].kill();

@@ -186,7 +186,7 @@ impl Contender {
         match rand::random_range(0..6) {
             0 => return None,
             1 | 2 => {
-                self.destroy().await?;
+                self.destroy_while_watched().await?;
                 let entry = self.entry().await?;
                 let is_free = entry["Session"] != self.session.to_string();
                 let is_deleted = entry.is_null() || entry["CreateIndex"] != self.update(|_| {})?;
@@ -256,6 +256,29 @@ impl Contender {
             Event::LockTakenOver.count();
         }
         Some(own.token.map_or(0, |(created, _)| created))
+    }
+
+    /// Destroys the holder's session, which must wake whoever waits for the lock.
+    async fn destroy_while_watched(&self) -> Option<()> {
+        let (round, read) = (&self.round, format!("GET /v1/kv/{}", self.key));
+        let before = round.send(&read, "").await?;
+        let is_held = before.json()[0]["Session"] == self.session.to_string();
+        let wait = format!("{read}?index={}&wait=3s", before.index);
+        let waiting = async {
+            if is_held {
+                round.send(&wait, "").await;
+            }
+            story::now()
+        };
+        let destroying = async { (self.destroy().await, story::now()) };
+        let (woken, (destroyed, at)) = tokio::join!(waiting, destroying);
+        round.expect(
+            When::Quiet,
+            Check::WatcherLearns,
+            woken <= at + FRESH_MS,
+            || format!("{wait} ended at {woken} ms, and the holder's session at {at} ms"),
+        );
+        destroyed
     }
 
     /// Destroys the session. Afterwards it must be of no use, and a query bound to it must be gone.
