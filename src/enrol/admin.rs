@@ -59,9 +59,7 @@ impl Issuer {
             }
             Operation::Forget(name) => Change::Forget(name.clone()),
             Operation::DeleteToken(id) => {
-                let digest = tokens()
-                    .map(|(digest, _)| *digest)
-                    .find(|it| id_of(it) == *id);
+                let digest = tokens().map(|it| *it.0).find(|it| id_of(it) == *id);
                 Change::DeleteToken(digest.ok_or_else(|| invalid("no join token has this id"))?)
             }
             Operation::CreateToken {

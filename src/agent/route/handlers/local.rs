@@ -223,10 +223,9 @@ impl Local {
             Request::Removal(raft_id) => self.removal(*raft_id),
             Request::Autopilot => self.autopilot(),
             Request::SaveSnapshot(consistency) => Box::pin(self.save_snapshot(*consistency)).await,
-            Request::SnapshotChunk(id) => {
-                let chunk = Box::pin(self.snapshots.next(*id)).await;
-                chunk.map_or_else(Response::Failed, Response::SnapshotChunk)
-            }
+            Request::SnapshotChunk(id) => Box::pin(self.snapshots.next(*id))
+                .await
+                .map_or_else(Response::Failed, Response::SnapshotChunk),
             Request::RenewSession(id) => Box::pin(self.renew(*id)).await,
             Request::TransferLeader(to) => {
                 Box::pin(voters::transfer(&self.raft, to.as_deref())).await
