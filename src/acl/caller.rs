@@ -47,12 +47,17 @@ pub(crate) struct ApiCaller {
     #[serde(skip)]
     pub(crate) setting: TokenSetting,
     /// Whether a server asks on its own behalf. It may read the status of the other servers. The
-    /// receiver believes this only of a peer that may also send raft messages.
+    /// receiver believes this only of a peer that may also send raft messages, or for a
+    /// [`Pass`](super::Pass) of one that has a server's certificate.
     pub(crate) is_server: bool,
     /// The datacenter that the request is for, unless it is the own one. It travels as a prefix of
     /// its own, so whatever is keyed by the encoded caller must add it.
     #[serde(skip)]
     pub(crate) datacenter: Option<Arc<str>>,
+    /// Whether a server that cannot reach that datacenter has passed the request on. It is not
+    /// passed on again.
+    #[serde(skip)]
+    pub(crate) is_detour: bool,
 }
 
 impl ApiCaller {

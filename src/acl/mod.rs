@@ -14,6 +14,7 @@ mod authorizer;
 mod caller;
 mod node_rights;
 mod object;
+mod pass;
 mod rule;
 pub(crate) mod template;
 #[cfg(test)]
@@ -26,6 +27,7 @@ pub(crate) use object::{
     ANONYMOUS_ID, AuthMethod, BindingRule, Body, Identity, Kind, Link, Links, MANAGEMENT_ID,
     Object, Policy, Role, Token,
 };
+pub(crate) use pass::{Pass, Realm};
 pub(crate) use rule::{Level, Resource, Rule};
 
 use crate::types::ErrorKind;

@@ -65,6 +65,11 @@ impl Predecessors {
         self.0.get(&cluster).copied()
     }
 
+    /// A predecessor whose clients may not follow yet.
+    pub(crate) fn held(&self) -> Option<ClusterId> {
+        self.0.iter().find(|(_, follow)| !**follow).map(|it| *it.0)
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }

@@ -36,6 +36,8 @@ pub(super) struct Inbound<S> {
     shared: Arc<Shared<S>>,
     remote: Arc<Remote>,
     may_be_server: bool,
+    /// See [`Dispatch::dispatch`].
+    is_certified: bool,
     /// Set if the peer has shown a node certificate.
     node: Option<NodePeer>,
     running: JoinSet<Done>,
@@ -54,12 +56,14 @@ impl<S: Dispatch> Inbound<S> {
         shared: Arc<Shared<S>>,
         remote: Arc<Remote>,
         may_be_server: bool,
+        is_certified: bool,
         node: Option<NodePeer>,
     ) -> Self {
         Self {
             shared,
             remote,
             may_be_server,
+            is_certified,
             node,
             running: JoinSet::new(),
             cancellable: HashMap::new(),
@@ -206,7 +210,7 @@ impl<S: Dispatch> Inbound<S> {
             mut reply,
             runtime,
             is_cancellable,
-        } = Arc::clone(&self.shared.service).dispatch(caller, is_node, payload);
+        } = Arc::clone(&self.shared.service).dispatch(caller, self.is_certified, is_node, payload);
         if is_cancellable {
             let (work, handle) = abortable(reply);
             self.cancellable.insert(id, handle);

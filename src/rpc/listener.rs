@@ -30,8 +30,14 @@ pub(crate) trait Enrolments: std::fmt::Debug + Send + Sync {
 
 /// A connection after its handshake.
 enum Opened {
-    /// The flag says whether the connection is plaintext.
-    Agent(Accepted, Option<tls::NodePeer>, Arc<Remote>, bool),
+    Agent {
+        accepted: Accepted,
+        node: Option<tls::NodePeer>,
+        remote: Arc<Remote>,
+        is_plain: bool,
+        /// See [`Dispatch::dispatch`].
+        is_certified: bool,
+    },
     Enrolment(Channel),
     /// The peer is in another cluster. `Identity::admit` has counted and logged that.
     Foreign,
@@ -229,8 +235,23 @@ impl<S: Dispatch> Shared<S> {
             return;
         };
         match handshake.unwrap_or(Err(HelloError::Slow)) {
-            Ok((Opened::Agent(accepted, node, remote, is_plain), _slot)) => {
-                let inbound = Inbound::new(Arc::clone(&self), remote, accepted.may_be_server, node);
+            Ok((
+                Opened::Agent {
+                    accepted,
+                    node,
+                    remote,
+                    is_plain,
+                    is_certified,
+                },
+                _slot,
+            )) => {
+                let inbound = Inbound::new(
+                    Arc::clone(&self),
+                    remote,
+                    accepted.may_be_server,
+                    is_certified,
+                    node,
+                );
                 let result = inbound.run(accepted.stream, is_plain).await;
                 let error = result.err().map(tracing::field::display);
                 tracing::debug!(addr = %from, error, "connection ended");
@@ -264,8 +285,8 @@ impl<S: Dispatch> Shared<S> {
     ) -> Result<(Opened, Option<SemaphorePermit<'_>>), HelloError> {
         let opening = hello::first(&mut stream).await?;
         let is_plain = opening != TLS_FIRST_BYTE;
-        let (mut accepted, node) = match self.open(stream, opening).await? {
-            Incoming::Agent(accepted, node) => (accepted, node),
+        let (mut accepted, node, leaf) = match self.open(stream, opening).await? {
+            Incoming::Agent(accepted, node, leaf) => (accepted, node, leaf),
             Incoming::Enrolment(channel) => {
                 let slot = self.slots.take().ok_or(HelloError::Full)?;
                 return Ok((Opened::Enrolment(channel), Some(slot)));
@@ -293,8 +314,14 @@ impl<S: Dispatch> Shared<S> {
             return Err(HelloError::Full);
         }
         hello::answer(stream, &self.identity).await?;
-        let opened = admitted.map_or(Opened::Foreign, |()| {
-            Opened::Agent(accepted, node, Arc::new(remote), is_plain)
+        let tls = self.identity.tls();
+        let is_certified = leaf.is_some_and(|it| tls.certifies(&it, &remote.party.datacenter));
+        let opened = admitted.map_or(Opened::Foreign, |()| Opened::Agent {
+            accepted,
+            node,
+            remote: Arc::new(remote),
+            is_plain,
+            is_certified,
         });
         Ok((opened, slot))
     }
@@ -321,6 +348,6 @@ impl<S: Dispatch> Shared<S> {
             stream,
             may_be_server: tls.lets_plain_be_server(),
         };
-        Ok(Incoming::Agent(accepted, None))
+        Ok(Incoming::Agent(accepted, None, None))
     }
 }

@@ -111,7 +111,16 @@ pub(crate) trait Dispatch: Send + Sync + 'static {
     /// Returns the work for a request. The connection waits meanwhile, so this should do little
     /// more than decode the request. `is_node` says that the caller has shown the certificate of the
     /// enrolled node whose name it gives.
-    fn dispatch(self: Arc<Self>, caller: Caller, is_node: bool, payload: Bytes) -> Work;
+    ///
+    /// `is_certified` says that the caller has the certificate of a server of the datacenter that it
+    /// names, which may be another one.
+    fn dispatch(
+        self: Arc<Self>,
+        caller: Caller,
+        is_certified: bool,
+        is_node: bool,
+        payload: Bytes,
+    ) -> Work;
 
     /// The names and addresses of the servers, for which the port keeps room. Asked only when a
     /// limit is reached.
@@ -121,7 +130,13 @@ pub(crate) trait Dispatch: Send + Sync + 'static {
 }
 
 impl<S: Service> Dispatch for S {
-    fn dispatch(self: Arc<Self>, caller: Caller, _is_node: bool, payload: Bytes) -> Work {
+    fn dispatch(
+        self: Arc<Self>,
+        caller: Caller,
+        _is_certified: bool,
+        _is_node: bool,
+        payload: Bytes,
+    ) -> Work {
         let reply: Reply = Box::pin(async move { self.call(caller, payload).await });
         reply.into()
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::verify_server_name;
-use rustls::pki_types::{ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{Acceptor, ParsedCertificate};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
@@ -43,8 +43,8 @@ pub struct Accepted {
 /// An accepted connection on the server port.
 #[derive(Debug)]
 pub(crate) enum Incoming {
-    /// An agent, which may have shown a node certificate.
-    Agent(Accepted, Option<NodePeer>),
+    /// An agent, which may have shown a node certificate, or else one of the operator's CA.
+    Agent(Accepted, Option<NodePeer>, Option<CertificateDer<'static>>),
     /// Somebody who wants to enrol. The connection must be used for nothing else.
     Enrolment(Channel),
 }
@@ -76,11 +76,7 @@ impl Tls {
         let Some(mut config) = material.client.clone() else {
             return Ok(stream);
         };
-        let own = self.server_name();
-        let name = match (datacenter, own.splitn(3, '.').nth(2)) {
-            (Some(datacenter), Some(domain)) => format!("server.{datacenter}.{domain}"),
-            _ => own.clone(),
-        };
+        let name = self.server_name_in(datacenter);
         let name = ServerName::try_from(name).map_err(|_invalid| {
             Fault::Handshake("the datacenter and domain make no host name".to_owned())
         })?;
@@ -100,7 +96,7 @@ impl Tls {
     /// The handshake failed. The peer has been sent the reason and given time to read it.
     pub async fn accept(&self, stream: Stream) -> Result<Accepted, Fault> {
         match self.accept_any(stream).await? {
-            Incoming::Agent(accepted, None) => Ok(accepted),
+            Incoming::Agent(accepted, None, _) => Ok(accepted),
             _ => Err(Fault::Handshake(
                 "nodes are served only on the server port".to_owned(),
             )),
@@ -132,11 +128,17 @@ impl Tls {
             })),
             Ok(encrypted) => {
                 let node = material.node(&encrypted);
+                let chain = encrypted
+                    .get_ref()
+                    .1
+                    .peer_certificates()
+                    .filter(|_| node.is_none());
+                let leaf = chain.and_then(<[_]>::first).cloned();
                 let accepted = Accepted {
-                    may_be_server: node.is_none() && material.may_act_as_server(&encrypted),
+                    may_be_server: node.is_none() && material.may_act_as_server(leaf.as_ref()),
                     stream: Box::new(encrypted),
                 };
-                Ok(Incoming::Agent(accepted, node))
+                Ok(Incoming::Agent(accepted, node, leaf))
             }
             Err((error, mut stream)) => {
                 linger(&mut stream).await;
@@ -151,6 +153,22 @@ impl Tls {
         let name = material.server_name.as_ref();
         name.map(|name| name.to_str().into_owned())
             .unwrap_or_default()
+    }
+
+    /// Like [`Self::server_name`], for another datacenter if one is given.
+    fn server_name_in(&self, datacenter: Option<&Datacenter>) -> String {
+        let own = self.server_name();
+        match (datacenter, own.splitn(3, '.').nth(2)) {
+            (Some(datacenter), Some(domain)) => format!("server.{datacenter}.{domain}"),
+            _ => own.clone(),
+        }
+    }
+
+    /// Whether a caller's certificate proves it a server of that datacenter. None does unless this
+    /// agent verifies the names of its callers.
+    pub(crate) fn certifies(&self, leaf: &CertificateDer<'_>, datacenter: &Datacenter) -> bool {
+        let name = ServerName::try_from(self.server_name_in(Some(datacenter)));
+        !self.lets_plain_be_server() && name.is_ok_and(|name| has_name(leaf, &name))
     }
 
     /// Whether a peer that connects in plaintext may act as a Raft server.
@@ -170,18 +188,14 @@ impl Material {
             .then(|| NodePeer::new(Arc::clone(registry), leaf))
     }
 
-    fn may_act_as_server(&self, stream: &TlsStream<Stream>) -> bool {
-        if !self.verifies_peer_name {
-            return true;
-        }
-        let (_, session) = stream.get_ref();
-        let leaf = session.peer_certificates().and_then(<[_]>::first);
-        let is_for = |name: &ServerName<'_>| {
-            let parsed = leaf.and_then(|leaf| ParsedCertificate::try_from(leaf).ok());
-            parsed.is_some_and(|parsed| verify_server_name(&parsed, name).is_ok())
-        };
-        self.server_name.as_ref().is_some_and(is_for)
+    fn may_act_as_server(&self, leaf: Option<&CertificateDer<'_>>) -> bool {
+        let both = leaf.zip(self.server_name.as_ref());
+        !self.verifies_peer_name || both.is_some_and(|(leaf, name)| has_name(leaf, name))
     }
+}
+
+fn has_name(leaf: &CertificateDer<'_>, name: &ServerName<'_>) -> bool {
+    ParsedCertificate::try_from(leaf).is_ok_and(|parsed| verify_server_name(&parsed, name).is_ok())
 }
 
 /// Sends an alert to a peer that connected in plaintext, to signal that TLS is required.

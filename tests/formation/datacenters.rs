@@ -182,15 +182,28 @@ async fn certificate_names_the_datacenter_and_without_one_the_gossip_key_admits(
     let tls = |file, dc| flag(&pki.server_of(&world, file, dc));
     let one = server(&world, 1, "dc1", &[&tls("1.hcl", "dc1"), KEYS[0]]);
     let _two = server(&world, 2, "dc2", &[&tls("2.hcl", "dc2"), KEYS[1], &join]);
-    let _posing = server(&world, 3, "dc3", &[&tls("3.hcl", "dc2"), KEYS[0], &join]);
+    let posing = server(&world, 3, "dc3", &[&tls("3.hcl", "dc2"), KEYS[0], &join]);
     let plain = server(&world, 4, "dc4", &[KEYS[0]]);
     let other_key = server(&world, 5, "dc5", &[KEYS[1], &join_wan(&world, 4)]);
     let _same_key = server(&world, 6, "dc6", &[KEYS[0], &join_wan(&world, 4)]);
     one.write("key?dc=dc2", "value").await;
     warns(&one, &["datacenter-refused", "datacenter dc3"]).await;
     lists(&one, json!(["dc1", "dc2"])).await;
+    warns(&posing, &["datacenter-refused", "has no certificate"]).await;
+    lists(&posing, json!(["dc3"])).await;
     warns(&other_key, &["datacenter-refused", "gossip keys differ"]).await;
     lists(&plain, json!(["dc4", "dc6"])).await;
+}
+
+#[tokio::test]
+async fn datacenter_that_denies_by_default_uses_one_without_acls() {
+    let world = World::new();
+    let deny = "-hcl=acl { enabled = true default_policy = \"deny\" }";
+    let closed = server(&world, 1, "dc1", &[deny]);
+    let open = server(&world, 2, "dc2", &[&join_wan(&world, 1)]);
+    closed.write("key?dc=dc2", "value").await;
+    assert_eq!(open.read("key").await.1, "value");
+    assert_eq!(open.put("/v1/kv/key?dc=dc1", "value").await.0, 403);
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::ready;
 
+use crate::acl::Pass;
 use crate::agent::common::members::alive_servers;
 use crate::agent::common::{chain, runtime};
 use crate::agent::membership::cluster_id::Membership;
@@ -55,18 +56,10 @@ impl ServerPort {
     fn start(
         self: Arc<Self>,
         caller: &Caller,
-        mut user: crate::api::ApiCaller,
+        user: crate::api::ApiCaller,
         envelope: Envelope,
     ) -> Result<Reply, Refusal> {
         let party = &caller.remote.party;
-        // Probes name no caller, because servers of every version must understand them.
-        let is_probe = envelope.is_last_hop
-            && !user.is_sent()
-            && matches!(
-                envelope.request,
-                Request::Why | Request::RaftConfiguration { stale: true }
-            );
-        user.is_server = (user.is_server || is_probe) && self.is_server(caller);
         Ok(match envelope.request.bounded() {
             Request::Raft(message) => {
                 self.admit_server(caller)?;
@@ -137,21 +130,24 @@ impl ServerPort {
 
     /// Like [`Self::start`], after checking which datacenter a request comes from and is for.
     ///
-    /// A server of another datacenter may ask for the table, and send what its users could. It never
-    /// counts as a server here, and cannot address a third datacenter.
+    /// A server of another datacenter may ask for the table, send what its users could, and read with
+    /// a [`Pass`]. It cannot address a third datacenter.
     fn start_for(
         self: Arc<Self>,
-        caller: &Caller,
+        (caller, is_certified): (&Caller, bool),
         (target, mut user, mut envelope): (Option<Target>, crate::api::ApiCaller, Envelope),
     ) -> Result<Reply, Refusal> {
         let (from, wan) = (&caller.remote.party.datacenter, self.router.datacenters());
+        let is_proven = is_certified || self.tls.lets_plain_be_server();
         if let (Request::Wan(WanRequest::Hello(hello)), Some(wan)) = (&envelope.request, wan) {
-            let greeting = Response::Greeting(Box::new(wan.greet(hello)));
-            return Ok(reply(ready(Ok(greeting))));
+            let greeting = wan.greet(hello, is_proven && hello.claim.name == *from);
+            return Ok(reply(ready(Ok(Response::Greeting(Box::new(greeting))))));
         }
         let is_own = *from == self.datacenter;
         let Some(target) = target else {
             if is_own {
+                user.is_server =
+                    (user.is_server || is_probe(&user, &envelope)) && self.is_server(caller);
                 return self.start(caller, user, envelope);
             }
             return Err(Refusal::new(format!(
@@ -164,18 +160,38 @@ impl ServerPort {
             let refused = Response::Failed(NodeError::Invalid(text.to_owned()));
             return Ok(reply(ready(Ok(refused))));
         }
-        let admitted = match (target.clusters, wan) {
-            (None, _) if is_own => Ok(()),
+        let refused = match (target.clusters, wan) {
+            (None, _) if is_own => None,
             (Some(clusters), Some(wan)) if target.datacenter == self.datacenter.as_str() => {
-                wan.admit_request(from, clusters)
+                let refused = wan.admit_request(from, clusters, is_proven).err();
+                refused.or_else(|| {
+                    self.lacks_leader(&envelope.request)
+                        .then_some(Response::NotLeader)
+                })
             }
-            _ => Err(format!("a server of {} answers there", self.datacenter)),
+            _ => Some(Response::NotLinked(format!(
+                "a server of {} answers there",
+                self.datacenter
+            ))),
         };
-        if let Err(cause) = admitted {
-            return Ok(reply(ready(Ok(Response::NotLinked(cause)))));
+        if let Some(refused) = refused {
+            return Ok(reply(ready(Ok(refused))));
         }
-        (user.is_server, envelope.is_last_hop) = (false, false);
+        let shows_pass = Pass::is_shown_by(&user) && matches!(envelope.request, Request::Select(_));
+        user.is_server &= shows_pass && is_certified && !is_own;
+        user.is_detour = is_own && envelope.is_last_hop;
+        envelope.is_last_hop = false;
         self.start(caller, user.in_datacenter(&target.datacenter), envelope)
+    }
+
+    /// Whether a change would have to wait here for a leader. Another datacenter should then try the
+    /// next server, because this one may be cut off.
+    fn lacks_leader(&self, request: &Request) -> bool {
+        let needs_leader = matches!(
+            request,
+            Request::Write(_) | Request::Acl(_) | Request::RenewSession(_)
+        );
+        needs_leader && self.raft.contact().leader.is_none()
     }
 
     fn time(&self) -> Response {
@@ -230,7 +246,13 @@ impl ServerPort {
 }
 
 impl Dispatch for ServerPort {
-    fn dispatch(self: Arc<Self>, caller: Caller, is_node: bool, payload: Bytes) -> Work {
+    fn dispatch(
+        self: Arc<Self>,
+        caller: Caller,
+        is_certified: bool,
+        is_node: bool,
+        payload: Bytes,
+    ) -> Work {
         crate::telemetry::series::RPC_REQUEST.count();
         let decoded = protocol::decode_request(&payload).map_err(malformed);
         let started = decoded.and_then(|(target, user, envelope)| {
@@ -243,7 +265,7 @@ impl Dispatch for ServerPort {
                 Request::Select(_) | Request::Read(_) | Request::PullAcls(_)
             );
             Ok(Work {
-                reply: self.start_for(&caller, (target, user, envelope))?,
+                reply: self.start_for((&caller, is_certified), (target, user, envelope))?,
                 runtime,
                 is_cancellable,
             })
@@ -311,6 +333,17 @@ fn forward(
             Err(error) => Response::Failed(error),
         }
     }
+}
+
+/// Whether a request may be another server's probe. Probes name no caller, because servers of every
+/// version must understand them.
+const fn is_probe(user: &crate::api::ApiCaller, envelope: &Envelope) -> bool {
+    envelope.is_last_hop
+        && !user.is_sent()
+        && matches!(
+            envelope.request,
+            Request::Why | Request::RaftConfiguration { stale: true }
+        )
 }
 
 /// Whether a request may take long, or wake together with thousands of others. It then runs away

@@ -35,7 +35,7 @@ pub(crate) const V0_2: Version = (0, 2);
 pub(crate) const V0_3: Version = (0, 3);
 /// Adds requests between datacenters, and what enrolment grants.
 pub(crate) const V0_4: Version = (0, 4);
-/// Adds the deletion of an auth method that spares copied tokens.
+/// Adds passes for enrolled nodes, gossip keys for clients, and replication of differences.
 pub(crate) const V0_5: Version = (0, 5);
 
 /// The first version that understands a request. What it carries may need a later one.
@@ -44,7 +44,7 @@ pub(crate) const fn request_since(request: &Request) -> Version {
         return V0_4;
     }
     match request {
-        Request::Enrolment(Operation::GettingKeys(_)) => V0_5,
+        Request::AskPrimary(_) | Request::Enrolment(Operation::GettingKeys(_)) => V0_5,
         Request::Raft(_)
         | Request::Founding(_)
         | Request::Write(_)
@@ -72,7 +72,6 @@ pub(crate) const fn request_since(request: &Request) -> Version {
         | Request::GossipKeys
         | Request::To(_)
         | Request::Wan(_) => V0_4,
-        Request::AskPrimary(_) => V0_5,
     }
 }
 
@@ -222,10 +221,18 @@ pub(crate) fn has_server_before(version: Version, members: &[Member]) -> bool {
 
 /// Whether the server with this address is known to run at least `version`.
 pub(crate) fn server_runs(version: Version, addr: SocketAddr, members: &[Member]) -> bool {
+    server_at(addr, members).is_some_and(|says| runs(version, says))
+}
+
+/// Whether the server with this address is known to run a version before `version`.
+pub(crate) fn server_lacks(version: Version, addr: SocketAddr, members: &[Member]) -> bool {
+    server_at(addr, members).is_some_and(|says| !runs(version, says))
+}
+
+fn server_at(addr: SocketAddr, members: &[Member]) -> Option<&Announcement> {
     let all = members.iter().map(|member| &*member.says);
     let there = all.filter(|says| says.server().is_some_and(|role| role.rpc_addr == addr));
-    let latest = there.max_by_key(|says| (says.generation, says.version));
-    latest.is_some_and(|says| runs(version, says))
+    there.max_by_key(|says| (says.generation, says.version))
 }
 
 /// Whether an agent announces at least the version `wanted`.

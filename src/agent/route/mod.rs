@@ -390,7 +390,9 @@ impl Router {
     ) -> Result<Bytes, NodeError> {
         // A server of version 0.1 refuses the requests of 0.2 itself.
         let since = upgrade::request_since(request);
-        let lacks = |version| !upgrade::server_runs(version, to, &self.gossip.servers());
+        // Raft can name a leader's address before gossip does. That is no old version, and an old
+        // server would refuse what it cannot decode.
+        let lacks = |version| upgrade::server_lacks(version, to, &self.gossip.servers());
         let is_new = since >= upgrade::V0_3;
         let ignores_callers = (is_new || caller.is_sent()) && lacks(upgrade::V0_3);
         if ignores_callers && caller.needs_acls {
@@ -417,10 +419,6 @@ impl Router {
     ) -> Attempt {
         let payload = match self.encode_for(*to, caller, request, is_last_hop) {
             Ok(payload) => payload,
-            // Raft can name a leader's address before or after gossip does. That is no old version.
-            Err(_) if caller.needs_acls && !self.servers().contains(to) => {
-                return Attempt::Retry(NodeError::NoLeader);
-            }
             Err(error) => return Attempt::Fatal(error),
         };
         // Wait slightly past the deadline. The remote server also retries until the deadline, and

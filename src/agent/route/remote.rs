@@ -2,7 +2,7 @@
 //! server with a table of datacenters can answer.
 //!
 //! A request makes one hop between datacenters. The server that receives it routes it like one of
-//! its own clients.
+//! its own clients. A server that has lost the link goes through another server of its own cluster.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,14 +14,14 @@ use super::{Attempt, PAUSE_MAX, Router, after_failure, classify};
 use crate::agent::common::chain;
 use crate::agent::peers::datacenters::{Datacenters, kind_of};
 use crate::agent::protocol::wan::{Part, Target, WanRequest};
-use crate::agent::protocol::{self, Request, Response};
+use crate::agent::protocol::{self, Request, Response, upgrade};
 use crate::api::wan::{FailedOver, Failover, no_path};
 use crate::api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Select, Selection};
 use crate::peers::datacenters::{Trouble, TroubleKind};
 use crate::rpc::RpcError;
 use crate::state::{Answer, PreparedQuery, Query};
 use crate::telemetry::series;
-use crate::types::{ClusterId, Datacenter};
+use crate::types::{ClusterId, Datacenter, Member};
 
 /// How long a failover waits for one datacenter. One without a leader would hold it for
 /// `rpc_hold_timeout`, and a resolver gives up after five seconds.
@@ -54,7 +54,10 @@ impl Router {
         });
         let (wan, clusters, to, name) = match known {
             Some((wan, clusters, Ok(to), name)) => (wan, clusters, to, name),
-            Some((_, _, Err(cause), _)) => {
+            Some((wan, _, Err(cause), name)) => {
+                if let Some(via) = wan.detour(&name).filter(|_| !caller.is_detour) {
+                    return Box::pin(self.attempt_detour(via, caller, request, deadline)).await;
+                }
                 series::CROSS_DC_FAILED.count();
                 let text = format!("Remote DC has no server currently reachable: {cause}");
                 return Attempt::Fatal(NodeError::Failed(text));
@@ -66,10 +69,14 @@ impl Router {
             clusters: Some(clusters),
         };
         // This is the only place where a caller, and so its token, leaves the datacenter.
-        let sent = ApiCaller {
-            is_server: false,
-            ..local.guard().for_other_datacenter(caller.clone())
+        let takes_pass = || {
+            let is_new = |it: &Member| upgrade::runs(upgrade::V0_5, &it.says);
+            matches!(request, Request::Select(_))
+                && wan.table(|table| table.live_servers(&name).all(is_new))
         };
+        let sent = local
+            .guard()
+            .for_other_datacenter(caller, name.as_str(), takes_pass);
         let payload = match protocol::encode_request_to(Some(target), false, &sent, request) {
             Ok(payload) => payload,
             Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
@@ -92,6 +99,20 @@ impl Router {
             }
         };
         conclude(wan, name, to, request, answer)
+    }
+
+    /// Passes a request to a server of this cluster that still reaches the caller's datacenter.
+    async fn attempt_detour(
+        &self,
+        via: SocketAddr,
+        caller: &ApiCaller,
+        request: &Request,
+        deadline: Instant,
+    ) -> Attempt {
+        tokio::select! {
+            tried = self.send(&via, caller, request, true, deadline) => tried,
+            () = self.gone(via), if !request.is_change() => Attempt::Retry(NodeError::NoLeader),
+        }
     }
 
     /// Serves a request that needs no leader, but other servers.

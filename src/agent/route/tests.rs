@@ -309,6 +309,13 @@ async fn write_to_dying_server_is_unknown_and_not_retried() {
 }
 
 #[tokio::test]
+async fn token_is_kept_for_a_server_that_gossip_does_not_list() {
+    let (router, caller) = (router(&client(), LONG), ApiCaller::with_token("denied"));
+    let sent = router.encode_for(loopback(), &caller, &write(), true);
+    assert_eq!(protocol::decode_request(&sent.unwrap()).unwrap().1, caller);
+}
+
+#[tokio::test]
 async fn read_moves_on_from_hung_server() {
     let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
     let router = router(&gossip, LONG);

@@ -115,7 +115,7 @@ impl Table {
     pub(crate) fn note_caller(&mut self, claim: &Claim, now: Duration) {
         let mention = (claim.name.clone(), claim.cluster, claim.addr);
         let has_room = self.hints.callers.len() < HINTS_MAX;
-        if !self.is_served(&mention) && (has_room || self.hints.callers.contains_key(&mention)) {
+        if !self.is_known(&mention) && (has_room || self.hints.callers.contains_key(&mention)) {
             self.hints.callers.insert(mention, now);
         }
     }
@@ -124,6 +124,12 @@ impl Table {
     fn is_served(&self, (name, cluster, _): &Mention) -> bool {
         let row = self.rows.get(name);
         row.is_some_and(|row| row.cluster == *cluster && !row.is_silent())
+    }
+
+    /// Whether that cluster answers, and this server of it is listed. A server that is cut off from
+    /// its own cluster lists no others.
+    fn is_known(&self, mention @ (name, _, addr): &Mention) -> bool {
+        self.is_served(mention) && self.rows.get(name).is_some_and(|row| row.has(*addr))
     }
 
     /// The addresses that could lead to something new, with the datacenter that is expected there.
@@ -144,7 +150,7 @@ impl Table {
             }
         }
         for mention @ (name, _, addr) in self.hints.callers.keys() {
-            if !self.is_served(mention) {
+            if !self.is_known(mention) {
                 wanted.insert(*addr, (Origin::Caller, Some(name)));
             }
         }

@@ -24,6 +24,8 @@ pub(crate) const DATACENTERS_MAX: usize = 128;
 const SERVERS_MAX: usize = 16;
 /// Maximum number of removed clusters that are remembered.
 const REMOVALS_MAX: usize = 256;
+/// For how many rounds the other servers of this cluster are told to forget a datacenter.
+const FORGETTING_ROUNDS: u32 = 60;
 const HOUR: Duration = Duration::from_hours(1);
 
 /// An address to exchange tables with.
@@ -88,6 +90,8 @@ struct Server {
     is_probed: bool,
     /// Whether a request went to it since the last round of probes.
     is_used: bool,
+    /// Whether the latest list of its datacenter has it. Otherwise it stays only while it answers.
+    is_listed: bool,
 }
 
 impl Server {
@@ -98,6 +102,7 @@ impl Server {
             digest: 0,
             is_probed: false,
             is_used: false,
+            is_listed: true,
         }
     }
 
@@ -142,10 +147,16 @@ impl Row {
         self.silent_before.saturating_add(own)
     }
 
+    fn has(&self, addr: SocketAddr) -> bool {
+        self.servers.iter().any(|it| it.addr() == addr)
+    }
+
     fn server(&mut self, addr: SocketAddr) -> Option<&mut Server> {
         self.servers.iter_mut().find(|it| it.addr() == addr)
     }
 
+    /// Takes the list of one server. That server may be cut off from the others, so those that it
+    /// lacks stay for as long as they answer.
     fn set_servers(&mut self, members: &[Member]) {
         let mut next: Vec<Server> = Vec::new();
         for member in members.iter().take(SERVERS_MAX) {
@@ -153,10 +164,17 @@ impl Row {
             if next.iter().all(|it| it.addr() != addr) {
                 let known = self.server(addr).cloned();
                 let mut server = known.unwrap_or_else(|| Server::new(member.clone()));
-                server.member = member.clone();
+                (server.member, server.is_listed) = (member.clone(), true);
                 next.push(server);
             }
         }
+        for mut known in std::mem::take(&mut self.servers) {
+            if known.is_usable() && next.iter().all(|it| it.addr() != known.addr()) {
+                known.is_listed = false;
+                next.push(known);
+            }
+        }
+        next.truncate(SERVERS_MAX);
         self.servers = next;
     }
 
@@ -185,6 +203,9 @@ pub(crate) struct Table {
     rows: BTreeMap<Datacenter, Row>,
     /// A cluster is removed while its number is odd. The higher number wins everywhere.
     removals: BTreeMap<ClusterId, u64>,
+    /// Silent datacenters that were dropped a moment ago, each with the rounds for which this server
+    /// goes on telling its neighbours. Unlike a removed one, such a datacenter is back when it answers.
+    forgotten: BTreeMap<Datacenter, (ClusterId, u32)>,
     hints: Hints,
     /// `reconnect_timeout_wan`.
     drop_after: Duration,
@@ -204,6 +225,7 @@ impl Table {
             own,
             rows: BTreeMap::new(),
             removals: stored.removals.clone(),
+            forgotten: BTreeMap::new(),
             hints: Hints::new(retry_max),
             drop_after,
             round,
@@ -224,7 +246,7 @@ impl Table {
 
     /// Whether there is nothing to share with the other servers of this cluster.
     pub(crate) fn is_empty(&self) -> bool {
-        self.rows.is_empty() && self.removals.is_empty()
+        self.rows.is_empty() && self.removals.is_empty() && self.forgotten.is_empty()
     }
 
     /// Whether some datacenter answers, and whether some is silent.
@@ -242,11 +264,20 @@ impl Table {
         Some(self.rows.get(&name?)?.cluster)
     }
 
-    /// Whether this address belongs to a server of the datacenter that makes this claim.
-    pub(crate) fn knows(&self, claim: &Claim, addr: SocketAddr) -> bool {
-        self.rows.get(&claim.name).is_some_and(|row| {
-            row.cluster == claim.cluster && row.servers.iter().any(|it| it.addr() == addr)
-        })
+    /// Whether the cluster that makes this claim is pinned, and either has a server at this address
+    /// or may have moved.
+    pub(crate) fn expects(&self, claim: &Claim, addr: SocketAddr) -> bool {
+        self.rows
+            .get(&claim.name)
+            .is_some_and(|row| row.cluster == claim.cluster && (row.has(addr) || row.is_silent()))
+    }
+
+    /// The servers that a datacenter lists as alive.
+    pub(crate) fn live_servers(&self, name: &Datacenter) -> impl Iterator<Item = &Member> {
+        let servers = self.rows.get(name).into_iter().flat_map(|row| &row.servers);
+        servers
+            .map(|it| &it.member)
+            .filter(|it| it.status == MemberStatus::Alive)
     }
 
     /// How often a cluster has been removed or let back in.
@@ -275,6 +306,20 @@ impl Table {
         self.note_removal(cluster, self.removal(cluster) | 1);
     }
 
+    /// Drops a row on all servers of this cluster to which it is silent, and nowhere else.
+    fn forget(&mut self, name: &Datacenter) {
+        if let Some(row) = self.rows.remove(name) {
+            self.forgotten
+                .insert(name.clone(), (row.cluster, FORGETTING_ROUNDS));
+        }
+    }
+
+    /// Whether a row's cluster has gone silent under this name, and answers under another.
+    fn is_renamed(&self, row: &Row) -> bool {
+        let answers = |other: &Row| other.cluster == row.cluster && !other.is_silent();
+        row.is_silent() && self.rows.values().any(answers)
+    }
+
     /// Carries out `force-leave` for a failed server, or with `*` for a whole datacenter. A server
     /// that answers stays. Returns whether the name is known.
     pub(crate) fn force_leave(&mut self, name: &Datacenter, node: &str) -> bool {
@@ -284,9 +329,12 @@ impl Table {
         let is_it = |it: &Server| it.member.says.name.as_str().eq_ignore_ascii_case(node);
         let is_known = node == "*" || row.servers.iter().any(is_it);
         row.servers.retain(|it| !is_it(it) || it.is_usable());
-        if node == "*" || row.servers.is_empty() {
-            let cluster = row.cluster;
+        let (cluster, is_empty) = (row.cluster, row.servers.is_empty());
+        let names = self.rows.values().filter(|it| it.cluster == cluster);
+        if node == "*" && names.count() == 1 {
             self.remove(cluster);
+        } else if node == "*" || is_empty {
+            self.forget(name);
         }
         is_known
     }
@@ -328,15 +376,23 @@ impl Table {
         if let Some(replaced) = replaced.filter(|it| *it != claim.cluster) {
             self.remove(replaced);
         }
+        let is_returning = replaced != Some(claim.cluster)
+            && claim.name != self.own
+            && self.removal(claim.cluster).max(claim.removal) > 0;
         for (cluster, number) in listing.removals.iter().take(REMOVALS_MAX) {
-            self.note_removal(*cluster, *number);
+            // What a cluster has removed while it was out itself does not come in with it.
+            let is_void = is_returning
+                && !number.is_multiple_of(2)
+                && self.rows.values().any(|row| row.cluster == *cluster);
+            self.note_removal(*cluster, number.saturating_add(is_void.into()));
         }
         let links = || listing.links.iter().take(DATACENTERS_MAX);
         if claim.name == self.own {
             for link in links() {
-                self.adopt(link, now);
+                self.take_from_neighbour(link, now);
             }
         } else {
+            self.forgotten.remove(&claim.name);
             let link = Link {
                 name: claim.name.clone(),
                 cluster: claim.cluster,
@@ -351,6 +407,22 @@ impl Table {
         }
         self.hints.note_mentions(&claim.name, links());
         Ok(())
+    }
+
+    /// Takes a row of another server of this cluster. One without servers is forgotten there.
+    fn take_from_neighbour(&mut self, link: &Link, now: Duration) {
+        let is_silent = |row: &Row| row.cluster == link.cluster && row.is_silent();
+        if link.servers.is_empty() {
+            if self.rows.get(&link.name).is_some_and(is_silent) {
+                self.forget(&link.name);
+            }
+        } else if self
+            .forgotten
+            .get(&link.name)
+            .is_none_or(|it| it.0 != link.cluster)
+        {
+            self.adopt(link, now);
+        }
     }
 
     /// Adds a row that this cluster has verified. If two of its servers have pinned different
@@ -391,9 +463,17 @@ impl Table {
             let hours = u32::try_from(hours).unwrap_or(u32::MAX);
             row.link(name, row.is_silent().then_some(hours))
         });
+        // A server of version 0.4 ignores a row that has been silent for so long.
+        let forgotten = self.forgotten.iter().map(|(name, (cluster, _))| Link {
+            name: name.clone(),
+            cluster: *cluster,
+            since_ms: 0,
+            servers: Vec::new(),
+            silent_hours: Some(u32::MAX),
+        });
         Listing {
             servers,
-            links: links.collect(),
+            links: links.chain(forgotten).collect(),
             removals: self.removals.clone(),
         }
     }
@@ -404,6 +484,14 @@ impl Table {
         self.round = self.round.wrapping_add(1);
         self.rows
             .retain(|_, row| !row.is_silent() || row.silent_for(now) < self.drop_after);
+        self.forgotten.retain(|_, (_, rounds)| {
+            *rounds -= 1;
+            *rounds > 0
+        });
+        let renamed = self.rows.iter().find(|(_, row)| self.is_renamed(row));
+        if let Some(name) = renamed.map(|(name, _)| name.clone()) {
+            self.forget(&name);
+        }
         let mut due = Vec::new();
         for (name, row) in &mut self.rows {
             let turn = self.round.checked_rem(row.servers.len());
@@ -447,6 +535,7 @@ impl Table {
         if server.is_usable() {
             (row.heard_at, row.silent_before) = (now, Duration::ZERO);
         }
+        row.servers.retain(|it| it.is_listed || it.is_usable());
     }
 
     /// Chooses the server for a request. `None` if the datacenter is unknown.

@@ -153,14 +153,9 @@ fn own_servers_share_pins_and_the_earlier_one_wins() {
 }
 
 #[test]
-fn removal_of_the_last_dead_server_spreads_and_holds_until_a_higher_number() {
+fn removal_spreads_and_holds_until_a_higher_number() {
     let (mut table, mut third) = (linked(&[2, 3]), linked(&[2, 4]));
-    assert!(table.force_leave(&dc(2), "s1") && !table.force_leave(&dc(2), "s9"));
-    assert_eq!(table.usable().len(), 6, "a live server stays");
-    round(&mut table, at(1), |_| false);
-    for node in ["s1", "s2", "s3"] {
-        assert!(table.cluster_of("dc2").is_some() && table.force_leave(&dc(2), node));
-    }
+    assert!(table.force_leave(&dc(2), "*"));
     admit(
         &mut third,
         &claim(4, 4),
@@ -175,6 +170,83 @@ fn removal_of_the_last_dead_server_spreads_and_holds_until_a_higher_number() {
     (back.removal, theirs.removals) = (2, [(id(2), 2)].into());
     admit(&mut third, &back, &theirs).unwrap();
     assert_eq!(third.cluster_of("dc2"), Some(id(2)));
+}
+
+#[test]
+fn forgetting_the_last_server_concerns_only_own_servers_that_have_lost_it_too() {
+    let mut table = linked(&[2]);
+    assert!(table.force_leave(&dc(2), "s1") && !table.force_leave(&dc(2), "s9"));
+    assert_eq!(table.usable().len(), 3, "a live server stays");
+    let mut reaching = table.clone();
+    round(&mut table, at(1), |_| false);
+    let (mut cut_off, mut third) = (table.clone(), table.clone());
+    for node in ["s1", "s2", "s3"] {
+        assert!(table.cluster_of("dc2").is_some() && table.force_leave(&dc(2), node));
+    }
+    admit(&mut table, &claim(1, 1), &cut_off.listing(vec![], at(1))).unwrap();
+    let told = table.listing(servers(4, 4), at(1));
+    admit(&mut cut_off, &claim(1, 1), &told).unwrap();
+    admit(&mut reaching, &claim(1, 1), &told).unwrap();
+    admit(&mut third, &claim(4, 4), &told).unwrap();
+    let has = [&table, &cut_off, &reaching, &third].map(|it| it.cluster_of("dc2").is_some());
+    assert_eq!(has, [false, false, true, true]);
+    admit(&mut table, &claim(2, 2), &listing(2, 2)).unwrap();
+    assert_eq!(table.usable().len(), 3, "it is back when it answers");
+}
+
+#[test]
+fn returning_cluster_brings_no_removals_of_linked_datacenters() {
+    let (mut table, mut back, mut theirs) = (linked(&[2, 3]), claim(3, 3), listing(3, 3));
+    assert!(table.force_leave(&dc(3), "*"));
+    (back.removal, theirs.removals) = (2, [(id(2), 1), (id(3), 2)].into());
+    admit(&mut table, &back, &theirs).unwrap();
+    admit(&mut table, &back, &theirs).unwrap();
+    assert_eq!(
+        (table.cluster_of("dc2"), table.removal(id(2))),
+        (Some(id(2)), 2)
+    );
+    theirs.removals.insert(id(2), 3);
+    admit(&mut table, &back, &theirs).unwrap();
+    assert_eq!(table.cluster_of("dc2"), None, "a later removal counts");
+}
+
+#[test]
+fn renamed_cluster_loses_its_old_name_and_is_not_removed_with_it() {
+    let mut table = linked(&[2]);
+    round(&mut table, at(1), |_| false);
+    admit(&mut table, &claim(9, 2), &listing(9, 2)).unwrap();
+    let mut by_hand = table.clone();
+    assert!(by_hand.force_leave(&dc(2), "*"));
+    table.next_round(at(2));
+    for table in [table, by_hand] {
+        assert_eq!(
+            ["dc2", "dc9"].map(|it| table.cluster_of(it)),
+            [None, Some(id(2))]
+        );
+    }
+}
+
+#[test]
+fn server_that_lists_only_itself_takes_no_server_away_that_answers() {
+    let (mut table, mut alone) = (linked(&[2]), listing(2, 2));
+    alone.servers.truncate(1);
+    admit(&mut table, &claim(2, 2), &alone).unwrap();
+    round(&mut table, at(1), |to| to != addr(2, 3));
+    assert_eq!(table.listed()[0].servers.len(), 2);
+    let caller = Claim {
+        addr: addr(2, 3),
+        ..claim(2, 2)
+    };
+    table.note_caller(&caller, at(1));
+    assert!(round(&mut table, at(2), |_| true).contains(&addr(2, 3)));
+}
+
+#[test]
+fn silent_cluster_is_expected_at_a_new_address() {
+    let mut table = linked(&[2]);
+    assert!(!table.expects(&claim(2, 2), addr(2, 9)));
+    round(&mut table, at(1), |_| false);
+    assert!(table.expects(&claim(2, 2), addr(2, 9)) && !table.expects(&claim(2, 9), addr(2, 9)));
 }
 
 #[test]

@@ -152,11 +152,6 @@ impl Acls {
         self.source.is_some() || self.bootstrap_index == 0
     }
 
-    /// Whether a secret belongs to a token that counts only in this datacenter.
-    pub(crate) fn is_local_token(&self, secret: &str) -> bool {
-        self.by_secret(secret).is_some_and(|it| !it.is_global())
-    }
-
     /// The change that deletes this auth method, if a plain deletion would take copied tokens along.
     pub(crate) fn delete_sparing_copy(&self, method: &Object) -> Option<Change> {
         let is_copied = |it: &Object| it.is_global() && it.is_of_method(&method.id);

@@ -152,6 +152,28 @@ impl Deployment {
 }
 
 #[tokio::test]
+async fn enrolled_client_resolves_names_in_a_datacenter_with_the_same_secret_file() {
+    let it = Deployment::start().await;
+    let secret = it.world.path("cluster.secret");
+    let secret = format!(
+        "-hcl=secure_join {{ secret_file = \"{}\" }}",
+        secret.display()
+    );
+    let link = format!("-retry-join-wan={}", it.world.addr(1));
+    let flags = [
+        "-server",
+        "-bootstrap-expect=1",
+        "-datacenter=dc2",
+        &secret,
+        &link,
+    ];
+    let _other = it.world.agent(5, &flags);
+    it.resolves(4, "n5.node.dc2.consul", 5).await;
+    let anonymous = it.clients[0].get_json("/v1/catalog/nodes?dc=dc2").await;
+    assert_eq!(anonymous, json!([]));
+}
+
+#[tokio::test]
 async fn page_leads_from_one_secret_to_a_service_in_dns() {
     let mut it = Deployment::start().await;
     let path = it.world.path("cluster.secret");

@@ -51,6 +51,10 @@ enum Fault {
     Isolate(char),
     /// All servers of a datacenter lose their power.
     Lose(char),
+    /// This server is cut off from its own datacenter and restarted, so it knows only itself.
+    LosePeers(usize),
+    /// This server is cut off from the other datacenters.
+    LoseLinks(usize),
 }
 
 counted! {
@@ -72,8 +76,10 @@ counted! {
 struct Wan {
     world: World,
     paths: Paths,
-    /// A datacenter whose state the operator is putting back. No request goes there meanwhile.
+    /// A datacenter whose state the operator is putting back. It sends no requests meanwhile.
     recovering: Option<char>,
+    /// A server that is cut off from its own datacenter. It sends none either.
+    alone: Option<usize>,
     /// Whether the datacenters have what the requests ask for.
     is_asking: bool,
 }
@@ -149,6 +155,7 @@ impl Wan {
             world,
             paths: Paths::default(),
             recovering: None,
+            alone: None,
             is_asking: false,
         }
     }
@@ -189,6 +196,9 @@ impl Wan {
         self.watch(None);
         self.check_global_token()?;
         self.endure(faults[(seed % 3) as usize]);
+        let server = self.world.choose(&self.world.server_numbers(other))?;
+        let faults = [Fault::LosePeers(server), Fault::LoseLinks(server)];
+        self.endure(faults[(seed % 2) as usize]);
         let procedure = Procedure::ALL[seed as usize % Procedure::ALL.len()];
         let family = self.world.choose(&FAMILIES)?;
         self.carry_out(procedure, family)?;
@@ -217,6 +227,21 @@ impl Wan {
                     cut(world, other, one);
                 }
             }
+            Fault::LosePeers(at) | Fault::LoseLinks(at) => {
+                let (server, is_inward) =
+                    (&world.computers[at], matches!(fault, Fault::LosePeers(_)));
+                let others = world.computers.iter().filter(|it| it.ip != server.ip);
+                for other in others.filter(|it| (it.role.family == server.role.family) == is_inward)
+                {
+                    world.net.cut(server.ip, other.ip, What::All);
+                    world.net.cut(other.ip, server.ip, What::All);
+                }
+                if is_inward {
+                    world.computers[at].kill();
+                    world.start(at);
+                    self.alone = Some(at);
+                }
+            }
             Fault::Lose(family) => {
                 lost = world.server_numbers(family);
                 lost.iter()
@@ -228,6 +253,7 @@ impl Wan {
         lost.into_iter().for_each(|at| self.world.start(at));
         self.paths.lock().unwrap().retain(|_, (works, _)| *works);
         self.world.settle();
+        self.alone = None;
         self.watch(None);
     }
 
@@ -262,13 +288,14 @@ impl Wan {
     /// Sends random requests while there is this fault, or none.
     fn watch(&mut self, fault: Option<Fault>) {
         let mut all = self.paths.lock().unwrap();
+        let hits_one_server = matches!(fault, Some(Fault::LosePeers(_) | Fault::LoseLinks(_)));
         for path in FAMILIES
             .into_iter()
             .flat_map(|it| FAMILIES.map(|to| (it, to)))
         {
             let touches = |family| path.0 == family || path.1 == family;
             let works = match fault {
-                None => true,
+                None | Some(Fault::LosePeers(_) | Fault::LoseLinks(_)) => true,
                 Some(Fault::Cut(one, other)) => !(touches(one) && touches(other)),
                 Some(Fault::Isolate(one)) => path.0 == path.1 || !touches(one),
                 Some(Fault::Lose(one)) => !touches(one),
@@ -276,7 +303,10 @@ impl Wan {
             if matches!(fault, Some(Fault::Lose(one)) if path.0 == one) {
                 // A client without servers holds a request as long as it does in any cluster.
                 all.remove(&path);
-            } else if all.get(&path).is_none_or(|it| it.0 != works) {
+            } else if all
+                .get(&path)
+                .is_none_or(|it| it.0 != works || hits_one_server)
+            {
                 all.insert(path, (works, self.world.now));
             }
         }
@@ -359,10 +389,7 @@ impl Run for Wan {
             );
             let computer = &world.computers[at];
             let path = (computer.role.family, to);
-            // An enrolled client's own token, which it answers DNS queries with, is a local one.
-            let is_possible = kind != 4 || computer.is_server() || path.0 == to;
-            let is_wanted =
-                is_possible && self.recovering.is_none_or(|it| it != path.0 && it != to);
+            let is_wanted = self.recovering != Some(path.0) && self.alone != Some(at);
             if let Some(agent) = computer.agent().filter(|_| is_wanted && self.is_asking) {
                 computer.spawn(ask(agent, path, kind, Arc::clone(&self.paths)));
             }

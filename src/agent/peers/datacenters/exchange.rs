@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Datacenters;
+use super::{Datacenters, Neighbour};
 use crate::agent::common::chain;
-use crate::agent::protocol;
 use crate::agent::protocol::call::{self, CallError};
 use crate::agent::protocol::wan::{Greeting, Hello, Welcome};
+use crate::agent::protocol::{self, Response};
 use crate::api::{ErrorKind, NodeError};
 use crate::host::lock;
 use crate::peers::datacenters::{Claim, Contact, Listed, Met, Rejection, Trouble, TroubleKind};
@@ -85,14 +85,21 @@ impl Datacenters {
     }
 
     /// Checks a request from the cluster `from`, which calls itself `name`, for the cluster `to`.
+    /// `is_proven` is false if the caller lacks a certificate that it would need for that name.
+    ///
+    /// # Errors
+    /// The response that refuses the request.
     pub(crate) fn admit_request(
         &self,
         name: &Datacenter,
         (to, from): (ClusterId, ClusterId),
-    ) -> Result<(), String> {
-        let own = self.ready().map_err(|why| why.to_string())?;
+        is_proven: bool,
+    ) -> Result<(), Response> {
+        let own = self
+            .ready()
+            .map_err(|why| Response::NotLinked(why.to_string()))?;
         if own != to {
-            return Err(format!("it is in cluster {own} now"));
+            return Err(Response::NotLinked(format!("it is in cluster {own} now")));
         }
         let claim = Claim {
             name: name.clone(),
@@ -101,19 +108,25 @@ impl Datacenters {
             removal: 0,
             replaces: Vec::new(),
         };
-        let judged = lock(&self.table).judge(own, &claim);
-        judged.map_err(|why| format!("it refuses {name}: {why}"))
+        let proven = is_proven.then_some(()).ok_or(Rejection::Certificate);
+        let judged = proven.and_then(|()| lock(&self.table).judge(own, &claim));
+        judged.map_err(|why| Response::NotLinked(format!("it refuses {name}: {why}")))?;
+        // Other datacenters must not see an empty cluster either, or write what the restore would undo.
+        let held = self.inputs.membership.predecessors().held();
+        held.map_or(Ok(()), |old| Err(Response::Failed(NodeError::Failed(format!(
+"datacenter {} is being recovered, and holds its clients back until `quorate operator raft \
+                 replace-cluster {old}` is run there", self.own)))))
     }
 
-    /// Answers another server.
-    pub(crate) fn greet(&self, hello: &Hello) -> Greeting {
+    /// Answers another server. `is_proven` is as for [`Self::admit_request`].
+    pub(crate) fn greet(&self, hello: &Hello, is_proven: bool) -> Greeting {
         Greeting {
             name: self.own.clone(),
-            outcome: self.welcome(hello),
+            outcome: self.welcome(hello, is_proven),
         }
     }
 
-    fn welcome(&self, hello: &Hello) -> Result<Welcome, Rejection> {
+    fn welcome(&self, hello: &Hello, is_proven: bool) -> Result<Welcome, Rejection> {
         let (own, claim) = (self.ready()?, &hello.claim);
         let is_neighbour = claim.cluster == own && claim.name == self.own;
         let has_key = self.is_proof(ASKS, hello.nonce, hello.proof.as_deref());
@@ -131,6 +144,8 @@ impl Datacenters {
             if hello.invites && is_wanted && !is_neighbour {
                 table.note_caller(claim, now);
             }
+            // Only now, so that the call back finds the wrong certificate and warns of it.
+            is_proven.then_some(()).ok_or(Rejection::Certificate)?;
             judged.map(|()| table.listing(servers, now))
         })?;
         let mut hasher = DefaultHasher::new();
@@ -166,14 +181,14 @@ impl Datacenters {
         Ok((greeting, has_key))
     }
 
-    /// Exchanges tables with a server of the datacenter `name`. Also returns its WAN address.
+    /// Exchanges tables with a server of the datacenter `name`. Also returns what it has said.
     async fn exchange(
         &self,
         own: ClusterId,
         name: &Datacenter,
         pool: &Pool,
         to: &Contact,
-    ) -> Result<(Met, SocketAddr), Failure> {
+    ) -> Result<(Met, Welcome), Failure> {
         let began = Instant::now();
         let (greeting, has_key) = self.hello(own, pool, to).await?;
         let took = began.elapsed();
@@ -183,13 +198,13 @@ impl Datacenters {
             Ok(welcome) => welcome,
             Err(rejection) => return Err(Failure::Theirs(greeting.name, rejection)),
         };
-        let (claim, now_ms) = (welcome.claim, self.inputs.host.now_ms());
+        let (claim, now_ms) = (&welcome.claim, self.inputs.host.now_ms());
         let is_trusted = has_key || self.is_certified();
         let admitted = self.update(|table, now| {
-            if !is_trusted && !table.knows(&claim, to.addr) {
+            if !is_trusted && !table.expects(claim, to.addr) {
                 return Err(Rejection::Key);
             }
-            table.admit(own, &claim, welcome.listing.as_ref(), now, now_ms)
+            table.admit(own, claim, welcome.listing.as_ref(), now, now_ms)
         });
         let met = Met {
             name: greeting.name,
@@ -197,8 +212,8 @@ impl Datacenters {
             took,
         };
         match admitted {
-            Ok(()) => Ok((met, claim.addr)),
-            Err(rejection) => Err(Failure::Ours(claim, rejection)),
+            Ok(()) => Ok((met, welcome)),
+            Err(rejection) => Err(Failure::Ours(welcome.claim, rejection)),
         }
     }
 
@@ -230,8 +245,21 @@ impl Datacenters {
         let met = self.exchange(own, &self.own, &self.inputs.pool, &to).await;
         let mut neighbours = lock(&self.neighbours);
         let known = neighbours.asked.entry(id).or_default();
-        if let Ok((met, addr)) = met {
-            *known = Some((addr, met.digest));
+        if let Ok((_, welcome)) = met {
+            let reaches = match welcome.listing {
+                Some(listing) => listing
+                    .links
+                    .into_iter()
+                    .filter(|it| it.silent_hours.is_none())
+                    .map(|it| it.name)
+                    .collect(),
+                None => known.take().map(|it| it.reaches).unwrap_or_default(),
+            };
+            *known = Some(Neighbour {
+                addr: welcome.claim.addr,
+                digest: welcome.digest,
+                reaches,
+            });
         }
     }
 

@@ -11,11 +11,12 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tracing::{info, warn};
 
-use crate::agent::common::members::other_servers;
+use crate::agent::common::members::{alive_servers, other_servers};
 use crate::agent::common::warnings::Warnings;
 use crate::agent::common::{chain, publish};
 use crate::agent::membership::cluster_id::Membership;
@@ -77,14 +78,22 @@ pub(crate) struct Inputs {
     pub(crate) host: Arc<dyn Host>,
 }
 
-/// A server's WAN address, and the digest of its listing.
-type Listing = (SocketAddr, u64);
+/// What another server of this cluster has answered.
+#[derive(Debug)]
+struct Neighbour {
+    /// Its WAN address.
+    addr: SocketAddr,
+    /// The digest of its listing.
+    digest: u64,
+    /// The datacenters that answer it.
+    reaches: BTreeSet<Datacenter>,
+}
 
 /// The other servers of this cluster.
 #[derive(Debug, Default)]
 struct Neighbours {
     /// Those that were asked, each with its answer.
-    asked: BTreeMap<NodeId, Option<Listing>>,
+    asked: BTreeMap<NodeId, Option<Neighbour>>,
     /// Whether one has said that it has something to share.
     has_invited: bool,
     turn: usize,
@@ -190,6 +199,20 @@ impl Datacenters {
         drop(usable.wait_for(|all| !all.contains(&(cluster, addr))).await);
     }
 
+    /// A live server of this cluster that has last said that it reaches a datacenter.
+    pub(crate) fn detour(&self, name: &Datacenter) -> Option<SocketAddr> {
+        let members = self.inputs.gossip.servers();
+        let neighbours = lock(&self.neighbours);
+        let reaches = |member: &Member| {
+            let known = neighbours.asked.get(&member.says.node_id);
+            known
+                .and_then(Option::as_ref)
+                .is_some_and(|it| it.reaches.contains(name))
+        };
+        let able = alive_servers(&members).filter(|(member, _)| reaches(member));
+        able.map(|(_, role)| role.rpc_addr).choose(&mut rand::rng())
+    }
+
     /// The connections to a datacenter. They accept only its certificates.
     pub(crate) fn pools(&self, name: &Datacenter) -> Pools {
         let mut pools = lock(&self.pools);
@@ -210,7 +233,7 @@ impl Datacenters {
             let addr = match neighbours.asked.get(&member.says.node_id) {
                 _ if member.says.node_id == own.node_id => self.addr,
                 _ if member.status == MemberStatus::Left && !has_all => return None,
-                Some(Some((addr, _))) => *addr,
+                Some(Some(neighbour)) => neighbour.addr,
                 _ => has_all.then_some(lan)?,
             };
             let mut member = member.clone();
@@ -335,7 +358,7 @@ impl Datacenters {
             let to = Contact {
                 addr: member.says.server()?.rpc_addr,
                 name: Some(self.own.clone()),
-                digest: asked.copied().flatten().map_or(0, |(_, digest)| digest),
+                digest: asked.and_then(Option::as_ref).map_or(0, |it| it.digest),
                 invites,
             };
             let is_due = !invites || asked.is_none() || Some(at) == turn;

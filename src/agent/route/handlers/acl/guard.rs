@@ -11,7 +11,7 @@ use crate::acl::Level::{Read, Write};
 use crate::acl::Resource::{Acl, Agent, Keyring, Operator};
 use crate::acl::{
     ApiCaller, Authorizer, Body, DENIED, DISABLED, DefaultPolicy, Denial, Grant, Holder, Kind,
-    Link, MANAGEMENT_ID, Object, Secret, Token,
+    Link, MANAGEMENT_ID, Object, Pass, Realm, Secret, Source, Token, template,
 };
 use crate::agent::protocol::{Request, Response};
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
@@ -164,6 +164,9 @@ impl Guard {
         if caller.token.is_some() && of_servers.any(|it| *it == *caller.secret()) {
             return Ok(Grant::of_server(default));
         }
+        if let Some(pass) = Pass::of(caller) {
+            return self.grant_of_pass(&pass, state);
+        }
         let acls = state.acls();
         let stored = match &caller.token {
             Some(secret) => acls.by_secret(secret.expose()),
@@ -179,6 +182,28 @@ impl Guard {
             None if acls.bootstrap_index() == 0 => Err(ErrorKind::NotBootstrapped.error("")),
             None => Err(not_found()),
         }
+    }
+
+    /// The rights of a node of another datacenter. It may also do what anybody may.
+    fn grant_of_pass(&self, pass: &Pass, state: &State) -> Result<Grant, NodeError> {
+        let mut grant = self.grant(&ApiCaller::default(), state)?;
+        if let Some(rules) = pass.rules_in(&self.realm()) {
+            let (origin, rules) = ("the enrolment".to_owned(), rules.into());
+            grant.sources.push(Source { origin, rules });
+        } else if grant.sources.is_empty() && grant.default == Some(DefaultPolicy::Deny) {
+            // An empty result would make DNS deny that the name exists.
+            return Err(ErrorKind::Denied.error(&format!(
+                ": an enrolled node has no rights in {}, which has neither its secret file nor its \
+                 primary_datacenter; set acl.tokens.dns to a token that is valid there",
+                self.datacenter
+            )));
+        }
+        Ok(grant)
+    }
+
+    fn realm(&self) -> Realm {
+        let primary = self.config.primary.as_ref().unwrap_or(&self.datacenter);
+        Realm::new(primary, &self.config.server_tokens)
     }
 
     /// The response to `Request::Resolve`.
@@ -204,6 +229,10 @@ impl Guard {
         }
         if !self.config.enabled && !caller.needs_acls {
             return Ok(Authorizer::unrestricted());
+        }
+        // The cache knows only the token, and anybody could write the text of a pass.
+        if !caller.is_server && Pass::is_shown_by(caller) {
+            return Err(not_found());
         }
         let _timing = crate::telemetry::series::ACL_RESOLVE_TOKEN.time();
         let state = self.raft.shared_state();
@@ -268,12 +297,40 @@ impl Guard {
         Ok(authorizer)
     }
 
-    /// The caller as another datacenter may see it: a local token counts as none there.
-    pub(crate) fn for_other_datacenter(&self, mut caller: ApiCaller) -> ApiCaller {
+    /// The caller as the datacenter `name` may see it. A local token counts as none there. That of an
+    /// enrolled node becomes a pass, if `takes_pass` says that one would be understood.
+    ///
+    /// That datacenter's own settings decide whether it enforces ACLs.
+    pub(crate) fn for_other_datacenter(
+        &self,
+        caller: &ApiCaller,
+        name: &str,
+        takes_pass: impl FnOnce() -> bool,
+    ) -> ApiCaller {
         let state = self.raft.shared_state();
-        let is_local = |secret: &mut Secret| state.acls().is_local_token(secret.expose());
-        caller.token.take_if(is_local);
-        caller
+        let stored = state.acls().by_secret(caller.secret());
+        let Some(local) = stored.filter(|it| !it.is_global()) else {
+            return ApiCaller::with_token(caller.secret());
+        };
+        if !is_of_enrolled_node(local, &state) || !takes_pass() {
+            return ApiCaller::default();
+        }
+        // Enrolment limits the identities to this datacenter, so that a node writes nowhere else.
+        let mut token = local.clone();
+        if let Some(links) = token.links_mut() {
+            let identities = links
+                .services
+                .iter_mut()
+                .chain(&mut links.nodes)
+                .chain(&mut links.templates);
+            identities.for_each(|it| it.datacenters.clear());
+        }
+        let grant = state.acls().grant(&token, name, DefaultPolicy::Deny);
+        ApiCaller {
+            token: Some(Pass::new(self.realm(), &grant).to_secret()),
+            is_server: true,
+            ..ApiCaller::default()
+        }
     }
 
     /// Whether another server is known to lead.
@@ -438,6 +495,18 @@ pub(super) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
     }
 }
 
+/// Whether a token is the one that enrolment has issued to a node.
+fn is_of_enrolled_node(token: &Object, state: &State) -> bool {
+    let identities = token
+        .links()
+        .into_iter()
+        .flat_map(crate::acl::Links::identities);
+    let mut records = identities
+        .filter(|it| it.template == template::NODE)
+        .filter_map(|it| state.enrolment().record(&it.name));
+    records.any(|it| !it.is_revoked && it.accessor.as_ref() == Some(&token.id))
+}
+
 fn not_found() -> NodeError {
     ErrorKind::UnknownToken.error("")
 }
@@ -469,7 +538,7 @@ mod tests {
     fn cache_is_bounded_by_rule_count() {
         let rule = crate::acl::Rule::new(Acl, "", Read);
         let mut grant = Grant::new(Holder::Unresolved, None);
-        grant.sources.push(crate::acl::Source {
+        grant.sources.push(Source {
             origin: String::new(),
             rules: vec![rule; CACHED_RULES_MAX / 10].into(),
         });

@@ -15,7 +15,7 @@ use tracing::info;
 
 use super::guard::{Guard, is_open};
 use super::primary::bytes_of;
-use crate::acl::{ApiCaller, Object, Secret};
+use crate::acl::{ApiCaller, Object, Pass, Secret};
 use crate::agent::protocol::call::{self, Call};
 use crate::agent::protocol::{Request, Response, upgrade};
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
@@ -157,7 +157,8 @@ impl Replica {
             _ => None,
         };
         let of_query = of_query.and_then(|name| state.token_of_query(name));
-        let all = caller.token.iter().chain(&of_query);
+        let own = caller.token.iter().filter(|_| !Pass::is_shown_by(caller));
+        let all = own.chain(&of_query);
         let of_servers = &self.guard.config.server_tokens;
         let unknown = all.filter(|it| {
             let secret = it.expose();
