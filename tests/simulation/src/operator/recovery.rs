@@ -86,6 +86,7 @@ pub fn recover_quorum(run: &mut impl Run, family: char) -> Option<()> {
 /// Returns a backup, and a time before which it has all writes.
 fn save(run: &mut impl Run, family: char) -> Option<(Bytes, u64)> {
     let began = run.world().now;
+    run.world().history(family).lock().awaits_restore = true;
     let backup = run.request(family, "GET /v1/snapshot", "")?.body;
     run.request(family, &format!("PUT {LATER}"), "")?;
     run.pass(AFTER_BACKUP_MS);

@@ -200,10 +200,9 @@ pub(super) async fn lose_token(round: Round) -> Option<()> {
                 .await
                 .ok()?;
         }
-        round
-            .log()?
-            .ended_tokens
-            .push((secret.to_owned(), story::now()));
+        if let Some(mut log) = round.log().filter(|log| !log.awaits_restore) {
+            log.ended_tokens.push((secret.to_owned(), story::now()));
+        }
         agent.put(&operator, &key, json!(secret)).await.ok()
     };
     let (woken, ended) = tokio::join!(agent.send(secret, &waiting, ""), ending);

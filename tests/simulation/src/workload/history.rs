@@ -40,6 +40,9 @@ pub struct Log {
     pub query_since: Option<u64>,
     /// Tokens that could do everything, and when each was deleted or expired.
     pub ended_tokens: Vec<(String, u64)>,
+    /// Whether a backup has been taken that will be restored. That brings back every token that ends
+    /// from now on, also for a request that is already on its way.
+    pub awaits_restore: bool,
     /// What the world has yet to judge.
     pub expectations: Vec<Expectation>,
 }
