@@ -15,7 +15,7 @@ use tokio_util::codec::FramedRead;
 use super::frame::{Frame, FrameDecoder, Kind, READ_BYTES};
 use super::listener::Shared;
 use super::outbox::{Outbox, let_others_queue};
-use super::{Caller, Dispatch, Refusal, Remote, Work};
+use super::{Caller, Certified, Dispatch, Refusal, Remote, Work};
 use crate::host::{Stream, propagate_panic};
 use crate::tls::{Fault, NodePeer};
 
@@ -36,8 +36,7 @@ pub(super) struct Inbound<S> {
     shared: Arc<Shared<S>>,
     remote: Arc<Remote>,
     may_be_server: bool,
-    /// See [`Dispatch::dispatch`].
-    is_certified: bool,
+    certified: Certified,
     /// Set if the peer has shown a node certificate.
     node: Option<NodePeer>,
     running: JoinSet<Done>,
@@ -56,14 +55,14 @@ impl<S: Dispatch> Inbound<S> {
         shared: Arc<Shared<S>>,
         remote: Arc<Remote>,
         may_be_server: bool,
-        is_certified: bool,
+        certified: Certified,
         node: Option<NodePeer>,
     ) -> Self {
         Self {
             shared,
             remote,
             may_be_server,
-            is_certified,
+            certified,
             node,
             running: JoinSet::new(),
             cancellable: HashMap::new(),
@@ -200,7 +199,6 @@ impl<S: Dispatch> Inbound<S> {
         }
         let bytes = payload.len();
         self.running_bytes = self.running_bytes.saturating_add(bytes);
-        let is_node = self.node.is_some();
         let caller = Caller {
             remote: Arc::clone(&self.remote),
             cluster,
@@ -210,7 +208,7 @@ impl<S: Dispatch> Inbound<S> {
             mut reply,
             runtime,
             is_cancellable,
-        } = Arc::clone(&self.shared.service).dispatch(caller, self.is_certified, is_node, payload);
+        } = Arc::clone(&self.shared.service).dispatch(caller, self.certified, payload);
         if is_cancellable {
             let (work, handle) = abortable(reply);
             self.cancellable.insert(id, handle);

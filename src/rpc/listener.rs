@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::inbound::Inbound;
 use super::slots::Slots;
-use super::{Dispatch, HelloError, Identity, Limits, Remote, RpcError, Service, hello};
+use super::{Certified, Dispatch, HelloError, Identity, Limits, Remote, RpcError, Service, hello};
 use crate::host::{self, Host, Refused, Stream, propagate_panic};
 use crate::tls::{self, Accepted, Channel, Fault, Incoming, TLS_FIRST_BYTE};
 
@@ -35,8 +35,7 @@ enum Opened {
         node: Option<tls::NodePeer>,
         remote: Arc<Remote>,
         is_plain: bool,
-        /// See [`Dispatch::dispatch`].
-        is_certified: bool,
+        certified: Certified,
     },
     Enrolment(Channel),
     /// The peer is in another cluster. `Identity::admit` has counted and logged that.
@@ -241,7 +240,7 @@ impl<S: Dispatch> Shared<S> {
                     node,
                     remote,
                     is_plain,
-                    is_certified,
+                    certified,
                 },
                 _slot,
             )) => {
@@ -249,7 +248,7 @@ impl<S: Dispatch> Shared<S> {
                     Arc::clone(&self),
                     remote,
                     accepted.may_be_server,
-                    is_certified,
+                    certified,
                     node,
                 );
                 let result = inbound.run(accepted.stream, is_plain).await;
@@ -315,13 +314,17 @@ impl<S: Dispatch> Shared<S> {
         }
         hello::answer(stream, &self.identity).await?;
         let tls = self.identity.tls();
-        let is_certified = leaf.is_some_and(|it| tls.certifies(&it, &remote.party.datacenter));
+        let certified = match leaf {
+            _ if node.is_some() => Certified::Node,
+            Some(leaf) if tls.certifies(&leaf, &remote.party.datacenter) => Certified::Server,
+            _ => Certified::Nothing,
+        };
         let opened = admitted.map_or(Opened::Foreign, |()| Opened::Agent {
             accepted,
             node,
             remote: Arc::new(remote),
             is_plain,
-            is_certified,
+            certified,
         });
         Ok((opened, slot))
     }

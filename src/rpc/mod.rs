@@ -106,21 +106,21 @@ impl From<Reply> for Work {
     }
 }
 
+/// What a caller's certificate proves. [`Caller`] is released, so it cannot gain this as a field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Certified {
+    /// A server of the datacenter that the caller names, which may be another one.
+    Server,
+    /// The enrolled node whose name the caller gives.
+    Node,
+    Nothing,
+}
+
 /// Like [`Service`], but chooses how each request runs.
 pub(crate) trait Dispatch: Send + Sync + 'static {
     /// Returns the work for a request. The connection waits meanwhile, so this should do little
-    /// more than decode the request. `is_node` says that the caller has shown the certificate of the
-    /// enrolled node whose name it gives.
-    ///
-    /// `is_certified` says that the caller has the certificate of a server of the datacenter that it
-    /// names, which may be another one.
-    fn dispatch(
-        self: Arc<Self>,
-        caller: Caller,
-        is_certified: bool,
-        is_node: bool,
-        payload: Bytes,
-    ) -> Work;
+    /// more than decode the request.
+    fn dispatch(self: Arc<Self>, caller: Caller, certified: Certified, payload: Bytes) -> Work;
 
     /// The names and addresses of the servers, for which the port keeps room. Asked only when a
     /// limit is reached.
@@ -130,13 +130,7 @@ pub(crate) trait Dispatch: Send + Sync + 'static {
 }
 
 impl<S: Service> Dispatch for S {
-    fn dispatch(
-        self: Arc<Self>,
-        caller: Caller,
-        _is_certified: bool,
-        _is_node: bool,
-        payload: Bytes,
-    ) -> Work {
+    fn dispatch(self: Arc<Self>, caller: Caller, _certified: Certified, payload: Bytes) -> Work {
         let reply: Reply = Box::pin(async move { self.call(caller, payload).await });
         reply.into()
     }

@@ -26,7 +26,7 @@ use crate::host::Clock;
 use crate::http::{Consistency, NodeError};
 use crate::peers::Table;
 use crate::raft::Raft;
-use crate::rpc::{Caller, Dispatch, Refusal, Reply, Work};
+use crate::rpc::{Caller, Certified, Dispatch, Refusal, Reply, Work};
 use crate::state::Command;
 use crate::tls::{Fault, Tls};
 use crate::types::{Datacenter, Member};
@@ -134,11 +134,12 @@ impl ServerPort {
     /// a [`Pass`]. It cannot address a third datacenter.
     fn start_for(
         self: Arc<Self>,
-        (caller, is_certified): (&Caller, bool),
+        caller: &Caller,
+        certified: Certified,
         (target, mut user, mut envelope): (Option<Target>, crate::api::ApiCaller, Envelope),
     ) -> Result<Reply, Refusal> {
         let (from, wan) = (&caller.remote.party.datacenter, self.router.datacenters());
-        let is_proven = is_certified || self.tls.lets_plain_be_server();
+        let is_proven = certified == Certified::Server || self.tls.lets_plain_be_server();
         if let (Request::Wan(WanRequest::Hello(hello)), Some(wan)) = (&envelope.request, wan) {
             let greeting = wan.greet(hello, is_proven && hello.claim.name == *from);
             return Ok(reply(ready(Ok(Response::Greeting(Box::new(greeting))))));
@@ -178,7 +179,7 @@ impl ServerPort {
             return Ok(reply(ready(Ok(refused))));
         }
         let shows_pass = Pass::is_shown_by(&user) && matches!(envelope.request, Request::Select(_));
-        user.is_server &= shows_pass && is_certified && !is_own;
+        user.is_server &= shows_pass && certified == Certified::Server && !is_own;
         user.is_detour = is_own && envelope.is_last_hop;
         envelope.is_last_hop = false;
         self.start(caller, user.in_datacenter(&target.datacenter), envelope)
@@ -246,17 +247,11 @@ impl ServerPort {
 }
 
 impl Dispatch for ServerPort {
-    fn dispatch(
-        self: Arc<Self>,
-        caller: Caller,
-        is_certified: bool,
-        is_node: bool,
-        payload: Bytes,
-    ) -> Work {
+    fn dispatch(self: Arc<Self>, caller: Caller, certified: Certified, payload: Bytes) -> Work {
         crate::telemetry::series::RPC_REQUEST.count();
         let decoded = protocol::decode_request(&payload).map_err(malformed);
         let started = decoded.and_then(|(target, user, envelope)| {
-            if is_node && matches!(envelope.request, Request::GossipKeys) {
+            if certified == Certified::Node && matches!(envelope.request, Request::GossipKeys) {
                 return Ok(reply(ready(self.gossip_keys_for_node(&caller))).into());
             }
             let runtime = is_heavy(&envelope.request).then(runtime::for_users);
@@ -265,7 +260,7 @@ impl Dispatch for ServerPort {
                 Request::Select(_) | Request::Read(_) | Request::PullAcls(_)
             );
             Ok(Work {
-                reply: self.start_for((&caller, is_certified), (target, user, envelope))?,
+                reply: self.start_for(&caller, certified, (target, user, envelope))?,
                 runtime,
                 is_cancellable,
             })

@@ -11,13 +11,7 @@ type Answer = oneshot::Sender<Bytes>;
 struct Relay(mpsc::Sender<Answer>);
 
 impl Dispatch for Relay {
-    fn dispatch(
-        self: Arc<Self>,
-        _caller: Caller,
-        _is_certified: bool,
-        _is_node: bool,
-        payload: Bytes,
-    ) -> Work {
+    fn dispatch(self: Arc<Self>, _caller: Caller, _certified: Certified, payload: Bytes) -> Work {
         let (answer, answered) = oneshot::channel();
         self.0.try_send(answer).unwrap();
         Work {

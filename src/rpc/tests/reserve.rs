@@ -7,14 +7,8 @@ use super::*;
 struct Port(Arc<Script>);
 
 impl Dispatch for Port {
-    fn dispatch(
-        self: Arc<Self>,
-        caller: Caller,
-        is_certified: bool,
-        is_node: bool,
-        payload: Bytes,
-    ) -> Work {
-        Arc::clone(&self.0).dispatch(caller, is_certified, is_node, payload)
+    fn dispatch(self: Arc<Self>, caller: Caller, certified: Certified, payload: Bytes) -> Work {
+        Arc::clone(&self.0).dispatch(caller, certified, payload)
     }
 
     fn servers(&self) -> Vec<(String, IpAddr)> {
