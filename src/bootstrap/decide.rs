@@ -213,16 +213,21 @@ fn silent(view: &View) -> Option<Decision> {
     }))
 }
 
-/// Waits while another live server is proposing a cluster, instead of competing with it. The wait
-/// ends at the latest when that proposal times out.
+/// Waits while another live server takes part in a bootstrap attempt (rule 11 of
+/// `src/docs/one-cluster.md`). That attempt may have collected its promises before its servers knew
+/// the others, so a majority of blank servers does not prove that it will fail. The servers that
+/// take part complete or end it (rule 9).
 fn in_progress(view: &View) -> Option<Decision> {
-    view.alive().find_map(|peer| match peer.standing() {
-        Some(Standing::Proposing(cluster)) => Some(Decision::Wait(Waiting::InProgress {
-            cluster,
-            proposer: Some(peer.server.name.clone()),
-        })),
-        _ => None,
-    })
+    let attempts = view.alive().filter_map(|peer| {
+        let standing = peer.standing()?;
+        Some((standing, standing.attempt()?, &peer.server.name))
+    });
+    let (_, cluster, name) =
+        attempts.min_by_key(|(standing, ..)| !matches!(standing, Standing::Proposing(_)))?;
+    Some(Decision::Wait(Waiting::InProgress {
+        cluster,
+        proposer: Some(name.clone()),
+    }))
 }
 
 /// Waits until at least `bootstrap_expect` servers are available as initial members (rule 2 of

@@ -47,6 +47,18 @@ pub enum Standing {
     Lost,
 }
 
+impl Standing {
+    /// The proposed cluster, if the server takes part in a bootstrap attempt.
+    pub(super) const fn attempt(self) -> Option<ClusterId> {
+        match self {
+            Self::Proposing(cluster) | Self::Promised(cluster) | Self::Founding(cluster) => {
+                Some(cluster)
+            }
+            Self::Blank | Self::InCluster(_) | Self::Heard(_) | Self::Lost => None,
+        }
+    }
+}
+
 /// The status of a bootstrap proposal, as far as one server knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Fate {

@@ -256,7 +256,9 @@ impl View {
                 Safety::Majority => peer.last_said != Some(Standing::Blank),
                 Safety::Open => false,
             },
-            MemberStatus::Leaving | MemberStatus::Left => peer.is_bound(),
+            MemberStatus::Leaving | MemberStatus::Left => {
+                peer.last_said.and_then(Standing::attempt).is_some()
+            }
         }
     }
 }
@@ -276,13 +278,6 @@ impl Peer {
             Contact::Answered => self.last_said,
             Contact::Unasked | Contact::Silent => None,
         }
-    }
-
-    const fn is_bound(&self) -> bool {
-        matches!(
-            self.last_said,
-            Some(Standing::Proposing(_) | Standing::Promised(_) | Standing::Founding(_))
-        )
     }
 }
 

@@ -55,7 +55,7 @@ pub enum Waiting {
     InProgress {
         /// The id of the proposed cluster.
         cluster: ClusterId,
-        /// The proposer, if known.
+        /// The proposer, or another server of the attempt if the proposer does not answer.
         proposer: Option<NodeName>,
     },
     /// A bootstrap attempt is stuck. Some of the proposed voters do not respond. Without them, the

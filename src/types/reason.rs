@@ -95,7 +95,7 @@ reasons! {
         "Nothing; if it persists, check the status of the named server.";
     FoundingInProgress, Well, "founding-in-progress",
         "servers are bootstrapping a cluster right now",
-        "Nothing; if the proposing server is lost, the others abandon its proposal by themselves.";
+        "Nothing; if the proposing server is lost, the others abandon its proposal by themselves. If this lasts, run `quorate info -why` on the server that is named.";
     Joining, Well, "joining",
         "a cluster exists, and this agent is waiting to be added to it",
         "Nothing while the cluster has a leader; otherwise bring its servers back. If all are \

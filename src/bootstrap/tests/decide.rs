@@ -194,17 +194,26 @@ fn silent_alive_server_is_not_blank() {
 }
 
 #[test]
-fn alive_proposer_is_awaited() {
-    let mut view = view(1, &[2, 3, 4]);
-    view.peer_mut(4).last_said = Some(Standing::Proposing(cluster(100)));
-    assert_eq!(code(&view), "founding-in-progress");
+fn majority_waits_for_attempt_of_live_server() {
+    for standing in [Standing::Proposing, Standing::Promised, Standing::Founding] {
+        let mut view = view(1, &[2, 3, 4]);
+        view.peer_mut(4).last_said = Some(standing(cluster(100)));
+        assert_eq!(code(&view), "founding-in-progress");
+        view.peer_mut(4).status = MemberStatus::Failed;
+        assert_eq!(decide(&view), propose(&[1, 2, 3], &[2, 3]));
+    }
 }
 
 #[test]
-fn peer_promised_to_dead_proposal_does_not_block() {
+fn waiting_server_names_proposer_of_attempt() {
     let mut view = view(1, &[2, 3, 4]);
-    view.peer_mut(4).last_said = Some(Standing::Promised(cluster(100)));
-    assert_eq!(decide(&view), propose(&[1, 2, 3], &[2, 3]));
+    view.peer_mut(2).last_said = Some(Standing::Promised(cluster(100)));
+    view.peer_mut(4).last_said = Some(Standing::Proposing(cluster(100)));
+    let waiting = Waiting::InProgress {
+        cluster: cluster(100),
+        proposer: Some("s4".parse().unwrap()),
+    };
+    assert_eq!(decide(&view), Decision::Wait(waiting));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use quorate::bootstrap::{
     Answer, Change, Contact, Decision, Draft, Expectation, Fate, Ledger, Message, Says, Seat,
     Server, Standing, Step, Tally, View, Waiting,
 };
-use quorate::types::{ClusterId, MemberStatus};
+use quorate::types::MemberStatus;
 
 use super::world::Lie;
 
@@ -30,8 +30,8 @@ pub(super) fn view(lie: Lie, mut view: View) -> View {
             }
             Lie::SilenceIgnored if is_alive && peer.contact == Contact::Silent => {
                 // The peer still counts as a possible server, but no longer causes a wait.
-                peer.contact = Contact::Answered;
-                peer.last_said = Some(Standing::Promised(ClusterId::new(1)));
+                peer.status = MemberStatus::Failed;
+                peer.last_said = None;
             }
             Lie::BlankByHearsay if is_alive && peer.contact == Contact::Unasked => {
                 peer.contact = Contact::Answered;
