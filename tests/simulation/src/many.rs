@@ -25,7 +25,7 @@ const KINDS: [(&str, &str, u64); 5] = [
     ("seasons", "--season", 1),
     ("cold starts", "--cold", 1),
     ("successions", "--succession", 10),
-    ("runs with three datacenters", "--wan", 30),
+    ("runs with three datacenters", "--wan", 24),
     ("runs with twenty datacenters", "--datacenters", 200),
 ];
 

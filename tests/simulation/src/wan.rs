@@ -5,6 +5,7 @@
 //! a place in DNS without a fault of its own.
 
 mod cost;
+mod overhaul;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -25,6 +26,7 @@ use crate::story;
 use crate::workload::Load;
 use crate::world::World;
 pub use cost::run_many;
+use overhaul::untouched;
 
 /// The primary and hub, a secondary that copies all tokens, and one that copies those in use.
 const FAMILIES: [char; 3] = ['a', 'b', 'c'];
@@ -68,6 +70,8 @@ counted! {
         RecoverQuorum,
         /// Gives the backup of one to new servers.
         RecoverFromBackup,
+        /// Rotates, replaces all servers and restores, while clients come and go.
+        Overhaul,
     }
 }
 
@@ -82,6 +86,8 @@ struct Wan {
     alone: Option<usize>,
     /// Whether the datacenters have what the requests ask for.
     is_asking: bool,
+    /// During an overhaul, when the next client is replaced.
+    next_churn: Option<u64>,
 }
 
 /// The names of all that these runs must reach.
@@ -157,6 +163,7 @@ impl Wan {
             recovering: None,
             alone: None,
             is_asking: false,
+            next_churn: None,
         }
     }
 
@@ -262,7 +269,7 @@ impl Wan {
     fn carry_out(&mut self, procedure: Procedure, family: char) -> Option<()> {
         self.world
             .tell(&format!("{procedure:?} in {}", datacenter(family)));
-        let is_everywhere = procedure == Procedure::RotateSecretFile;
+        let is_everywhere = matches!(procedure, Procedure::RotateSecretFile | Procedure::Overhaul);
         let is_spared = |(from, to): (char, char)| !is_everywhere && from != family && to != family;
         self.paths
             .lock()
@@ -274,6 +281,7 @@ impl Wan {
             Procedure::Restore => operator::restore(self, family),
             Procedure::RecoverQuorum => operator::recover_quorum(self, family),
             Procedure::RecoverFromBackup => operator::recover_from_backup(self, family),
+            Procedure::Overhaul => self.overhaul(family),
         }?;
         procedure.count();
         self.recovering = None;
@@ -354,8 +362,7 @@ impl Wan {
         request: &str,
         body: Value,
     ) -> Option<Value> {
-        let mut all = self.world.computers.iter();
-        let at = all.position(|it| it.role.family == family && !it.is_server())?;
+        let at = untouched(&self.world, family);
         let (token, sent) = (token.to_owned(), request.to_owned());
         let response = self.act(at, |agent| async move {
             agent.send(&token, &sent, body.to_string()).await
@@ -380,8 +387,10 @@ impl Run for Wan {
     }
 
     fn pass(&mut self, ms: u64) {
-        let (world, end) = (&mut self.world, story::now() + ms);
-        while world.now < end && !story::has_failed() {
+        let end = story::now() + ms;
+        while self.world.now < end && !story::has_failed() {
+            self.churn();
+            let world = &mut self.world;
             let at = world.rng.random_range(0..world.computers.len());
             let (to, kind) = (
                 FAMILIES[world.rng.random_range(0..3)],
@@ -389,7 +398,8 @@ impl Run for Wan {
             );
             let computer = &world.computers[at];
             let path = (computer.role.family, to);
-            let is_wanted = self.recovering != Some(path.0) && self.alone != Some(at);
+            let is_lasting = computer.is_server() || at == untouched(world, path.0);
+            let is_wanted = is_lasting && self.recovering != Some(path.0) && self.alone != Some(at);
             if let Some(agent) = computer.agent().filter(|_| is_wanted && self.is_asking) {
                 computer.spawn(ask(agent, path, kind, Arc::clone(&self.paths)));
             }
@@ -397,7 +407,9 @@ impl Run for Wan {
         }
     }
 
-    fn end_faults(&mut self) {}
+    fn end_faults(&mut self) {
+        self.world.net.heal();
+    }
 
     fn launch_server(&mut self, family: char) -> usize {
         let (security, number) = (

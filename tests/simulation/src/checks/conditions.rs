@@ -8,9 +8,8 @@ use crate::computer::Computer;
 use crate::story;
 use crate::workload::{Expectation, When};
 
-/// How soon after the last fault every agent must be ready and served, in milliseconds. The slowest
-/// case is an enrolment whose server dies: it waits 30 s for the answer, and then for its next try.
-pub const HEALING_MS: u64 = 45_000;
+/// How soon after the last fault every agent must be ready and served, in milliseconds.
+pub const HEALING_MS: u64 = 35_000;
 /// How long the effects of a fault may linger once the agent is ready again, in milliseconds. TCP
 /// takes up to 5 s to resend, and a verdict that was reached during the fault must be committed.
 const GRACE_MS: u64 = 10_000;
