@@ -3,6 +3,7 @@
 
 mod admin;
 pub(crate) mod agreement;
+mod forward;
 mod guard;
 mod logins;
 mod primary;

@@ -15,12 +15,12 @@ use tracing::info;
 
 use super::guard::{Guard, is_open};
 use super::primary::bytes_of;
-use crate::acl::{ApiCaller, Object, Pass, Secret};
+use crate::acl::{ApiCaller, Pass, Secret};
 use crate::agent::protocol::call::{self, Call};
 use crate::agent::protocol::{Request, Response, upgrade};
-use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
+use crate::agent::route::handlers::reads::{barrier, failed};
 use crate::agent::route::handlers::writes::Writes;
-use crate::api::{Edit, NodeError, ROW_BYTES, Replication, ReplicationStatus, Workers};
+use crate::api::{NodeError, ROW_BYTES, Replication, ReplicationStatus, Workers};
 use crate::host::lock;
 use crate::raft::{Freshness, Raft, ServerState};
 use crate::state::acl::{Change, Key, Offer, Plan, Pull, Scope};
@@ -63,7 +63,7 @@ pub(crate) trait Link: std::fmt::Debug + Send + Sync {
 }
 
 #[derive(Debug)]
-enum Need {
+pub(super) enum Need {
     /// The token with this secret, if the primary has it.
     Token(Secret),
     Everything,
@@ -76,10 +76,10 @@ type Job = (Need, oneshot::Sender<()>);
 
 /// What the last rounds have shown.
 #[derive(Debug, Default)]
-struct Progress {
-    status: ReplicationStatus,
+pub(super) struct Progress {
+    pub(super) status: ReplicationStatus,
     /// Since when the rounds have had the error in `status`, or another.
-    failing_since: Option<Instant>,
+    pub(super) failing_since: Option<Instant>,
     /// The stored objects that this new cluster has lacked, or had differently, in every round.
     doubted: Option<(ClusterId, BTreeSet<Key>)>,
     /// Whether the primary was last told that replication is held.
@@ -96,7 +96,7 @@ pub(crate) struct Replica {
     link: OnceLock<Box<dyn Link>>,
     jobs: mpsc::Sender<Job>,
     inbox: Mutex<Option<mpsc::Receiver<Job>>>,
-    progress: Mutex<Progress>,
+    pub(super) progress: Mutex<Progress>,
     /// Keeps a restore from coming between a plan and its log entries.
     turn: tokio::sync::Mutex<()>,
     /// In a primary, when each secondary has last reported a hold.
@@ -139,7 +139,7 @@ impl Replica {
             .filter(|_| state.acls().is_copy() && self.guard.enforced(state).is_some())
     }
 
-    fn leads(&self) -> bool {
+    pub(super) fn leads(&self) -> bool {
         self.raft.role() == ServerState::Leader
     }
 
@@ -207,7 +207,7 @@ impl Replica {
     }
 
     /// Returns whether a round has begun and ended in time, with whatever result.
-    async fn wait_for(&self, need: Need) -> bool {
+    pub(super) async fn wait_for(&self, need: Need) -> bool {
         let (sender, ended) = oneshot::channel();
         let round = async { self.jobs.send((need, sender)).await.is_ok() && ended.await.is_err() };
         timeout(PATIENCE, round).await.unwrap_or(false)
@@ -227,96 +227,8 @@ impl Replica {
         self.writes.write(commit).await
     }
 
-    /// Has the primary perform an edit, and succeeds only if that is in force here.
-    pub(super) async fn edit_at_primary(
-        &self,
-        caller: &ApiCaller,
-        edit: Edit,
-    ) -> Result<Option<Object>, Rejection> {
-        // Two datacenters that name each other as primary must not pass an edit back and forth.
-        let has_copied = || self.raft.shared_state().acls().source().is_some();
-        if !has_copied() || self.hold().is_some() {
-            self.catch_up().await;
-        }
-        let is_deletion = matches!(edit, Edit::Delete(..) | Edit::Logout);
-        let hold = self.hold();
-        if !has_copied() || (hold.is_some() && !is_deletion) {
-            let why = hold.unwrap_or_else(|| self.status().last_error);
-            return Err(failed(self.failure(&why)));
-        }
-        let named = match &edit {
-            Edit::Delete(kind, id) => Some((*kind, id.clone())),
-            _ => None,
-        };
-        let object = self.ask(caller.clone(), call::edit_acl(edit)).await;
-        let object = object.map_err(|error| match (&error, hold) {
-            (_, Some(hold)) => failed(self.failure(&format!("{error}; {hold}"))),
-            (NodeError::NoLeader | NodeError::NoServers, _) => {
-                failed(self.failure(&error.to_string()))
-            }
-            _ => failed(error),
-        })?;
-        let key = object.as_ref().map(|it| (it.kind(), it.id.clone()));
-        let enforced = match (key.or(named), &object) {
-            (Some(key), _) if is_deletion => self.enforce_deletion(key).await,
-            (_, Some(object)) => self.enforce_put(object).await.map(|()| None),
-            _ => Ok(None),
-        };
-        let (primary, own) = (self.primary().unwrap_or_default(), &self.guard.datacenter);
-        let deleted = enforced.map_err(|why| {
-            failed(NodeError::Failed(format!(
-                "the change was made in the primary datacenter {primary}, but is not in force in \
-                 {own} yet: {why}"
-            )))
-        })?;
-        Ok(object.or(deleted))
-    }
-
-    /// Removes from the copy what the primary no longer has. Returns it, unless the round did that.
-    /// A round does not if it fails, is held, or lists no policies.
-    async fn enforce_deletion(&self, (kind, id): Key) -> Result<Option<Object>, String> {
-        let has_ended = self.wait_for(Need::Everything).await;
-        let left = self.raft.shared_state().acls().get(kind, &id).cloned();
-        let Some(left) = left.filter(Object::is_global) else {
-            return Ok(None);
-        };
-        if !has_ended {
-            // An older offer may still be on its way, and would bring the object back.
-            return Err(self.delay());
-        }
-        let written = self.write(Change::Delete(kind, vec![id])).await;
-        written.map_err(|error| error.to_string())?;
-        self.catch_up_soon();
-        Ok(Some(left))
-    }
-
-    /// Waits until the copy has no earlier version of an object.
-    async fn enforce_put(&self, object: &Object) -> Result<(), String> {
-        let is_stored = |state: &State| state.acls().get(object.kind(), &object.id).is_some();
-        let new_token = object
-            .token()
-            .filter(|_| !is_stored(&self.raft.shared_state()));
-        let need = new_token.map_or(Need::Everything, |it| Need::Token(it.secret.clone()));
-        let has_ended = self.wait_for(need).await;
-        self.hold().map_or(Ok(()), Err)?;
-        let state = self.raft.shared_state();
-        // After a good round, a difference is somebody else's later change.
-        let is_good = has_ended && self.leads() && lock(&self.progress).failing_since.is_none();
-        if !is_good && is_stored(&state) && state.acls().differs(object) {
-            return Err(self.delay());
-        }
-        Ok(())
-    }
-
-    /// Why the copy is behind.
-    fn delay(&self) -> String {
-        let progress = lock(&self.progress);
-        let error = progress.failing_since.map(|_| &progress.status.last_error);
-        error.map_or_else(|| "it is still being copied".to_owned(), String::clone)
-    }
-
     /// The explanation for a caller, while replication is held.
-    fn hold(&self) -> Option<String> {
+    pub(super) fn hold(&self) -> Option<String> {
         let (cluster, lost) = lock(&self.progress).status.held?;
         Some(format!(
             "replication is held, because cluster {cluster} would delete or overwrite {lost} of \
@@ -324,15 +236,7 @@ impl Replica {
         ))
     }
 
-    fn failure(&self, why: &str) -> NodeError {
-        let primary = self.primary().unwrap_or_default();
-        NodeError::Failed(format!(
-            "policies, roles and global tokens are written in the primary datacenter {primary}, \
-             which cannot be used: {why}"
-        ))
-    }
-
-    async fn ask<T>(&self, caller: ApiCaller, call: Call<T>) -> Result<T, NodeError> {
+    pub(super) async fn ask<T>(&self, caller: ApiCaller, call: Call<T>) -> Result<T, NodeError> {
         let (link, primary) = (self.link.get().zip(self.primary())).ok_or(NodeError::NoLeader)?;
         (call.answer)(link.ask(primary, caller, call.request).await?)
     }
@@ -355,7 +259,7 @@ impl Replica {
         self.link.get()?.token().or_else(default)
     }
 
-    fn status(&self) -> ReplicationStatus {
+    pub(super) fn status(&self) -> ReplicationStatus {
         ReplicationStatus {
             primary: self.primary().map(str::to_owned),
             ..lock(&self.progress).status.clone()
@@ -721,7 +625,7 @@ impl Replica {
         Ok(has_changes)
     }
 
-    async fn write(&self, change: Change) -> Result<(), NodeError> {
+    pub(super) async fn write(&self, change: Change) -> Result<(), NodeError> {
         match self.writes.write(&change.into()).await {
             Response::Written(_) => Ok(()),
             Response::Failed(error) => Err(error),
