@@ -18,7 +18,7 @@ use super::chain::Chain;
 use super::failure::{self, HOP_LIMIT_HINT, LOAD};
 use super::settings::{Role, Settings};
 use super::transport::Transport;
-use super::{NAME, default_region, role};
+use super::{NAME, default_region, role, session};
 
 /// Limits the AWS SDK's search for credentials to a third of the lookup's remaining time. The
 /// search asks the EC2 metadata service, which may never respond.
@@ -142,7 +142,8 @@ pub(super) async fn from_process(
     let mut loader = aws_config::defaults(behavior())
         .http_client(Chain::new(transport.clone()))
         .region(region.clone());
-    let has = |name| transport.lookup().io.environment().value(name).is_some();
+    let io = transport.lookup().io;
+    let has = |name| io.environment().value(name).is_some();
     let has_pair = has("AWS_ACCESS_KEY_ID") && has("AWS_SECRET_ACCESS_KEY");
     if let Some(pair) = pair {
         loader = loader.credentials_provider(pair);
@@ -150,8 +151,13 @@ pub(super) async fn from_process(
         // Use the web identity directly. The SDK's credential chain would prefer a profile, and a
         // pod's image may contain a profile for another account.
         let config = config.clone().with_region(Some(region));
-        let provider = WebIdentityTokenCredentialsProvider::builder().configure(&config);
+        let mut provider = WebIdentityTokenCredentialsProvider::builder().configure(&config);
+        if let Some(named) = session::of_web_identity(io) {
+            provider = provider.static_configuration(named);
+        }
         loader = loader.credentials_provider(provider.build());
+    } else {
+        loader = Box::pin(session::name_in_profile(io, loader)).await;
     }
     with_timeout(transport, Box::pin(loader.load())).await
 }

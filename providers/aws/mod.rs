@@ -32,6 +32,7 @@ pub(crate) mod own;
 mod regions;
 mod role;
 mod search;
+mod session;
 mod settings;
 mod task;
 #[cfg(test)]
@@ -45,7 +46,7 @@ use crate::{
 };
 
 use account::Account;
-use settings::Settings;
+use settings::{Service, Settings};
 
 const NAME: &str = "aws";
 
@@ -101,6 +102,10 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
     if let Some(origin) = account.origin {
         let place = format!("region {} (from {origin})", account.regions.join(", "));
         lookup.io.searched(&place);
+    }
+    if settings.service == Service::Ec2 && lookup.io.environment().value(task::VARIABLE).is_some() {
+        let hint = "EC2 instances were searched, and `service=ecs` searches tasks";
+        lookup.io.hint(hint);
     }
     regions::read(&account, &settings, seen).await
 }

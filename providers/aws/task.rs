@@ -11,7 +11,7 @@ use crate::{Kind, ResolveError};
 use super::transport::Transport;
 
 /// The environment variable with the task metadata URL. ECS sets it in every container.
-const VARIABLE: &str = "ECS_CONTAINER_METADATA_URI_V4";
+pub(super) const VARIABLE: &str = "ECS_CONTAINER_METADATA_URI_V4";
 
 const OPERATION: &str = "get the ECS task's region";
 

@@ -153,9 +153,10 @@ async fn task_region_overrides_variable() {
         ("AWS_REGION", "eu-west-2"),
         TASK,
     ];
-    for (variables, region, origin) in [
-        (&variables[..], "eu-west-3", "the ECS task"),
-        (&variables[..3], "eu-west-2", "AWS_REGION"),
+    let hint = "; EC2 instances were searched, and `service=ecs` searches tasks";
+    for (variables, region, origin, hint) in [
+        (&variables[..], "eu-west-3", "the ECS task", hint),
+        (&variables[..3], "eu-west-2", "AWS_REGION", ""),
     ] {
         let mut cloud = cloud.clone();
         cloud.notes = crate::Notes::default();
@@ -163,7 +164,7 @@ async fn task_region_overrides_variable() {
         let received = cloud.requests();
         let host = format!("ec2.{region}.amazonaws.com");
         assert_eq!(received.last().unwrap().host(), host);
-        let message = format!("nothing was found in region {region} (from {origin})");
+        let message = format!("nothing was found in region {region} (from {origin}){hint}");
         assert_eq!(answer.why_empty(&cloud.notes), Some(message));
     }
 }

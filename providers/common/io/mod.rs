@@ -51,6 +51,11 @@ pub struct Io {
     skipped: Option<Sender<Gap>>,
     /// The cloud that `provider=auto cloud=...` declares this machine to be in.
     pub(crate) assumed_cloud: Option<&'static str>,
+    #[cfg_attr(
+        not(feature = "aws"),
+        allow(dead_code, reason = "only the SDK assumes roles")
+    )]
+    pub(crate) aws_session_name: Option<String>,
 }
 
 impl Io {
@@ -77,6 +82,7 @@ impl Io {
             notes: None,
             skipped: None,
             assumed_cloud: None,
+            aws_session_name: None,
         }
     }
 
@@ -112,6 +118,17 @@ impl Io {
     #[must_use]
     pub fn with_clock(mut self, clock: impl Clock + 'static) -> Self {
         self.clock = Arc::new(clock);
+        self
+    }
+
+    /// Names the session of a web identity or of a profile's role, unless the environment or the
+    /// profile does.
+    ///
+    /// This is for Quorate's agent. It is not promised, and may change in any release.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_aws_session_name(mut self, name: String) -> Self {
+        self.aws_session_name = Some(name);
         self
     }
 
