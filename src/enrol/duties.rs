@@ -1,20 +1,25 @@
 //! What a server does about enrolled nodes between their enrolments: it judges their connections,
 //! keeps revoked ones out of the catalog, and spreads the operator's CAs.
 
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 use std::time::Duration;
 
 use tokio::time::sleep;
 use tracing::{debug, info};
 
+use super::rights::Alignment;
 use super::{Issuer, Server};
 use crate::api::NodeError;
-use crate::state::enrolment::{Digest, Enrolment, Record};
+use crate::state::enrolment::{Class, Digest, RECORDS_MAX, Record};
 use crate::state::{Command, Deregistration, State};
 use crate::tls::{Registry, sha256};
-use crate::types::NodeName;
+use crate::types::{MemberStatus, NodeName};
+use crate::why::Warning;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+
+/// From this number of records on, servers warn.
+const MANY_RECORDS: usize = RECORDS_MAX / 5 * 4;
 
 /// The link from TLS back to the issuer. It is weak because raft's connections hold the `Tls`.
 #[derive(Debug)]
@@ -38,6 +43,14 @@ impl Registry for Records {
             record.is_some_and(|it| !it.is_revoked && it.public_key == public_key && is_valid(it))
         })
     }
+
+    fn is_current(&self) -> bool {
+        let status = self.0.upgrade().map(|issuer| issuer.raft.status());
+        // A new server finds itself among the peers only near the end of the leader's log.
+        status.is_some_and(|it| {
+            it.leader.is_some() && it.peer(it.id).is_some() && it.applied >= it.commit
+        })
+    }
 }
 
 impl Issuer {
@@ -46,7 +59,7 @@ impl Issuer {
     pub(crate) async fn run(&self, server: &impl Server) {
         let rules = || self.policy.load().settings.secure_join.rules.clone();
         let mut announced = (self.server_cas(), rules());
-        let mut aligned = (0, self.policy.load_full(), Enrolment::default());
+        let mut aligned = Alignment::default();
         loop {
             sleep(INTERVAL).await;
             let current = (self.server_cas(), rules());
@@ -59,17 +72,10 @@ impl Issuer {
             if is_leader && let Err(error) = self.deregister_revoked(server).await {
                 debug!(target: "agent.server", %error, "cannot deregister a revoked node, will retry");
             }
-            let now = (
-                self.raft.shared_state().acls().index(),
-                self.policy.load_full(),
-                self.raft.shared_state().enrolment().clone(),
-            );
-            // A renewal keeps the token, but may be admitted by another rule.
-            let has_changed = now.0 != aligned.0
-                || !Arc::ptr_eq(&now.1, &aligned.1)
-                || !now.2.has_records_of(&aligned.2);
-            if is_leader && has_changed && self.align_tokens(server).await.is_ok() {
-                aligned = now;
+            if !is_leader {
+                aligned = Alignment::default();
+            } else if let Err(error) = self.align_tokens(server, &mut aligned).await {
+                debug!(target: "agent.server", %error, "cannot update a node's rights, will retry");
             }
         }
     }
@@ -77,7 +83,7 @@ impl Issuer {
     /// Removes revoked nodes from the catalog, and with them their services and sessions.
     pub(super) async fn deregister_revoked(&self, server: &impl Server) -> Result<(), NodeError> {
         let state = self.raft.shared_state();
-        let revoked = state.enrolment().records().filter(|it| it.is_revoked);
+        let revoked = state.enrolment().oldest(Class::Revoked);
         let listed = |name: &&str| state.has_node(name) && !self.is_server(name);
         let names = revoked.map(|it| it.name.as_str()).filter(listed);
         let names: Vec<String> = names.map(str::to_owned).collect();
@@ -93,34 +99,54 @@ impl Issuer {
         Ok(())
     }
 
+    /// The warning that the records approach their limit.
+    pub(crate) fn crowding(&self) -> Option<Warning> {
+        crowding(self.raft.shared_state().enrolment().len())
+    }
+
     /// The digests of the operator's CAs, starting with the one that signed this server.
     pub(super) fn server_cas(&self) -> Vec<Digest> {
         self.tls.server_cas().iter().map(|ca| sha256(ca)).collect()
     }
 
-    /// The enrolled nodes, running or not, that were not given the CA with this digest. They would
-    /// refuse a server whose certificate it has signed.
-    pub(crate) fn nodes_lacking(&self, ca: &Digest) -> Vec<NodeName> {
+    /// The running nodes that were not given all of this server's CAs.
+    pub(crate) fn nodes_lacking(&self) -> Vec<NodeName> {
         let (state, cas) = (self.raft.shared_state(), self.server_cas());
-        let records = state.enrolment().records();
-        let lacking = records.filter(|it| lacks(&state, it, ca, &cas));
-        lacking.map(|it| it.name.clone()).collect()
-    }
-
-    /// The enrolled nodes that lack any of this server's CAs.
-    pub(crate) fn nodes_lacking_any(&self) -> Vec<NodeName> {
-        let cas = self.server_cas();
-        let mut names: Vec<_> = cas.iter().flat_map(|ca| self.nodes_lacking(ca)).collect();
-        names.sort_by(|a, b| a.as_str().cmp(b.as_str()));
-        names.dedup();
+        let roster = self.gossip.roster();
+        let alive = roster.iter().filter(|it| it.status == MemberStatus::Alive);
+        let records = alive.filter_map(|it| state.enrolment().record(it.says.name.as_str()));
+        let lacking = records.filter(|it| lacks_ca(&state, it, &cas));
+        let mut names: Vec<_> = lacking.map(|it| it.name.clone()).collect();
+        names.sort();
         names
     }
 }
 
 /// `own` are this server's CAs. Version 0.3 did not record what it gave out, so such a node counts
 /// as having only the first.
-pub(super) fn lacks(state: &State, record: &Record, ca: &Digest, own: &[Digest]) -> bool {
+pub(super) fn lacks_ca(state: &State, record: &Record, own: &[Digest]) -> bool {
     let given = state.server_cas_of(record.name.as_str());
     let given = given.or_else(|| own.get(..1)).unwrap_or_default();
-    !record.is_revoked && !given.contains(ca)
+    !record.is_revoked && !own.iter().all(|ca| given.contains(ca))
+}
+
+fn crowding(records: usize) -> Option<Warning> {
+    (records >= MANY_RECORDS).then(|| {
+        Warning::new(
+            format!("enrolled nodes use at least {MANY_RECORDS} of {RECORDS_MAX} records"),
+            "Near the limit, the oldest records of nodes that do not run make room. Such a node \
+             needs a new join token if it had one. Revoked records never make room; delete those \
+             of machines that no longer exist with `quorate secure-join forget`.",
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn warning_comes_before_any_record_has_to_make_room() {
+        assert_eq!(super::crowding(39_999), None);
+        let line = super::crowding(40_000).unwrap().line;
+        assert_eq!(line, "enrolled nodes use at least 40000 of 50000 records");
+    }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
@@ -12,12 +12,12 @@ use futures_util::{StreamExt as _, stream};
 use quorate_providers::Io;
 use rand::seq::SliceRandom as _;
 use rcgen::{KeyPair, SigningKey as _};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::issuer::TIMEOUT;
 use super::message::{self, Proof, Request};
 use super::proof::{self, read_token};
-use super::response::{Grant, Response};
+use super::response::{self, Grant, Response};
 use crate::acl::Secret;
 use crate::config::{AgentConfig, ProofKind};
 use crate::host::{Host, Stream};
@@ -41,6 +41,8 @@ pub(crate) struct JoinFailure {
     pub(crate) silent: Vec<SocketAddr>,
     /// Whether this machine could not store its key.
     pub(super) is_disk_fault: bool,
+    /// The name under which a rule would admit this machine.
+    pub(super) offered_name: Option<NodeName>,
 }
 
 impl JoinFailure {
@@ -51,6 +53,7 @@ impl JoinFailure {
             server: None,
             silent: Vec::new(),
             is_disk_fault: false,
+            offered_name: None,
         }
     }
 
@@ -67,9 +70,6 @@ pub(crate) trait AgentToken: Send + Sync {
 
     /// Takes the token that the servers issued.
     fn set_issued(&self, token: Option<Secret>);
-
-    /// Whether the agent relies on an issued token, and the servers refuse it.
-    fn is_refused(&self) -> bool;
 }
 
 /// What an enrolment needs.
@@ -79,10 +79,9 @@ pub(crate) struct Client {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) io: Io,
     pub(crate) tls: Tls,
-    /// Set once the agent has loaded its tokens, before it joins.
-    pub(crate) tokens: OnceLock<Box<dyn AgentToken>>,
-    /// The name under which a rule would admit this machine.
-    pub(crate) offered_name: OnceLock<NodeName>,
+    pub(crate) tokens: Arc<dyn AgentToken>,
+    /// The node name in the settings, or else the host name. No rule changes it.
+    pub(crate) machine: NodeName,
 }
 
 impl Client {
@@ -105,11 +104,15 @@ impl Client {
     ) -> Result<Grant, JoinFailure> {
         let key = KeyPair::try_from(key).map_err(JoinFailure::local)?;
         servers.shuffle(&mut rand::rng());
-        let dials =
-            stream::iter(servers).map(|addr| async move { (addr, self.connect(addr).await) });
+        let dial = |addr| async move { (addr, Instant::now(), self.connect(addr).await) };
+        let dials = stream::iter(servers).map(dial);
         let mut dials = dials.buffer_unordered(DIALS_AT_ONCE);
         let (mut silent, mut worst) = (Vec::new(), None::<JoinFailure>);
-        while let Some((addr, stream)) = dials.next().await {
+        while let Some((addr, dialled_at, mut stream)) = dials.next().await {
+            // A server closes a connection that stays idle while another server is asked.
+            if stream.is_some() && dialled_at.elapsed() > CONNECT_TIMEOUT {
+                stream = self.connect(addr).await;
+            }
             let Some(stream) = stream else {
                 silent.push(addr);
                 continue;
@@ -165,14 +168,16 @@ impl Client {
         }
         Err(match response {
             Response::Granted(grant) => return Ok(*grant),
-            Response::Redirect(_) | Response::NoLeader => {
+            Response::Redirect(_) | Response::NoLeader | Response::Pending => {
                 JoinFailure::new(Reason::NoLeader, "the servers have no leader")
             }
             Response::Unavailable(reason) => JoinFailure::new(Reason::DiscoveryFailed, reason),
             Response::OtherName(name, reason) => {
                 let error = format!("refused: {reason}; a rule admits it as {name}");
-                self.offered_name.get_or_init(|| name);
-                JoinFailure::new(Reason::Credentials, error)
+                JoinFailure {
+                    offered_name: Some(name),
+                    ..JoinFailure::new(Reason::Credentials, error)
+                }
             }
             Response::Refused(reason) => {
                 JoinFailure::new(Reason::Credentials, format!("refused: {reason}"))
@@ -222,8 +227,9 @@ impl Client {
             proof,
         };
         let exchange = timeout(TIMEOUT, async {
-            message::send(&mut channel.stream, &(&request, own.generation)).await?;
-            message::receive(&mut channel.stream).await
+            let message = (&request, own.generation, own.gossip_addr.ip());
+            message::send(&mut channel.stream, &message).await?;
+            response::receive(&mut channel.stream, channel.has_heartbeats).await
         });
         exchange
             .await
@@ -251,10 +257,7 @@ impl Client {
     async fn proof(&self, challenge: &[u8; 32]) -> Result<Proof, String> {
         let settings = &self.config.enrolment;
         match self.kind {
-            ProofKind::AclToken => {
-                let token = self.tokens.get().map(|it| it.secret());
-                Ok(Proof::AclToken(token.unwrap_or_default()))
-            }
+            ProofKind::AclToken => Ok(Proof::AclToken(self.tokens.secret())),
             ProofKind::JoinToken => Ok(Proof::Key),
             ProofKind::IntroToken => {
                 let it = &settings.auto_config;
@@ -267,9 +270,10 @@ impl Client {
             }
             ProofKind::Platform => {
                 let (challenge, now_ms) = (HEXLOWER.encode(challenge), self.host.now_ms());
+                let session = proof::aws_session_name(self.machine.as_str());
                 Box::pin(proof::of_platform(
                     &settings.secure_join,
-                    &self.io,
+                    &self.io.clone().with_aws_session_name(session),
                     &challenge,
                     now_ms,
                 ))

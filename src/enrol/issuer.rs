@@ -15,7 +15,7 @@ use tracing::{debug, info, warn};
 use super::decide::{self, Holder, Origin};
 use super::duties::Records;
 use super::message::{self, Proof, Request};
-use super::response::{Grant, Response};
+use super::response::{self, Grant, Response};
 use super::rules::{Admitted, Denial, Rules, refused};
 use crate::acl::{self, ApiCaller, Authorizer, Body, Kind, Level, Object, Resource};
 use crate::api::NodeError;
@@ -26,7 +26,7 @@ use crate::host::{Clock, LogLimiter, lock};
 use crate::login::Failure;
 use crate::raft::{Freshness, Raft};
 use crate::state::enrolment::{
-    Admission, Basis, Change, Method, NO_RECORD, NodeCa, Record, Replacement,
+    Admission, Basis, Change, Digest, Method, NO_RECORD, NodeCa, Record, Replacement,
 };
 use crate::state::{Applied, Command, EnrolmentCommand, SERF_HEALTH};
 use crate::tls::{self, Channel, NodeCertificate, Tls, sha256};
@@ -44,9 +44,10 @@ const SPACING: Duration = Duration::from_millis(5);
 const LEADER_WAIT: Duration = Duration::from_secs(3);
 /// How long a name counts as in use after an enrolment, until gossip knows the node. A machine that
 /// lost the response and then changed its name waits this long too, and then for its backoff.
-const JOINING_MS: u64 = 20_000;
-/// How many hosts that wait for the bootstrap are remembered: the largest supported cluster.
-const WAITING_MAX: usize = 10_000;
+pub(super) const JOINING_MS: u64 = 20_000;
+/// How many addresses that wait for the bootstrap are remembered: two for each node of the largest
+/// supported cluster.
+const WAITING_MAX: usize = 20_000;
 /// Maximum number of further names and addresses in a certificate.
 const SANS_MAX: usize = 64;
 
@@ -170,7 +171,9 @@ impl Issuer {
         (at.elapsed() < within && !self.predecessors.borrow().contains(cluster)).then_some(cluster)
     }
 
-    fn note_joiner(&self, request: &Request, host: IpAddr) {
+    /// A join source may list the joiner under the `host` that it calls from, or under the address
+    /// that it has `advertised`.
+    fn note_joiner(&self, request: &Request, host: IpAddr, advertised: Option<IpAddr>) {
         let own = self.gossip.own();
         if self.origin(request, &own) == Origin::Elsewhere {
             *lock(&self.stranger) = request.cluster.zip(Some(Instant::now()));
@@ -178,7 +181,7 @@ impl Issuer {
         let is_blank = own.cluster.is_none();
         let mut waiting = lock(&self.waiting);
         if is_blank && waiting.len() < WAITING_MAX {
-            waiting.insert(host.to_canonical());
+            waiting.extend(advertised.iter().chain([&host]).map(IpAddr::to_canonical));
         }
     }
 
@@ -187,19 +190,21 @@ impl Issuer {
         let Channel {
             mut stream,
             challenge,
+            has_heartbeats,
         } = channel;
         let Ok(_open) = self.connections.try_acquire() else {
             return debug!(addr = %from, "enrolment refused: limit reached");
         };
         let exchange = async {
             let received = timeout(REQUEST_TIMEOUT, message::receive_request(&mut stream));
-            let (request, generation) = received.await??;
+            let (request, generation, advertised) = received.await??;
+            self.note_joiner(&request, from.ip(), advertised);
             let caller = Caller {
                 addr: from,
                 generation,
             };
-            let response = self.respond(server, &request, &challenge, caller).await;
-            message::send(&mut stream, &response).await
+            let response = Box::pin(self.respond(server, &request, &challenge, caller));
+            response::send(&mut stream, has_heartbeats, response).await
         };
         if let Err(error) = timeout(TIMEOUT, exchange)
             .await
@@ -217,7 +222,6 @@ impl Issuer {
         challenge: &[u8; 32],
         caller: Caller,
     ) -> Response {
-        self.note_joiner(request, caller.addr.ip());
         let mut view = self.raft.view();
         let led = timeout(LEADER_WAIT, view.wait_for(|view| view.leader.is_some())).await;
         match led
@@ -365,7 +369,12 @@ impl Issuer {
             }
             Proof::Key => return Err(refused(NO_RECORD)),
             Proof::JoinToken(secret) if policy.settings.secure_join.allow_tokens => {
-                return Ok((plain(Method::JoinToken), Basis::JoinToken(sha256(secret))));
+                let (keys, state) = (self.token_keys(sha256(secret)), self.raft.shared_state());
+                let is_stored = |key: &&Digest| state.enrolment().has_token(key);
+                // The state refuses a key that it does not have.
+                let key = keys.iter().find(is_stored).or_else(|| keys.first());
+                let basis = Basis::JoinToken(key.copied().unwrap_or_default());
+                return Ok((plain(Method::JoinToken), basis));
             }
             Proof::JoinToken(_) => return Err(refused("secure_join.allow_tokens is not set")),
             Proof::IntroToken(jwt) => policy.rules.check_intro(jwt, name).await?,
@@ -373,10 +382,15 @@ impl Issuer {
         Ok((admitted, Basis::Verified))
     }
 
+    /// The keys under which a join token with this digest counts, starting with that for a new token.
+    pub(super) fn token_keys(&self, digest: Digest) -> Vec<Digest> {
+        let secret = self.tls.secret();
+        secret.map_or_else(|| vec![digest], |it| it.token_keys(digest))
+    }
+
     fn is_revoked(&self, request: &Request) -> bool {
         let state = self.raft.shared_state();
-        let record = state.enrolment().record(request.name.as_str());
-        record.is_some_and(|it| it.is_revoked && it.public_key == request.public_key)
+        state.enrolment().is_key_revoked(&request.public_key)
     }
 
     /// Admits a node whose proof works only once by the key in its record.

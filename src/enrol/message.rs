@@ -32,14 +32,16 @@ pub(crate) struct Request {
     pub(crate) proof: Proof,
 }
 
-/// Receives a request and the generation of the joiner's process. That follows the request since
-/// version 0.4, and earlier servers ignore it.
+/// Receives a request, the generation of the joiner's process and the address that it advertises.
+/// Those follow the request since versions 0.4 and 0.5, and earlier servers ignore them.
 pub(crate) async fn receive_request(
     from: &mut (impl AsyncRead + Unpin),
-) -> io::Result<(Request, Option<u64>)> {
+) -> io::Result<(Request, Option<u64>, Option<IpAddr>)> {
     let body = receive_body(from).await?;
     let (request, rest) = postcard::take_from_bytes(&body).map_err(io::Error::other)?;
-    Ok((request, postcard::from_bytes(rest).ok()))
+    let (generation, rest) = postcard::take_from_bytes(rest).ok().unzip();
+    let advertised = rest.and_then(|it| postcard::from_bytes(it).ok());
+    Ok((request, generation, advertised))
 }
 
 /// Why a joiner should be admitted.

@@ -10,6 +10,7 @@
 //! A proof or a key never appears in a log or an error.
 
 mod admin;
+mod backoff;
 mod decide;
 mod duties;
 mod exchange;
@@ -20,10 +21,15 @@ pub(crate) mod proof;
 mod response;
 mod rights;
 mod rules;
+mod status;
+mod stored;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use backoff::Backoff;
 pub(crate) use exchange::{AgentToken, Client, JoinFailure};
 pub(crate) use issuer::{Issuer, Server};
-pub(crate) use joiner::{Joiner, former_name, unused_enrolment};
+pub(crate) use joiner::Joiner;
 pub(crate) use rules::Rules;
+pub(crate) use status::Status;
+pub(crate) use stored::{StoredCredentials, former_name, unused_enrolment};

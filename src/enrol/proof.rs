@@ -2,12 +2,14 @@
 
 use std::path::Path;
 
+use data_encoding::HEXLOWER;
 use quorate_providers::{AwsSource, Io, aws_region, decode_text, detect_cloud, instance_metadata};
 use tokio::io::AsyncReadExt as _;
 
 use super::message::Proof;
 use crate::config::{AZURE_AUDIENCE, Platform, SecureJoin, azure_application};
 use crate::login::{AzureProof, Credentials, Signer};
+use crate::tls::sha256;
 
 /// The audience of Google's tokens if none is set. The challenge makes each one unique.
 pub(super) const AUDIENCE: &str = "quorate";
@@ -131,6 +133,19 @@ async fn of_aws(
         now_ms,
     };
     signer.bearer(Some(challenge)).map_err(|it| it.to_string())
+}
+
+/// The name of this machine's role sessions. The servers take a session for a machine, and the SDK
+/// would name each one by its time. STS allows 2 to 64 of some characters.
+pub(super) fn aws_session_name(machine: &str) -> String {
+    let is_allowed = |it: &char| it.is_ascii_alphanumeric() || "_+=,.@-".contains(*it);
+    let allowed = || machine.chars().filter(is_allowed);
+    if (2..=64).contains(&machine.len()) && allowed().count() == machine.len() {
+        return machine.to_owned();
+    }
+    let digest = HEXLOWER.encode(&sha256(machine.as_bytes()));
+    let kept = allowed().take(47).chain(['-']);
+    kept.chain(digest.chars().take(16)).collect()
 }
 
 /// Whether this program runs directly on an EC2 instance, and not in a pod or task.

@@ -1,10 +1,22 @@
 //! What a server answers to an enrolment. The types have no `Debug`, because they hold secrets.
 
+use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::timeout;
 
+use super::message;
 use crate::gossip::Keys;
+
+/// How often a server tells a joiner that it is still working.
+const HEARTBEAT: Duration = Duration::from_secs(1);
+/// After this long without a heartbeat, a joiner takes the server for dead. TCP resends a packet
+/// four times meanwhile, and the other servers elect a leader.
+const SILENCE: Duration = Duration::from_secs(8);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Response {
@@ -17,6 +29,8 @@ pub(crate) enum Response {
     Refused(String),
     /// Like `Refused`, with a name that a rule would admit. Since version 0.4.
     OtherName(crate::types::NodeName, String),
+    /// A heartbeat: the response is yet to come. Since version 0.5.
+    Pending,
 }
 
 /// What an enrolled node receives.
@@ -32,4 +46,76 @@ pub(crate) struct Grant {
     pub(crate) gossip_keys: Option<Keys>,
     /// The secret of an ACL token with this node's identity.
     pub(crate) token: Option<String>,
+}
+
+/// Sends the response once it is decided, and until then heartbeats if the joiner can read them.
+pub(super) async fn send(
+    to: &mut (impl AsyncWrite + Unpin),
+    has_heartbeats: bool,
+    decision: impl Future<Output = Response>,
+) -> io::Result<()> {
+    let mut decision = pin!(decision);
+    loop {
+        if let Ok(response) = timeout(HEARTBEAT, &mut decision).await {
+            return message::send(to, &response).await;
+        }
+        if has_heartbeats {
+            // The decision goes on, because its write may be under way and should be logged.
+            let _joiner_may_be_gone = message::send(to, &Response::Pending).await;
+        }
+    }
+}
+
+/// Receives the response, unless a server that has promised heartbeats falls silent.
+pub(super) async fn receive(
+    from: &mut (impl AsyncRead + Unpin),
+    has_heartbeats: bool,
+) -> io::Result<Response> {
+    if !has_heartbeats {
+        return message::receive(from).await;
+    }
+    let silent = |_elapsed| io::Error::new(io::ErrorKind::TimedOut, "the server fell silent");
+    loop {
+        let received = timeout(SILENCE, message::receive(from)).await;
+        let response = received.map_err(silent)??;
+        if !matches!(response, Response::Pending) {
+            return Ok(response);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_server_is_awaited_with_and_without_heartbeats() {
+        for has_heartbeats in [true, false] {
+            let (mut server, mut joiner) = tokio::io::duplex(1_024);
+            let slow = async {
+                sleep(SILENCE * 3).await;
+                Response::NoLeader
+            };
+            let (sent, received) = tokio::join!(
+                send(&mut server, has_heartbeats, slow),
+                receive(&mut joiner, has_heartbeats)
+            );
+            sent.unwrap();
+            assert!(matches!(received, Ok(Response::NoLeader)));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn server_that_falls_silent_is_given_up_within_ten_seconds() {
+        let (mut server, mut joiner) = tokio::io::duplex(1_024);
+        message::send(&mut server, &Response::Pending)
+            .await
+            .unwrap();
+        let began = Instant::now();
+        let error = receive(&mut joiner, true).await.err().unwrap();
+        assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+        assert!(began.elapsed() < Duration::from_secs(10));
+    }
 }

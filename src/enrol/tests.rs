@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,7 +15,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::issuer::check_form;
 use super::message::{self, Proof, Request};
-use super::proof::read_token;
+use super::proof::{aws_session_name, read_token};
 use super::response::Response;
 use crate::host::{Host as _, Real};
 use crate::rpc::{Caller, Identity, Limits, Listener, Pool, Refusal, Service};
@@ -30,6 +31,7 @@ struct Pki {
     dir: tempfile::TempDir,
     node_ca: (Vec<u8>, Vec<u8>),
     node_key: KeyPair,
+    is_current: AtomicBool,
 }
 
 impl Registry for Pki {
@@ -39,6 +41,10 @@ impl Registry for Pki {
 
     fn is_enrolled(&self, name: &str, public_key: &[u8], _expires_ms: u64) -> bool {
         name == "web" && public_key == self.node_key.public_key_raw()
+    }
+
+    fn is_current(&self) -> bool {
+        self.is_current.load(Ordering::Relaxed)
     }
 }
 
@@ -56,6 +62,7 @@ impl Pki {
             dir,
             node_ca: create_ca(Real.now_ms()).unwrap(),
             node_key: KeyPair::generate().unwrap(),
+            is_current: AtomicBool::new(true),
         })
     }
 
@@ -93,9 +100,13 @@ impl Pki {
 
     /// A node whose certificate even has the name of a server, which no issuer would sign.
     fn node(&self) -> Tls {
+        self.node_of(&self.node_ca, &self.node_key)
+    }
+
+    fn node_of(&self, ca: &(Vec<u8>, Vec<u8>), key: &KeyPair) -> Tls {
         let certificate = NodeCertificate {
             name: "web",
-            public_key: self.node_key.public_key_raw(),
+            public_key: key.public_key_raw(),
             dns_names: &[SERVER.to_owned()],
             addresses: &[],
             now_ms: Real.now_ms(),
@@ -103,8 +114,8 @@ impl Pki {
         };
         let tls = Tls::load(&self.settings()).unwrap();
         let issued = Issued {
-            certificate: certificate.sign(&self.node_ca.0, &self.node_ca.1).unwrap(),
-            key: self.node_key.serialize_der(),
+            certificate: certificate.sign(&ca.0, &ca.1).unwrap(),
+            key: key.serialize_der(),
             server_cas: Vec::new(),
         };
         tls.set_issued(issued).unwrap();
@@ -162,6 +173,67 @@ async fn node_certificate_never_acts_as_a_server_or_as_another_node() {
 }
 
 #[tokio::test]
+async fn server_that_has_not_caught_up_serves_whom_it_knows_and_blames_nobody() {
+    let pki = Pki::new();
+    pki.is_current.store(false, Ordering::Relaxed);
+    let server = pki.agent(SERVER);
+    let addr = listen(server.clone());
+    assert_eq!(call("web", pki.node(), addr).await.unwrap(), "false");
+    let (other_ca, other_key) = (Pki::new(), Pki::new());
+    let lacks_ca = pki.node_of(&other_ca.node_ca, &pki.node_key);
+    let lacks_record = pki.node_of(&pki.node_ca, &other_key.node_key);
+    for node in [lacks_ca, lacks_record] {
+        let error = call("web", node.clone(), addr).await.unwrap_err();
+        assert!(error.contains("NotReady"), "{error}");
+        assert_eq!(node.troubles(Duration::MAX), []);
+    }
+    assert_eq!(server.troubles(Duration::MAX), []);
+}
+
+#[tokio::test]
+async fn request_is_read_with_what_each_version_adds() {
+    let request = Request {
+        name: "a".parse().unwrap(),
+        node_id: NodeId::new(1),
+        cluster: None,
+        public_key: Vec::new(),
+        signature: Vec::new(),
+        dns_names: Vec::new(),
+        addresses: Vec::new(),
+        proof: Proof::Key,
+    };
+    let host = std::net::IpAddr::from([10, 0, 0, 9]);
+    let added = [7, 0, 10, 0, 0, 9];
+    assert_eq!(postcard::to_stdvec(&(7_u64, host)).unwrap(), added);
+    for (length, expected) in [
+        (0, (None, None)),
+        (1, (Some(7), None)),
+        (6, (Some(7), Some(host))),
+    ] {
+        let body = [&*postcard::to_stdvec(&request).unwrap(), &added[..length]].concat();
+        let frame = [&u32::try_from(body.len()).unwrap().to_be_bytes(), &*body].concat();
+        let received = message::receive_request(&mut frame.as_slice()).await;
+        let (_, generation, advertised) = received.unwrap();
+        assert_eq!((generation, advertised), expected);
+    }
+}
+
+#[test]
+fn aws_session_name_is_valid_and_differs_between_machines() {
+    assert_eq!(aws_session_name("web-1.example"), "web-1.example");
+    let long = |end: &str| "a".repeat(70) + end;
+    let machines = ["a", "a b", "a:b", "ü", &long("1"), &long("2")];
+    let names = std::collections::BTreeSet::from(machines.map(aws_session_name));
+    assert_eq!(names.len(), machines.len());
+    for name in names {
+        let is_plain = name
+            .chars()
+            .all(|it| it.is_ascii_alphanumeric() || it == '-');
+        assert!(is_plain && (2..=64).contains(&name.len()), "{name}");
+    }
+}
+
+#[tokio::test]
 async fn joiner_opens_a_channel_only_to_a_server_of_its_ca() {
     let pki = Pki::new();
     let pin = sha256(&pki.agent(SERVER).server_cas()[0]);
@@ -181,6 +253,7 @@ async fn joiner_opens_a_channel_only_to_a_server_of_its_ca() {
             let stream = Real.connect(listen(server)).await.unwrap();
             let channel = joiner.dial_enrolment(stream, Some(pin)).await;
             assert_eq!(channel.is_ok(), is_trusted, "{channel:?}");
+            assert_eq!(channel.is_ok_and(|it| it.has_heartbeats), is_trusted);
         }
     }
 }
@@ -285,6 +358,7 @@ fn bytes_of_an_enrolment_are_pinned() {
         Response::Unavailable("8".to_owned()),
         Response::Refused("9".to_owned()),
         Response::OtherName("a".parse().unwrap(), "b".to_owned()),
+        Response::Pending,
     ];
     let lines = responses.map(|it| HEXLOWER.encode(&postcard::to_stdvec(&it).unwrap()) + "\n");
     crate::formats::pin_lines("enrolment-response", &lines.concat());

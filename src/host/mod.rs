@@ -7,6 +7,7 @@
 //! since tests can pause them.
 
 mod bind_error;
+mod bound;
 mod clock;
 mod closing;
 mod descriptors;
@@ -25,13 +26,14 @@ mod sync_times;
 
 use std::fmt;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 pub use bind_error::why_not_bound;
+pub(crate) use bound::leaving_from;
 pub(crate) use clock::{CLOCK_TOLERANCE_MS, Clock};
 pub(crate) use closing::{WriteTimeout, drain};
 pub(crate) use descriptors::connection_limit;
@@ -64,6 +66,15 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// Any I/O error.
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>>;
+
+    /// Like [`Host::connect`], from the given local address, which is of the family of `to`. By
+    /// default that address is ignored, which suits a host with one address.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    fn connect_from(&self, _source: IpAddr, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>> {
+        self.connect(to)
+    }
 
     /// Binds a UDP socket; port 0 picks a free port. Must be called within a tokio runtime.
     ///

@@ -25,13 +25,11 @@ pub struct Real;
 
 impl Host for Real {
     fn listen(&self, addr: SocketAddr) -> io::Result<Box<dyn Listener>> {
-        let socket = match addr {
-            SocketAddr::V4(_) => TcpSocket::new_v4(),
-            SocketAddr::V6(_) => TcpSocket::new_v6(),
-        }?;
+        let socket = tcp_socket(addr)?;
         // Let a restarted agent bind its port again immediately. Binding still fails if another
         // socket is listening on the port.
         socket.set_reuseaddr(true)?;
+        end_silent_connections(&socket)?;
         socket.bind(addr)?;
         let socket = socket.listen(BACKLOG)?;
         let addr = socket.local_addr()?;
@@ -40,6 +38,18 @@ impl Host for Real {
 
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>> {
         async move { without_nagle(TcpStream::connect(to).await?) }.boxed()
+    }
+
+    fn connect_from(&self, source: IpAddr, to: SocketAddr) -> BoxFuture<'_, io::Result<Stream>> {
+        async move {
+            let socket = tcp_socket(to)?;
+            // Otherwise each connection would keep a port to itself, until a minute after its end.
+            #[cfg(target_os = "linux")]
+            let _works_without = setsockopt(&socket, sockopt::IpBindAddressNoPort, &true);
+            socket.bind((source, 0).into())?;
+            without_nagle(socket.connect(to).await?)
+        }
+        .boxed()
     }
 
     fn datagrams(&self, addr: SocketAddr) -> io::Result<Arc<dyn Datagrams>> {
@@ -63,6 +73,26 @@ impl Host for Real {
 
     fn store(&self) -> Option<Arc<dyn Store>> {
         None
+    }
+}
+
+/// Has the system end each accepted connection whose other machine has been silent for 30 s. A
+/// machine that vanishes closes nothing, and would otherwise cost a descriptor and buffers for minutes.
+fn end_silent_connections(listening: &TcpSocket) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    {
+        setsockopt(listening, sockopt::TcpKeepIdle, &15)?;
+        setsockopt(listening, sockopt::TcpKeepInterval, &5)?;
+        // In milliseconds. Unlike a count of probes, it also covers a response that is on its way.
+        setsockopt(listening, sockopt::TcpUserTimeout, &30_000)?;
+    }
+    listening.set_keepalive(true)
+}
+
+fn tcp_socket(addr: SocketAddr) -> io::Result<TcpSocket> {
+    match addr {
+        SocketAddr::V4(_) => TcpSocket::new_v4(),
+        SocketAddr::V6(_) => TcpSocket::new_v6(),
     }
 }
 

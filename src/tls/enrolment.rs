@@ -13,6 +13,17 @@ use crate::host::Stream;
 
 /// The ALPN name that selects enrolment on the server port.
 pub(super) const PROTOCOL: &[u8] = b"quorate-enrol/1";
+/// The same with heartbeats, since version 0.5.
+const WITH_HEARTBEATS: &[u8] = b"quorate-enrol/2";
+
+/// The ALPN names that both ends offer, the preferred one first.
+pub(super) fn protocols() -> Vec<Vec<u8>> {
+    vec![WITH_HEARTBEATS.to_vec(), PROTOCOL.to_vec()]
+}
+
+pub(super) fn has_heartbeats<T>(session: &ConnectionCommon<T>) -> bool {
+    session.alpn_protocol() == Some(WITH_HEARTBEATS)
+}
 
 /// An encrypted connection for one enrolment.
 #[derive(Debug)]
@@ -20,6 +31,8 @@ pub(crate) struct Channel {
     pub(crate) stream: Stream,
     /// A value that both ends derive from this connection, and that no other connection has.
     pub(crate) challenge: [u8; 32],
+    /// Whether the server sends heartbeats until it responds.
+    pub(crate) has_heartbeats: bool,
 }
 
 /// The channel binding of RFC 9266.
@@ -62,7 +75,7 @@ impl Tls {
         };
         let mut config = builder.with_no_client_auth();
         config.resumption = Resumption::disabled();
-        config.alpn_protocols = vec![PROTOCOL.to_vec()];
+        config.alpn_protocols = protocols();
         let name = material.server_name.clone();
         let name = name.ok_or_else(|| failed("the datacenter and domain make no host name"))?;
         let stream = TlsConnector::from(Arc::new(config))
@@ -70,7 +83,7 @@ impl Tls {
             .await;
         let stream = stream.map_err(|error| Fault::of_handshake(&error))?;
         let (_, session) = stream.get_ref();
-        if session.alpn_protocol() != Some(PROTOCOL) {
+        if session.alpn_protocol().is_none() {
             return Err(failed(
                 "it enrols no nodes; configure auto_encrypt, auto_config or secure_join on all \
                  servers",
@@ -78,6 +91,7 @@ impl Tls {
         }
         Ok(Channel {
             challenge: challenge(session)?,
+            has_heartbeats: has_heartbeats(session),
             stream: Box::new(stream),
         })
     }

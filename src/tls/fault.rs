@@ -65,6 +65,10 @@ pub enum Fault {
         "its node certificate has expired, or is from a node CA that this server does not know"
     )]
     UnknownNode,
+    /// A server does not know an enrolled client, but may not have received its record yet. That
+    /// says nothing about the certificate or the settings of either side.
+    #[error("the server has not caught up with a leader, so it cannot check this node yet")]
+    NotReady,
 }
 
 impl Fault {
@@ -105,6 +109,9 @@ impl Fault {
             Error::InvalidCertificate(CertificateError::UnknownRevocationStatus) => {
                 Self::UnknownNode
             }
+            // See `node::NOT_READY`.
+            Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)
+            | Error::AlertReceived(AlertDescription::AccessDenied) => Self::NotReady,
             Error::InvalidCertificate(why) => Self::Theirs(certificate(why)),
             Error::NoCertificatesPresented => Self::Theirs(
                 "none was presented; set cert_file and key_file in the other agent's tls block"

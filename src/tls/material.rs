@@ -17,7 +17,7 @@ use rustls::{
 use super::files::{self, content};
 use super::node::{OperatorOrNode, Registry};
 use super::verify::{Verifier, verify_chain};
-use super::{Expiry, MinVersion, Settings, TlsError};
+use super::{ClusterSecret, Expiry, MinVersion, Settings, TlsError};
 
 const SINCE_12: &[&SupportedProtocolVersion] = &[&version::TLS13, &version::TLS12];
 const SINCE_13: &[&SupportedProtocolVersion] = &[&version::TLS13];
@@ -54,6 +54,8 @@ pub(super) struct Inputs {
     pub(super) issued: Option<Issued>,
     /// What a server has made from the secret file. Its CAs count beside those of the settings.
     pub(super) signed: Option<Issued>,
+    /// That file.
+    pub(super) secret: Option<Arc<ClusterSecret>>,
     /// The CAs that an enrolled client has learnt from its servers. They count beside `ca_file`.
     pub(super) learnt_cas: Vec<Vec<u8>>,
     /// Set on a server that admits nodes.
@@ -125,6 +127,14 @@ impl Inputs {
         })
     }
 
+    /// Like [`Self::own`], with the certificates by which earlier CAs vouch for the secret file's.
+    fn shown(&self) -> Option<Identity> {
+        let (mut chain, key) = self.own()?;
+        let secret = self.secret.iter().filter(|_| self.files.own.is_none());
+        chain.extend(secret.flat_map(|it| it.chain()).map(Into::into));
+        Some((chain, key))
+    }
+
     fn cas(&self) -> Vec<CertificateDer<'static>> {
         let more = match &self.issued {
             Some(issued) if self.files.cas.is_empty() => &issued.server_cas,
@@ -170,7 +180,7 @@ impl Material {
             (None, _) => WebPkiClientVerifier::no_client_auth(),
         };
         let server = inputs
-            .own()
+            .shown()
             .map(|own| loader.server(own, verifier, loader.versions()));
         let server = server.transpose()?;
         if settings.verify_incoming && server.is_none() && !inputs.files.awaits_certificate {
@@ -180,13 +190,14 @@ impl Material {
         }
         let client = settings
             .verify_outgoing
-            .then(|| loader.client(inputs.own()));
+            .then(|| loader.client(inputs.shown()));
         let admitting = inputs.own().filter(|_| inputs.registry.is_some());
         let server_cas = admitting
             .as_ref()
             .map(|(chain, _)| signer_first(cas, chain));
         let server_cas = server_cas.unwrap_or_default();
-        let enrolment = admitting.map(|own| loader.enrolment(own, server_cas.first()));
+        let shown = admitting.and_then(|_| inputs.shown());
+        let enrolment = shown.map(|own| loader.enrolment(own, server_cas.first()));
         let expiry = |(chain, _): Identity| Expiry::of(&chain, settings.cert_file.as_deref());
         Ok(Self {
             expiry: inputs.own().and_then(expiry),
@@ -260,7 +271,7 @@ impl Loader<'_> {
         chain.extend(ca.cloned());
         let anyone = WebPkiClientVerifier::no_client_auth();
         let mut config = self.server((chain, key), anyone, SINCE_13)?;
-        config.alpn_protocols = vec![super::enrolment::PROTOCOL.to_vec()];
+        config.alpn_protocols = super::enrolment::protocols();
         Ok(config)
     }
 

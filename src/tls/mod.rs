@@ -33,7 +33,7 @@ pub use failures::Trouble;
 pub use fault::Fault;
 pub(crate) use material::Issued;
 pub(crate) use node::{CA_LIFETIME, NodeCertificate, NodePeer, Registry, create_ca};
-pub(crate) use secret::{ClusterSecret, Rotation, SECRET_BYTES_MAX};
+pub(crate) use secret::{ClusterSecret, Rotation, SECRET_BYTES_MAX, Stage};
 pub use settings::{MinVersion, Settings, server_name};
 pub(crate) use stream::Incoming;
 pub use stream::{Accepted, TLS_FIRST_BYTE, alert, is_alert, linger};
@@ -109,6 +109,15 @@ impl Tls {
         self.update(|inputs| inputs.signed = Some(signed))
     }
 
+    /// The secret file with which this server has started.
+    pub(crate) fn secret(&self) -> Option<Arc<ClusterSecret>> {
+        lock(&self.inputs).secret.clone()
+    }
+
+    pub(crate) fn set_secret(&self, secret: Option<ClusterSecret>) -> Result<(), TlsError> {
+        self.update(|inputs| inputs.secret = secret.map(Arc::new))
+    }
+
     /// Changes the inputs, unless the result is invalid.
     fn update(&self, change: impl FnOnce(&mut Inputs)) -> Result<(), TlsError> {
         let mut inputs = lock(&self.inputs);
@@ -131,11 +140,11 @@ impl Tls {
 
     /// Whether a failure shows a mistake in somebody's settings.
     ///
-    /// The refusal of a node certificate does not: the server may lag, or be new. The client then
-    /// enrols again, and the leader's response tells what is wrong, if anything.
+    /// The refusal of a node certificate does not: a client that no server accepts enrols again,
+    /// and the leader's response tells what is wrong, if anything.
     pub(crate) fn is_mismatch(&self, fault: &Fault) -> bool {
         match fault {
-            Fault::UnknownNode | Fault::Interrupted => false,
+            Fault::UnknownNode | Fault::Interrupted | Fault::NotReady => false,
             Fault::Ours(_) => !lock(&self.inputs).is_enrolled(),
             _ => true,
         }
@@ -205,7 +214,7 @@ impl Tls {
     /// logs the failure, subject to a rate limit. `is_caller` is true if the peer opened the
     /// connection.
     pub fn note(&self, addr: SocketAddr, is_caller: bool, fault: &Fault) {
-        if *fault != Fault::Interrupted {
+        if !matches!(fault, Fault::Interrupted | Fault::NotReady) {
             self.failures.record(addr, is_caller, fault);
         }
     }

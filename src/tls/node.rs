@@ -30,6 +30,9 @@ const CA_NAME: &str = "Quorate node CA";
 /// The error for a node certificate that does not verify. Nothing else causes it, as there are no
 /// revocation lists, and the peer gets the alert for an unknown CA.
 const UNKNOWN_NODE: CertificateError = CertificateError::UnknownRevocationStatus;
+/// The error for a node that a server without the current state does not know. Nothing else causes
+/// it, or its alert `access_denied`.
+const NOT_READY: CertificateError = CertificateError::ApplicationVerificationFailure;
 
 /// What a server knows about enrolled nodes.
 pub(crate) trait Registry: fmt::Debug + Send + Sync {
@@ -39,6 +42,9 @@ pub(crate) trait Registry: fmt::Debug + Send + Sync {
     /// Whether the node `name` has this public key, is not revoked, and has a certificate that is
     /// still valid. The one that it has shown ends at `expires_ms`.
     fn is_enrolled(&self, name: &str, public_key: &[u8], expires_ms: u64) -> bool;
+
+    /// Whether this server has caught up with a leader, so that a node it does not know is unknown.
+    fn is_current(&self) -> bool;
 }
 
 /// A peer that has shown a node certificate.
@@ -95,11 +101,18 @@ impl ClientCertVerifier for OperatorOrNode {
         verdict.or_else(|error| {
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(self.registry.cas().into_iter().map(Into::into));
-            let verdict = verify_chain(end_entity, &[], &roots, now);
-            match verdict {
-                Ok(()) => Ok(ClientCertVerified::assertion()),
-                Err(_) if claims_node_ca(end_entity) => Err(UNKNOWN_NODE.into()),
-                Err(_) => Err(error),
+            let is_signed = verify_chain(end_entity, &[], &roots, now).is_ok();
+            match node_name(end_entity) {
+                Some(name) if !self.registry.is_current() => {
+                    let node = NodePeer::new(Arc::clone(&self.registry), end_entity);
+                    let verified =
+                        (is_signed && node.is(&name)).then(ClientCertVerified::assertion);
+                    verified.ok_or_else(|| NOT_READY.into())
+                }
+                // A node that is not enrolled is refused with each request, which can say why.
+                _ if is_signed => Ok(ClientCertVerified::assertion()),
+                Some(_) => Err(UNKNOWN_NODE.into()),
+                None => Err(error),
             }
         })
     }
@@ -127,11 +140,12 @@ impl ClientCertVerifier for OperatorOrNode {
     }
 }
 
-fn claims_node_ca(certificate: &[u8]) -> bool {
-    X509Certificate::from_der(certificate).is_ok_and(|(_, it)| {
-        let mut names = it.issuer().iter_common_name();
-        names.any(|name| name.as_str().is_ok_and(|name| name.starts_with(CA_NAME)))
-    })
+/// The name in a certificate that claims to be from a node CA.
+fn node_name(certificate: &[u8]) -> Option<String> {
+    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
+    let [issuer, subject] =
+        [parsed.issuer(), parsed.subject()].map(|it| it.iter_common_name().next()?.as_str().ok());
+    issuer?.starts_with(CA_NAME).then_some(subject?.to_owned())
 }
 
 type Der = Vec<u8>;

@@ -124,6 +124,7 @@ impl Tls {
         match encrypted.into_fallible().await {
             Ok(encrypted) if enrolment.is_some() => Ok(Incoming::Enrolment(Channel {
                 challenge: enrolment::challenge(encrypted.get_ref().1)?,
+                has_heartbeats: enrolment::has_heartbeats(encrypted.get_ref().1),
                 stream: Box::new(encrypted),
             })),
             Ok(encrypted) => {

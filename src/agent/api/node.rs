@@ -97,6 +97,9 @@ impl Source for AgentNode {
     fn select<'a>(&'a self, caller: &'a ApiCaller, select: Select) -> BoxFuture<'a, Outcome> {
         async move {
             let outcome = self.parts.router.select(caller, &select).await;
+            if matches!(&outcome, Err(error) if error.kind() == ErrorKind::UnknownToken) {
+                self.parts.access.tokens.note_unknown(caller);
+            }
             match outcome {
                 Ok(mut reading) if caller.datacenter.is_some() => {
                     if self.parts.translates() && self.parts.router.is_remote(caller) {

@@ -199,10 +199,10 @@ pub(crate) async fn enrol_and_join(
     let Some(joiner) = joiner.filter(|_| !targets.is_empty()) else {
         return Ok(contact(gossip, targets, needs_one).await);
     };
-    Box::pin(joiner.before_join(gossip, targets)).await?;
+    Box::pin(joiner.before_join(targets)).await?;
     let report = contact(gossip, targets, needs_one).await;
     if refusal(&report) == Some(Reason::KeyMismatch)
-        && Box::pin(joiner.after_key_mismatch(gossip, targets)).await?
+        && Box::pin(joiner.after_key_mismatch(targets)).await?
     {
         return Ok(contact(gossip, targets, needs_one).await);
     }

@@ -13,7 +13,9 @@ use crate::agent::membership::gossip_keys;
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::config::AgentConfig;
+use crate::enrol::StoredCredentials;
 use crate::gossip::{Gossip, GossipConfig, Options, Spread, Tuning};
+use crate::host::leaving_from;
 use crate::types::{Announcement, Role, ServerRole};
 
 /// The pause after a client has asked for the gossip keys. Chosen: half the time that a probe waits
@@ -25,7 +27,7 @@ pub(crate) async fn start(
     config: &AgentConfig,
     base: &Base,
     role: Option<&ServerRole>,
-    joiner: Option<&crate::enrol::Joiner>,
+    credentials: Option<&StoredCredentials>,
 ) -> Result<Gossip, AgentError> {
     let announcement = Announcement {
         node_id: base.node_id,
@@ -41,18 +43,18 @@ pub(crate) async fn start(
     // A server that has lost the record with its cluster id is not new, and keeps its keyring.
     let is_new = base.former.or(announcement.cluster).is_none();
     let (keyring, keys) = gossip_keys::open(config, &base.dir, is_new).await?;
-    let keys = joiner.map_or_else(|| keys.clone(), |it| it.initial_keys(keys.clone()));
+    let keys = credentials.map_or_else(|| keys.clone(), |it| it.initial_keys(keys.clone()));
     let options = Options {
         accepts_unencrypted: !config.encrypt_verify_incoming,
         sends_unencrypted: !config.encrypt_verify_outgoing,
         disable_coordinates: config.disable_coordinates,
-        awaits_keys: joiner.is_some_and(crate::enrol::Joiner::awaits_keys),
+        awaits_keys: credentials.is_some_and(StoredCredentials::awaits_keys),
         keyring,
         predecessors: base.membership.predecessors(),
         spread: spread(config),
     };
     let settings = GossipConfig {
-        host: Arc::clone(&base.host),
+        host: leaving_from(Arc::clone(&base.host), config.gossip_bind().ip()),
         bind: config.gossip_bind(),
         announcement,
         keys,

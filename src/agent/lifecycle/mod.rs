@@ -3,8 +3,8 @@
 mod auto_reload;
 #[cfg(test)]
 pub(super) mod dev;
+mod enrolled;
 mod gossip;
-mod inherit;
 pub(super) mod internals;
 pub(super) mod run;
 mod secret;

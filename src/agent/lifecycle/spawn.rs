@@ -17,8 +17,8 @@ use crate::agent::membership::{adopt, conflicts, duplicate, generation, lost_clu
 use crate::agent::peers::Prober;
 use crate::agent::peers::datacenters::Datacenters;
 use crate::agent::protocol::generations::Generations;
-use crate::agent::protocol::{call, upgrade};
 use crate::agent::route::handlers::session_timers;
+use crate::agent::route::secondaries;
 use crate::agent::running::register::AgentCatalog;
 use crate::agent::running::{Parts, access, acl_warnings, clocks, register, removal, succession};
 use crate::agent::server::leader::Reconciler;
@@ -40,6 +40,7 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
         );
     }
     tasks.spawn("acl-warnings", acl_warnings::run(Arc::clone(parts)));
+    tasks.spawn("failed-servers", parts.router.close_failed());
     tasks.spawn("clocks", clocks::run(Arc::clone(parts)));
     tasks.spawn("coordinate", coordinate::publish(Arc::clone(parts)));
     tasks.spawn("member-log", member_log::run(gossip.watch_roster()));
@@ -86,26 +87,12 @@ fn services(parts: &Arc<Parts>, tasks: &Tasks) {
 
 /// Starts the tasks that keep the credentials of enrolled clients up to date.
 pub(super) fn renewal(parts: &Arc<Parts>, tasks: &Tasks) {
-    if let Some(joiner) = &parts.joiner {
-        joiner.link(Box::new(Arc::downgrade(parts)));
-        tasks.spawn("renewal", Arc::clone(joiner).renew(parts.gossip.clone()));
-        let (router, gossip) = (Arc::clone(&parts.router), parts.gossip.clone());
-        let ask = move |operation| {
-            let is_too_old = upgrade::has_server_before(upgrade::V0_4, &gossip.servers());
-            let router = Arc::clone(&router);
-            async move {
-                if is_too_old {
-                    return Some(false);
-                }
-                let json = router.ask(call::enrolment(operation)).await.ok()?;
-                json.expose().parse::<bool>().ok()
-            }
-        };
-        let watcher = Arc::clone(joiner).watch_cas(parts.gossip.clone(), ask);
-        tasks.spawn("server-cas", watcher);
-        if joiner.gets_keys() {
-            tasks.spawn("gossip-keys", super::gossip::follow_keys(Arc::clone(parts)));
-        }
+    if parts
+        .joiner
+        .as_ref()
+        .is_some_and(|it| it.stored.gets_keys())
+    {
+        tasks.spawn("gossip-keys", super::gossip::follow_keys(Arc::clone(parts)));
     }
     if let Some(local) = parts.router.local().cloned() {
         tasks.spawn(
@@ -154,6 +141,9 @@ pub(super) fn server(
     if local.replica().primary().is_some() {
         let link = Box::new(Arc::downgrade(parts));
         tasks.spawn("acl-replication", Arc::clone(local.replica()).run(link));
+    } else if parts.config.acl.enabled {
+        let watch = secondaries::watch(Arc::clone(&parts.router), parts.why.warnings.clone());
+        tasks.spawn("acl-secondaries", watch);
     }
     tasks.spawn("removed", removal::run(Arc::clone(parts)));
     let clock = Arc::clone(&parts.clock);

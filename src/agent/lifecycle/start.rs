@@ -9,7 +9,8 @@ use quorate_providers::Io;
 use tokio::sync::{mpsc, watch};
 use tracing::warn;
 
-use super::{Agent, gossip, inherit, secret, server, spawn, write_pid};
+use super::enrolled::{Keeper, inherit};
+use super::{Agent, gossip, secret, server, spawn, write_pid};
 use crate::agent::api::node::AgentNode;
 use crate::agent::api::{dns, http};
 use crate::agent::common::tasks::Tasks;
@@ -34,9 +35,11 @@ use crate::api::Reader;
 use crate::bootstrap::Predecessors;
 use crate::config::{AgentConfig, Config, Mode, ProofKind};
 use crate::datadir::{DataDir, Home};
-use crate::enrol::{Client, Issuer, Joiner, Rules, former_name, unused_enrolment};
+use crate::enrol::{
+    Client, Issuer, Joiner, Rules, StoredCredentials, former_name, unused_enrolment,
+};
 use crate::gossip::Gossip;
-use crate::host::{Clock, Host, Storage, Volume, is_disk_full, why_not_bound};
+use crate::host::{Clock, Host, Storage, Volume, is_disk_full, leaving_from, why_not_bound};
 use crate::rpc::{Identity, Limits, Pool};
 use crate::services::Services;
 use crate::tls::Tls;
@@ -91,14 +94,16 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     let dir = open_dir(&*host, &config).await?;
     config.node_name = inherit::name(&config, &dir).await;
     let host_name = std::mem::replace(&mut written.node_name, config.node_name.clone());
+    let host = leaving_from(host, config.bind_addr);
     let base = open_base(host, dir, &config, tls.clone()).await?;
     let server = match config.mode {
         Mode::Server => Some(server::open(&config, &base).await?),
         Mode::Client => None,
     };
-    let joiner = Box::pin(open_joiner(&config, &base, &io, [&tls, &https])).await?;
+    let stored = Box::pin(StoredCredentials::open(&config, &base.dir, &tls, &https)).await;
+    let stored = stored.map_err(AgentError::Enrolment)?;
     let role = server.as_ref().map(|it| &it.role);
-    let gossip = gossip::start(&config, &base, role, joiner.as_deref()).await?;
+    let gossip = gossip::start(&config, &base, role, stored.as_ref()).await?;
     let datacenters = server::datacenters(role, &config, &base, &gossip, &tls).await?;
     unless_disk_full(write_pid(&config), config.mode)?;
     let (tasks, panics) = Tasks::new();
@@ -108,7 +113,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     let (source_statuses, seen_sources) = watch::channel(sources.initial_status());
     let (why, publisher) = Why::new(seen_sources, base.host.now_ms());
     let (peers, prober) = Peers::new(gossip.clone(), base.pool.clone());
-    if joiner.is_none() && config.mode == Mode::Client && tls.expiry().is_none() {
+    if stored.is_none() && config.mode == Mode::Client && tls.expiry().is_none() {
         let warning = base.dir.work(unused_enrolment).await;
         why.warnings.set(WarningCode::NotEnrolled, warning);
     }
@@ -141,6 +146,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         Local::new(
             raft,
             issuer,
+            base.pool.clone(),
             gossip.clone(),
             Arc::clone(&base.clock),
             tasks.stopping(),
@@ -169,9 +175,26 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     let services = services(&config, &base, &gossip).await;
     let inherited = inherit::load(&config, &base.dir, base.former.is_none()).await;
     let tokens = Tokens::load(&config.acl, inherited, base.dir.clone(), services.clone()).await?;
-    if base.former.is_some() && joiner.as_ref().is_some_and(|it| it.awaits_keys()) {
+    if base.former.is_some() && stored.as_ref().is_some_and(StoredCredentials::awaits_keys) {
         tokens.guard_without_token();
     }
+    let tokens = Arc::new(tokens);
+    let joiner = config
+        .enrolment
+        .proof_kind()
+        .zip(stored)
+        .map(|(kind, stored)| {
+            let client = Client {
+                kind,
+                config: config.clone(),
+                host: Arc::clone(&base.host),
+                io: io.clone(),
+                tls: tls.clone(),
+                tokens: Arc::<Tokens>::clone(&tokens),
+                machine: host_name.clone(),
+            };
+            Arc::new(Joiner::new(client, gossip.clone(), stored))
+        });
     let access = Access::new(&config, tokens, Arc::clone(&router), Arc::clone(&base.host));
     let parts = Arc::new(Parts {
         access,
@@ -200,9 +223,8 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     if let Some(upkeep) = upkeep {
         tasks.spawn("secret", upkeep.run(Arc::clone(&parts)));
     }
-    if let Some(inherited) = inherited {
-        tasks.spawn("inherit", inherit::run(Arc::clone(&parts), inherited));
-        tasks.spawn("name", inherit::take_name(Arc::clone(&parts), host_name));
+    if let Some(keeper) = Keeper::new(&parts, host_name, inherited) {
+        tasks.spawn("enrolled", keeper.run());
     }
     let reader = Reader::new(Arc::new(AgentNode::new(Arc::clone(&parts))));
     let (api, http_addr) = http::serve(api, &parts, reader.clone(), &tasks);
@@ -229,29 +251,6 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         ends,
         reload_requests: Some(reload_requests),
     })
-}
-
-/// Loads what an earlier enrolment stored, if this agent is a client that enrols.
-async fn open_joiner(
-    config: &AgentConfig,
-    base: &Base,
-    io: &Io,
-    [tls, https]: [&Tls; 2],
-) -> Result<Option<Arc<Joiner>>, AgentError> {
-    let Some(kind) = config.enrolment.proof_kind() else {
-        return Ok(None);
-    };
-    let client = Client {
-        kind,
-        config: config.clone(),
-        host: Arc::clone(&base.host),
-        io: io.clone(),
-        tls: tls.clone(),
-        tokens: std::sync::OnceLock::new(),
-        offered_name: std::sync::OnceLock::new(),
-    };
-    let joiner = Joiner::open(client, base.dir.clone(), https.clone()).await;
-    Ok(Some(Arc::new(joiner.map_err(AgentError::Enrolment)?)))
 }
 
 /// Loads this agent's services from the configuration files, then restores the services that were

@@ -17,6 +17,7 @@ use crate::acl::{
     ApiCaller, Authorizer, DefaultPolicy, Grant, Holder, Level, Object, Resource, Rule, Secret,
     Source, TokenSetting,
 };
+use crate::agent::protocol::upgrade::Version;
 use crate::agent::protocol::{Request, Response, call};
 use crate::agent::route::Router;
 use crate::agent::route::handlers::acl::Link;
@@ -57,7 +58,7 @@ struct Resolver {
 /// The ACLs of one agent.
 #[derive(Debug)]
 pub(crate) struct Access {
-    pub(crate) tokens: Tokens,
+    pub(crate) tokens: Arc<Tokens>,
     resolver: Arc<Resolver>,
     recovery: Arc<Authorizer>,
     host: Arc<dyn Host>,
@@ -66,7 +67,7 @@ pub(crate) struct Access {
 impl Access {
     pub(crate) fn new(
         config: &AgentConfig,
-        tokens: Tokens,
+        tokens: Arc<Tokens>,
         router: Arc<Router>,
         host: Arc<dyn Host>,
     ) -> Self {
@@ -146,15 +147,9 @@ impl Link for Weak<super::Parts> {
         self.upgrade()?.access.tokens.now().replication.clone()
     }
 
-    fn takes_questions(&self, primary: &str) -> bool {
-        use crate::agent::protocol::upgrade::{V0_5, runs};
+    fn all_run(&self, version: Version, datacenter: &str) -> bool {
         let parts = self.upgrade();
-        let all = parts.and_then(|it| Some(it.router.datacenters()?.listed()));
-        // The first is the own datacenter, whose other servers may have to pass the request on.
-        let all = all.into_iter().flatten().enumerate();
-        let both = all.filter(|(at, it)| *at == 0 || it.name.as_str() == primary);
-        let mut servers = both.flat_map(|(_, it)| it.servers);
-        servers.all(|it| it.status == crate::types::MemberStatus::Left || runs(V0_5, &it.says))
+        parts.is_some_and(|it| it.router.all_run(version, datacenter))
     }
 
     fn ask(
@@ -186,10 +181,11 @@ impl Resolver {
     async fn at_server(&self, local: &Local, caller: &ApiCaller, how: Resolution) -> Resolved {
         let own = local.guard().authorizer(caller);
         // The leader or the primary datacenter may know a token that has not reached this server yet.
-        let asks_primary = own.is_err() && local.is_leader() && local.replica().primary().is_some();
-        if (own.is_ok() && how != Resolution::Confirmed)
-            || !(local.guard().follows() || asks_primary)
-        {
+        let asks = match own {
+            Ok(_) => how == Resolution::Confirmed && local.guard().follows(),
+            Err(_) => local.guard().expects_leader(),
+        };
+        if !asks {
             return own;
         }
         match self.fetch(caller, patience(how, true)).await {

@@ -176,7 +176,7 @@ impl Parts {
         let before = self.led().await;
         sleep(ELECTION).await;
         let has_leader = before.contains(&own) || self.led().await.contains(&own);
-        Box::pin(joiner.follow(&self.gossip, servers, has_leader)).await;
+        Box::pin(joiner.follow(servers, has_leader)).await;
     }
 
     /// Acts on an offer. `homes` are servers of the cluster that made it.

@@ -2,13 +2,13 @@
 //! directory.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
-use super::Parts;
 use crate::acl::{AgentTokens, ApiCaller, DefaultPolicy, Secret, TokenSetting};
 use crate::agent::common::chain;
 use crate::config::AclConfig;
@@ -55,6 +55,8 @@ pub(crate) struct Tokens {
     layers: Mutex<Layers>,
     /// The servers' default policy, once they have issued a token.
     pub(super) inherited_policy: Arc<ArcSwapOption<DefaultPolicy>>,
+    /// Whether a server has said that it does not know the issued token.
+    is_doubted: AtomicBool,
     /// Held while a token is set, so that disk and memory get changes in the same order.
     setting: tokio::sync::Mutex<()>,
     generated_recovery: Option<Secret>,
@@ -103,6 +105,7 @@ impl Tokens {
                 inherited,
             }),
             inherited_policy: Arc::default(),
+            is_doubted: AtomicBool::new(false),
             setting: tokio::sync::Mutex::default(),
             generated_recovery,
             is_persistent,
@@ -127,6 +130,23 @@ impl Tokens {
     /// The token that the servers have issued.
     pub(crate) fn issued(&self) -> Option<Secret> {
         lock(&self.layers).issued.clone()
+    }
+
+    /// Notes that a server does not know this caller's token.
+    pub(crate) fn note_unknown(&self, caller: &ApiCaller) {
+        if caller.token.is_some() && caller.token == self.issued() {
+            self.is_doubted.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether that was the issued token, at any time since the last call.
+    pub(crate) fn take_doubt(&self) -> bool {
+        self.is_doubted.swap(false, Ordering::Relaxed)
+    }
+
+    /// Whether the agent relies on an issued token, and could not write its own node with it.
+    pub(crate) fn is_issued_refused(&self) -> bool {
+        self.services.is_agent_token_refused() && self.now().agent == self.issued()
     }
 
     pub(crate) fn inherit(&self, inherited: Inherited) {
@@ -194,28 +214,14 @@ impl Tokens {
     }
 }
 
-/// Weak, because the agent's parts hold the joiner.
-impl crate::enrol::AgentToken for Weak<Parts> {
+impl crate::enrol::AgentToken for Tokens {
     fn secret(&self) -> String {
         let agent = ApiCaller::of(TokenSetting::Agent);
-        let caller = self
-            .upgrade()
-            .map(|it| it.access.tokens.now().identify(&agent));
-        caller.unwrap_or_default().secret().to_owned()
+        self.now().identify(&agent).secret().to_owned()
     }
 
     fn set_issued(&self, token: Option<Secret>) {
-        if let Some(parts) = self.upgrade() {
-            parts.access.tokens.change(|layers| layers.issued = token);
-        }
-    }
-
-    fn is_refused(&self) -> bool {
-        self.upgrade().is_some_and(|parts| {
-            let tokens = &parts.access.tokens;
-            parts.services.is_agent_token_refused()
-                && tokens.now().agent == lock(&tokens.layers).issued
-        })
+        self.change(|layers| layers.issued = token);
     }
 }
 

@@ -103,3 +103,66 @@ async fn client_proves_the_role_of_its_pod_or_instance_and_never_a_user() {
         assert!(count.is_some_and(|it| it != "0"), "{name}");
     }
 }
+
+/// Serves STS. A key's id is the name of its session.
+#[cfg(feature = "aws")]
+async fn sts() -> String {
+    let handler = |headers: HeaderMap, body: String| async move {
+        let field = |name| body.split('&').find_map(|it| it.strip_prefix(name));
+        let Some(session) = field("RoleSessionName=") else {
+            let session = headers["authorization"]
+                .to_str()
+                .unwrap()
+                .split(['=', '/'])
+                .nth(1);
+            let session = session.unwrap();
+            return caller(&headers).replace(&format!("{session}/i-0a"), &format!("pod/{session}"));
+        };
+        let action = field("Action=").unwrap();
+        format!(
+            "<{action}Response><{action}Result><Credentials><AccessKeyId>{session}</AccessKeyId>\
+             <SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>\
+             <Expiration>2100-01-01T00:00:00Z</Expiration></Credentials></{action}Result>\
+             </{action}Response>"
+        )
+    };
+    serve(axum::Router::new().fallback(handler)).await
+}
+
+#[cfg(feature = "aws")]
+#[tokio::test]
+async fn session_has_the_name_of_its_node_unless_it_is_given_one() {
+    let url = sts().await;
+    let rule = format!(
+        "secure_join {{ rules {{ platform = \"aws\" account = \"123456789012\" role = \"pod\" \
+         name = \"${{instance_name}}\" partition = \"aws-eusc\" sts_endpoint = \"{url}\" }} }}"
+    );
+    let cluster = Secured::start(World::new(), 1, &rule).await;
+    let file = |name, text: &str| cluster.world.write(name, text).display().to_string();
+    let role = "arn:aws-eusc:iam::123456789012:role/pod";
+    let assumes = format!("role_arn = {role}\nsource_profile = user\n");
+    let config = format!("[default]\n{assumes}[profile named]\n{assumes}role_session_name = own\n");
+    let user = "[user]\naws_access_key_id = user\naws_secret_access_key = s\n";
+    let common = [
+        env("AWS_REGION", "eusc-de-east-1"),
+        env("AWS_ENDPOINT_URL_STS", &url),
+        env("AWS_EC2_METADATA_DISABLED", "true"),
+        env("AWS_CONFIG_FILE", &file("config", &config)),
+        env("AWS_SHARED_CREDENTIALS_FILE", &file("credentials", user)),
+    ];
+    let start = |n, variables: &[Env]| {
+        let settings = "-hcl=secure_join { enabled = true platform = \"aws\" }";
+        let variables = [common.concat(), variables.concat()].concat();
+        cluster.client(n, &[&cluster.trust(), settings], variables)
+    };
+    let web = [
+        env("AWS_ROLE_ARN", role),
+        env("AWS_WEB_IDENTITY_TOKEN_FILE", &file("jwt", "a.b.c")),
+        env("AWS_ROLE_SESSION_NAME", "own"),
+    ];
+    cluster.admits(&start(2, &web[..2]), "n2").await;
+    cluster.admits(&start(3, &[]), "n3").await;
+    for client in [start(4, &web), start(5, &[env("AWS_PROFILE", "named")])] {
+        says(&client, "credentials", "a rule admits it as own").await;
+    }
+}

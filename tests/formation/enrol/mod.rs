@@ -2,6 +2,7 @@
 
 mod aws;
 mod azure;
+mod client;
 mod consul;
 mod damage;
 mod keys;
@@ -9,6 +10,7 @@ mod life;
 mod mistakes;
 mod platforms;
 mod rights;
+mod rotation;
 pub(super) mod secret;
 mod stand_ins;
 mod tokens;

@@ -355,26 +355,17 @@ async fn server_signs_a_new_certificate_as_its_clock_advances() {
 async fn listed_client_that_waits_to_enrol_does_not_block_the_bootstrap() {
     let world = World::new();
     let (path, digest) = init(&world, "cluster.secret").await;
-    // A server knows the client by the source of its connection, which on loopback is this address.
-    let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
-    let addr = free.unwrap();
-    let mut flags = world.flags(2);
-    flags.retain(|flag| !flag.starts_with("-bind="));
-    flags.extend([
-        format!("-bind={}", addr.ip()),
-        format!("-serf-lan-port={}", addr.port()),
-        format!("-retry-join={}:8301", world.addr(1)),
-        format!("-ca-digest={digest}"),
-        any_proof(&world),
-        EAGER.to_owned(),
-    ]);
-    let client = Agent::start(world.addr(2), flags);
-    client.logged("agent running").await;
-    let (secret, join) = (
-        format!("-secret-file={path}"),
-        format!("-retry-join={addr}"),
-    );
-    let server = world.agent(1, &["-server", "-bootstrap-expect=1", &secret, &join]);
+    let (join, digest) = (world.list([1]).concat(), format!("-ca-digest={digest}"));
+    let flags = [&*join, &digest, &any_proof(&world), EAGER];
+    // The second one calls from another address than it advertises, as behind NAT.
+    let (plain, (translated, _gate)) = (world.agent(2, &flags), world.gated(3, &flags).await);
+    for client in [&plain, &translated] {
+        client.logged("agent running").await;
+    }
+    let (secret, listed) = (format!("-secret-file={path}"), world.list([2, 3]));
+    let mut flags = vec!["-server", "-bootstrap-expect=1", &secret];
+    flags.extend(listed.iter().map(String::as_str));
+    let server = world.agent(1, &flags);
     says(&server, "ready", "").await;
 }
 

@@ -1,0 +1,121 @@
+//! What an enrolled client takes over from the servers, and stores: the name that its rule gives,
+//! their default policy for its own API, and whether its token serves DNS and the services of its
+//! files.
+
+use tracing::warn;
+
+use crate::acl::{Authorizer, DefaultPolicy, Grant, Level, Resource};
+use crate::agent::common::chain;
+use crate::agent::running::tokens::{Inherited, RECOVERY_FILE};
+use crate::config::{AgentConfig, ProofKind};
+use crate::datadir::{DataDir, DataDirError};
+use crate::types::NodeName;
+
+/// The name of the record in the data directory.
+const RECORD: &str = "inherited";
+/// The record that exists once [`RECORD`] has closed the API. It tells a lost record from one that
+/// was never written.
+const CLOSED_RECORD: &str = "api-closed";
+/// The record with a host name, and the node name that a rule gave to that host. So a copy of the
+/// data directory on another host does not run under that name.
+const NAME_RECORD: &str = "given-name";
+
+/// The name under which the agent runs.
+pub(crate) async fn name(config: &AgentConfig, dir: &DataDir) -> NodeName {
+    if config.enrolment.secure_join.takes_name
+        && let Ok(Some([host, given])) =
+            dir.work(|dir| dir.load::<[NodeName; 2]>(NAME_RECORD)).await
+        && host == config.node_name
+    {
+        return given;
+    }
+    config.node_name.clone()
+}
+
+/// Stores the name that a rule gives to `host`, for the next start.
+pub(super) async fn store_name(
+    dir: &DataDir,
+    host: NodeName,
+    given: NodeName,
+) -> Result<(), DataDirError> {
+    dir.work(move |dir| dir.store(NAME_RECORD, &[host, given]))
+        .await
+}
+
+/// What the last run had learnt; `None` unless this agent gets a token from the servers.
+///
+/// Programs may rely on the open API of a client that was in a cluster before (not `is_new`), so
+/// only a new one closes it. A damaged or lost record never opens it.
+pub(crate) async fn load(config: &AgentConfig, dir: &DataDir, is_new: bool) -> Option<Inherited> {
+    let kind = config.enrolment.proof_kind();
+    kind.filter(|kind| *kind != ProofKind::AclToken)?;
+    let (stored, is_marked, has_recovery_token) = dir
+        .work(|dir| {
+            (
+                dir.load::<Inherited>(RECORD),
+                !matches!(dir.load::<()>(CLOSED_RECORD), Ok(None)),
+                // Only a closed API has one, and earlier versions left no other sign.
+                !matches!(dir.file(RECOVERY_FILE), Ok(None)),
+            )
+        })
+        .await;
+    let inherited = if let Ok(Some(stored)) = stored {
+        stored
+    } else {
+        let is_lost = stored.is_err() || is_marked || has_recovery_token && !is_new;
+        if is_lost {
+            warn!(target: "agent", file = %format_args!("{RECORD}.record"),
+                "the stored ACL policy is damaged or missing, so the API needs a token");
+        }
+        let first = Inherited {
+            policy: (is_new || is_lost).then_some(DefaultPolicy::Deny),
+            serves_dns: is_new,
+            serves_files: is_new,
+        };
+        store(dir, first).await;
+        first
+    };
+    if inherited.policy.is_some()
+        && !is_marked
+        && let Err(error) = dir.work(|dir| dir.store(CLOSED_RECORD, &())).await
+    {
+        warn!(target: "agent", error = %chain(&error), "cannot store that the API is closed");
+    }
+    Some(inherited)
+}
+
+pub(super) async fn store(dir: &DataDir, inherited: Inherited) {
+    if let Err(error) = dir.work(move |dir| dir.store(RECORD, &inherited)).await {
+        warn!(target: "agent", error = %chain(&error), "cannot store the servers' ACL policy");
+    }
+}
+
+/// A token that was granted nothing is not used, because the anonymous or the default token may
+/// have more rights.
+pub(super) fn derive(known: Inherited, grant: &Grant, has_services: bool) -> Inherited {
+    let rights = Authorizer::new(grant);
+    let mut rules = grant.sources.iter().flat_map(|it| it.rules.iter());
+    let writes = rules.any(|it| it.resource == Resource::Service && it.level == Level::Write);
+    let default = grant.default.unwrap_or(DefaultPolicy::Allow);
+    Inherited {
+        policy: known.policy.and(Some(default)),
+        serves_dns: rights.reads_all(Resource::Node) && rights.reads_all(Resource::Query),
+        // The node's own checks need no grant.
+        serves_files: writes || !has_services,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_of_the_inherited_record_are_pinned() {
+        let record = Inherited {
+            policy: Some(DefaultPolicy::Deny),
+            serves_dns: true,
+            serves_files: false,
+        };
+        assert_eq!(postcard::to_stdvec(&record).unwrap(), [1, 1, 1, 0]);
+    }
+}

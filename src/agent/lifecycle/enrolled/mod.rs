@@ -1,0 +1,237 @@
+//! The one task that keeps an enrolled client up to date: its rights, its credentials and its name.
+//!
+//! The first enrolment belongs to the join, and calls the same [`Joiner`].
+
+pub(super) mod inherit;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use crate::acl::{ApiCaller, DefaultPolicy, Grant, Secret};
+use crate::agent::common::members::alive_servers;
+use crate::agent::common::{End, chain};
+use crate::agent::protocol::{call, upgrade};
+use crate::agent::running::Parts;
+use crate::agent::running::tokens::Inherited;
+use crate::enrol::{Backoff, Joiner};
+use crate::tls::Fault;
+use crate::types::{ErrorKind, NodeId, NodeName};
+use crate::why::{Warning, WarningCode};
+
+/// The longest pause between two rounds.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How often a client asks for its rights while nothing is refused. 10,000 clients then send 17
+/// requests a second.
+const RIGHTS_INTERVAL: Duration = Duration::from_mins(10);
+/// The pause before a client gives up a given name under which it never enrolled. A restart resets
+/// the backoff of its joins, which reaches its default maximum within this time.
+const RENAME_PAUSE: Duration = Duration::from_mins(1);
+
+/// The questions about the rights of one token.
+struct Asked {
+    token: Secret,
+    at: Instant,
+    is_answered: bool,
+    /// Whether a lookup was told since then that the token is unknown.
+    is_doubted: bool,
+    /// Apart from `denials`, so that a right that has long been missing does not delay a renewal.
+    doubts: Backoff,
+    denials: Backoff,
+}
+
+/// Decides when an enrolled client asks the servers, renews or restarts.
+pub(super) struct Keeper {
+    parts: Arc<Parts>,
+    joiner: Arc<Joiner>,
+    /// The name that this agent has without a rule.
+    host: NodeName,
+    /// `None` unless this agent gets a token from the servers.
+    inherited: Option<Inherited>,
+    asked: Option<Asked>,
+    /// The generation and version of what each live server has announced.
+    servers: Vec<(NodeId, u64, u64)>,
+    /// Set from a change of those until the leader has said whether to renew.
+    question: Option<Backoff>,
+    /// Whether the leader has other CAs or another rule, or does not know the token.
+    is_outdated: bool,
+    /// When the certificate was last known to be good.
+    trusted_at: Instant,
+    renewal: Backoff,
+    rename_at: Option<Instant>,
+}
+
+impl Keeper {
+    /// Returns `None` if this agent does not enrol.
+    pub(super) fn new(
+        parts: &Arc<Parts>,
+        host: NodeName,
+        inherited: Option<Inherited>,
+    ) -> Option<Self> {
+        Some(Self {
+            joiner: parts.joiner.clone()?,
+            parts: Arc::clone(parts),
+            host,
+            inherited,
+            asked: None,
+            servers: Vec::new(),
+            question: None,
+            is_outdated: false,
+            trusted_at: Instant::now(),
+            renewal: Backoff::default(),
+            rename_at: None,
+        })
+    }
+
+    /// Runs until the agent stops.
+    #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+    pub(super) async fn run(mut self) {
+        loop {
+            sleep(INTERVAL.mul_f64(rand::random_range(0.5..1.0))).await;
+            if self.is_served() {
+                Box::pin(self.ask_for_rights()).await;
+                Box::pin(self.ask_for_changes()).await;
+            }
+            self.renew().await;
+            self.take_name().await;
+        }
+    }
+
+    /// Whether a server has answered the last round of probes, and so accepts the certificate.
+    fn is_served(&self) -> bool {
+        matches!(*self.parts.peers.reason().borrow(), Some(Ok(_)))
+    }
+
+    /// Asks what the issued token may do: when it is new, when something is refused, and now and then.
+    async fn ask_for_rights(&mut self) -> Option<()> {
+        let (parts, tokens) = (&self.parts, &self.parts.access.tokens);
+        let (known, token) = (self.inherited?, tokens.issued()?);
+        let caller = ApiCaller::with_token(token.expose());
+        self.asked.take_if(|it| it.token != token);
+        let asked = self.asked.get_or_insert_with(|| Asked {
+            token,
+            at: Instant::now(),
+            is_answered: false,
+            is_doubted: false,
+            doubts: Backoff::default(),
+            denials: Backoff::default(),
+        });
+        asked.is_doubted |= tokens.take_doubt();
+        let is_denied = parts.services.denied().is_some() || parts.denied_lookup.is_after(asked.at);
+        let is_due = asked.is_doubted && asked.doubts.attempt()
+            || (is_denied || !asked.is_answered) && asked.denials.attempt()
+            || asked.at.elapsed() >= RIGHTS_INTERVAL;
+        if !is_due {
+            return None;
+        }
+        let answer = parts.router.ask_for(caller, call::resolve(None)).await;
+        (asked.at, asked.is_answered, asked.is_doubted) = (Instant::now(), answer.is_ok(), false);
+        match answer {
+            Ok(grant) => self.inherit(known, &grant).await,
+            // A restore may have taken the tokens of all clients at once.
+            Err(error) if error.kind() == ErrorKind::UnknownToken && !self.is_outdated => {
+                self.renewal = Backoff::spread(parts.gossip.roster().len());
+                self.is_outdated = true;
+            }
+            Err(_) => {}
+        }
+        Some(())
+    }
+
+    async fn inherit(&mut self, known: Inherited, grant: &Grant) {
+        let (parts, acl) = (&self.parts, &self.parts.config.acl);
+        let has_services = !parts.settings.now().definitions.services.is_empty();
+        let next = inherit::derive(known, grant, has_services);
+        if next != known {
+            self.inherited = Some(next);
+            parts.access.tokens.inherit(next);
+            inherit::store(&parts.dir, next).await;
+        }
+        let is_open = next.policy.is_none() && !acl.enabled && !acl.is_stated;
+        let warning = (is_open && grant.default == Some(DefaultPolicy::Deny)).then(|| {
+            Warning::new(
+                "the servers deny by default, but this client's own API needs no token",
+                "Set `acl.default_policy` to deny on this client once its programs have tokens, \
+                 or `acl.enabled` to false to keep the API open.",
+            )
+        });
+        parts.why.warnings.set(WarningCode::AclApiOpen, warning);
+    }
+
+    /// Asks whether the leader's CAs or rules have changed, whenever a server announces something new.
+    async fn ask_for_changes(&mut self) -> Option<()> {
+        let (gossip, members) = (&self.parts.gossip, self.parts.gossip.servers());
+        let said = alive_servers(&members).map(|(it, _)| &it.says);
+        let servers = said.map(|it| (it.node_id, it.generation, it.version));
+        let servers: Vec<_> = servers.collect();
+        if servers != self.servers && !upgrade::has_server_before(upgrade::V0_4, &members) {
+            self.servers = servers;
+            let spread = || Backoff::spread(gossip.roster().len());
+            self.question.get_or_insert_with(spread);
+        }
+        if !self.question.as_mut()?.attempt() {
+            return None;
+        }
+        let question = call::enrolment(self.joiner.question()?);
+        let json = self.parts.router.ask(question).await.ok()?;
+        self.is_outdated |= json.expose().parse::<bool>().ok()?;
+        self.question = None;
+        Some(())
+    }
+
+    /// Renews the credentials when they are due, outdated or refused.
+    async fn renew(&mut self) {
+        // While any server accepts the certificate, a refusal is the fault of another server.
+        let is_served = self.is_served();
+        if is_served {
+            self.trusted_at = Instant::now();
+        }
+        if !self.renewal.is_due() {
+            return;
+        }
+        let troubles = self.parts.tls.troubles(self.trusted_at.elapsed());
+        // If this agent refuses a server, a new join token may have the pin of its CA.
+        let mut faults = troubles.iter().map(|it| &it.fault);
+        let is_doubtful = self.is_outdated
+            || !is_served && faults.any(|it| matches!(it, Fault::Ours(_) | Fault::Theirs(_)))
+            || self.inherited.is_some() && self.parts.access.tokens.is_issued_refused();
+        let Some(is_renewed) = self.joiner.renew(is_doubtful).await else {
+            self.renewal = Backoff::default();
+            return;
+        };
+        self.renewal.attempt();
+        if is_renewed {
+            (self.is_outdated, self.trusted_at) = (false, Instant::now());
+        }
+    }
+
+    /// Restarts a client without `node_name` under the name that a server offers.
+    async fn take_name(&mut self) {
+        let (parts, now) = (&self.parts, Instant::now());
+        let offered = self.joiner.offered_name();
+        let Some(name) = offered.filter(|_| parts.config.enrolment.secure_join.takes_name) else {
+            self.rename_at = None;
+            return;
+        };
+        let at = self.rename_at.get_or_insert_with(|| {
+            if parts.config.node_name == self.host || !self.joiner.stored.awaits_keys() {
+                return now;
+            }
+            warn!(target: "agent", member = %name, wait_ms = RENAME_PAUSE.as_millis(),
+                "the servers' rule gives yet another name; does `instance_name` change with each proof?");
+            now + RENAME_PAUSE
+        });
+        if now < *at {
+            return;
+        }
+        *at = now + RENAME_PAUSE;
+        if let Err(error) = inherit::store_name(&parts.dir, self.host.clone(), name.clone()).await {
+            warn!(target: "agent", error = %chain(&error), "cannot store the node name, will retry");
+            return;
+        }
+        info!(target: "agent", member = %name, "taking the node name that the servers' rule gives");
+        let _already_ending = parts.end.try_send(End::Restart);
+    }
+}

@@ -1,0 +1,226 @@
+//! A client's key and what the servers have issued for it, in memory and in the data directory.
+
+use std::sync::Mutex;
+
+use rcgen::KeyPair;
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+
+use super::response::Grant;
+use crate::config::{AgentConfig, ProofKind};
+use crate::datadir::{DataDir, DataDirError};
+use crate::gossip::{Key, Keys};
+use crate::host::lock;
+use crate::tls::{Issued, Tls};
+use crate::types::{NodeId, NodeName};
+use crate::why::Warning;
+
+/// The name of the record in the data directory.
+const RECORD: &str = "enrolment";
+/// The record with the key for a new name, while [`RECORD`] has credentials for the former one.
+const NEXT_RECORD: &str = "enrolment-next";
+
+/// What is stored. The key is stored before it is sent, so that a lost response locks nobody out.
+#[derive(Clone, Serialize, Deserialize)]
+struct Stored {
+    name: NodeName,
+    /// In PKCS 8.
+    key: Vec<u8>,
+    held: Option<Held>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Held {
+    grant: Grant,
+    /// By this machine's clock, which may differ from the server's.
+    received_ms: u64,
+    renew_ms: u64,
+    /// Whether the grant came from `auto_encrypt`, and so says nothing about gossip keys.
+    is_certificate_only: bool,
+}
+
+/// The credentials of a client that enrols. They are loaded before gossip starts.
+pub(crate) struct StoredCredentials {
+    pub(super) dir: DataDir,
+    /// For the connections to servers, and for the API.
+    tls: [Tls; 2],
+    now: Mutex<Stored>,
+    /// The name of stored credentials that this run cannot use.
+    pub(super) former: Option<NodeName>,
+    is_certificate_only: bool,
+}
+
+/// The name under which this data directory was enrolled, if that is not `name`. The directory may
+/// then be a copy, so its node id must not be used. Does blocking I/O.
+pub(crate) fn former_name(dir: &DataDir, name: &NodeName) -> Option<NodeName> {
+    let stored = dir.load::<Stored>(RECORD).ok()??;
+    (stored.held.is_some() && !stored.name.is_same(name)).then_some(stored.name)
+}
+
+/// The warning for a client that has enrolled, but has no setting that says so any more. Does
+/// blocking I/O.
+pub(crate) fn unused_enrolment(dir: &DataDir) -> Option<Warning> {
+    dir.load::<Stored>(RECORD).ok()??.held?;
+    Some(Warning::new(
+        "this agent has enrolled, but is no longer configured to use what it was issued",
+        "Put `-join-token`, `-join-token-file` or the setting with which it enrolled back, and \
+         restart it; a spent token will do. If it should not enrol any more, delete \
+         `enrolment.record` in its data directory.",
+    ))
+}
+
+impl StoredCredentials {
+    /// Loads what an earlier run received, and gives the certificate to TLS. Needs no server.
+    /// Returns `None` if this agent does not enrol.
+    ///
+    /// # Errors
+    /// The stored record cannot be read.
+    pub(crate) async fn open(
+        config: &AgentConfig,
+        dir: &DataDir,
+        tls: &Tls,
+        https: &Tls,
+    ) -> Result<Option<Self>, String> {
+        let Some(kind) = config.enrolment.proof_kind() else {
+            return Ok(None);
+        };
+        let load = |dir: &DataDir| -> Result<[Option<Stored>; 2], DataDirError> {
+            Ok([dir.load(RECORD)?, dir.load(NEXT_RECORD)?])
+        };
+        let [last, next] = dir.work(load).await.map_err(|error| describe(&error))?;
+        let name = &config.node_name;
+        let mut own = last.iter().chain(&next).filter(|it| it.name.is_same(name));
+        let mut stored = match own.next() {
+            Some(stored) => stored.clone(),
+            None => Stored {
+                name: name.clone(),
+                key: KeyPair::generate()
+                    .map_err(|it| it.to_string())?
+                    .serialize_der(),
+                held: None,
+            },
+        };
+        let is_certificate_only = kind == ProofKind::AclToken;
+        stored
+            .held
+            .take_if(|it| it.is_certificate_only != is_certificate_only);
+        let unused = last.filter(|_| stored.held.is_none());
+        let (former, unused) = unused.and_then(|it| Some((it.name, it.held?))).unzip();
+        // The servers are the same, and their CA may be newer than the configured one.
+        if let Some(Held { grant, .. }) = unused {
+            let learnt = tls.learn_cas(grant.server_cas);
+            learnt.map_err(|error| error.to_string())?;
+        }
+        let credentials = Self {
+            dir: dir.clone(),
+            tls: [tls.clone(), https.clone()],
+            now: Mutex::new(stored.clone()),
+            former,
+            is_certificate_only,
+        };
+        credentials.apply(stored)?;
+        Ok(Some(credentials))
+    }
+
+    /// The keys to start gossip with, given those of the configuration and the keyring file.
+    ///
+    /// An agent that waits for its keys gets a random one, so that it talks to nobody.
+    pub(crate) fn initial_keys(&self, keys: Option<Keys>) -> Option<Keys> {
+        if self.awaits_keys() {
+            let key = Key::new(&rand::random::<[u8; 32]>()).ok()?;
+            return Some(Keys::new(key, Vec::new()));
+        }
+        keys.or_else(|| self.grant().filter(|_| self.gets_keys())?.gossip_keys)
+    }
+
+    /// Whether the agent still has that random key. Members that look for an earlier owner of its
+    /// address then seem to have a wrong key.
+    pub(crate) fn awaits_keys(&self) -> bool {
+        self.gets_keys() && !self.is_enrolled()
+    }
+
+    /// Whether the gossip keys and the token come from the servers.
+    pub(crate) const fn gets_keys(&self) -> bool {
+        !self.is_certificate_only
+    }
+
+    pub(super) fn is_enrolled(&self) -> bool {
+        lock(&self.now).held.is_some()
+    }
+
+    pub(super) fn grant(&self) -> Option<Grant> {
+        Some(lock(&self.now).held.as_ref()?.grant.clone())
+    }
+
+    /// Whether it is time to renew the certificate. That is also so if the clock was set back.
+    pub(super) fn is_due(&self, now_ms: u64) -> bool {
+        let is_fresh = |it: &Held| (it.received_ms..it.renew_ms).contains(&now_ms);
+        !lock(&self.now).held.as_ref().is_some_and(is_fresh)
+    }
+
+    /// Returns the key, once it is on disk.
+    pub(super) async fn key(&self) -> Result<Vec<u8>, DataDirError> {
+        let stored = lock(&self.now).clone();
+        let key = stored.key.clone();
+        if stored.held.is_none() {
+            let record = self.former.as_ref().map_or(RECORD, |_| NEXT_RECORD);
+            self.dir.work(move |dir| dir.store(record, &stored)).await?;
+        }
+        Ok(key)
+    }
+
+    /// Stores and uses a new grant. `node_id` is stored with it if a new name has brought that id.
+    pub(super) async fn replace(
+        &self,
+        grant: Grant,
+        now_ms: u64,
+        node_id: Option<NodeId>,
+    ) -> Result<(), String> {
+        let mut stored = lock(&self.now).clone();
+        stored.held = Some(Held {
+            received_ms: now_ms,
+            renew_ms: now_ms + grant.lifetime_ms / 1_000 * rand::random_range(500..700),
+            grant,
+            is_certificate_only: self.is_certificate_only,
+        });
+        let (has_former, record) = (self.former.is_some(), stored.clone());
+        let written = self.dir.work(move |dir| {
+            if !has_former {
+                return dir.store(RECORD, &record);
+            }
+            if let Some(node_id) = node_id {
+                dir.store_node_id(node_id)?;
+            }
+            dir.store(RECORD, &record)?;
+            dir.remove(NEXT_RECORD)
+        });
+        // On a full disk the agent runs with what it has, and enrols again after a restart.
+        if let Err(error) = written.await {
+            warn!(target: "agent", error = describe(&error), "cannot store the certificate");
+        }
+        self.apply(stored)
+    }
+
+    fn apply(&self, stored: Stored) -> Result<(), String> {
+        if let Some(Held { grant, .. }) = &stored.held {
+            let issued = Issued {
+                certificate: grant.certificate.clone(),
+                key: stored.key.clone(),
+                server_cas: grant.server_cas.clone(),
+            };
+            let [tls, https] = &self.tls;
+            tls.learn_cas(grant.server_cas.clone())
+                .and_then(|()| tls.set_issued(issued.clone()))
+                .and_then(|()| https.set_issued(issued))
+                .map_err(|error| error.to_string())?;
+        }
+        *lock(&self.now) = stored;
+        Ok(())
+    }
+}
+
+/// An error with its cause, such as the missing permission.
+fn describe(error: &DataDirError) -> String {
+    let cause = std::error::Error::source(error);
+    cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+}
