@@ -231,7 +231,8 @@ fn survive_a_pause(seed: u64, count: u16) {
 }
 
 /// Cuts the first agents off, lets clients join the others in the last four seconds, and heals the
-/// cut. None of the others may see another of them failed.
+/// cut. None of the others may see another of them fail. A new client has only the word of the server
+/// that it joins, so its first list may have that server's mistakes.
 fn cut_off(seed: u64, count: u16, leak: Leak, seconds: u32) {
     let case = format!("{count} cut off for {seconds} s, {leak:?}");
     let mut fleet = Fleet::new(seed, &case);
@@ -245,8 +246,10 @@ fn cut_off(seed: u64, count: u16, leak: Leak, seconds: u32) {
     fleet.within(10 * SECOND, "healed", |crowd| {
         (1..=CROWD).all(|by| sees_alive(crowd, by, 1..=CROWD))
     });
+    let mut known = BTreeSet::new();
     let is_harm = |it: &Change| {
-        let is_failed = it.status == Some(MemberStatus::Failed);
+        let is_first_word = known.insert((it.by, it.about)) && it.by > CROWD;
+        let is_failed = it.status == Some(MemberStatus::Failed) && !is_first_word;
         is_failed && (leak == Leak::Streams || (it.by > count && it.about > count))
     };
     let harm: Vec<_> = fleet.settle().changes.into_iter().filter(is_harm).collect();
