@@ -49,7 +49,7 @@ semver COMMIT="d6308a12":
 netns:
     cargo test {{small}} --test main -- --ignored formation::partition by_root --test-threads=1 --nocapture
 
-# Run the tests that wait for ten seconds to several minutes, side by side: just long [formation::long::moved]
+# Run the tests that wait for ten seconds to several minutes, side by side; `long::churn` needs root, and an hour or QUORATE_CHURN_MINUTES: just long [formation::long::moved]
 long FILTER="formation::":
     cargo test {{small}} --test main -- --ignored {{FILTER}} --skip partition:: --skip stand_ins:: --skip by_root --test-threads=16
 

@@ -262,7 +262,8 @@ acl {
   default_policy = "allow"
 
   # What a client does with a token while no server answers: extend-cache, async-cache, deny or
-  # allow.
+  # allow. With deny, the servers of a secondary datacenter refuse global tokens while the
+  # primary does not answer.
   down_policy = "extend-cache"
 
   # How long a client caches a token for its own endpoints.

@@ -36,6 +36,14 @@ pub(crate) enum Operation {
     },
     /// Asks which of these nodes get their gossip keys from the servers. Since version 0.5.
     GettingKeys(Vec<String>),
+    /// Like `Revoke`, and then lets another machine take the name. Since version 0.5.
+    FreeName(String),
+    /// Asks the leader how far a rotation of the secret file has come. Since version 0.5.
+    Status,
+    /// Asks one server where its own secret file stands. Since version 0.5.
+    Stage,
+    /// Deletes some records of nodes that do not run. Since version 0.5.
+    ForgetGone,
 }
 
 impl Operation {
@@ -60,7 +68,13 @@ impl Operation {
     pub(crate) const fn is_change(&self) -> bool {
         !matches!(
             self,
-            Self::Roots | Self::Nodes | Self::Tokens | Self::HasOtherCas(..) | Self::GettingKeys(_)
+            Self::Roots
+                | Self::Nodes
+                | Self::Tokens
+                | Self::HasOtherCas(..)
+                | Self::GettingKeys(_)
+                | Self::Status
+                | Self::Stage
         )
     }
 }

@@ -34,6 +34,7 @@ mod out;
 mod parse;
 mod process;
 mod reload;
+mod rotation;
 mod rtt;
 mod screen;
 mod secret_file;

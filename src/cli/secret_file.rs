@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 
-use super::{Failure, World};
+use super::connect::AgentOptions;
+use super::{Failure, World, rotation};
 use crate::tls::{ClusterSecret, Rotation};
 
 #[derive(Debug, clap::Subcommand)]
@@ -27,13 +28,18 @@ pub(super) enum SecretFile {
     /// Replace the credentials in the secret file, in three steps
     ///
     /// Restart all servers with the file after each step. Prints the `secure_join.ca_digest` for new
-    /// clients.
+    /// clients. If an agent can be asked, a step for which the servers are not ready is refused.
     Rotate {
         /// The step to take
         #[arg(value_name = "STEP")]
         step: Step,
         #[command(flatten)]
         place: Place,
+        /// Do not ask whether the servers are ready for the step
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        agent: Box<AgentOptions>,
     },
 }
 
@@ -64,10 +70,12 @@ pub(super) enum Step {
     Switch,
     /// Drop the old ones
     Finish,
+    /// Take back `switch`, or else `add`
+    Undo,
 }
 
 impl SecretFile {
-    pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
+    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
             Self::Init(place) => {
                 let secret = ClusterSecret::new().map_err(Failure::context("Error"))?;
@@ -78,20 +86,30 @@ impl SecretFile {
                 let text = match part {
                     Part::ManagementToken => secret.active.management_token.expose().to_owned(),
                     Part::CaDigest => secret.ca_digest(),
-                    Part::Ca => secret.active.ca,
+                    Part::Ca => secret.active.ca_pem().to_owned(),
                     Part::GossipKey => secret.active.gossip_key.expose().to_owned(),
                 };
                 world.out.lines(text.lines().map(str::to_owned).collect());
                 Ok(())
             }
-            Self::Rotate { step, place } => {
+            Self::Rotate {
+                step,
+                place,
+                force,
+                agent,
+            } => {
                 let mut secret = place.read(world)?;
+                let before = secret.stage();
                 let rotated = secret.rotate(match step {
                     Step::Add => Rotation::Add,
                     Step::Switch => Rotation::Switch,
                     Step::Finish => Rotation::Finish,
+                    Step::Undo => Rotation::Undo,
                 });
                 rotated.map_err(|why| Failure::new(format!("Error: {why}")))?;
+                if !force {
+                    rotation::check(&agent, [&before, &secret.stage()], world).await?;
+                }
                 place.write(&secret, true, world)
             }
         }

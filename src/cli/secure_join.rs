@@ -1,12 +1,14 @@
 //! `secure-join`: the secret file, join tokens, enrolled nodes and the node CA.
 
+use std::error::Error;
+
 use bytes::Bytes;
 use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
 use super::connect::AgentOptions;
 use super::secret_file::SecretFile;
-use super::{Failure, World, table};
+use super::{Failure, World, rotation, table};
 use crate::http::{Client, ClientError};
 
 const TOKENS: &str = "/v1/secure-join/tokens";
@@ -28,12 +30,23 @@ pub(super) enum Cluster {
     Token(Token),
     /// List the enrolled nodes
     List(AgentOptions),
+    /// Show each server's step in a rotation of the secret file, and the nodes that lag
+    ///
+    /// Fails unless all servers answer and run with the same file.
+    Status(AgentOptions),
     /// Shut a node out: servers refuse its certificate; its token and services are deleted
     ///
     /// The node still knows the gossip key. Cut the machine off, then rotate that key.
-    Revoke(Node),
+    Revoke {
+        /// Let another machine enrol with this name, while this machine stays revoked
+        #[arg(long)]
+        free_name: bool,
+
+        #[command(flatten)]
+        node: Node,
+    },
     /// Delete a node's record, so that its name and machine can enrol anew
-    Forget(Node),
+    Forget(Forget),
     /// Create a new node CA; the previous one is trusted for three more days
     RotateCa(AgentOptions),
 }
@@ -53,6 +66,20 @@ pub(super) struct Node {
     /// Name of the node
     #[arg(value_name = "NODE")]
     name: String,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Forget {
+    /// Name of the node
+    #[arg(value_name = "NODE", required_unless_present = "gone")]
+    name: Option<String>,
+
+    /// Forget all nodes that do not run, except the revoked ones
+    #[arg(long, conflicts_with = "name")]
+    gone: bool,
 
     #[command(flatten)]
     agent: AgentOptions,
@@ -106,7 +133,7 @@ pub(super) struct Create {
 impl SecureJoin {
     pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
         match self {
-            Self::File(command) => command.run(world),
+            Self::File(command) => command.run(world).await,
             Self::Cluster(command) => command.run(world).await,
         }
     }
@@ -116,27 +143,39 @@ impl Cluster {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
         let (Self::List(agent)
         | Self::RotateCa(agent)
-        | Self::Revoke(Node { agent, .. })
-        | Self::Forget(Node { agent, .. })
+        | Self::Revoke {
+            node: Node { agent, .. },
+            ..
+        }
+        | Self::Status(agent)
+        | Self::Forget(Forget { agent, .. })
         | Self::Token(
             Token::List(agent)
             | Token::Create(Create { agent, .. })
             | Token::Delete(Delete { agent, .. }),
         )) = &self;
-        let lines = self.send(&agent.client(&world.env)?).await;
-        world.out.lines(lines.map_err(Failure::context("Error"))?);
-        Ok(())
+        let sent = self.send(&agent.client(&world.env)?, world).await;
+        sent.map_err(Failure::context("Error"))
     }
 
-    async fn send(&self, client: &Client) -> Result<Vec<String>, ClientError> {
+    async fn send(&self, client: &Client, world: &mut World) -> Result<(), Box<dyn Error>> {
         let line = match self {
             Self::List(_) => {
-                let columns = ["Node", "Method", "RenewTime", "LacksCA", "Revoked"];
-                return list(client, "/v1/secure-join/nodes", &columns).await;
+                let columns = [
+                    "Node",
+                    "Method",
+                    "RenewTime",
+                    "LacksCA",
+                    "Revoked",
+                    "Running",
+                ];
+                list(client, "/v1/secure-join/nodes", &columns).await?
             }
+            Self::Status(_) => return rotation::show(client, world).await,
+            Self::Forget(Forget { name: None, .. }) => return forget_gone(client, world).await,
             Self::Token(Token::List(_)) => {
                 let columns = ["ID", "ExpirationTime", "Uses", "Node", "NodePrefix"];
-                return list(client, TOKENS, &columns).await;
+                list(client, TOKENS, &columns).await?
             }
             Self::Token(Token::Create(it)) => {
                 let body = it.body();
@@ -147,13 +186,10 @@ impl Cluster {
                 client.delete("/v1/secure-join/token/", id, &[]).await?;
                 format!("Deleted the join token {id}")
             }
-            Self::Revoke(Node { name, .. }) => {
-                client
-                    .put("/v1/secure-join/revoke/", name, &[], Bytes::new())
-                    .await?;
-                format!("Revoked {name}")
-            }
-            Self::Forget(Node { name, .. }) => {
+            Self::Revoke { free_name, node } => revoke(client, &node.name, *free_name).await?,
+            Self::Forget(Forget {
+                name: Some(name), ..
+            }) => {
                 client.delete("/v1/secure-join/node/", name, &[]).await?;
                 format!("Deleted the record of {name}")
             }
@@ -164,7 +200,8 @@ impl Cluster {
                 "Created a new node CA".to_owned()
             }
         };
-        Ok(vec![line])
+        world.out.lines(line.lines().map(str::to_owned).collect());
+        Ok(())
     }
 }
 
@@ -182,12 +219,65 @@ impl Create {
     }
 }
 
-async fn list(client: &Client, path: &str, columns: &[&str]) -> Result<Vec<String>, ClientError> {
+async fn revoke(client: &Client, name: &str, frees_name: bool) -> Result<String, ClientError> {
+    let params = frees_name.then_some(("free-name", ""));
+    let path = "/v1/secure-join/revoke/";
+    let got = client
+        .put(path, name, params.as_slice(), Bytes::new())
+        .await?;
+    if !frees_name {
+        return Ok(format!("Revoked {name}"));
+    }
+    // An older agent only revokes. It responds with `true`, which is an error here.
+    let renamed: String = got.json()?;
+    Ok(format!(
+        "Revoked {name} and freed the name; the machine is listed as {renamed}"
+    ))
+}
+
+/// Each request forgets some, and the last one none.
+async fn forget_gone(client: &Client, world: &mut World) -> Result<(), Box<dyn Error>> {
+    loop {
+        let got = client.put("/v1/secure-join/forget-gone", "", &[], Bytes::new());
+        let names: Vec<String> = got.await?.json()?;
+        if names.is_empty() {
+            return Ok(());
+        }
+        for name in names {
+            world.out.line(format!("Deleted the record of {name}"));
+        }
+    }
+}
+
+/// A table of nodes or join tokens, with these fields and their grants.
+async fn list(client: &Client, path: &str, columns: &[&str]) -> Result<String, ClientError> {
     let items: Vec<Value> = client.get(path, "", &[]).await?.json()?;
-    let mut rows = vec![columns.iter().map(ToString::to_string).collect()];
-    let row = |item: &Value| columns.iter().map(|name| cell(item.get(name))).collect();
-    rows.extend(items.iter().map(row));
-    Ok(table::columns(&rows))
+    let header = columns.iter().chain(&["Grants"]);
+    let mut rows = vec![header.map(ToString::to_string).collect()];
+    for item in &items {
+        let cells = columns.iter().map(|name| cell(item.get(name)));
+        rows.push(cells.chain([grants(item)]).collect());
+    }
+    Ok(table::columns(&rows).join("\n"))
+}
+
+fn grants(item: &Value) -> String {
+    let mut all = Vec::new();
+    for (field, kind) in [("Services", "service"), ("Policies", "policy")] {
+        let names = item
+            .get(field)
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten();
+        all.extend(names.map(|name| format!("{kind}:{}", cell(Some(name)))));
+    }
+    if item.get("DNS") == Some(&Value::Bool(true)) {
+        all.push("dns".to_owned());
+    }
+    if all.is_empty() {
+        return "-".to_owned();
+    }
+    all.join(",")
 }
 
 fn cell(value: Option<&Value>) -> String {

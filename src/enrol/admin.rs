@@ -5,23 +5,26 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use data_encoding::HEXLOWER;
+use futures_util::future::join_all;
 use serde_json::{Value, json};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use super::duties::lacks;
+use super::duties::lacks_ca;
 use super::{Issuer, Server};
 use crate::acl::NodeRights;
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
 use crate::raft::Freshness;
 use crate::state::Applied;
-use crate::state::enrolment::{Change, Digest, JoinToken, Method, NodeCa, Record};
+use crate::state::enrolment::{Change, Digest, JoinToken, Method, NodeCa, Record, Replacement};
 use crate::telemetry::rfc3339;
 use crate::tls::sha256;
 use crate::types::JoinTokenText;
 
 /// The longest life of a join token, as in kubeadm by default.
 const TOKEN_TTL_MAX: Duration = Duration::from_hours(24);
+/// How many records one request forgets. They are written together, and within its timeout.
+const FORGOTTEN_MAX: usize = 64;
 
 impl Issuer {
     /// Returns the result as JSON.
@@ -34,16 +37,24 @@ impl Issuer {
         operation: &Operation,
     ) -> Result<Value, NodeError> {
         // Any server can list the CAs, so that programs start without a leader.
-        if *operation != Operation::Roots || self.cas().is_empty() {
+        let has_roots = *operation == Operation::Roots && !self.cas().is_empty();
+        if !has_roots && *operation != Operation::Stage {
             let barrier = self.raft.read_barrier(Freshness::Lease).await;
             barrier.map_err(|_no_leader| NodeError::NoLeader)?;
         }
         let (state, now_ms) = (self.raft.shared_state(), self.clock.now_ms());
-        let tokens = || state.enrolment().tokens(now_ms);
+        let counts = |key: &Digest| self.token_keys(*key).contains(key);
+        let tokens = || state.enrolment().tokens(now_ms).filter(|it| counts(it.0));
         let change = match operation {
             Operation::Roots => return self.roots(server).await,
             Operation::RotateCa => return done(self.add_ca(server, false).await?),
             Operation::Nodes => return Ok(self.nodes()),
+            Operation::Status => return Ok(json!(self.status())),
+            Operation::Stage => {
+                let stage = self.tls.secret().map(|it| it.stage());
+                return Ok(json!(stage.unwrap_or_default()));
+            }
+            Operation::ForgetGone => return self.forget_gone(server).await,
             Operation::GettingKeys(names) => return Ok(self.getting_keys(names)),
             Operation::HasOtherCas(name, cas) => {
                 let is_outdated = self.has_other_cas(name, cas) || self.is_rule_uncertain(name);
@@ -53,10 +64,8 @@ impl Issuer {
                 let show = |(digest, token)| show_token(digest, token, state.granted_by(digest));
                 return Ok(tokens().map(show).collect());
             }
-            Operation::Revoke(name) => {
-                let revoked = done(self.change(server, Change::Revoke(name.clone())).await?)?;
-                return self.deregister_revoked(server).await.map(|()| revoked);
-            }
+            Operation::Revoke(name) => return self.revoke(server, name).await,
+            Operation::FreeName(name) => return self.free_name(server, name).await,
             Operation::Forget(name) => Change::Forget(name.clone()),
             Operation::DeleteToken(id) => {
                 let digest = tokens().map(|it| *it.0).find(|it| id_of(it) == *id);
@@ -93,11 +102,50 @@ impl Issuer {
         done(self.change(server, change).await?)
     }
 
+    async fn revoke(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
+        let revoked = done(self.change(server, Change::Revoke(name.to_owned())).await?)?;
+        self.deregister_revoked(server).await.map(|()| revoked)
+    }
+
+    /// Returns the name that the revoked record has from now on.
+    async fn free_name(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
+        self.revoke(server, name).await?;
+        let state = self.raft.shared_state();
+        let freeing = state
+            .enrolment()
+            .record(name)
+            .and_then(Replacement::freeing);
+        let freeing = freeing.ok_or_else(|| invalid("the record was changed meanwhile"))?;
+        let renamed = json!(freeing.admission.record.name);
+        let change = Change::Replace(Box::new(freeing));
+        done(self.change(server, change).await?).map(|_| renamed)
+    }
+
     fn nodes(&self) -> Value {
         let (state, cas) = (self.raft.shared_state(), self.server_cas());
-        let lacks_ca = |it: &Record| cas.iter().any(|ca| lacks(&state, it, ca, &cas));
+        let show = |(record, rights): (&Record, NodeRights)| {
+            let is_running = self.is_running(&state, record);
+            show_record(record, &rights, is_running, lacks_ca(&state, record, &cas))
+        };
+        self.grants(&state).into_iter().map(show).collect()
+    }
+
+    /// Forgets some of the nodes that do not run, and returns their names. Revocations stay.
+    async fn forget_gone(&self, server: &impl Server) -> Result<Value, NodeError> {
+        let state = self.raft.shared_state();
         let records = state.enrolment().records();
-        records.map(|it| show_record(it, lacks_ca(it))).collect()
+        let gone = records.filter(|it| !it.is_revoked && !self.is_running(&state, it));
+        let gone = gone.take(FORGOTTEN_MAX).map(|it| it.name.to_string());
+        let names: Vec<String> = gone.collect();
+        let mut writes = Vec::new();
+        for name in &names {
+            writes.push(self.change(server, Change::Forget(name.clone())));
+        }
+        // A refusal means that the record has expired meanwhile.
+        for written in join_all(writes).await {
+            written?;
+        }
+        Ok(names.into())
     }
 
     /// Whether the node has enrolled in a way that gives it the gossip keys. So has one that is
@@ -114,7 +162,7 @@ impl Issuer {
     }
 
     /// Compares this server's CAs with those that a node has, and with those recorded for it.
-    fn has_other_cas(&self, name: &str, held: &[Digest]) -> bool {
+    pub(super) fn has_other_cas(&self, name: &str, held: &[Digest]) -> bool {
         let (state, own) = (self.raft.shared_state(), self.server_cas());
         let is_own =
             |cas: &[Digest]| cas.len() == own.len() && own.iter().all(|it| cas.contains(it));
@@ -140,7 +188,8 @@ impl Issuer {
             secret: rand::random(),
             pin: sha256(&ca),
         };
-        let digest = sha256(&text.secret);
+        let keys = self.token_keys(sha256(&text.secret));
+        let digest = keys.first().copied().unwrap_or_default();
         let mut shown = show_token(&digest, &token, rights);
         let change = match rights {
             Some(rights) => Change::AddGrantingToken(digest, token, rights.clone()),
@@ -198,7 +247,7 @@ fn show_token(digest: &Digest, token: &JoinToken, rights: Option<&NodeRights>) -
     })
 }
 
-fn show_record(record: &Record, lacks_ca: bool) -> Value {
+fn show_record(record: &Record, rights: &NodeRights, is_running: bool, lacks_ca: bool) -> Value {
     let method = match &record.method {
         Method::AutoEncrypt => "auto_encrypt",
         Method::JoinToken => "join token",
@@ -211,6 +260,10 @@ fn show_record(record: &Record, lacks_ca: bool) -> Value {
         "Instance": record.instance,
         "AccessorID": record.accessor.as_deref().unwrap_or_default(),
         "RenewTime": rfc3339(record.renewed_ms),
+        "Running": is_running,
+        "Services": rights.services,
+        "Policies": rights.policies,
+        "DNS": rights.dns,
         "LacksCA": lacks_ca,
         "Revoked": record.is_revoked,
     })

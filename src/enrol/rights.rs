@@ -2,6 +2,8 @@
 //!
 //! While it is uncertain which rule admits a node, the node gains no right, and is asked to renew.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use tracing::info;
 
 use super::{Issuer, Server};
@@ -9,8 +11,8 @@ use crate::acl::{Kind, Links, NodeRights, Object};
 use crate::api::NodeError;
 use crate::config::JoinRule;
 use crate::state::State;
-use crate::state::acl::Change;
-use crate::state::enrolment::{Basis, Record};
+use crate::state::acl::{Acls, Change};
+use crate::state::enrolment::{Basis, Enrolment, Record};
 
 /// How many tokens are changed in one round, because each change wakes all blocking queries.
 const CHANGES_MAX: usize = 100;
@@ -53,9 +55,100 @@ impl<'a> Index<'a> {
     }
 }
 
+fn policy_id(state: &State, name: &str) -> Option<String> {
+    Some(state.acls().by_name(Kind::Policy, name)?.id.clone())
+}
+
 fn links(state: &State, rights: &NodeRights, record: &Record, datacenter: &str) -> Links {
-    let policy_id = |name: &str| Some(state.acls().by_name(Kind::Policy, name)?.id.clone());
-    rights.links(record.name.as_str(), datacenter, policy_id)
+    rights.links(record.name.as_str(), datacenter, |it| policy_id(state, it))
+}
+
+/// What the leader has compared so far, so that it looks only at the nodes that a change concerns.
+#[derive(Debug, Default)]
+pub(super) struct Alignment {
+    rules: Vec<JoinRule>,
+    acls: Acls,
+    enrolment: Enrolment,
+    /// The names of the policies that nodes are granted, and the ids that they had.
+    policies: BTreeMap<String, Option<String>>,
+    /// The nodes whose tokens may be outdated, by name in lower case.
+    due: BTreeSet<String>,
+}
+
+impl Alignment {
+    /// Notes the nodes that the changes since the last call concern.
+    fn follow(&mut self, state: &State, rules: &[JoinRule]) {
+        let mut granted = self.policies.iter();
+        if self.rules != rules || granted.any(|(name, id)| policy_id(state, name) != *id) {
+            *self = Self::default();
+            self.rules = rules.to_vec();
+        }
+        let (acls, enrolment) = (state.acls(), state.enrolment());
+        // A renewal keeps the token, but may be admitted by another rule.
+        let renewed = enrolment.changed_since(&self.enrolment);
+        self.due.extend(renewed.cloned());
+        let edited = acls.changed_since(&self.acls);
+        let edited = edited.filter_map(|(_, id)| enrolment.of_token(id));
+        let edited = edited.map(|it| it.name.as_str().to_lowercase());
+        self.due.extend(edited);
+        (self.acls, self.enrolment) = (acls.clone(), enrolment.clone());
+    }
+
+    /// The next tokens to write, with the names of their nodes. Those nodes stay due, in case a
+    /// write fails.
+    fn outdated_tokens(
+        &mut self,
+        state: &State,
+        rules: &[JoinRule],
+        datacenter: &str,
+    ) -> Vec<(String, Object)> {
+        self.follow(state, rules);
+        let (rules, mut outdated) = (Index::new(rules), Vec::new());
+        while outdated.len() < CHANGES_MAX
+            && let Some(name) = self.due.pop_first()
+        {
+            let token = self.updated(state, &rules, &name, datacenter);
+            outdated.extend(token.map(|token| (name, token)));
+        }
+        self.due.extend(outdated.iter().map(|it| it.0.clone()));
+        outdated
+    }
+
+    /// The token that a node should have, if it has another.
+    fn updated(
+        &mut self,
+        state: &State,
+        rules: &Index<'_>,
+        name: &str,
+        datacenter: &str,
+    ) -> Option<Object> {
+        let record = state.enrolment().record(name)?;
+        let token = state.acls().get(Kind::Token, record.accessor.as_ref()?)?;
+        let (now, known) = (
+            token.links()?,
+            rules.rights_of(state, record, Basis::Record),
+        );
+        if known.as_ref().is_none_or(NodeRights::is_empty) && !NodeRights::were_granted(now) {
+            return None;
+        }
+        let is_uncertain = known.is_none();
+        let rights = known.unwrap_or_else(|| rules.common_rights(record));
+        for name in &rights.policies {
+            self.policies.insert(name.clone(), policy_id(state, name));
+        }
+        let mut wanted = Links {
+            roles: now.roles.clone(),
+            ..links(state, &rights, record, datacenter)
+        };
+        if is_uncertain {
+            wanted.services.retain(|it| now.services.contains(it));
+            wanted.templates.retain(|it| now.templates.contains(it));
+            wanted.policies.retain(|it| now.policies.contains(it));
+        }
+        let mut token = (*now != wanted).then(|| token.clone())?;
+        *token.links_mut()? = wanted;
+        Some(token)
+    }
 }
 
 impl Issuer {
@@ -66,6 +159,17 @@ impl Issuer {
         let rights = rules.rights_of(&state, record, basis);
         let datacenter = self.gossip.own().datacenter.to_string();
         links(&state, &rights.unwrap_or_default(), record, &datacenter)
+    }
+
+    /// Each record, with the most that its node is granted.
+    pub(super) fn grants<'a>(&self, state: &'a State) -> Vec<(&'a Record, NodeRights)> {
+        let policy = self.policy.load();
+        let rules = Index::new(&policy.settings.secure_join.rules);
+        let with_rights = |record: &'a Record| {
+            let known = rules.rights_of(state, record, Basis::Record);
+            (record, known.unwrap_or_else(|| rules.common_rights(record)))
+        };
+        state.enrolment().records().map(with_rights).collect()
     }
 
     /// Whether a new proof may show which rule admits the node.
@@ -79,46 +183,21 @@ impl Issuer {
     }
 
     /// Updates the tokens that a changed rule, or a new policy, concerns.
-    pub(super) async fn align_tokens(&self, server: &impl Server) -> Result<(), NodeError> {
-        for (member, token) in self.outdated_tokens() {
+    pub(super) async fn align_tokens(
+        &self,
+        server: &impl Server,
+        alignment: &mut Alignment,
+    ) -> Result<(), NodeError> {
+        let outdated = alignment.outdated_tokens(
+            &self.raft.shared_state(),
+            &self.policy.load().settings.secure_join.rules,
+            self.gossip.own().datacenter.as_str(),
+        );
+        for (member, token) in outdated {
             server.commit(Change::Update(token).into()).await?;
             info!(target: "agent.server", member, "updated the rights of an enrolled node");
         }
         Ok(())
-    }
-
-    fn outdated_tokens(&self) -> Vec<(String, Object)> {
-        let (state, policy) = (self.raft.shared_state(), self.policy.load());
-        let (rules, own) = (
-            Index::new(&policy.settings.secure_join.rules),
-            self.gossip.own(),
-        );
-        let updated = |record: &Record| {
-            let token = state.acls().get(Kind::Token, record.accessor.as_ref()?)?;
-            let (now, known) = (
-                token.links()?,
-                rules.rights_of(&state, record, Basis::Record),
-            );
-            if known.as_ref().is_none_or(NodeRights::is_empty) && !NodeRights::were_granted(now) {
-                return None;
-            }
-            let is_uncertain = known.is_none();
-            let rights = known.unwrap_or_else(|| rules.common_rights(record));
-            let mut wanted = Links {
-                roles: now.roles.clone(),
-                ..links(&state, &rights, record, own.datacenter.as_str())
-            };
-            if is_uncertain {
-                wanted.services.retain(|it| now.services.contains(it));
-                wanted.templates.retain(|it| now.templates.contains(it));
-                wanted.policies.retain(|it| now.policies.contains(it));
-            }
-            let mut token = (*now != wanted).then(|| token.clone())?;
-            *token.links_mut()? = wanted;
-            Some((record.name.to_string(), token))
-        };
-        let outdated = state.enrolment().records().filter_map(updated);
-        outdated.take(CHANGES_MAX).collect()
     }
 }
 
@@ -127,7 +206,9 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::state::enrolment::Method;
+    use crate::acl::{Body, Policy, Token};
+    use crate::state::enrolment::{self, Admission, Method, Replacement};
+    use crate::state::{Applied, Command, EnrolmentCommand};
 
     fn rule(host: &str, more: &Value) -> JoinRule {
         let mut rule = json!({
@@ -151,6 +232,82 @@ mod tests {
             renewed_ms: 0,
             is_revoked: false,
         }
+    }
+
+    fn run(state: &mut State, command: impl Into<Command>) {
+        let applied = state.apply(state.last_index() + 1, &command.into());
+        assert_eq!(applied, Applied::Done);
+    }
+
+    /// Enrols the node `nN` with the token `tN`, which has no links yet.
+    fn enrol(state: &mut State, rule: &JoinRule, n: usize) {
+        let token = Token {
+            secret: format!("s{n}").as_str().into(),
+            is_local: true,
+            ..Token::default()
+        };
+        let admission = Admission {
+            record: Record {
+                name: format!("n{n}").parse().unwrap(),
+                public_key: n.to_le_bytes().to_vec(),
+                ..record(Method::of_rule(&rule.describe(), &rule.id()))
+            },
+            basis: Basis::Verified,
+            token: Some(Object::new(&format!("t{n}"), "", Body::Token(token))),
+            is_name_in_use: false,
+        };
+        let change = Box::new(enrolment::Change::Replace(Box::new(Replacement {
+            admission,
+            replaced: Vec::new(),
+            server_cas: Vec::new(),
+        })));
+        run(
+            state,
+            Command::Enrolment(EnrolmentCommand { now_ms: 0, change }),
+        );
+    }
+
+    fn create_policy(state: &mut State, name: &str) {
+        let policy = Policy {
+            name: name.to_owned(),
+            ..Policy::default()
+        };
+        run(
+            state,
+            Change::Create(Object::new(name, "", Body::Policy(policy))),
+        );
+    }
+
+    #[test]
+    fn leader_looks_only_at_the_nodes_that_a_change_concerns() {
+        let rules = [rule("a", &json!({"policies": ["granted"]}))];
+        let (mut state, mut alignment) = (State::default(), Alignment::default());
+        // Returns how many nodes were due, and how many tokens were written.
+        let mut settle = |state: &mut State, rules: &[JoinRule]| {
+            alignment.follow(state, rules);
+            let (due, mut written) = (alignment.due.len(), 0);
+            while !alignment.due.is_empty() {
+                for (_, token) in alignment.outdated_tokens(state, rules, "dc1") {
+                    run(state, Change::Update(token));
+                    written += 1;
+                }
+            }
+            (due, written)
+        };
+        for n in 0..150 {
+            enrol(&mut state, &rules[0], n);
+        }
+        assert_eq!(settle(&mut state, &rules), (150, 150));
+        create_policy(&mut state, "other");
+        assert_eq!(settle(&mut state, &rules), (0, 0));
+        enrol(&mut state, &rules[0], 150);
+        let mut edited = state.acls().get(Kind::Token, "t7").unwrap().clone();
+        *edited.links_mut().unwrap() = Links::default();
+        run(&mut state, Change::Update(edited));
+        assert_eq!(settle(&mut state, &rules), (2, 2));
+        create_policy(&mut state, "granted");
+        assert_eq!(settle(&mut state, &rules), (151, 151));
+        assert_eq!(settle(&mut state, &[]), (151, 151));
     }
 
     #[test]

@@ -10,8 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, broadcast, mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::hello::Hello;
@@ -90,13 +91,14 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Spawns the connection's task, which connects in the background.
-    pub(super) fn open(dialler: Dialler) -> Self {
+    /// Spawns the connection's task, which connects in the background. It ends when `failed` names
+    /// its address.
+    pub(super) fn open(dialler: Dialler, failed: broadcast::Receiver<SocketAddr>) -> Self {
         let (sender, requests) = mpsc::channel(dialler.limits.queued);
         let frames_received = Arc::clone(&dialler.frames_received);
         let abandoned = Arc::clone(&dialler.abandoned);
         let is_plain = !dialler.identity.tls().dials_tls();
-        tokio::spawn(dialler.run(requests));
+        tokio::spawn(dialler.run(requests, failed));
         Self {
             is_plain,
             requests: sender,
@@ -147,22 +149,46 @@ pub(super) struct Dialler {
 }
 
 impl Dialler {
-    async fn run(self, mut requests: mpsc::Receiver<Outgoing>) {
-        let error = match self.dial().await {
-            Ok((stream, link)) => {
-                let error = link.run(stream, &mut requests).await;
-                RpcError::Broken {
-                    addr: self.addr,
-                    outcome: Outcome::NotSent,
-                    source: Arc::new(error),
-                }
-            }
-            Err(error) => error,
+    async fn run(
+        self,
+        mut requests: mpsc::Receiver<Outgoing>,
+        failed: broadcast::Receiver<SocketAddr>,
+    ) {
+        let error = tokio::select! {
+            biased;
+            error = self.serve(&mut requests) => error,
+            error = self.has_failed(failed) => error,
         };
         requests.close();
         while let Some(request) = requests.recv().await {
             // Delivering the error fails only if the caller has cancelled its request.
             drop(request.reply.send(Err(error.clone())));
+        }
+    }
+
+    /// Connects and sends requests. Returns the error for those that were not sent.
+    async fn serve(&self, requests: &mut mpsc::Receiver<Outgoing>) -> RpcError {
+        match self.dial().await {
+            Ok((stream, link)) => RpcError::Broken {
+                addr: self.addr,
+                outcome: Outcome::NotSent,
+                source: Arc::new(link.run(stream, requests).await),
+            },
+            Err(error) => error,
+        }
+    }
+
+    /// Returns once the peer has failed, with the error for the requests that were not sent.
+    async fn has_failed(&self, mut failed: broadcast::Receiver<SocketAddr>) -> RpcError {
+        loop {
+            match failed.recv().await {
+                Ok(addr) if addr == self.addr => {
+                    let source = Arc::new(io::ErrorKind::HostUnreachable.into());
+                    return RpcError::Unreachable { addr, source };
+                }
+                Ok(_) | Err(RecvError::Lagged(_)) => {}
+                Err(RecvError::Closed) => return std::future::pending().await,
+            }
         }
     }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
+use tokio::sync::{broadcast, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::identity::Peers;
@@ -15,6 +15,9 @@ use super::outbound::{Connection, Dialler, Outgoing, Ticket};
 use super::{Identity, Limits, Outcome, RpcError};
 use crate::host::{Host, Real, lock};
 use crate::types::Datacenter;
+
+/// How many failed peers a connection may have to read about at once: more than there are servers.
+const FAILED_MAX: usize = 32;
 
 /// The connections to other agents. Clones share the connections, which close when the last clone
 /// is dropped.
@@ -32,6 +35,8 @@ struct Shared {
     identity: Identity,
     limits: Limits,
     connections: Mutex<HashMap<SocketAddr, Connection>>,
+    /// Tells the connections of a failed peer. It also reaches those that were retired.
+    failed: broadcast::Sender<SocketAddr>,
 }
 
 impl Pool {
@@ -54,6 +59,7 @@ impl Pool {
                 identity,
                 limits,
                 connections: Mutex::default(),
+                failed: broadcast::Sender::new(FAILED_MAX),
             }),
         }
     }
@@ -80,6 +86,13 @@ impl Pool {
     pub(crate) fn close_others(&self, addr: SocketAddr) {
         let mut connections = self.shared.connections();
         connections.retain(|to, connection| *to == addr || connection.is_in_use());
+    }
+
+    /// Closes the connections to a peer that has failed. Their requests end at once, each with its
+    /// true [`Outcome`]. A later request connects again.
+    pub(crate) fn close(&self, addr: SocketAddr) {
+        self.shared.connections().remove(&addr);
+        let _none_is_open = self.shared.failed.send(addr);
     }
 
     /// Creates an empty pool for the servers of a datacenter, or of any. Its frames name no cluster,
@@ -198,14 +211,15 @@ impl Pool {
             return connection.clone();
         }
         connections.retain(|_addr, connection| !connection.is_closed());
-        let connection = Connection::open(Dialler {
+        let dialler = Dialler {
             addr,
             host: Arc::clone(&self.shared.host),
             identity: self.shared.identity.clone(),
             limits: self.shared.limits,
             frames_received: Arc::default(),
             abandoned: Arc::default(),
-        });
+        };
+        let connection = Connection::open(dialler, self.shared.failed.subscribe());
         connections.insert(addr, connection.clone());
         connection
     }

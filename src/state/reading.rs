@@ -304,7 +304,7 @@ impl State {
 
     /// Counts keys, nodes, service instances and services. Each count is labelled with its metric
     /// name in Consul. Takes time linear in the number of service instances.
-    pub(crate) fn counts(&self) -> [(&'static str, usize); 4] {
+    pub(crate) fn counts(&self) -> [(&'static str, usize); 5] {
         let mut names: Vec<_> = self
             .tables
             .catalog
@@ -314,6 +314,7 @@ impl State {
         let instances = names.len();
         names.dedup();
         [
+            ("enrolled_nodes", self.enrolment.len()),
             ("kv_entries", self.kv.len()),
             ("nodes", self.nodes.len()),
             ("service_instances", instances),

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::codec::{DecodeError, Layout, read_value};
-use super::{Answer, Applied, Changes, Query, Removals, State, Tables};
+use super::{Answer, Applied, Changes, NodeEntry, Query, Removals, State, Tables};
 
 /// The magic bytes at the start of a backup of the state. They are followed by the format version,
 /// as one digit.
@@ -42,6 +42,14 @@ pub enum RestoreStep {
     Abort,
     /// Like `Chunk`, for an export that version 0.2 would refuse because of its size or format.
     Append(Bytes),
+    /// Like `Commit`, but revives nothing that this cluster has revoked. The leader writes it in
+    /// place of `Commit` once all servers run version 0.5.
+    Finish {
+        /// The operator wants the backup's ACL objects and enrolled nodes in any case.
+        takes_acls: bool,
+        /// The leader follows a primary datacenter, whose objects may have to stay.
+        is_secondary: bool,
+    },
 }
 
 impl RestoreStep {
@@ -207,10 +215,10 @@ impl State {
                 }
                 *slot = Some(upload);
             }
-            (RestoreStep::Commit, Some(upload)) => {
+            (RestoreStep::Commit | RestoreStep::Finish { .. }, Some(upload)) => {
                 let chunks = Chunks(Arc::unwrap_or_clone(upload).chunks.into());
                 match Self::import(&mut io::BufReader::new(chunks)) {
-                    Ok(imported) => *self = imported.prepare_to_replace(self, index),
+                    Ok(imported) => *self = imported.prepare_to_replace(self, index, step),
                     Err(error) => return Applied::Refused(error.to_string()),
                 }
                 changes.is_restored = true;
@@ -221,8 +229,9 @@ impl State {
 
     /// Prepares `self`, which was loaded from a backup, to replace the live state `old`. `at` is
     /// the index at which the restore takes effect.
-    fn prepare_to_replace(mut self, old: &Self, at: u64) -> Self {
+    fn prepare_to_replace(mut self, old: &Self, at: u64, step: &RestoreStep) -> Self {
         let index = at.max(self.last_index().saturating_add(1));
+        self.settle_access(old, index, step);
         for key in self.kv.keys("", None, &super::View::default()) {
             let query = Query::Key { key: key.clone() };
             let (before, after): ((u64, Answer), _) = (old.query(&query), self.query(&query));
@@ -238,12 +247,50 @@ impl State {
             offset: old.tables.restores.offset.saturating_add(index - at),
             index,
         };
-        self.acls.prepare_to_replace(&old.acls, index);
         // Ignore the user events in the backup, and keep the current ones. Otherwise, handlers that
         // watch for events would run again for old events.
         self.tables.events = old.tables.events.clone();
-        self.keep_enrolment(index, old);
         self.with_removals(old.removals.clone())
+    }
+
+    /// Decides which ACL objects and enrolled nodes there are after the restore (ADR 51).
+    fn settle_access(&mut self, old: &Self, index: u64, step: &RestoreStep) {
+        match *step {
+            RestoreStep::Finish {
+                takes_acls: false, ..
+            } if self.is_past_of(old) => {
+                self.acls = old.acls.clone();
+                self.take_enrolment(index, old);
+            }
+            RestoreStep::Finish { is_secondary, .. } => {
+                self.acls.prepare_to_replace(&old.acls, index, is_secondary);
+                self.keep_enrolment(index, old);
+                self.keep_node_tokens(index, old);
+            }
+            _ => {
+                self.acls.prepare_to_replace(&old.acls, index, false);
+                self.keep_enrolment(index, old);
+            }
+        }
+    }
+
+    /// Whether `current` has developed from this backup, so that it has deleted what it lacks.
+    ///
+    /// The cluster id cannot tell, because a recovery changes it and no backup has it.
+    fn is_past_of(&self, current: &Self) -> bool {
+        let (last, restored) = (self.last_index(), current.tables.restores.index);
+        // All that `current` has had since its last restore bears the index of that restore.
+        let is_elsewhere = last >= restored && self.tables.restores.index != restored;
+        let birth = |it: &NodeEntry| (it.record.id, it.create_index);
+        let is_in_both = |name: &super::key::Key| {
+            self.nodes.get(name.as_str()).map(birth) == current.nodes.get(name.as_str()).map(birth)
+        };
+        // A new cluster may have the same node ids, so nodes count only once rights have changed.
+        let is_related = self.acls.shares_object_with(&current.acls)
+            || self.shares_ca_with(current)
+            || current.acls.rights_index() > self.acls.index()
+                && self.nodes.names().any(is_in_both);
+        is_related && !is_elsewhere && last <= current.last_index()
     }
 }
 

@@ -9,24 +9,31 @@ use std::path::Path;
 use std::time::Duration;
 
 use data_encoding::{BASE64, HEXLOWER};
-use rcgen::KeyPair;
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
 use serde::{Deserialize, Serialize};
+use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::verify::verify_chain;
 use super::{Issued, NodeCertificate, TlsError, make, sha256};
 use crate::acl::Secret;
 use crate::types::NodeId;
 
-/// Maximum size of the file, in bytes: twenty times what it has during a rotation.
+/// Maximum size of the file, in bytes: five times what it has at most.
 pub(crate) const SECRET_BYTES_MAX: u64 = 64 << 10;
 /// How long a server's certificate is valid, as for a client. It is backdated by as much, so that
 /// a server whose clock is hours off still takes part.
 const SERVER_TTL: Duration = Duration::from_hours(72);
 /// How many management tokens of earlier rotations the file remembers.
 const RETIRED_MAX: usize = 16;
+/// How many earlier CAs vouch for a new one. A verifier follows at most six certificates.
+const VOUCHING_MAX: usize = 4;
+/// Begins a line of [`Generation::ca`] that holds a certificate of the chain, in base64.
+const CHAIN: &str = "chain: ";
+/// How many bytes of a CA's digest mark the join tokens that were created under it.
+const MARK_BYTES: usize = 8;
 const VERSION: u8 = 1;
 
 /// The content of the secret file.
@@ -50,8 +57,9 @@ pub(crate) struct ClusterSecret {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Generation {
-    /// The certificate of the CA that signs servers, in PEM.
-    pub(crate) ca: String,
+    /// The certificate of the CA that signs servers, in PEM. The lines of its chain follow, where
+    /// version 0.4 skips them; it would refuse a further field.
+    ca: String,
     ca_key: Secret,
     /// In base64.
     pub(crate) gossip_key: Secret,
@@ -69,6 +77,27 @@ pub(crate) enum Rotation {
     Add,
     Switch,
     Finish,
+    /// Takes back `Switch`, or else `Add`.
+    Undo,
+}
+
+/// Where a file stands in a rotation. It is public.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stage {
+    /// The last step: `add`, `switch`, or `none` outside a rotation.
+    #[serde(rename = "Step")]
+    pub(crate) step: String,
+    /// The digests of the trusted CAs, starting with the one that signs.
+    #[serde(rename = "CAs")]
+    pub(crate) cas: Vec<String>,
+}
+
+impl Stage {
+    /// Whether servers at these two stages accept each other's credentials.
+    pub(crate) fn works_with(&self, other: &Self) -> bool {
+        let trusts = |a: &Self, b: &Self| b.cas.first().is_some_and(|it| a.cas.contains(it));
+        trusts(self, other) && trusts(other, self)
+    }
 }
 
 impl Generation {
@@ -93,6 +122,57 @@ impl Generation {
     fn ca_der(&self) -> Vec<u8> {
         let der = CertificateDer::from_pem_slice(self.ca.as_bytes());
         der.map(|it| it.to_vec()).unwrap_or_default()
+    }
+
+    /// The CA's certificate alone.
+    pub(crate) fn ca_pem(&self) -> &str {
+        self.ca.split(CHAIN).next().unwrap_or_default()
+    }
+
+    fn digest(&self) -> String {
+        format!("sha256:{}", HEXLOWER.encode(&sha256(&self.ca_der())))
+    }
+
+    /// What leads from this CA to earlier ones, in DER: for each rotation the cross-certificate, and
+    /// the CA that has signed it, which a client with only its digest needs.
+    fn chain(&self) -> impl Iterator<Item = Vec<u8>> {
+        let lines = self.ca.lines().filter_map(|it| it.strip_prefix(CHAIN));
+        lines.filter_map(|it| BASE64.decode(it.as_bytes()).ok())
+    }
+
+    /// Cross-signs the CA of `next`. Whoever trusts this CA then accepts the servers of that one, but
+    /// not the other way round.
+    fn vouch_for(&self, next: &mut Self) -> Option<()> {
+        let key = |it: &Self| KeyPair::from_pem(it.ca_key.expose()).ok();
+        let der = next.ca_der();
+        let (_, parsed) = X509Certificate::from_der(&der).ok()?;
+        let name = parsed.subject().iter_common_name().next()?.as_str().ok()?;
+        // By default it is valid at any time, as a trusted CA is.
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        let issuer = Issuer::from_ca_cert_pem(self.ca_pem(), key(self)?).ok()?;
+        let cross = params.signed_by(&key(next)?, &issuer).ok()?;
+        let chain = [cross.der().to_vec(), self.ca_der()].into_iter();
+        let chain = chain.chain(self.chain()).take(VOUCHING_MAX * 2);
+        let lines: Vec<_> = chain
+            .map(|it| [CHAIN, &BASE64.encode(&it)].concat())
+            .collect();
+        next.ca = format!("{}\n{}\n", next.ca_pem().trim_end(), lines.join("\n"));
+        Some(())
+    }
+
+    /// Ends the digest of a join token with a part of this CA's. A CA without a chain leaves it as it
+    /// is, because version 0.4 may have stored tokens under it.
+    fn mark(&self, mut digest: [u8; 32]) -> [u8; 32] {
+        if self.ca.contains(CHAIN) {
+            let pairs = digest.iter_mut().zip(sha256(&self.ca_der()));
+            for (byte, mark) in pairs.rev().take(MARK_BYTES) {
+                *byte = mark;
+            }
+        }
+        digest
     }
 
     pub(crate) fn gossip_key_bytes(&self) -> Vec<u8> {
@@ -196,9 +276,33 @@ impl ClusterSecret {
 
     /// The value of `secure_join.ca_digest` for new clients. It is public.
     pub(crate) fn ca_digest(&self) -> String {
-        let digest = |it: &Generation| format!("sha256:{}", HEXLOWER.encode(&sha256(&it.ca_der())));
-        let digests = std::iter::once(&self.active).chain(&self.next).map(digest);
-        digests.collect::<Vec<_>>().join(",")
+        let trusted = std::iter::once(&self.active).chain(&self.next);
+        let digests: Vec<_> = trusted.map(Generation::digest).collect();
+        digests.join(",")
+    }
+
+    pub(crate) fn stage(&self) -> Stage {
+        let step = match (&self.next, &self.previous) {
+            (_, Some(_)) => "switch",
+            (Some(_), None) => "add",
+            (None, None) => "none",
+        };
+        Stage {
+            step: step.to_owned(),
+            cas: self.generations().map(Generation::digest).collect(),
+        }
+    }
+
+    /// What a server shows after its own certificate, so that those who know only an earlier CA
+    /// accept it.
+    pub(super) fn chain(&self) -> impl Iterator<Item = Vec<u8>> {
+        self.active.chain()
+    }
+
+    /// The keys under which a join token with this digest counts, starting with that for a new token.
+    /// So a token ends with the CA under which it was created.
+    pub(crate) fn token_keys(&self, digest: [u8; 32]) -> Vec<[u8; 32]> {
+        self.generations().map(|it| it.mark(digest)).collect()
     }
 
     /// Signs a certificate for `name`, with a key that is never stored.
@@ -220,18 +324,42 @@ impl ClusterSecret {
             (Some(_), None) => (Rotation::Switch, "switch"),
             (None, None) => (Rotation::Add, "add"),
         };
-        if step != due {
+        if step == Rotation::Undo {
+            return self.undo();
+        } else if step != due {
             return Err(format!("the next step for this file is `rotate {word}`"));
         }
         if let Some(previous) = self.previous.take() {
-            self.retired_tokens.insert(0, previous.management_token);
-            self.retired_tokens.truncate(RETIRED_MAX);
-        } else if let Some(next) = self.next.take() {
-            self.previous = Some(std::mem::replace(&mut self.active, next));
+            self.retire(previous);
+            return Ok(());
+        }
+        let next = self.next.take().map_or_else(Generation::new, Ok);
+        let mut next = next.map_err(|error| error.to_string())?;
+        // Also at `switch`, because version 0.4 may have done `add`.
+        let vouched = self.active.vouch_for(&mut next);
+        vouched.ok_or("the CA cannot sign the new one")?;
+        if step == Rotation::Add {
+            self.next = Some(next);
         } else {
-            self.next = Some(Generation::new().map_err(|error| error.to_string())?);
+            self.previous = Some(std::mem::replace(&mut self.active, next));
         }
         Ok(())
+    }
+
+    fn undo(&mut self) -> Result<(), String> {
+        if let Some(previous) = self.previous.take() {
+            self.next = Some(std::mem::replace(&mut self.active, previous));
+        } else {
+            let next = self.next.take();
+            // After a `switch` that was undone, the cluster has its management token.
+            self.retire(next.ok_or("no rotation is under way, and `finish` cannot be undone")?);
+        }
+        Ok(())
+    }
+
+    fn retire(&mut self, generation: Generation) {
+        self.retired_tokens.insert(0, generation.management_token);
+        self.retired_tokens.truncate(RETIRED_MAX);
     }
 }
 
@@ -292,6 +420,79 @@ mod tests {
         assert_eq!(files[3].retired_tokens[0], files[0].active.management_token);
         let both = format!("{},{}", files[0].ca_digest(), files[3].ca_digest());
         assert_eq!(files[1].ca_digest(), both);
+    }
+
+    /// The file after these steps, as a server reads it.
+    fn after(file: &ClusterSecret, steps: &[Rotation]) -> ClusterSecret {
+        let mut file = file.clone();
+        for step in steps {
+            file.rotate(*step).unwrap();
+        }
+        ClusterSecret::parse(file.reveal().as_bytes()).unwrap()
+    }
+
+    const ALL: [Rotation; 3] = [Rotation::Add, Rotation::Switch, Rotation::Finish];
+
+    #[test]
+    fn ca_vouches_for_the_next_four_and_for_no_earlier_one() {
+        let first = ClusterSecret::new().unwrap();
+        let files = std::iter::successors(Some(first), |it| Some(after(it, &ALL)));
+        let files: Vec<_> = files.take(7).collect();
+        for (signer, file) in files.iter().enumerate() {
+            let signed = file.sign_server("server.dc1.consul", NOW_MS).unwrap();
+            let chain: Vec<_> = file.chain().map(Into::into).collect();
+            for (trusted, other) in files.iter().enumerate() {
+                let mut roots = RootCertStore::empty();
+                roots.add(other.active.ca_der().into()).unwrap();
+                let at = UnixTime::since_unix_epoch(Duration::from_millis(NOW_MS));
+                let verdict = verify_chain(&signed.certificate[..].into(), &chain, &roots, at);
+                let wanted = (trusted..=trusted + 4).contains(&signer);
+                assert_eq!(verdict.is_ok(), wanted, "{trusted} and {signer}");
+            }
+            assert!(file.active.ca_pem().ends_with("END CERTIFICATE-----\n"));
+        }
+        let largest = after(&files[6], &ALL[..1]).reveal().len();
+        assert!(largest < 16 << 10, "{largest}");
+    }
+
+    #[test]
+    fn stages_work_together_exactly_if_their_servers_accept_each_other() {
+        let first = ClusterSecret::new().unwrap();
+        let mut files = vec![after(&first, &ALL[..1]), first];
+        for step in ALL {
+            files.push(after(files.last().unwrap(), &[step]));
+        }
+        for (a, b) in files.iter().flat_map(|a| files.iter().map(move |b| (a, b))) {
+            let wanted = accepts(a, b, NOW_MS) && accepts(b, a, NOW_MS);
+            assert_eq!(a.stage().works_with(&b.stage()), wanted);
+        }
+    }
+
+    #[test]
+    fn undo_goes_back_step_by_step_and_retires_the_new_management_token() {
+        let first = ClusterSecret::new().unwrap();
+        let added = after(&first, &[Rotation::Add]);
+        let switched = after(&added, &[Rotation::Switch]);
+        assert_eq!(after(&switched, &[Rotation::Undo]).stage(), added.stage());
+        let undone = after(&switched, &[Rotation::Undo; 2]);
+        assert!(undone.active == first.active && undone.stage() == first.stage());
+        assert_eq!(undone.retired_tokens[0], switched.active.management_token);
+        let mut finished = after(&switched, &[Rotation::Finish]);
+        finished.rotate(Rotation::Undo).unwrap_err();
+    }
+
+    #[test]
+    fn keys_of_join_tokens_are_pinned_and_end_with_their_ca() {
+        let (first, digest) = (ClusterSecret::new().unwrap(), [7; 32]);
+        assert_eq!(first.token_keys(digest), [digest]);
+        let switched = after(&first, &ALL[..2]);
+        let key = switched.token_keys(digest)[0];
+        let ca = sha256(&switched.active.ca_der());
+        assert_eq!(key.as_slice(), [&digest[..24], &ca[24..]].concat());
+        assert_eq!(switched.token_keys(digest), [key, digest]);
+        let finished = after(&switched, &[Rotation::Finish]);
+        assert_eq!(finished.token_keys(digest), [key]);
+        assert!(!after(&finished, &ALL).token_keys(digest).contains(&key));
     }
 
     #[test]

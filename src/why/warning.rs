@@ -55,6 +55,7 @@ codes! {
     DatacenterLookupFailed, "datacenter-lookup-failed";
     NotEnrolled, "not-enrolled";
     NodesLackCa, "nodes-lack-ca";
+    ManyEnrolled, "many-enrolled-nodes";
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";
     AclNotEnforced, "acl-not-enforced";

@@ -18,6 +18,7 @@ mod discover;
 mod dns;
 mod enrol;
 mod failures;
+mod fleet;
 mod from_consul;
 mod gossip_keys;
 mod growth;

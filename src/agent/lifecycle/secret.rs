@@ -106,7 +106,9 @@ pub(super) fn load_tls(config: &AgentConfig, now_ms: u64) -> Result<(Tls, Tls), 
     if let Some(signed) = &signed {
         https.set_issued(signed.clone())?;
     }
-    Ok((Tls::load_signed(&settings, signed)?, https))
+    let tls = Tls::load_signed(&settings, signed)?;
+    tls.set_secret(secret.cloned())?;
+    Ok((tls, https))
 }
 
 /// Signs a new certificate every hour, and after the clock has jumped. Runs until the agent stops.

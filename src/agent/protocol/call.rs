@@ -179,9 +179,6 @@ calls! {
         Request::AskPrimary(Box::new(Question::Inherited(cluster, digests))),
         Response::AclInherited(has) => has
     }
-    report_hold(datacenter: String, is_held: bool) -> () {
-        Request::AskPrimary(Box::new(Question::Held(datacenter, is_held))), Response::Changed => ()
-    }
     replication(what: Replication) -> ReplicationStatus {
         Request::Replication(what), Response::Replication(status) => *status
     }

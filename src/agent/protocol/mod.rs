@@ -275,9 +275,12 @@ impl Request {
     /// Whether only the agents of the receiver's own cluster may send this.
     pub(crate) const fn is_internal(&self) -> bool {
         match self {
+            // Datacenters that share a secret file rotate it together.
+            Self::Enrolment(operation) => {
+                !matches!(operation, crate::api::enrolment::Operation::Status)
+            }
             Self::Raft(_)
             | Self::Founding(_)
-            | Self::Enrolment(_)
             | Self::GossipKeys
             | Self::Removal(_)
             | Self::Why

@@ -44,7 +44,14 @@ pub(crate) const fn request_since(request: &Request) -> Version {
         return V0_4;
     }
     match request {
-        Request::AskPrimary(_) | Request::Enrolment(Operation::GettingKeys(_)) => V0_5,
+        Request::AskPrimary(_)
+        | Request::Enrolment(
+            Operation::GettingKeys(_)
+            | Operation::Status
+            | Operation::Stage
+            | Operation::ForgetGone
+            | Operation::FreeName(_),
+        ) => V0_5,
         Request::Raft(_)
         | Request::Founding(_)
         | Request::Write(_)
@@ -80,7 +87,11 @@ const fn command_since(command: &Command) -> Version {
     match command {
         Command::Acl(change) if matches!(*change.0, Change::DeleteLocalMethod(_)) => V0_5,
         Command::Acl(change) if matches!(*change.0, Change::Replicate(_)) => V0_4,
-        Command::Acl(change) if matches!(*change.0, Change::TakeOver | Change::KeepCopy) => V0_5,
+        Command::Acl(change) if matches!(*change.0, Change::TakeOver) => V0_5,
+        Command::Restore {
+            step: RestoreStep::Finish { .. },
+            ..
+        } => V0_5,
         Command::Enrolment(it)
             if matches!(
                 *it.change,

@@ -7,6 +7,7 @@
 
 pub(crate) mod handlers;
 mod remote;
+pub(crate) mod secondaries;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transfers;
@@ -32,7 +33,7 @@ use crate::http::NodeError;
 use crate::peers::Probe;
 use crate::rpc::{Outcome, Pool, RpcError};
 use crate::telemetry::series;
-use crate::types::{Datacenter, FleetInterval};
+use crate::types::{Datacenter, FleetInterval, MemberStatus};
 use handlers::local::Local;
 
 /// Initial retry backoff. It doubles up to [`PAUSE_MAX`], and is cut short when the leader changes.
@@ -292,12 +293,10 @@ impl Router {
             Ok(server) => server,
             Err(error) => return Attempt::Fatal(error),
         };
-        // Stop waiting for a read if the server is no longer alive in gossip or stops answering
-        // probes. Reads are safe to retry.
+        // Stop waiting for a read if the server stops answering probes. Reads are safe to retry.
         let is_read = !request.is_change();
         let tried = tokio::select! {
             tried = self.send(&server.addr, caller, request, false, deadline) => tried,
-            () = self.gone(server.addr), if is_read => Attempt::Retry(NodeError::NoLeader),
             () = self.silent(server), if is_read => Attempt::Retry(NodeError::NoLeader),
         };
         let is_good_server = match &tried {
@@ -331,12 +330,28 @@ impl Router {
         })
     }
 
-    /// Returns once gossip no longer sees the server alive.
-    async fn gone(&self, server: SocketAddr) {
+    /// The task that ends the requests to a server at the moment when gossip fails it.
+    ///
+    /// A server that leaves finishes its requests itself. One that stays failed may still be used,
+    /// because raft can know a leader that gossip does not reach.
+    pub(crate) fn close_failed(&self) -> impl Future<Output = ()> + use<> {
+        let pools = [self.pool.clone(), self.bulk.clone()];
         let mut members = self.gossip.watch_servers();
-        while self.servers().contains(&server) {
-            if members.changed().await.is_err() {
-                return std::future::pending().await;
+        let mut before = Arc::clone(&members.borrow_and_update());
+        async move {
+            while members.changed().await.is_ok() {
+                let now = Arc::clone(&members.borrow_and_update());
+                for (member, role) in alive_servers(&before) {
+                    let mut same = now
+                        .iter()
+                        .filter(|it| it.says.node_id == member.says.node_id);
+                    if same.any(|it| it.status == MemberStatus::Failed) {
+                        for pool in &pools {
+                            pool.close(role.rpc_addr);
+                        }
+                    }
+                }
+                before = now;
             }
         }
     }

@@ -38,6 +38,16 @@ impl Router {
         self.datacenters()?.cluster_of(name)
     }
 
+    /// Whether all live servers of a datacenter, which may be the own one, run at least `version`.
+    pub(crate) fn all_run(&self, version: upgrade::Version, datacenter: &str) -> bool {
+        if datacenter == self.own.as_str() {
+            return !upgrade::has_server_before(version, &self.gossip.servers());
+        }
+        let runs = |it: &Member| upgrade::runs(version, &it.says);
+        let known = self.datacenters().zip(datacenter.parse().ok());
+        known.is_some_and(|(wan, name)| wan.table(|table| table.live_servers(&name).all(runs)))
+    }
+
     /// Sends a request to one server of the caller's datacenter.
     pub(super) async fn attempt_remote(
         &self,
@@ -56,7 +66,7 @@ impl Router {
             Some((wan, clusters, Ok(to), name)) => (wan, clusters, to, name),
             Some((wan, _, Err(cause), name)) => {
                 if let Some(via) = wan.detour(&name).filter(|_| !caller.is_detour) {
-                    return Box::pin(self.attempt_detour(via, caller, request, deadline)).await;
+                    return Box::pin(self.send(&via, caller, request, true, deadline)).await;
                 }
                 series::CROSS_DC_FAILED.count();
                 let text = format!("Remote DC has no server currently reachable: {cause}");
@@ -69,11 +79,8 @@ impl Router {
             clusters: Some(clusters),
         };
         // This is the only place where a caller, and so its token, leaves the datacenter.
-        let takes_pass = || {
-            let is_new = |it: &Member| upgrade::runs(upgrade::V0_5, &it.says);
-            matches!(request, Request::Select(_))
-                && wan.table(|table| table.live_servers(&name).all(is_new))
-        };
+        let takes_pass =
+            || matches!(request, Request::Select(_)) && self.all_run(upgrade::V0_5, name.as_str());
         let sent = local
             .guard()
             .for_other_datacenter(caller, name.as_str(), takes_pass);
@@ -99,20 +106,6 @@ impl Router {
             }
         };
         conclude(wan, name, to, request, answer)
-    }
-
-    /// Passes a request to a server of this cluster that still reaches the caller's datacenter.
-    async fn attempt_detour(
-        &self,
-        via: SocketAddr,
-        caller: &ApiCaller,
-        request: &Request,
-        deadline: Instant,
-    ) -> Attempt {
-        tokio::select! {
-            tried = self.send(&via, caller, request, true, deadline) => tried,
-            () = self.gone(via), if !request.is_change() => Attempt::Retry(NodeError::NoLeader),
-        }
     }
 
     /// Serves a request that needs no leader, but other servers.
@@ -175,7 +168,7 @@ impl Router {
         let mut caller = caller.clone();
         if !query.token.expose().is_empty() {
             // The query's token is lent only to a caller that may run it here.
-            local.guard().authorizer(&caller)?;
+            local.guard().stored_rights(&caller)?;
             caller.token = Some(query.token.clone());
         }
         let select = Select {

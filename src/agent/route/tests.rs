@@ -175,7 +175,9 @@ fn router(gossip: &Gossip, hold: Duration) -> Router {
     let pool = Pool::new(identity(100));
     let (peers, prober) = Peers::new(gossip.clone(), pool.clone());
     tokio::spawn(prober.send_batches());
-    Router::new(gossip.clone(), pool, peers, None, hold)
+    let router = Router::new(gossip.clone(), pool, peers, None, hold);
+    tokio::spawn(router.close_failed());
+    router
 }
 
 /// The server that the client uses next.
@@ -304,6 +306,30 @@ async fn write_to_dying_server_is_unknown_and_not_retried() {
         let text = answer.unwrap_err().to_string();
         assert!(text.contains("may or may not have been"), "{text}");
         assert!(text.contains(advice), "{text}");
+        assert_eq!(servers[1].count(), 0);
+    }
+}
+
+#[tokio::test]
+async fn write_ends_as_unknown_when_gossip_fails_its_server() {
+    for is_retired in [false, true] {
+        let (gossip, servers) = among(&[Act::Hangs, IS_LED]).await;
+        let router = router(&gossip, LONG);
+        prefer(&router.peers, &servers[0]);
+        let mut asked = servers[0].asked();
+        let vanish = async {
+            asked.wait_for(|asked| *asked > 0).await.unwrap();
+            if is_retired {
+                // A request that times out takes the write's connection out of the pool.
+                let probe = protocol::call::peers().send(&router.pool, servers[0].addr, PAUSE_MAX);
+                probe.await.unwrap_err();
+            }
+            servers[0].gossip.stop().await;
+        };
+        let writing = router.forward(ApiCaller::default(), write());
+        let (answer, ()) = within(futures_util::future::join(writing, vanish)).await;
+        let text = answer.unwrap_err().to_string();
+        assert!(text.contains("may or may not have been"), "{text}");
         assert_eq!(servers[1].count(), 0);
     }
 }

@@ -15,7 +15,8 @@ use crate::agent::membership::gossip_keys;
 use crate::config::{AclConfig, AgentConfig, Config, DnsConfig, HttpConfig, LogLevel, Setting};
 use crate::enrol::{Issuer, Rules};
 use crate::gossip::{Gossip, Keys};
-use crate::tls::Tls;
+use crate::host::open_regular;
+use crate::tls::{ClusterSecret, Tls};
 use crate::why::{Warning, WarningCode};
 
 /// The callbacks that a running agent uses to reload its configuration and change the log level.
@@ -173,12 +174,17 @@ impl Settings {
         }
         self.tls.take(&rpc);
         self.https.take(&https);
+        let mut need_restart: Vec<&str> = need_restart.iter().map(|it| it.key).collect();
+        if self.has_other_secret(&next) {
+            need_restart.push("the content of the secret file");
+        }
+        let need_restart = need_restart.join(", ");
         if !need_restart.is_empty() {
-            warn!(target: "agent", settings = names(&need_restart), "changed settings need a restart");
+            warn!(target: "agent", settings = need_restart.as_str(), "changed settings need a restart");
         }
         let warning = (!need_restart.is_empty()).then(|| {
             Warning::new(
-                format!("a reload cannot change {}", names(&need_restart)),
+                format!("a reload cannot change {need_restart}"),
                 "Restart the agent, or undo the change and run `quorate reload`.",
             )
         });
@@ -191,6 +197,19 @@ impl Settings {
         self.now.send_replace(next);
         info!(target: "agent", settings = names(&applied), "settings reloaded");
         Ok(())
+    }
+
+    /// Whether the secret file differs from the one that this server has started with. An unusable
+    /// one fails no reload, because an operator may remove the file after the start.
+    fn has_other_secret(&self, next: &AgentConfig) -> bool {
+        let Some((path, used)) = next.secret.file.as_ref().zip(self.tls.secret()) else {
+            return false;
+        };
+        let file = open_regular(path).map_err(|error| format!("cannot be read: {error}"));
+        let read = file.and_then(ClusterSecret::read).inspect_err(|why| {
+            warn!(target: "agent", file = %path.display(), "a restart would fail: the secret file {why}");
+        });
+        read.is_ok_and(|it| it != *used)
     }
 
     /// Reads and validates everything, without applying it.

@@ -39,13 +39,18 @@ impl Snapshot {
 
 /// Replace the state of the cluster with a snapshot
 ///
-/// Everything that was written after the snapshot is lost. The snapshot may also be one that Consul
-/// saved; the command then shows what was imported and what was not.
+/// Everything that was written after the snapshot is lost, except that the cluster which saved it
+/// keeps its current ACL objects and enrolled nodes. The snapshot may also be one that Consul saved;
+/// the command then shows what was imported and what was not.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate snapshot restore backup.snap")]
 pub(super) struct Restore {
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
+
+    /// Also set the ACL objects back, which revives every token that was deleted since
+    #[arg(long)]
+    acls: bool,
 
     #[command(flatten)]
     server: ServerOptions,
@@ -57,7 +62,8 @@ pub(super) struct Restore {
 impl Restore {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
         let compressed = open(only(&self.files)?)?;
-        let (client, params) = (self.agent.client(&world.env)?, self.server.params());
+        let (client, mut params) = (self.agent.client(&world.env)?, self.server.params());
+        params.extend(self.acls.then_some(("acls", "")));
         // A duplicate shares the position in the file, and so shows how much was uploaded.
         let file = compressed.get_ref().try_clone().ok();
         let mut sent = pin!(client.stream("/v1/snapshot", &params, Some(compressed)));

@@ -13,7 +13,8 @@ settings! {
         was(&["acl_default_policy"]), never_empty;
 
     /// What a client does with a token while no server answers: extend-cache, async-cache, deny or
-    /// allow.
+    /// allow. With deny, the servers of a secondary datacenter refuse global tokens while the primary
+    /// does not answer.
     "acl.down_policy" => acl.down_policy = |it| it.parse(down_policy), default("extend-cache"),
         was(&["acl_down_policy"]), never_empty;
 

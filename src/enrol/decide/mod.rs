@@ -5,10 +5,18 @@
 //! client of another unless the operator has named it as the successor.
 
 #[cfg(test)]
+mod crowd;
+#[cfg(test)]
 mod search;
 
-use crate::state::enrolment::{Admission, Enrolment, Method, Record};
+use crate::state::enrolment::{Admission, Class, Enrolment, Method, RECORDS_MAX, Record};
 use crate::types::NodeName;
+
+/// From this number of records on, old ones make room. Enrolments that are decided at the same time
+/// pick the same old records, so they need a margin below the limit.
+const CROWDED: usize = RECORDS_MAX - 500;
+/// Maximum number of records that make room for one enrolment, which bounds its log entry.
+const EVICTED_MAX: usize = 1_000;
 
 /// Where a joiner comes from, as a server sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,16 +66,41 @@ pub(super) fn admit(
     let is_renewal = enrolment
         .record(new.name.as_str())
         .is_some_and(|it| it.public_key == new.public_key && it.instance == new.instance);
-    let is_in_the_way = |old: &&Record| old.name.is_same(&new.name) || old.is_same_machine(new);
     // The check refuses the requested name if that is in use.
     let is_unused = |old: &Record| {
         is_renewal || old.name.is_same(&new.name) || holder(&old.name) != Holder::Other
     };
-    let others = enrolment.records().filter(is_in_the_way);
+    let named = enrolment.record(new.name.as_str());
+    let others = enrolment.of_machine(new).filter(|it| Some(*it) != named);
+    let others = others.chain(named);
     let replaced = others.filter(|old| yields(old, new) && is_unused(old));
-    let replaced: Vec<Record> = replaced.cloned().collect();
+    let mut replaced: Vec<Record> = replaced.cloned().collect();
+    if named.is_none() && replaced.is_empty() {
+        replaced = make_room(enrolment, new, &holder);
+    }
     enrolment.without(&replaced).check(admission)?;
     Ok(replaced)
+}
+
+/// The oldest records of nodes that do not run, as many as a crowded table has too many.
+fn make_room(
+    enrolment: &Enrolment,
+    new: &Record,
+    holder: &impl Fn(&NodeName) -> Holder,
+) -> Vec<Record> {
+    let excess = (enrolment.len() + 1).saturating_sub(CROWDED);
+    let excess = excess.min(EVICTED_MAX);
+    // `auto_encrypt` may admit anyone, who must not cost a node its only way back in.
+    let by_key = (new.method != Method::AutoEncrypt).then_some(Class::ByKey);
+    // The records of the same machine are the reason for a refusal, which has to stand.
+    let is_gone = |old: &&Record| {
+        holder(&old.name) == Holder::Nobody && enrolment.of_machine(new).all(|it| it != *old)
+    };
+    let classes = by_key.into_iter().chain([Class::ByProof]);
+    let gone = classes.flat_map(|class| enrolment.oldest(class).filter(is_gone).take(excess));
+    let mut gone: Vec<&Record> = gone.collect();
+    gone.sort_by_key(|it| it.renewed_ms);
+    gone.into_iter().take(excess).cloned().collect()
 }
 
 /// Whether a record that no live node uses is deleted for a new one.

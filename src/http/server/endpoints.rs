@@ -158,6 +158,13 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
     local("/v1/operator/usage", GET, Servers, &usage::usage),
     local("/v1/agent/connect/ca/roots", GET, Open, &enrolment::roots),
     cluster("/v1/connect/ca/roots", GET, Open, &enrolment::roots),
+    cluster("/v1/secure-join/status", GET, Servers, &enrolment::status),
+    cluster(
+        "/v1/secure-join/forget-gone",
+        PUT,
+        Servers,
+        &enrolment::forget_gone,
+    ),
     cluster("/v1/secure-join/nodes", GET, Servers, &enrolment::nodes),
     cluster(
         "/v1/secure-join/node/",

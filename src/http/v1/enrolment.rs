@@ -47,9 +47,22 @@ pub(in crate::http) async fn nodes(context: Context, request: ApiRequest) -> Han
     run(&context, &request, Operation::Nodes).await
 }
 
+pub(in crate::http) async fn status(context: Context, request: ApiRequest) -> HandlerResult {
+    run(&context, &request, Operation::Status).await
+}
+
+pub(in crate::http) async fn forget_gone(context: Context, request: ApiRequest) -> HandlerResult {
+    run(&context, &request, Operation::ForgetGone).await
+}
+
 pub(in crate::http) async fn revoke(context: Context, request: ApiRequest) -> HandlerResult {
     let name = request.require_rest("node name")?.to_owned();
-    run(&context, &request, Operation::Revoke(name)).await
+    let operation = match request.params.value("free-name") {
+        None | Some("false") => Operation::Revoke(name),
+        Some("" | "true") => Operation::FreeName(name),
+        Some(other) => return Err(Refusal::bad(format!("Invalid free-name value {other:?}"))),
+    };
+    run(&context, &request, operation).await
 }
 
 pub(in crate::http) async fn forget(context: Context, request: ApiRequest) -> HandlerResult {

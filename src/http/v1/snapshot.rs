@@ -1,5 +1,6 @@
 //! `/v1/snapshot`: saves the state of the cluster, and restores it.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Seek as _, Write};
 use std::path::{Path, PathBuf};
@@ -40,6 +41,14 @@ const STALL_MAX: Duration = Duration::from_secs(30);
 /// the state.
 const HEAD_BYTES: usize = 16 * 1024;
 
+const KINDS: [Kind; 5] = [
+    Kind::Policy,
+    Kind::Role,
+    Kind::Token,
+    Kind::AuthMethod,
+    Kind::BindingRule,
+];
+
 /// GET saves, PUT restores.
 pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> HandlerResult {
     if request.method == Method::PUT {
@@ -65,6 +74,14 @@ async fn save(context: Context, request: ApiRequest) -> HandlerResult {
 async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
     // The leader checks each step, but the upload must not fill the disk before that.
     context.confirm(Resource::Acl, Level::Write).await?;
+    let last = match request.params.value("acls") {
+        None | Some("false") => RestoreStep::Commit,
+        Some("" | "true") => RestoreStep::Finish {
+            takes_acls: true,
+            is_secondary: false,
+        },
+        Some(other) => return Err(Refusal::bad(format!("Invalid acls value {other:?}"))),
+    };
     // Run one restore at a time, because each needs disk space and decodes a whole state.
     let guard = Arc::clone(&context.restoring).lock_owned().await;
     let file = receive(&context, request.into_body()).await?;
@@ -76,9 +93,15 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
         // Decode the whole archive first, so that a corrupt snapshot never reaches the raft log.
         let verified = blocking(move || verify(file, current)).await;
         let verified = verified.map_err(|error| unreadable(&error))?;
-        replicate(&context, verified.export, verified.len).await?;
+        replicate(&context, verified.export, verified.len, last).await?;
         info!(target: "agent", index = verified.index, "restored snapshot");
-        Ok(verified.report.map_or_else(Reply::empty, Reply::text))
+        let mut report = verified.report;
+        // This fails if the restore has replaced the caller's token, and so all ACL objects.
+        let now = current_acls(&context).await.unwrap_or_default();
+        if let Some(note) = unrestored_note(verified.acls, &now) {
+            report.get_or_insert_default().push_str(&note);
+        }
+        Ok(report.map_or_else(Reply::empty, Reply::text))
     });
     let ended = restoring.await;
     ended.map_err(|error| Refusal::failed(format!("the restore was interrupted: {error}")))?
@@ -92,19 +115,34 @@ async fn current_acls(context: &Context) -> Result<Vec<Object>, Refusal> {
         .await?
         .is_enforced()
     {
-        for kind in [
-            Kind::Policy,
-            Kind::Role,
-            Kind::Token,
-            Kind::AuthMethod,
-            Kind::BindingRule,
-        ] {
+        for kind in KINDS {
             let list = query::acl(Lookup::List(kind, ListFilter::default()));
             let found = reader.read(list, Options::default()).await?;
             all.extend(found.value()?.iter().cloned());
         }
     }
     Ok(all)
+}
+
+/// One version of an ACL object.
+type Version = (Kind, String, u64);
+
+fn version(object: &Object) -> Version {
+    (object.kind(), object.id.clone(), object.modify_index)
+}
+
+/// Tells the operator how many of the `saved` ACL objects the cluster does not have `now`.
+fn unrestored_note(mut saved: BTreeSet<Version>, now: &[Object]) -> Option<String> {
+    for object in now {
+        saved.remove(&version(object));
+    }
+    (!now.is_empty() && !saved.is_empty()).then(|| {
+        format!(
+            "ACL objects of the snapshot that stay deleted or changed: {}. To undo that, restore \
+             with -acls; for global objects, in the primary datacenter.\n",
+            saved.len()
+        )
+    })
 }
 
 /// Writes a state in Quorate's format.
@@ -118,6 +156,8 @@ struct Verified {
     len: usize,
     /// What is restored otherwise than it was saved.
     report: Option<String>,
+    /// Its ACL objects, except for tokens that expire by themselves.
+    acls: BTreeSet<Version>,
 }
 
 /// Decodes an upload. Consul's state is converted here, so that the log has only one format. For the
@@ -131,6 +171,9 @@ fn verify(mut file: File, current: Vec<Object>) -> io::Result<Verified> {
         let note = "The snapshot has no ACL tokens, so the current ACL objects were kept.\n";
         report.get_or_insert_default().push_str(note);
     }
+    let acls = KINDS.into_iter().flat_map(|kind| state.acls().all(kind));
+    let acls = acls.filter(|it| it.token().is_none_or(|it| it.expires.is_none()));
+    let acls = acls.map(version).collect();
     let (export, len): (Export, _) = if report.is_some() {
         let mut len = Counter::default();
         state.export(&mut len)?;
@@ -145,6 +188,7 @@ fn verify(mut file: File, current: Vec<Object>) -> io::Result<Verified> {
         export,
         len,
         report,
+        acls,
     })
 }
 
@@ -204,8 +248,13 @@ fn unreadable(error: &io::Error) -> Refusal {
     Refusal::failed(format!("failed to read snapshot file: {error}"))
 }
 
-/// Writes a state of `len` bytes to the raft log.
-async fn replicate(context: &Context, export: Export, len: usize) -> Result<(), Refusal> {
+/// Writes a state of `len` bytes to the raft log, and then the `last` step.
+async fn replicate(
+    context: &Context,
+    export: Export,
+    len: usize,
+    last: RestoreStep,
+) -> Result<(), Refusal> {
     let id = rand::random();
     let step = |step| write(context, Command::Restore { id, step });
     step(RestoreStep::Begin).await?;
@@ -229,7 +278,7 @@ async fn replicate(context: &Context, export: Export, len: usize) -> Result<(), 
         drop(step(RestoreStep::Abort).await);
         return Err(refusal.with_prefix("nothing was restored"));
     }
-    step(RestoreStep::Commit).await?;
+    step(last).await?;
     if let Some(services) = context.node.services() {
         services.look_again();
     }

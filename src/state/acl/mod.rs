@@ -10,10 +10,10 @@ mod visible;
 
 use std::sync::{Arc, LazyLock};
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use super::map::reindex_on_load;
+use super::map::{changed_keys, reindex_on_load};
 use super::{Applied, Changes, Command, Query, Topic};
 use crate::acl::{
     ANONYMOUS_ID, Body, DefaultPolicy, Grant, HIDDEN, Holder, Kind, Link, Links, Object, Secret,
@@ -52,8 +52,6 @@ pub(crate) enum Change {
     DeleteLocalMethod(String),
     /// Makes the copy this datacenter's own, and records what it held.
     TakeOver,
-    /// Tells the next restore that this is a secondary, all of whose servers know the rules for that.
-    KeepCopy,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,6 +120,10 @@ fn key(kind: Kind, id: &str) -> Key {
     (kind, id.to_lowercase())
 }
 
+fn is_global_token(object: &Object) -> bool {
+    object.token().is_some_and(|it| !it.is_local)
+}
+
 /// What else identifies an object: its name in lower case, or a token's secret.
 fn alias(object: &Object) -> Option<Alias> {
     let secret = || object.token().map(|token| token.secret.expose().to_owned());
@@ -151,6 +153,9 @@ pub(crate) struct Acls {
     objects: OrdMap<Key, Arc<Object>>,
     #[serde(skip)]
     aliases: OrdMap<Alias, Arc<Object>>,
+    /// Lets replication skip the local tokens, of which each enrolled node has one.
+    #[serde(skip)]
+    global_tokens: OrdSet<Key>,
     /// The default policy of the last leader; `None` if ACLs have never been enforced.
     default: Option<DefaultPolicy>,
     /// The index of the last bootstrap; 0 while it is still allowed.
@@ -177,6 +182,8 @@ impl Acls {
     fn reindexed(mut self) -> Self {
         let entry = |object: &Arc<Object>| Some((alias(object)?, Arc::clone(object)));
         self.aliases = self.objects.values().filter_map(entry).collect();
+        let global = self.objects.iter().filter(|(_, it)| is_global_token(it));
+        self.global_tokens = global.map(|(key, _)| key.clone()).collect();
         self
     }
 
@@ -240,6 +247,30 @@ impl Acls {
         let stored = self.objects.range(key(kind, "")..);
         let stored = stored.take_while(move |((own, _), _)| *own == kind);
         self.unedited(kind).chain(stored.map(|(_, it)| &**it))
+    }
+
+    fn global_tokens(&self) -> impl Iterator<Item = &Object> {
+        let stored = self.global_tokens.iter();
+        let stored = stored.filter_map(|key| self.objects.get(key));
+        self.unedited(Kind::Token).chain(stored.map(Arc::as_ref))
+    }
+
+    /// The ids in lower case of the objects that differ from `earlier`. What both share is skipped.
+    pub(crate) fn changed_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a Key> {
+        changed_keys(&earlier.objects, &self.objects)
+    }
+
+    /// Whether both tables have an object from the same log entry. Copies do not count, and neither
+    /// do ids that every cluster may have.
+    pub(super) fn shares_object_with(&self, other: &Self) -> bool {
+        let has_copies = self.source.or(other.source).is_some();
+        let birth = |it: &Object| (it.create_index, it.token().map(|it| it.created));
+        self.objects.iter().any(|(key, own)| {
+            let is_common = key.0 == Kind::AuthMethod || BUILTINS.iter().any(|it| it.id == own.id);
+            let theirs = other.objects.get(key);
+            !(is_common || has_copies && own.is_global())
+                && theirs.is_some_and(|it| birth(it) == birth(own))
+        })
     }
 
     /// The objects that these links lead to. A link to a deleted object leads nowhere.
@@ -357,10 +388,6 @@ impl Acls {
                 self.take_over();
                 Ok(())
             }
-            Change::KeepCopy => {
-                self.lineage.keeps_copy = true;
-                Ok(())
-            }
             Change::Replicate(batch) => {
                 affects_rights = self.apply_batch(index, batch);
                 Ok(())
@@ -449,10 +476,15 @@ impl Acls {
         if let Some(alias) = alias(&object) {
             self.aliases.insert(alias, Arc::clone(&object));
         }
-        self.objects.insert(key(object.kind(), &object.id), object);
+        let key = key(object.kind(), &object.id);
+        if is_global_token(&object) {
+            self.global_tokens.insert(key.clone());
+        }
+        self.objects.insert(key, object);
     }
 
-    fn remove(&mut self, kind: Kind, id: &str) {
+    pub(super) fn remove(&mut self, kind: Kind, id: &str) {
+        self.global_tokens.remove(&key(kind, id));
         let removed = self.objects.remove(&key(kind, id));
         if let Some(alias) = removed.and_then(|object| alias(&object)) {
             self.aliases.remove(&alias);
@@ -493,9 +525,9 @@ impl Acls {
 
     /// Prepares a table from a backup to replace `old` at `index`. A restore never switches
     /// enforcement off, and a backup with ACL objects switches it on.
-    pub(super) fn prepare_to_replace(&mut self, old: &Self, index: u64) {
+    pub(super) fn prepare_to_replace(&mut self, old: &Self, index: u64, is_secondary: bool) {
         let has_objects = !self.objects.is_empty();
-        self.restore_copy(old, index);
+        self.restore_copy(old, index, is_secondary);
         self.default = old
             .default
             .or_else(|| has_objects.then(DefaultPolicy::default));

@@ -69,8 +69,6 @@ pub(crate) enum Question {
     Differences(Comparison),
     /// Did this cluster have the objects with these digests when it became the primary?
     Inherited(ClusterId, Vec<u64>),
-    /// Tells whether replication is held in this datacenter.
-    Held(String, bool),
 }
 
 /// What the ACL table remembers of its copy, besides the source. It is in no backup.
@@ -78,8 +76,6 @@ pub(crate) enum Question {
 pub(crate) struct Lineage {
     /// In a primary that was a secondary, the digests of the objects that it had copied.
     inherited: Arc<BTreeSet<u64>>,
-    /// Set by [`Change::KeepCopy`].
-    pub(super) keeps_copy: bool,
 }
 
 /// One log entry that changes the copy.
@@ -162,8 +158,8 @@ impl Acls {
     }
 
     pub(crate) fn global_secrets(&self) -> impl Iterator<Item = Secret> {
-        let tokens = self.all(Kind::Token).filter_map(Object::token);
-        tokens.filter(|it| !it.is_local).map(|it| it.secret.clone())
+        let tokens = self.global_tokens().filter_map(Object::token);
+        tokens.map(|it| it.secret.clone())
     }
 
     /// Whether a local token gets rules from a policy or role that can change.
@@ -179,7 +175,7 @@ impl Acls {
 
     pub(super) fn offered(&self, scope: Scope, secrets: &[Secret]) -> Vec<&Object> {
         let mut found: Vec<&Object> = if scope == Scope::Tokens {
-            self.all(Kind::Token).collect()
+            self.global_tokens().collect()
         } else {
             let named = secrets.iter().filter_map(|it| self.by_secret(it.expose()));
             named.chain(self.anonymous()).collect()
@@ -280,10 +276,10 @@ impl Acls {
     /// Other objects keep their own source, so that the primary cannot delete them unasked.
     ///
     /// Every server runs this for a log entry, so what [`Self::plan`] makes of it must not change.
-    pub(super) fn restore_copy(&mut self, old: &Self, index: u64) {
+    pub(super) fn restore_copy(&mut self, old: &Self, index: u64, is_secondary: bool) {
         let saved = std::mem::replace(&mut self.source, old.source);
         self.lineage = Lineage::default();
-        if !old.lineage.keeps_copy {
+        if !is_secondary {
             return;
         }
         let Some(cluster) = old.source else {

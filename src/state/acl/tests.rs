@@ -373,15 +373,21 @@ fn held_copy_takes_revocations_but_nothing_new() {
     }
 }
 
-/// Restores the backup of `saved`, as the leader of a secondary does if `is_announced`.
-fn restored(mut state: State, saved: &State, is_announced: bool) -> State {
+/// Restores the backup of `saved`, as the leader of a secondary does if all servers are upgraded.
+fn restored(mut state: State, saved: &State, is_upgraded: bool) -> State {
     let mut backup = Vec::new();
     saved.export(&mut backup).unwrap();
-    if is_announced {
-        apply(&mut state, Change::KeepCopy);
-    }
+    let finish = RestoreStep::Finish {
+        takes_acls: false,
+        is_secondary: true,
+    };
+    let last = if is_upgraded {
+        finish
+    } else {
+        RestoreStep::Commit
+    };
     let append = RestoreStep::Append(backup.into());
-    for step in [RestoreStep::Begin, append, RestoreStep::Commit] {
+    for step in [RestoreStep::Begin, append, last] {
         let index = state.last_index() + 1;
         let applied = state.apply(index, &Command::Restore { id: 1, step });
         assert_eq!(applied, Applied::Done);
@@ -409,7 +415,7 @@ fn restore_in_a_secondary_revives_nothing_and_is_held_against_an_empty_primary()
         assert!(!replicate(&mut first, &empty, 2, Scope::Tokens, false));
         assert!(first.acls.is_copy() && first.acls.by_secret(&id(102)).is_some());
         assert_eq!(restored(empty.clone(), &saved, true).acls.source, source);
-        // Without the announcement, a server of version 0.4 may apply the same entries.
+        // A server of version 0.4 may apply the same entries.
         let mixed = restored(rebuilt.clone(), &saved, false).acls;
         assert_eq!(mixed.objects, saved.acls.objects);
         assert_eq!(mixed.source, rebuilt.acls.source);

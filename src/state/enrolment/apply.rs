@@ -1,10 +1,11 @@
 //! Applies changes of enrolment. A node's ACL token is created and deleted together with its record.
 
 use super::{
-    Admission, Basis, CAS_MAX, Change, Decision, Digest, Enrolment, EnrolmentCommand, JoinToken,
-    PROOFS_MAX, Record, Replacement, TOKENS_MAX,
+    Admission, Basis, CAS_MAX, Change, Class, Decision, Digest, Enrolment, EnrolmentCommand,
+    JoinToken, PROOFS_MAX, Record, Replacement, TOKENS_MAX,
 };
 use crate::acl::Kind;
+use crate::state::map::changed_keys;
 use crate::state::{Applied, Changes, State, acl};
 
 /// What the next command deletes.
@@ -33,8 +34,9 @@ impl State {
     #[cfg(test)]
     pub(crate) fn with_records(records: impl IntoIterator<Item = Record>) -> Self {
         let mut state = Self::default();
-        let named = records.into_iter().map(|it| (it.name.to_string(), it));
-        state.enrolment.records.extend(named);
+        for record in records {
+            state.enrolment.put(record);
+        }
         state
     }
 
@@ -53,7 +55,7 @@ impl State {
             | Change::AddGrantingToken(..)
             | Change::DeleteToken(_) => None,
         };
-        let named = former.cloned();
+        let (named, tokens) = (former.cloned(), self.enrolment.tokens.clone());
         let mut former: Vec<Record> = former.cloned().into_iter().collect();
         let decision = match &*command.change {
             Change::Admit(admission) => self.admit(index, admission, changes),
@@ -67,14 +69,16 @@ impl State {
         if decision.is_ok() {
             self.granted.note(&command.change, named.as_ref());
         }
-        let pruned = self.prune_enrolment(command.now_ms);
-        self.granted.prune(&self.enrolment);
-        self.delete_node_tokens(index, former.iter().chain(&pruned), changes);
-        for old in former.iter().chain(&pruned) {
-            if self.enrolment.record(old.name.as_str()).is_none() {
-                self.given_cas.0.remove(&old.name.as_str().to_lowercase());
+        let with_new = self.enrolment.tokens.clone();
+        former.extend(self.prune_enrolment(command.now_ms));
+        // A token may have expired in the command that adds it.
+        let now = &self.enrolment.tokens;
+        for digest in changed_keys(&tokens, &with_new).chain(changed_keys(&with_new, now)) {
+            if !now.contains_key(digest) {
+                self.granted.tokens.remove(digest);
             }
         }
+        self.clean_up_after(index, &former, changes);
         decision.map_or_else(
             |reason| Applied::Refused(reason.to_owned()),
             |()| Applied::Done,
@@ -121,12 +125,23 @@ impl State {
             let is_created = self.acls.apply(index, &create, changes) == Applied::Done;
             record.accessor = is_created.then(|| token.id.clone());
         }
-        it.records.insert(name, record);
+        it.put(record);
         Ok(())
     }
 
+    /// Deletes what belonged to the `former` records, unless their successors have it now.
+    pub(super) fn clean_up_after(&mut self, index: u64, former: &[Record], changes: &mut Changes) {
+        self.delete_node_tokens(index, former.iter(), changes);
+        for name in former.iter().map(|it| it.name.as_str().to_lowercase()) {
+            if !self.enrolment.records.contains_key(&name) {
+                self.given_cas.0.remove(&name);
+                self.granted.nodes.remove(&name);
+            }
+        }
+    }
+
     /// Deletes the tokens of those `former` records that are now gone, replaced or revoked.
-    fn delete_node_tokens<'a>(
+    pub(super) fn delete_node_tokens<'a>(
         &mut self,
         index: u64,
         former: impl Iterator<Item = &'a Record>,
@@ -150,11 +165,12 @@ impl State {
     /// What has expired by `now_ms`. The record of a node in the catalog stays.
     pub(crate) fn expired_enrolment(&self, now_ms: u64) -> Expired {
         let it = &self.enrolment;
-        let records = it.records.iter();
-        let stale = records.filter(|(name, it)| it.is_stale(now_ms) && !self.has_node(name));
+        let stale = |class| it.oldest(class).take_while(|it| it.is_stale(now_ms));
+        let stale = stale(Class::ByProof).chain(stale(Class::ByKey));
+        let names = stale.map(|it| it.name.as_str().to_lowercase());
         let tokens = it.tokens.iter().filter(|(_, it)| it.expires_ms <= now_ms);
         Expired {
-            nodes: stale.map(|(name, _)| name.clone()).collect(),
+            nodes: names.filter(|name| !self.has_node(name)).collect(),
             tokens: tokens.map(|(digest, _)| *digest).collect(),
             cas: it.cas.len() - it.cas(now_ms).count(),
         }
@@ -169,23 +185,7 @@ impl State {
         }
         it.cas.drain(..expired.cas);
         let nodes = expired.nodes.iter();
-        nodes.filter_map(|name| it.records.remove(name)).collect()
-    }
-
-    /// Lets what `current` knows win over a backup: a restore must not undo a revocation, revive a
-    /// spent token, or lock out a node that enrolled later.
-    pub(in crate::state) fn keep_enrolment(&mut self, index: u64, current: &Self) {
-        self.given_cas.0.extend(current.given_cas.0.clone());
-        self.granted.keep(&current.granted, &current.enrolment);
-        let current = &current.enrolment;
-        let (restored, it) = (self.enrolment.records.clone(), &mut self.enrolment);
-        it.tokens = current.tokens.clone();
-        it.records.extend(current.records.clone());
-        // The backup's CAs count as replaced, so its nodes have time to renew.
-        it.cas.retain(|ca| !current.cas.contains(ca));
-        it.cas.extend_from_slice(&current.cas);
-        it.cas.drain(..it.cas.len().saturating_sub(CAS_MAX));
-        self.delete_node_tokens(index, restored.values(), &mut Changes::default());
+        nodes.filter_map(|name| it.remove(name)).collect()
     }
 }
 
@@ -208,10 +208,11 @@ impl Enrolment {
             }
             Change::DeleteToken(digest) => drop(self.tokens.remove(digest)),
             Change::Revoke(name) => {
-                let record = self.records.get_mut(&name.to_lowercase());
-                record.ok_or(UNKNOWN)?.is_revoked = true;
+                let mut record = self.remove(name).ok_or(UNKNOWN)?;
+                record.is_revoked = true;
+                self.put(record);
             }
-            Change::Forget(name) => drop(self.records.remove(&name.to_lowercase()).ok_or(UNKNOWN)?),
+            Change::Forget(name) => drop(self.remove(name).ok_or(UNKNOWN)?),
             Change::Admit(_) | Change::Replace(_) => {
                 return Err("an admission also changes the ACL tokens");
             }

@@ -4,6 +4,8 @@
 //! for are decided here: who gets a name, and who spends a token.
 
 mod apply;
+mod index;
+mod restore;
 mod rights;
 #[cfg(test)]
 mod tests;
@@ -13,8 +15,10 @@ use std::fmt;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
+use super::map::{changed_keys, reindex_on_load};
 use crate::acl::{NodeRights, Object};
 use crate::types::NodeName;
+pub(crate) use index::Class;
 pub(crate) use rights::Granted;
 
 const DAY_MS: u64 = 86_400_000;
@@ -25,7 +29,7 @@ const RECORD_MS: u64 = 4 * DAY_MS;
 /// The same if the record is all that lets the node back in.
 const RECORD_BY_KEY_MS: u64 = 30 * DAY_MS;
 /// Maximum number of records, ten times the largest cluster that was tested.
-const RECORDS_MAX: usize = 50_000;
+pub(crate) const RECORDS_MAX: usize = 50_000;
 /// Maximum number of join tokens that have not expired.
 const TOKENS_MAX: usize = 10_000;
 /// Maximum number of CAs. Each one is tried in a handshake.
@@ -186,6 +190,7 @@ pub struct EnrolmentCommand {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub(crate) struct Enrolment {
     /// The last one signs.
     cas: Vec<NodeCa>,
@@ -195,7 +200,11 @@ pub(crate) struct Enrolment {
     /// By the digest of the secret.
     #[serde(with = "super::map")]
     tokens: OrdMap<Digest, JoinToken>,
+    #[serde(skip)]
+    index: index::Index,
 }
+
+reindex_on_load!(Enrolment);
 
 type Decision = Result<(), &'static str>;
 
@@ -217,9 +226,21 @@ impl Enrolment {
         self.records.values()
     }
 
-    /// Whether no record was written since `earlier` was cloned from this. Takes constant time.
-    pub(crate) fn has_records_of(&self, earlier: &Self) -> bool {
-        self.records.ptr_eq(&earlier.records)
+    /// The number of records.
+    pub(crate) fn len(&self) -> usize {
+        self.records.len()
+    }
+
+    /// The names in lower case whose records differ from `earlier`. What both share is skipped.
+    pub(crate) fn changed_since<'a>(
+        &'a self,
+        earlier: &'a Self,
+    ) -> impl Iterator<Item = &'a String> {
+        changed_keys(&earlier.records, &self.records)
+    }
+
+    pub(crate) fn has_token(&self, digest: &Digest) -> bool {
+        self.tokens.contains_key(digest)
     }
 
     pub(crate) fn tokens(&self, now_ms: u64) -> impl Iterator<Item = (&Digest, &JoinToken)> {
@@ -227,15 +248,22 @@ impl Enrolment {
         tokens.filter(move |(_, token)| now_ms < token.expires_ms)
     }
 
+    /// Whether the last machine that enrolled with this name is revoked, even if the name is free.
     pub(crate) fn is_revoked(&self, name: &str) -> bool {
-        self.record(name).is_some_and(|it| it.is_revoked)
+        let freed = || {
+            let prefix = freed_prefix(name);
+            let (found, record) = self.records.get_next(&prefix)?;
+            found.starts_with(&prefix).then_some(record)
+        };
+        let record = self.record(name).or_else(freed);
+        record.is_some_and(|it| it.is_revoked)
     }
 
     /// A copy that lacks these records.
     pub(crate) fn without(&self, records: &[Record]) -> Self {
         let mut rest = self.clone();
         for record in records {
-            rest.records.remove(&record.name.as_str().to_lowercase());
+            rest.remove(record.name.as_str());
         }
         rest
     }
@@ -254,7 +282,7 @@ impl Enrolment {
             Basis::Record if !is_renewal => return Err(NO_RECORD),
             Basis::Verified | Basis::JoinToken(_) | Basis::Record => {}
         }
-        let same = || self.records().filter(|it| it.is_same_machine(new));
+        let same = || self.of_machine(new);
         if same().chain(old).any(|it| it.is_revoked) {
             return Err("the node is revoked");
         }
@@ -298,8 +326,38 @@ impl Enrolment {
     }
 }
 
+/// How the name of a revoked record begins once it has given `name` up. Leaves room for a suffix.
+fn freed_prefix(name: &str) -> String {
+    let mut name = name.to_lowercase();
+    name.truncate(name.floor_char_boundary(110));
+    name + ".revoked-"
+}
+
+impl Replacement {
+    /// Frees the name of a revoked record by renaming the record, which servers of version 0.4 can
+    /// apply too. Returns `None` if the record is not revoked.
+    pub(crate) fn freeing(old: &Record) -> Option<Self> {
+        let digest = ring::digest::digest(&ring::digest::SHA256, &old.public_key);
+        let suffix = data_encoding::HEXLOWER.encode(digest.as_ref().get(..4)?);
+        let name = (freed_prefix(old.name.as_str()) + &suffix).parse().ok()?;
+        old.is_revoked.then(|| Self {
+            admission: Admission {
+                record: Record {
+                    name,
+                    ..old.clone()
+                },
+                basis: Basis::Verified,
+                token: None,
+                is_name_in_use: false,
+            },
+            replaced: vec![old.clone()],
+            server_cas: Vec::new(),
+        })
+    }
+}
+
 impl Record {
-    pub(crate) fn is_same_machine(&self, new: &Self) -> bool {
+    fn is_same_machine(&self, new: &Self) -> bool {
         self.public_key == new.public_key
             || !new.instance.is_empty() && self.instance == new.instance
     }

@@ -13,10 +13,10 @@ use crate::state::State;
 pub(crate) struct Granted {
     /// By the digest of the secret.
     #[serde(with = "crate::state::map")]
-    tokens: OrdMap<Digest, NodeRights>,
+    pub(super) tokens: OrdMap<Digest, NodeRights>,
     /// By node name in lower case.
     #[serde(with = "crate::state::map")]
-    nodes: OrdMap<String, NodeRights>,
+    pub(super) nodes: OrdMap<String, NodeRights>,
 }
 
 impl State {
@@ -56,17 +56,6 @@ impl Granted {
                 Some(rights) => self.nodes.insert(name, rights),
                 None => self.nodes.remove(&name),
             };
-        }
-    }
-
-    /// Deletes the rights of tokens and records that are gone.
-    pub(super) fn prune(&mut self, it: &Enrolment) {
-        let Self { tokens, nodes } = self.clone();
-        for digest in tokens.keys().filter(|key| !it.tokens.contains_key(*key)) {
-            self.tokens.remove(digest);
-        }
-        for name in nodes.keys().filter(|key| !it.records.contains_key(*key)) {
-            self.nodes.remove(name);
         }
     }
 

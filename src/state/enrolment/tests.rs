@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::acl::{Body, Kind, Token};
-use crate::state::{Applied, Command, State};
+use crate::state::tests::{on_node, service, set};
+use crate::state::{Applied, Command, RestoreStep, State, acl};
 
 fn apply(state: &mut State, now_ms: u64, change: Change) -> Result<(), String> {
     let change = Box::new(change);
@@ -221,6 +222,188 @@ fn restore_keeps_the_cas_of_both_states() {
     backup.keep_enrolment(9, &current);
     let trusted = backup.enrolment().cas(10 * DAY_MS).map(|ca| ca.created_ms);
     assert_eq!(trusted.collect::<Vec<_>>(), [9 * DAY_MS, 0]);
+}
+
+fn run(state: &mut State, command: impl Into<Command>) {
+    let applied = state.apply(state.last_index() + 1, &command.into());
+    assert_eq!(applied, Applied::Done);
+}
+
+fn restored(state: &State, saved: &State, takes_acls: bool) -> State {
+    let (mut state, mut backup) = (state.clone(), Vec::new());
+    saved.export(&mut backup).unwrap();
+    let finish = RestoreStep::Finish {
+        takes_acls,
+        is_secondary: false,
+    };
+    for step in [
+        RestoreStep::Begin,
+        RestoreStep::Append(backup.into()),
+        finish,
+    ] {
+        run(&mut state, Command::Restore { id: 1, step });
+    }
+    state
+}
+
+fn create_token(state: &mut State, key: u8) {
+    run(
+        state,
+        acl::Change::Create(admission("any", key).token.unwrap()),
+    );
+}
+
+fn delete_token(state: &mut State, key: u8) {
+    let ids = vec![format!("token-{key}")];
+    run(state, acl::Change::Delete(Kind::Token, ids));
+}
+
+/// A cluster with the tokens 10 and 11, a join token, and the node `web` that has a service.
+fn cluster() -> State {
+    let mut state = State::default();
+    run(&mut state, on_node("server", None, Vec::new()));
+    create_token(&mut state, 10);
+    create_token(&mut state, 11);
+    let token = JoinToken {
+        expires_ms: 10,
+        uses: 1,
+        name: String::new(),
+        is_prefix: true,
+    };
+    apply(&mut state, 0, Change::AddToken([7; 32], token)).unwrap();
+    admit(&mut state, "web", 1, |_| {}).unwrap();
+    run(&mut state, on_node("web", service("s", "s"), Vec::new()));
+    state
+}
+
+#[test]
+fn restore_of_an_own_backup_leaves_access_as_it_is() {
+    let saved = cluster();
+    let mut state = saved.clone();
+    run(&mut state, set("later", "", None));
+    delete_token(&mut state, 10);
+    create_token(&mut state, 12);
+    admit(&mut state, "db", 2, by_token).unwrap();
+    apply(&mut state, 0, Change::Revoke("web".to_owned())).unwrap();
+    apply(&mut state, 0, Change::Forget("web".to_owned())).unwrap();
+    // Without this token, the two states have only a node in common.
+    let mut replaced = state.clone();
+    delete_token(&mut replaced, 11);
+    for state in [state, replaced] {
+        let once = restored(&state, &saved, false);
+        let twice = restored(&once, &saved, false);
+        for it in [&once, &twice, &restored(&twice, &once, false)] {
+            assert_eq!((&it.acls, &it.enrolment), (&state.acls, &state.enrolment));
+            assert!(it.kv.get("later").is_none() && !it.has_node("web"));
+        }
+    }
+}
+
+#[test]
+fn other_cluster_takes_the_acls_of_a_backup_and_keeps_the_tokens_of_its_nodes() {
+    let (mut saved, mut new) = (cluster(), State::default());
+    for _ in 0..10 {
+        create_token(&mut new, 12);
+        delete_token(&mut new, 12);
+    }
+    create_token(&mut new, 12);
+    admit(&mut new, "db", 2, |_| {}).unwrap();
+    let tokens = |state: &State| [1, 2, 10, 11, 12].map(|key| has_token(state, key));
+    let mut new = restored(&new, &saved, false);
+    assert_eq!(tokens(&new), [true, true, true, true, false]);
+
+    delete_token(&mut new, 10);
+    let new = restored(&new, &saved, false);
+    assert_eq!(tokens(&new), [true, true, false, true, false]);
+
+    // The first cluster has gone on, so its next backup is not this cluster's past.
+    let next = new.last_index();
+    saved.apply(
+        next,
+        &acl::Change::Delete(Kind::Token, vec!["token-11".to_owned()]).into(),
+    );
+    let mut standby = new;
+    run(&mut standby, set("own", "", None));
+    assert!(!has_token(&restored(&standby, &saved, false), 11));
+}
+
+#[test]
+fn acls_come_back_on_request_but_no_revoked_machine_or_spent_join_token() {
+    let saved = cluster();
+    let mut state = saved.clone();
+    delete_token(&mut state, 10);
+    admit(&mut state, "db", 2, by_token).unwrap();
+    free(&mut state, "web");
+    let state = restored(&state, &saved, true);
+    assert_eq!(
+        [1, 2, 10].map(|key| has_token(&state, key)),
+        [false, true, true]
+    );
+    assert!(state.enrolment.record("web").is_none() && !state.has_node("web"));
+    assert_eq!(state.enrolment.tokens(0).count(), 0);
+}
+
+/// Returns the new name of the record.
+fn free(state: &mut State, name: &str) -> String {
+    let freeing = |state: &State| Replacement::freeing(state.enrolment.record(name).unwrap());
+    assert_eq!(freeing(state), None, "it is not revoked");
+    apply(state, 0, Change::Revoke(name.to_owned())).unwrap();
+    let freeing = freeing(state).unwrap();
+    let renamed = freeing.admission.record.name.to_string();
+    apply(state, 0, Change::Replace(Box::new(freeing))).unwrap();
+    renamed
+}
+
+#[test]
+fn freed_name_admits_every_machine_but_the_revoked_one() {
+    for name in ["Web".to_owned(), "é".repeat(64)] {
+        let mut state = State::default();
+        admit(&mut state, &name, 1, |_| {}).unwrap();
+        let renamed = free(&mut state, &name);
+        assert!(state.enrolment.is_revoked(&name) && state.enrolment.is_key_revoked(&[1]));
+        let new_key = |it: &mut Admission| it.record.public_key = vec![9];
+        let refusal = admit(&mut state, &name, 1, new_key).unwrap_err();
+        assert_eq!(refusal, "the node is revoked");
+        admit(&mut state, &name, 2, |_| {}).unwrap();
+        assert!(!state.enrolment.is_revoked(&name));
+        apply(&mut state, 0, Change::Forget(renamed)).unwrap();
+        admit(&mut state, "other", 1, |_| {}).unwrap();
+        let records = state.enrolment.records().cloned();
+        assert_eq!(
+            State::with_records(records).enrolment,
+            state.enrolment,
+            "the index is exact"
+        );
+    }
+}
+
+#[test]
+fn rights_end_with_their_join_token_and_record() {
+    let mut state = State::default();
+    for (digest, expires_ms) in [(7, 10), (8, 10), (9, 0)] {
+        let token = JoinToken {
+            expires_ms,
+            uses: 1,
+            name: String::new(),
+            is_prefix: true,
+        };
+        let change = Change::AddGrantingToken([digest; 32], token, NodeRights::default());
+        apply(&mut state, 0, change).unwrap();
+    }
+    let mut admission = admission("web", 1);
+    by_token(&mut admission);
+    let change = Change::Replace(Box::new(Replacement {
+        admission,
+        replaced: Vec::new(),
+        server_cas: Vec::new(),
+    }));
+    apply(&mut state, 0, change).unwrap();
+    assert_eq!(
+        (state.granted.tokens.len(), state.granted.nodes.len()),
+        (1, 1)
+    );
+    apply(&mut state, 31 * DAY_MS, Change::DeleteToken([0; 32])).unwrap();
+    assert_eq!(state.granted, Granted::default());
 }
 
 #[test]

@@ -187,6 +187,35 @@ async fn edit_during_a_hold_is_in_force_or_names_the_hold() {
 }
 
 #[tokio::test]
+#[ignore = "waits for the copy to become too old"]
+async fn secondary_that_denies_when_down_trusts_copied_tokens_only_for_their_ttl() {
+    let world = World::new();
+    let strict = "-hcl=acl { down_policy = \"deny\" token_ttl = \"3s\" }";
+    let flags = [PRIMARY, COPIES_ALL, strict];
+    let (mut primary, secondary) = tokio::join!(server(&world, 1, &[]), server(&world, 2, &flags));
+    status(&secondary, has_copied).await;
+    let global = Token::create(&secondary, "key_prefix * write").await;
+    let links = json!([{"ID": global.policy["ID"]}]);
+    let local = create(&secondary, json!({"Policies": links, "Local": true})).await;
+    // The token is checked again when the read ends, after more than its time to live.
+    let waited = get(&secondary, &global.secret, "kv/a?index=1000&wait=4s").await;
+    assert_eq!(waited.status, 404, "{}", waited.text);
+
+    primary.kill().await;
+    until_write(&secondary, &global.secret, "a", 403).await;
+    let refused = get(&secondary, &global.secret, "kv/a?stale").await;
+    assert!(
+        refused.text.contains("dc1 has not confirmed"),
+        "{refused:?}"
+    );
+    for token in [&local, ROOT] {
+        assert_eq!(write(&secondary, token, "a").await, 200);
+    }
+    primary.restart();
+    until_write(&secondary, &global.secret, "a", 200).await;
+}
+
+#[tokio::test]
 async fn promoted_secondary_is_followed_although_it_has_deleted_a_token() {
     let world = World::new();
     let (mut old, mut new) = tokio::join!(
@@ -228,7 +257,7 @@ async fn restored_secondary_revives_no_token_and_loses_none_to_an_empty_primary(
     rebuild(&world, &mut primary, &secondary).await;
     status(&secondary, |it| it["Held"].is_object()).await;
     output(&secondary, ROOT, "acl|replication|accept").await;
-    snapshot(&world, &secondary, "restore").await;
+    snapshot(&world, &secondary, "restore|-acls").await;
     status(&secondary, |it| it["Held"].is_object()).await;
     assert_eq!(write(&secondary, &token.secret, "a").await, 200);
 }

@@ -3,6 +3,7 @@
 mod agents;
 mod commands;
 mod datacenters;
+mod elections;
 mod gaps;
 mod objects;
 mod queries;

@@ -254,17 +254,17 @@ async fn key_list_policy_needs_list_for_recursive_reads() {
 }
 
 #[tokio::test]
-async fn restore_brings_back_the_tokens_of_the_snapshot_and_no_others() {
+async fn restore_brings_back_the_tokens_of_the_snapshot_only_on_request() {
     let world = World::new();
     let server = server(&world, "deny").await;
     let old = Token::create(&server, "key k read").await;
-    let snapshot = |method| {
+    let snapshot = |method, query: &str| {
         server
             .http()
-            .request(method, server.url("/v1/snapshot"))
+            .request(method, server.url(&format!("/v1/snapshot{query}")))
             .header("x-consul-token", ROOT)
     };
-    let saved = snapshot(reqwest::Method::GET)
+    let saved = snapshot(reqwest::Method::GET, "")
         .send()
         .await
         .unwrap()
@@ -280,13 +280,21 @@ async fn restore_brings_back_the_tokens_of_the_snapshot_and_no_others() {
         ]
     };
     assert_eq!(statuses().await, [403, 404]);
-    let restored = snapshot(reqwest::Method::PUT)
-        .body(saved)
-        .send()
-        .await
-        .unwrap();
-    assert_eq!(restored.status(), 200);
-    assert_eq!(statuses().await, [404, 403]);
+    for (query, status, words, wanted) in [
+        ("", 200, "stay deleted or changed: 1.", [403, 404]),
+        ("?acls=no", 400, "Invalid acls", [403, 404]),
+        ("?acls", 200, "", [404, 403]),
+    ] {
+        let request = snapshot(reqwest::Method::PUT, query).body(saved.clone());
+        let restored = request.send().await.unwrap();
+        assert_eq!(restored.status(), status);
+        let text = restored.text().await.unwrap();
+        assert!(
+            text.contains(words) && text.is_empty() == words.is_empty(),
+            "{text}"
+        );
+        assert_eq!(statuses().await, wanted);
+    }
 }
 
 #[tokio::test]

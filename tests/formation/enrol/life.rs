@@ -245,8 +245,11 @@ async fn clients_learn_a_new_ca_and_a_new_token_repairs_one_that_was_off() {
     std::fs::write(path, settings).unwrap();
     fleet.cluster.run(&["reload"]).await;
     fleet.lack_ca(&["n4"]).await;
-    let warning = ["nodes-lack-ca", "trusts: n4"];
-    reports(&fleet.cluster.servers[0], ROOT, &warning).await;
+    eventually("a node that is off raises no warning", || async {
+        let why = fleet.cluster.get("/v1/agent/why").await;
+        (!why.to_string().contains("nodes-lack-ca")).then_some(())
+    })
+    .await;
 
     next.mutual(world, "tls.hcl", "server");
     fleet.cluster.servers[0].kill().await;

@@ -55,13 +55,50 @@ async fn join_token_admits_one_client_until_it_is_revoked() {
         cluster
             .run(&["secure-join", "list"])
             .await
-            .ends_with("true")
+            .contains("false    true ")
     );
 
     let logs = [server, &client, &second].map(Agent::log_text).concat();
     for secret in [token.split('.').nth(1).unwrap(), &secret, GOSSIP_KEY] {
         assert!(!logs.contains(secret));
     }
+}
+
+#[tokio::test]
+async fn restore_revives_no_node_whose_name_was_freed_and_keeps_the_token_of_a_later_one() {
+    let cluster = Secured::start(World::new(), 1, TOKENS).await;
+    let token = token(&cluster, &["-uses=5"]).await;
+    let mut revoked = cluster.client(2, &[&token, "-hcl=leave_on_terminate=true"], Env::new());
+    cluster.admits(&revoked, "n2").await;
+    let backup = cluster.world.path("backup.snap");
+    let backup = backup.to_str().unwrap();
+    cluster.run(&["snapshot", "save", backup]).await;
+    let freed = cluster
+        .run(&["secure-join", "revoke", "-free-name", "n2"])
+        .await;
+    assert!(freed.contains("listed as n2.revoked-"), "{freed}");
+    cluster.run(&["snapshot", "restore", backup]).await;
+    assert_eq!(cluster.get("/v1/catalog/node/n2").await, Value::Null);
+    let read = format!("/v1/catalog/nodes?token={ROOT}");
+    assert_eq!(revoked.get(&read).await.0, 500);
+    revoked.logged("refused: the node is revoked").await;
+    revoked.signal("TERM").await;
+    revoked.ended().await;
+
+    let next = cluster.client(3, &[&token, "-node=n2"], Env::new());
+    cluster.admits(&next, "n2").await;
+    let records = cluster.records().await;
+    let accessor = records[0]["AccessorID"].as_str().unwrap();
+    let path = format!("/v1/acl/token/{accessor}");
+    let before = cluster.get(&path).await;
+    for flag in ["-acls=false", "-acls"] {
+        cluster.run(&["snapshot", "restore", flag, backup]).await;
+        assert_eq!(cluster.get(&path).await, before);
+        assert_eq!(cluster.records().await.len(), 2);
+        assert_eq!(next.get(&read).await.0, 200);
+    }
+    let metrics = cluster.get("/v1/agent/metrics").await.to_string();
+    assert!(metrics.contains("state.enrolled_nodes"));
 }
 
 #[tokio::test]

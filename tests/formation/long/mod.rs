@@ -3,6 +3,7 @@
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+mod churn;
 mod clusters;
 mod moved;
 mod refresh;

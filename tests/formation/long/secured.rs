@@ -126,13 +126,6 @@ async fn secret_file_and_node_ca_are_rotated() {
     for line in commands("secure-join.md", "Rotating the secret file") {
         if line.starts_with("sudo systemctl restart") {
             it.restart_servers().await;
-        } else if line.starts_with("quorate secure-join list") {
-            eventually("every node has both CAs", || async {
-                let nodes = it.ask(&it.servers[0], "/v1/secure-join/nodes").await?;
-                let mut nodes = nodes.as_array()?.iter();
-                nodes.all(|node| node["LacksCA"] == false).then_some(())
-            })
-            .await;
         } else {
             it.run(&line).await;
         }

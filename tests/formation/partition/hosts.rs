@@ -81,6 +81,40 @@ async fn client_whose_large_writes_keep_failing_is_not_ready() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and `ip`: just netns"]
+async fn server_closes_the_connections_of_a_client_that_has_vanished() {
+    let name = "server_closes_the_connections_of_a_client_that_has_vanished";
+    let Some(net) = Net::enter(module_path!(), name, 2) else {
+        return;
+    };
+    let world = World::new();
+    let [server, mut client] = [1, 2].map(|n| {
+        let mut flags = world.flags(n);
+        flags.extend([
+            format!("-bind={}", Net::addr(n)),
+            format!("-client={}", Net::api(n)),
+            format!("-retry-join={}", Net::addr(1)),
+            format!("-hcl=server = {0}\nbootstrap = {0}", n == 1),
+        ]);
+        Agent::start_through(net.through(n), Net::api(n), flags)
+    });
+    let is_connected = || {
+        let table = std::fs::read_to_string(format!("/proc/{}/net/tcp", server.pid())).unwrap();
+        // The server port, and then the client's address, as the kernel prints them.
+        let peer = u32::from_ne_bytes(Net::addr(2).octets());
+        table.contains(&format!(":{:04X} {peer:08X}:", 8300))
+    };
+    client.write("a", "1").await;
+    assert!(is_connected());
+    net.ip_on(2, "link set eth0 down");
+    client.kill().await;
+    eventually("the connection is closed", || async {
+        (!is_connected()).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
 #[ignore = "needs root and `unshare`: just netns"]
 async fn syslog_gets_the_log_with_the_configured_facility() {
     let world = World::new();

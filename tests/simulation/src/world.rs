@@ -140,8 +140,8 @@ impl World {
         self.update_views();
     }
 
-    /// Notes that a family's state is about to go back to that of time `to`. Returns what its
-    /// programs have written.
+    /// Notes that a family's state is about to go back, and to forget that tokens have ended from
+    /// time `to` on. Returns what its programs have written.
     pub fn begin_recovery(&mut self, family: char, to: u64) -> Registers {
         self.family(family).conditions.is_recovering = true;
         self.family(family).history.end_era(to)

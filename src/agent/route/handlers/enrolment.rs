@@ -2,19 +2,25 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
+use serde_json::{Value, json};
 
 use super::local::Local;
 use crate::acl::{ApiCaller, Authorizer};
-use crate::agent::protocol::{Response, upgrade};
+use crate::agent::common::chain;
+use crate::agent::protocol::{Response, call, upgrade};
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
-use crate::enrol::{Issuer, Server};
+use crate::enrol::{Issuer, Server, Status};
 use crate::rpc::Enrolments;
 use crate::state::{Applied, Command};
 use crate::tls::Channel;
+
+/// How long the leader waits for a server's stage. It allows one lost packet.
+const STAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Server for Local {
     fn authorize(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError> {
@@ -46,11 +52,34 @@ impl Local {
         &self.issuer
     }
 
-    pub(super) async fn enrolment(&self, operation: &Operation) -> Response {
-        match self.issuer.operate(self, operation).await {
+    pub(super) async fn enrolment(&self, caller: &ApiCaller, operation: &Operation) -> Response {
+        let result = match self.issuer.operate(self, operation).await {
+            Ok(status) if *operation == Operation::Status => self.add_stages(caller, status).await,
+            result => result,
+        };
+        match result {
             Ok(json) => Response::Enrolment(json.to_string().as_str().into()),
             Err(NodeError::NoLeader) => Response::NotLeader,
             Err(error) => Response::Failed(error),
         }
+    }
+
+    /// Asks each server of a status where its secret file stands.
+    async fn add_stages(&self, caller: &ApiCaller, status: Value) -> Result<Value, NodeError> {
+        let status = serde_json::from_value::<Status>(status);
+        let mut status = status.map_err(|error| NodeError::Failed(error.to_string()))?;
+        let mut asked = Vec::new();
+        for server in &status.servers {
+            let call = call::enrolment(Operation::Stage);
+            asked.push(call.send_for(caller, &self.pool, server.address, STAGE_TIMEOUT));
+        }
+        let answers = join_all(asked).await;
+        for (server, answer) in status.servers.iter_mut().zip(answers) {
+            match answer {
+                Ok(json) => server.stage = serde_json::from_str(json.expose()).unwrap_or_default(),
+                Err(error) => server.error = Some(chain(&error)),
+            }
+        }
+        Ok(json!(status))
     }
 }

@@ -27,6 +27,7 @@ use crate::http::{
     SavedSnapshot,
 };
 use crate::raft::{Freshness, Raft, ServerState, Status};
+use crate::rpc::Pool;
 use crate::state::acl::{Pull, Question, View};
 use crate::state::{Answer, Applied, Command, Query, Removal, RestoreStep, SessionsOf};
 use crate::types::{NodeName, RaftId, SessionId};
@@ -47,6 +48,7 @@ pub(crate) struct Local {
     reads: Arc<Reads>,
     pub(super) writes: Arc<Writes>,
     pub(super) issuer: Arc<Issuer>,
+    pub(super) pool: Pool,
     guard: Arc<Guard>,
     acls: Arc<AclAdmin>,
     transfers: Transfers,
@@ -59,6 +61,7 @@ impl Local {
     pub(crate) fn new(
         raft: Raft,
         issuer: Arc<Issuer>,
+        pool: Pool,
         gossip: Gossip,
         clock: Arc<Clock>,
         stopping: CancellationToken,
@@ -91,6 +94,7 @@ impl Local {
             reads: Arc::new(reads),
             writes,
             issuer,
+            pool,
             guard,
             transfers: Transfers::default(),
             workers,
@@ -184,6 +188,10 @@ impl Local {
     pub(crate) async fn answer(&self, caller: &ApiCaller, request: &Request) -> Response {
         if let Some(fetching) = self.replica().fetch(caller, request) {
             fetching.await;
+            // A server that stops no longer asks the primary, so it cannot tell that a token is unknown.
+            if self.stopping.is_cancelled() {
+                return Response::NotLeader;
+            }
         }
         let authorizer = match self.guard.admit(caller, request).await {
             Ok(authorizer) => authorizer,
@@ -204,7 +212,7 @@ impl Local {
                 let grant = self.guard.resolve(caller, accessor.as_deref());
                 grant.map_or_else(Response::Failed, |it| Response::Grant(Box::new(it)))
             }
-            Request::Enrolment(operation) => Box::pin(self.enrolment(operation)).await,
+            Request::Enrolment(operation) => Box::pin(self.enrolment(caller, operation)).await,
             Request::Acl(edit) => {
                 let edited = Box::pin(self.acls.edit(caller, edit.clone())).await;
                 edited.map_or_else(|it| it, |object| Response::Acl(object.map(Box::new)))
@@ -297,13 +305,14 @@ impl Local {
     }
 
     async fn write(&self, command: &Command, authorizer: &Authorizer) -> Response {
-        let is_restore = matches!(
-            command,
-            Command::Restore {
-                step: RestoreStep::Commit,
-                ..
-            }
-        );
+        let restore = match command {
+            Command::Restore { id, step } => match step {
+                RestoreStep::Commit => Some((*id, false)),
+                RestoreStep::Finish { takes_acls, .. } => Some((*id, *takes_acls)),
+                _ => None,
+            },
+            _ => None,
+        };
         let begun = match command {
             Command::BeginSession(session) => Some(session),
             _ => None,
@@ -314,8 +323,8 @@ impl Local {
         {
             return Response::Failed(NodeError::Failed(text));
         }
-        let mut response = if is_restore {
-            Box::pin(self.replica().restore(command)).await
+        let mut response = if let Some((id, takes_acls)) = restore {
+            Box::pin(self.replica().restore(id, takes_acls)).await
         } else {
             self.writes.write(command).await
         };
@@ -325,7 +334,7 @@ impl Local {
                 rehearse(authorizer, |strict| View::check_results(strict, applied));
             }
         }
-        if is_restore {
+        if restore.is_some() {
             Box::pin(self.acls.maintain(true)).await;
         }
         if let (Some(session), Response::Written(Applied::Done)) = (begun, &response) {

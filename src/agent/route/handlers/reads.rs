@@ -191,7 +191,7 @@ impl Reads {
         match query.and_then(|name| self.raft.shared_state().token_of_query(name)) {
             Some(token) => self
                 .guard
-                .authorizer(&ApiCaller::with_token(token.expose())),
+                .stored_rights(&ApiCaller::with_token(token.expose())),
             None => Ok(authorizer),
         }
     }

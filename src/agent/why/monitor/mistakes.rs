@@ -38,6 +38,10 @@ pub(super) async fn run(inputs: &Inputs) {
             (WarningCode::CertificateExpiring, expiring(inputs, &own)),
             (WarningCode::CaExpiring, ca_expiring(inputs)),
             (WarningCode::NodesLackCa, lacking_ca(inputs)),
+            (
+                WarningCode::ManyEnrolled,
+                inputs.issuer.as_ref().and_then(|it| it.crowding()),
+            ),
         ] {
             inputs.why.warnings.set(code, warning);
         }
@@ -152,16 +156,16 @@ fn unencrypted(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
 }
 
 fn lacking_ca(inputs: &Inputs) -> Option<Warning> {
-    let names = inputs.issuer.as_ref()?.nodes_lacking_any();
+    let names = inputs.issuer.as_ref()?.nodes_lacking();
     (!names.is_empty()).then(|| {
         Warning::new(
             format!(
                 "enrolled nodes lack a CA that this server trusts: {}",
                 short_list(names)
             ),
-            "Give no server a certificate from the new CA yet. Running nodes get it once the \
-             leader has it. Start the others, or run `quorate secure-join forget` for those that \
-             are gone; `quorate secure-join list` shows them all.",
+            "Give no server a certificate from the new CA yet. These nodes get it once the \
+             leader has it; if they do not, `quorate info -why` on them says why. `quorate \
+             secure-join status` also shows the nodes that do not run.",
         )
     })
 }

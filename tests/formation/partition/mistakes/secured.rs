@@ -174,9 +174,9 @@ pub(super) const MISTAKES: &[Mistake] = &[
             }).await;
         }),
         &[(4, &[NOT_READY, "secure-join token create"])]),
-    row("new CA while a client is off", |scene| Box::pin(async move {
+    row("new CA while a client reaches no server port", |scene| Box::pin(async move {
             scene.enrol().await;
-            scene.agent(4).kill().await;
+            scene.lane.drop_port(&[4], &SERVERS, "tcp", 8300);
             add_ca(scene.lane, 2999);
             for n in SERVERS { scene.agent(n).signal("HUP").await; }
         }),

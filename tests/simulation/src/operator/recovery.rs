@@ -24,7 +24,8 @@ const LATER: &str = "/v1/kv/app/after-the-backup";
 /// Restores a backup into the running cluster.
 pub fn restore(run: &mut impl Run, family: char) -> Option<()> {
     let (backup, taken) = save(run, family)?;
-    let written = run.world_mut().begin_recovery(family, taken);
+    // The cluster that has ended a token never takes it back from a backup.
+    let written = run.world_mut().begin_recovery(family, u64::MAX);
     run.request(family, "PUT /v1/snapshot", backup)?;
     finish(run, family, &written, taken)
 }
@@ -86,7 +87,6 @@ pub fn recover_quorum(run: &mut impl Run, family: char) -> Option<()> {
 /// Returns a backup, and a time before which it has all writes.
 fn save(run: &mut impl Run, family: char) -> Option<(Bytes, u64)> {
     let began = run.world().now;
-    run.world().history(family).lock().awaits_restore = true;
     let backup = run.request(family, "GET /v1/snapshot", "")?.body;
     run.request(family, &format!("PUT {LATER}"), "")?;
     run.pass(AFTER_BACKUP_MS);

@@ -25,7 +25,7 @@ impl Security {
     /// Takes a step of the rotation. Servers read the file when they start.
     pub fn rotate(&self, step: &str) {
         Clock::default().enter();
-        self.secure_join(&["rotate", step]);
+        self.secure_join(&["rotate", "-force", step]);
     }
 
     /// Makes the operator use the management token that the file has now.

@@ -200,7 +200,7 @@ pub(super) async fn lose_token(round: Round) -> Option<()> {
                 .await
                 .ok()?;
         }
-        if let Some(mut log) = round.log().filter(|log| !log.awaits_restore) {
+        if let Some(mut log) = round.log() {
             log.ended_tokens.push((secret.to_owned(), story::now()));
         }
         agent.put(&operator, &key, json!(secret)).await.ok()

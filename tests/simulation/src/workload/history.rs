@@ -40,9 +40,6 @@ pub struct Log {
     pub query_since: Option<u64>,
     /// Tokens that could do everything, and when each was deleted or expired.
     pub ended_tokens: Vec<(String, u64)>,
-    /// Whether a backup has been taken that will be restored. That brings back every token that ends
-    /// from now on, also for a request that is already on its way.
-    pub awaits_restore: bool,
     /// What the world has yet to judge.
     pub expectations: Vec<Expectation>,
 }
@@ -87,8 +84,8 @@ impl History {
         work(&mut self.lock())
     }
 
-    /// Stops the programs, because the state is about to go back to that of time `to`. Returns what
-    /// they have written.
+    /// Stops the programs, because the state is about to go back, and to forget that tokens have
+    /// ended from time `to` on. Returns what they have written.
     pub fn end_era(&self, to: u64) -> Registers {
         let mut log = self.lock();
         let mut old = std::mem::take(&mut *log);

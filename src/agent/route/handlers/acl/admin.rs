@@ -112,7 +112,6 @@ impl AclAdmin {
             | Change::SetDefault(_)
             | Change::Replicate(_)
             | Change::TakeOver
-            | Change::KeepCopy
             | Change::DeleteLocalMethod(_) => None,
         };
         match self.writes.write(&change.into()).await {

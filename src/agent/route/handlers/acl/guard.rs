@@ -5,13 +5,17 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use tokio::time::Instant;
 
 use super::agreement::{Agreement, Comparison, Own};
 use crate::acl::Level::{Read, Write};
 use crate::acl::Resource::{Acl, Agent, Keyring, Operator};
 use crate::acl::{
-    ApiCaller, Authorizer, Body, DENIED, DISABLED, DefaultPolicy, Denial, Grant, Holder, Kind,
-    Link, MANAGEMENT_ID, Object, Pass, Realm, Secret, Source, Token, template,
+    ANONYMOUS_ID, ApiCaller, Authorizer, Body, DENIED, DISABLED, DefaultPolicy, Denial, Grant,
+    Holder, Kind, Link, MANAGEMENT_ID, Object, Pass, Realm, Secret, Source, Token, template,
 };
 use crate::agent::protocol::{Request, Response};
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
@@ -19,7 +23,7 @@ use crate::api::enrolment::Operation;
 use crate::api::{
     Consistency, Edit, ErrorKind, NodeError, Replication, Selection, enforce, rehearse,
 };
-use crate::config::{AclConfig, AgentConfig};
+use crate::config::{AclConfig, AgentConfig, DownPolicy};
 use crate::gossip::Gossip;
 use crate::host::{Clock, lock};
 use crate::raft::{Freshness, Raft, ServerState};
@@ -30,6 +34,10 @@ use crate::types::NodeId;
 /// How many rules the cached authorizers may hold together, at 24 bytes each, plus long names.
 /// A token counts as thirty rules more.
 const CACHED_RULES_MAX: usize = 500_000;
+
+/// A shorter `acl.token_ttl` counts as this for a secondary's copy, which takes a round trip between
+/// datacenters to confirm.
+const COPY_TTL_MIN: Duration = Duration::from_secs(3);
 
 /// Authorizers by secret.
 #[derive(Debug, Default)]
@@ -80,6 +88,8 @@ pub(crate) struct Guard {
     pub(super) clock: Arc<Clock>,
     cache: Mutex<Cache>,
     agreement: Agreement,
+    /// In a secondary, the last time at which the copy is known to have matched the primary.
+    confirmed: Mutex<Option<Instant>>,
 }
 
 impl Guard {
@@ -96,6 +106,7 @@ impl Guard {
             clock,
             cache: Mutex::default(),
             agreement: Agreement::new(&config.acl),
+            confirmed: Mutex::default(),
         }
     }
 
@@ -222,8 +233,58 @@ impl Guard {
         Ok(state.acls().grant(token, &self.datacenter, default))
     }
 
-    /// The caller's rights according to this server's state, however old that is.
+    /// The primary datacenter, if it is another one and ACLs are switched on.
+    pub(super) fn primary(&self) -> Option<&str> {
+        let primary = self.config.primary.as_deref();
+        primary.filter(|it| self.config.enabled && *it != self.datacenter)
+    }
+
+    /// For how long a secondary trusts copied tokens without the primary; `None` for no limit.
+    pub(super) fn copy_ttl(&self) -> Option<Duration> {
+        let is_limited = self.config.down_policy == DownPolicy::Deny && self.primary().is_some();
+        is_limited.then(|| self.config.token_ttl.max(COPY_TTL_MIN))
+    }
+
+    /// Notes that the copy has every change that the primary had made at this time.
+    pub(super) fn confirm_copy(&self, at: Instant) {
+        *lock(&self.confirmed) = Some(at);
+    }
+
+    /// Whether the caller's token is a copy that the primary has not confirmed in time. Only the
+    /// leader hears from the primary, so followers leave such tokens to it.
+    ///
+    /// The management token of the settings is exempt, because it must be able to end a hold.
+    pub(super) fn is_too_old(&self, caller: &ApiCaller) -> bool {
+        let is_old = |ttl| lock(&self.confirmed).is_none_or(|at| at.elapsed() >= ttl);
+        if !self.copy_ttl().is_some_and(is_old) || self.is_initial_management(caller) {
+            return false;
+        }
+        let state = self.raft.shared_state();
+        let stored = caller
+            .token
+            .as_ref()
+            .and_then(|it| state.acls().by_secret(it.expose()));
+        let is_copied = |it: &Object| it.is_global() && it.id != ANONYMOUS_ID;
+        state.acls().is_copy() && stored.is_some_and(is_copied)
+    }
+
+    /// The caller's rights according to this server's state.
     pub(crate) fn authorizer(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError> {
+        if self.is_too_old(caller) {
+            return Err(ErrorKind::Denied.error(&format!(
+                ": the primary datacenter {} has not confirmed this token within acl.token_ttl, and \
+                 acl.down_policy is deny; see `quorate acl replication status`",
+                self.primary().unwrap_or_default()
+            )));
+        }
+        self.stored_rights(caller)
+    }
+
+    /// Like [`Self::authorizer`], however old a copy of the token is.
+    pub(in crate::agent::route) fn stored_rights(
+        &self,
+        caller: &ApiCaller,
+    ) -> Result<Arc<Authorizer>, NodeError> {
         if self.is_in_doubt() {
             return Err(NodeError::NoLeader);
         }
@@ -285,14 +346,15 @@ impl Guard {
         if self.config.enabled {
             self.catch_up(request).await?;
         }
-        let authorizer = self.authorizer(caller).map_err(|error| {
-            // The leader may know a token that has not reached this server yet.
-            if self.follows() {
-                Response::NotLeader
-            } else {
-                failed(error)
+        let authorizer = match self.authorizer(caller) {
+            Ok(authorizer) => authorizer,
+            // The token may have been created a moment ago. Only a leader that has caught up knows.
+            Err(_) if self.expects_leader() => {
+                Box::pin(barrier(&self.raft, Freshness::Lease)).await?;
+                self.authorizer(caller).map_err(failed)?
             }
-        })?;
+            Err(error) => return Err(failed(error)),
+        };
         self.check(caller, request, &authorizer)?;
         Ok(authorizer)
     }
@@ -339,6 +401,11 @@ impl Guard {
         contact.state != ServerState::Leader && contact.leader.is_some()
     }
 
+    /// Whether there is a leader, or there was one so recently that an election may still be running.
+    pub(crate) fn expects_leader(&self) -> bool {
+        self.follows() || self.raft.lost_quorum().now_or_never().is_none()
+    }
+
     /// Makes sure that the ACLs are as fresh as the data that the request asks for.
     async fn catch_up(&self, request: &Request) -> Result<(), Rejection> {
         let is_stale = match request {
@@ -348,6 +415,8 @@ impl Guard {
             Request::SaveSnapshot(consistency) => *consistency == Consistency::Stale,
             // Clients cache the result, so prefer the leader's. Without one, the last state serves.
             Request::Resolve(_) => !self.follows(),
+            // Each server answers for itself.
+            Request::Enrolment(Operation::Stage) => true,
             _ => false,
         };
         if !is_stale {

@@ -11,24 +11,16 @@ use crate::acl::{ApiCaller, Kind, Level, Resource, Secret};
 use crate::agent::protocol::Response;
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::api::{NodeError, ROW_BYTES};
-use crate::host::lock;
 use crate::raft::Freshness;
 use crate::state::State;
 use crate::state::acl::{ListFilter, Lookup, Offer, Pull, Question, Scope};
-use crate::types::{ClusterId, Datacenter};
-use crate::why::Warning;
+use crate::types::ClusterId;
 
 /// How many tokens one pull may name: 4 MB on the wire.
 const NAMED_MAX: usize = 100_000;
 
 /// The pause before a waiting pull looks again. It bounds the work while local tokens come and go.
 const PAUSE: Duration = Duration::from_millis(100);
-
-/// How long a secondary's report of a hold counts. It repeats it every 30 s.
-const REPORT_LIFETIME: Duration = Duration::from_secs(90);
-
-/// How many such reports are kept: as many as there can be other datacenters.
-const REPORTS_MAX: usize = 128;
 
 impl Replica {
     /// Answers a secondary at once.
@@ -55,32 +47,7 @@ impl Replica {
             Question::Inherited(meant, digests) => Ok(Response::AclInherited(
                 *meant == cluster && state.acls().has_inherited(digests),
             )),
-            Question::Held(name, is_held) => {
-                let mut reports = lock(&self.reports);
-                reports.retain(|own, at| own != name && at.elapsed() < REPORT_LIFETIME);
-                if *is_held && reports.len() < REPORTS_MAX && name.parse::<Datacenter>().is_ok() {
-                    reports.insert(name.clone(), Instant::now());
-                }
-                Ok(Response::Changed)
-            }
         }
-    }
-
-    /// The warning about secondaries that do not follow this primary.
-    pub(super) fn held_secondaries(&self) -> Option<Warning> {
-        let mut reports = lock(&self.reports);
-        reports.retain(|_, at| at.elapsed() < REPORT_LIFETIME);
-        let names: Vec<String> = reports.keys().cloned().collect();
-        (!names.is_empty()).then(|| {
-            Warning::new(
-                format!(
-                    "ACL replication is held in {}: new tokens do not work there, and revoked ones \
-                     may go on working",
-                    crate::types::short_list(&names)
-                ),
-                "Run `quorate info -why` at the leader there.",
-            )
-        })
     }
 
     /// Waits until the objects differ from those that the secondary knows.

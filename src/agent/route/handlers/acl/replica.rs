@@ -4,7 +4,7 @@
 //! one. A waiting pull only tells it when a round is due. Requests that need the primary hand it a job,
 //! and share the next round.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use crate::api::{NodeError, ROW_BYTES, Replication, ReplicationStatus, Workers};
 use crate::host::lock;
 use crate::raft::{Freshness, Raft, ServerState};
 use crate::state::acl::{Change, Key, Offer, Plan, Pull, Scope};
-use crate::state::{Command, State};
+use crate::state::{Applied, Command, RestoreStep, State};
 use crate::telemetry::series;
 use crate::types::ClusterId;
 use crate::why::{Warning, WarningCode};
@@ -51,8 +51,8 @@ pub(crate) trait Link: std::fmt::Debug + Send + Sync {
     /// The current `acl.tokens.replication`.
     fn token(&self) -> Option<Secret>;
 
-    /// Whether all servers here and in the primary know `Request::AskPrimary`.
-    fn takes_questions(&self, primary: &str) -> bool;
+    /// Whether all live servers of a datacenter run at least `version`.
+    fn all_run(&self, version: upgrade::Version, datacenter: &str) -> bool;
 
     fn ask(
         &self,
@@ -82,8 +82,6 @@ pub(super) struct Progress {
     pub(super) failing_since: Option<Instant>,
     /// The stored objects that this new cluster has lacked, or had differently, in every round.
     doubted: Option<(ClusterId, BTreeSet<Key>)>,
-    /// Whether the primary was last told that replication is held.
-    has_reported: bool,
 }
 
 /// Replication at one server.
@@ -99,8 +97,6 @@ pub(crate) struct Replica {
     pub(super) progress: Mutex<Progress>,
     /// Keeps a restore from coming between a plan and its log entries.
     turn: tokio::sync::Mutex<()>,
-    /// In a primary, when each secondary has last reported a hold.
-    pub(super) reports: Mutex<BTreeMap<String, Instant>>,
 }
 
 impl Replica {
@@ -121,15 +117,12 @@ impl Replica {
             inbox: Mutex::new(Some(inbox)),
             progress: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
-            reports: Mutex::default(),
         }
     }
 
     /// The primary datacenter, if it is another one and ACLs are switched on.
     pub(crate) fn primary(&self) -> Option<&str> {
-        let config = &self.guard.config;
-        let primary = config.primary.as_deref();
-        primary.filter(|it| config.enabled && *it != self.guard.datacenter)
+        self.guard.primary()
     }
 
     /// The primary, if it decides about global objects. A datacenter that has its own stays
@@ -168,13 +161,20 @@ impl Replica {
         unknown.filter(|_| is_asked).cloned().collect()
     }
 
-    /// If a request has unknown tokens, the future that ends when the copy has those that exist, or
-    /// the primary has not answered.
+    /// If a request has unknown tokens, or one whose copy is too old, the future that ends when the
+    /// copy is up to date for them, or the primary has not answered.
     pub(in crate::agent::route) fn fetch(
         &self,
         caller: &ApiCaller,
         request: &Request,
     ) -> Option<BoxFuture<'_, ()>> {
+        if self.guard.is_too_old(caller)
+            && !is_open(caller, request)
+            && self.leads()
+            && self.hold().is_none()
+        {
+            return Some(Box::pin(self.catch_up()));
+        }
         let secrets = self.unknown(caller, Some(request));
         if secrets.is_empty() {
             return None;
@@ -214,17 +214,28 @@ impl Replica {
     }
 
     /// Writes the last step of a restore.
-    pub(in crate::agent::route) async fn restore(&self, commit: &Command) -> Response {
+    pub(in crate::agent::route) async fn restore(&self, id: u64, takes_acls: bool) -> Response {
         let _turn = self.turn.lock().await;
         let is_enforced = self.guard.enforced(&self.raft.shared_state()).is_some();
-        if self.primary().is_some() && is_enforced && self.writes.all_run(upgrade::V0_5) {
-            let response = self.writes.write(&Change::KeepCopy.into()).await;
-            if !matches!(response, Response::Written(_)) {
-                return response;
+        let is_upgraded = self.writes.all_run(upgrade::V0_5);
+        let step = if is_upgraded {
+            RestoreStep::Finish {
+                takes_acls,
+                is_secondary: is_enforced && self.primary().is_some(),
             }
-        }
+        } else {
+            RestoreStep::Commit
+        };
         lock(&self.progress).doubted = None;
-        self.writes.write(commit).await
+        let response = self.writes.write(&Command::Restore { id, step }).await;
+        if is_enforced && !is_upgraded && matches!(response, Response::Written(Applied::Done)) {
+            tracing::warn!(
+                target: "agent.acl",
+                "not all servers are known to run 0.5, so the restore has brought back the \
+                 snapshot's ACL objects; repeat the revocations since then"
+            );
+        }
+        response
     }
 
     /// The explanation for a caller, while replication is held.
@@ -241,9 +252,11 @@ impl Replica {
         (call.answer)(link.ask(primary, caller, call.request).await?)
     }
 
-    fn takes_questions(&self) -> bool {
-        let both = self.link.get().zip(self.primary());
-        both.is_some_and(|(link, primary)| link.takes_questions(primary))
+    /// Whether `Request::AskPrimary` is understood there, and by the servers here that may pass it on.
+    fn is_upgraded(&self) -> bool {
+        let mut both = self.primary().into_iter().chain([&*self.guard.datacenter]);
+        let link = self.link.get();
+        link.is_some_and(|link| both.all(|it| link.all_run(upgrade::V0_5, it)))
     }
 
     /// The replication token. With a secret file, its management token is the default.
@@ -286,17 +299,17 @@ impl Replica {
         Response::Replication(Box::new(self.status()))
     }
 
-    /// The warnings about replication. Only the leader has any.
-    pub(crate) fn warnings(&self) -> [(WarningCode, Option<Warning>); 2] {
+    /// In a secondary, the warnings about replication. Only the leader has any.
+    pub(crate) fn warnings(&self) -> Option<[(WarningCode, Option<Warning>); 2]> {
         let (status, since) = (self.status(), lock(&self.progress).failing_since);
-        let primary = status.primary.as_ref().filter(|_| self.leads());
+        let primary = Some(self.primary()?).filter(|_| self.leads());
         let is_failing = since.is_some_and(|it| it.elapsed() >= GRACE);
         let failing = primary.filter(|_| is_failing).map(|primary| {
             Warning::new(
                 format!("ACLs are not fully copied from {primary}: {}", status.last_error),
                 format!(
-                    "Known tokens keep working, but changes in {primary} may not arrive. If this \
-                     datacenter shall manage its own ACLs, remove `primary_datacenter` on its servers."
+                    "Changes in {primary} may not arrive, and `acl.down_policy` decides about its tokens. \
+                     If this datacenter shall manage its own ACLs, remove `primary_datacenter` on its servers."
                 ),
             )
         });
@@ -312,11 +325,10 @@ impl Replica {
                 ),
             )
         });
-        let held = held.or_else(|| self.held_secondaries().filter(|_| self.leads()));
-        [
+        Some([
             (WarningCode::AclReplicationFailing, failing),
             (WarningCode::AclReplicationHeld, held),
-        ]
+        ])
     }
 
     /// Runs the rounds until the agent stops.
@@ -376,12 +388,13 @@ impl Replica {
         };
         let changed = async {
             let is_same = |offer: Offer| watch.known == Some(offer.fingerprint);
-            self.report_hold().await;
+            let mut asked = Instant::now();
             while self.pull(&watch).await.is_ok_and(is_same) {
                 if self.hold().is_none() {
                     lock(&self.progress).status.last_success_ms = Some(self.guard.now_ms());
+                    self.guard.confirm_copy(asked);
                 }
-                self.report_hold().await;
+                asked = Instant::now();
             }
         };
         tokio::select! {
@@ -397,7 +410,7 @@ impl Replica {
 
     /// Gets the primary's objects. Only what differs from the copy travels, if the primary can.
     async fn objects(&self, pull: &Pull) -> Result<Offer, NodeError> {
-        if !self.takes_questions() {
+        if !self.is_upgraded() {
             return self.pull(pull).await;
         }
         let (state, own) = (self.raft.shared_state(), pull.clone());
@@ -410,19 +423,6 @@ impl Replica {
             if let Some(offer) = draft.add(piece).map_err(NodeError::Failed)? {
                 return Ok(offer);
             }
-        }
-    }
-
-    /// Lets the primary warn while its changes do not arrive here.
-    async fn report_hold(&self) {
-        let is_held = self.hold().is_some();
-        let has_reported = lock(&self.progress).has_reported;
-        if (is_held || has_reported) && self.takes_questions() {
-            // The primary may take the report although this is cancelled.
-            lock(&self.progress).has_reported = true;
-            let call = call::report_hold(self.guard.datacenter.clone(), is_held);
-            let is_told = self.ask(ApiCaller::default(), call).await.is_ok();
-            lock(&self.progress).has_reported = is_held || !is_told;
         }
     }
 
@@ -461,7 +461,8 @@ impl Replica {
         let mut pull = Pull {
             scope,
             token,
-            wait: WAIT,
+            // The copy is then confirmed well before it is too old.
+            wait: self.guard.copy_ttl().map_or(WAIT, |it| WAIT.min(it / 3)),
             ..Pull::default()
         };
         let copied = self.copy(&mut pull, secrets, accepted).await;
@@ -516,6 +517,7 @@ impl Replica {
         accepted: Option<ClusterId>,
     ) -> Result<Scope, NodeError> {
         loop {
+            let asked = Instant::now();
             let offer = self.whole_offer(pull, secrets, accepted.is_some()).await?;
             let (cluster, scope, index) = (offer.cluster, offer.scope, offer.index);
             let known = Some(offer.fingerprint);
@@ -523,6 +525,7 @@ impl Replica {
             let plan = self.plan(offer, true).await?;
             if !plan.needs_consent() || accepted == Some(cluster) {
                 self.follow(cluster, index, plan).await?;
+                self.guard.confirm_copy(asked);
             } else if !self.hold_back(cluster, plan).await? {
                 // The cluster is the source now, and may be asked for more.
                 continue;
@@ -576,7 +579,7 @@ impl Replica {
         let parts: Vec<Vec<u64>> = parts.chain([Vec::new()]).collect();
         for part in parts {
             let call = call::has_inherited(cluster, part);
-            if !self.takes_questions() || !self.ask(ApiCaller::default(), call).await? {
+            if !self.is_upgraded() || !self.ask(ApiCaller::default(), call).await? {
                 return Ok(false);
             }
         }

@@ -1,0 +1,113 @@
+//! How far a rotation of the secret file has come in one datacenter, and which nodes are running.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use super::Issuer;
+use super::issuer::JOINING_MS;
+use crate::state::enrolment::Record;
+use crate::state::{SERF_HEALTH, State};
+use crate::tls::Stage;
+use crate::types::{Health, MemberStatus};
+
+/// The body of `/v1/secure-join/status`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Status {
+    pub(crate) datacenter: String,
+    pub(crate) servers: Vec<ServerStatus>,
+    /// The running nodes that trust other CAs than the leader.
+    pub(crate) lagging: Vec<String>,
+    /// The enrolled nodes that do not run.
+    pub(crate) absent: Vec<String>,
+    /// The live clients that have no record, or a revoked one. `keyring` gives them new keys too.
+    pub(crate) unenrolled: Vec<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct ServerStatus {
+    pub(crate) name: String,
+    pub(crate) address: SocketAddr,
+    /// Empty if the server has no secret file, or has not answered.
+    #[serde(flatten)]
+    pub(crate) stage: Stage,
+    /// Why it has not answered.
+    pub(crate) error: Option<String>,
+}
+
+impl Status {
+    /// Whether the servers that have answered have nothing to do with a file at this stage.
+    pub(crate) fn has_other_file(&self, file: &Stage) -> bool {
+        let mut cas = self.servers.iter().flat_map(|it| &it.stage.cas);
+        self.servers.iter().any(|it| it.error.is_none()) && !cas.any(|it| file.cas.contains(it))
+    }
+
+    /// Why no server may start with a file at the stage `next`, one line for each obstacle.
+    pub(crate) fn obstacles(&self, next: &Stage) -> Vec<String> {
+        let obstacle = |it: &ServerStatus| {
+            let why = match &it.error {
+                Some(error) => format!("does not answer: {error}"),
+                None if it.stage.works_with(next) => return None,
+                None => "runs with an earlier step, or with another file".to_owned(),
+            };
+            Some(format!("{} in {} {why}", it.name, self.datacenter))
+        };
+        self.servers.iter().filter_map(obstacle).collect()
+    }
+}
+
+impl Issuer {
+    /// The status, without what only each server itself can tell.
+    pub(super) fn status(&self) -> Status {
+        let (state, roster) = (self.raft.shared_state(), self.gossip.roster());
+        let peers = self.raft.status().peers.into_iter();
+        let mut servers: BTreeMap<_, _> =
+            peers.map(|it| (it.peer.name, it.peer.rpc_addr)).collect();
+        let mut status = Status {
+            datacenter: self.gossip.own().datacenter.to_string(),
+            ..Status::default()
+        };
+        for member in roster.iter().filter(|it| it.status == MemberStatus::Alive) {
+            let name = member.says.name.to_string();
+            let record = state.enrolment().record(&name);
+            if let Some(role) = member.says.server() {
+                servers.insert(name, role.rpc_addr);
+            } else if record.is_none_or(|it| it.is_revoked) {
+                status.unenrolled.push(name);
+            }
+        }
+        status.unenrolled.sort();
+        let own = self.server_cas();
+        for record in state.enrolment().records().filter(|it| !it.is_revoked) {
+            let name = record.name.to_string();
+            if !self.is_running(&state, record) {
+                status.absent.push(name);
+            } else if self.has_other_cas(&name, &own) {
+                status.lagging.push(name);
+            }
+        }
+        let server = |(name, address)| ServerStatus {
+            name,
+            address,
+            stage: Stage::default(),
+            error: None,
+        };
+        status.servers = servers.into_iter().map(server).collect();
+        status
+    }
+
+    /// Gossip does not know a node that has just enrolled, nor all nodes just after this server's
+    /// start. The record and the catalog decide then.
+    pub(super) fn is_running(&self, state: &State, record: &Record) -> bool {
+        let name = record.name.as_str();
+        let named = self.gossip.named(name);
+        if named.is_empty() {
+            return self.clock.now_ms().abs_diff(record.renewed_ms) < JOINING_MS
+                || state.health(name, SERF_HEALTH) == Some(Health::Passing);
+        }
+        named.iter().any(|it| it.status == MemberStatus::Alive)
+    }
+}

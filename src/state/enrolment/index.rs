@@ -1,0 +1,117 @@
+//! Finds records by other things than their names, so that no enrolment has to visit them all.
+
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
+use imbl::OrdSet;
+
+use super::{Enrolment, Record};
+use crate::state::key::Key;
+
+/// How a record ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Class {
+    /// It expires soon, because its node can enrol again with a new proof.
+    ByProof,
+    /// It expires late, because it is all that lets its node back in.
+    ByKey,
+    /// Only an operator deletes it.
+    Revoked,
+}
+
+/// Leads to names in lower case. It is not stored, and no result depends on the value of a hash.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Index {
+    /// By the hashes of the key, the instance and the accessor.
+    by_hash: OrdSet<(u64, Key)>,
+    by_renewal: OrdSet<(Class, u64, Key)>,
+}
+
+fn hash(bytes: &[u8]) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(bytes)
+}
+
+fn hashes(record: &Record) -> impl Iterator<Item = u64> {
+    let instance = Some(&record.instance).filter(|it| !it.is_empty());
+    let texts = instance.into_iter().chain(&record.accessor);
+    let all = texts.map(String::as_bytes).chain([&*record.public_key]);
+    all.map(hash)
+}
+
+fn by_renewal(name: &str, record: &Record) -> (Class, u64, Key) {
+    let class = match record {
+        _ if record.is_revoked => Class::Revoked,
+        _ if record.method.renews_by_key() => Class::ByKey,
+        _ => Class::ByProof,
+    };
+    (class, record.renewed_ms, name.into())
+}
+
+impl Index {
+    fn add(&mut self, name: &str, record: &Record) {
+        let entries = hashes(record).map(|it| (it, Key::from(name)));
+        self.by_hash.extend(entries);
+        self.by_renewal.insert(by_renewal(name, record));
+    }
+}
+
+impl Enrolment {
+    pub(super) fn reindexed(mut self) -> Self {
+        for (name, record) in &self.records {
+            self.index.add(name, record);
+        }
+        self
+    }
+
+    /// Writes a record, in place of any with the same name.
+    pub(super) fn put(&mut self, record: Record) {
+        let name = record.name.as_str().to_lowercase();
+        self.remove(&name);
+        self.index.add(&name, &record);
+        self.records.insert(name, record);
+    }
+
+    pub(super) fn remove(&mut self, name: &str) -> Option<Record> {
+        let (name, record) = self.records.remove_with_key(&name.to_lowercase())?;
+        for hash in hashes(&record) {
+            self.index.by_hash.remove(&(hash, name.as_str().into()));
+        }
+        self.index.by_renewal.remove(&by_renewal(&name, &record));
+        Some(record)
+    }
+
+    /// The records that may have one of these values, sorted by name.
+    fn candidates(&self, values: &[&[u8]]) -> impl Iterator<Item = &Record> + use<'_> {
+        let mut names = BTreeSet::new();
+        for wanted in values.iter().copied().map(hash) {
+            let from = self.index.by_hash.range((wanted, Key::from(""))..);
+            names.extend(from.map_while(|(own, name)| (*own == wanted).then_some(name.as_str())));
+        }
+        names.into_iter().filter_map(|name| self.records.get(name))
+    }
+
+    /// The records that have the key or the instance of this one.
+    pub(crate) fn of_machine<'a>(&'a self, new: &'a Record) -> impl Iterator<Item = &'a Record> {
+        let found = self.candidates(&[&new.public_key, new.instance.as_bytes()]);
+        found.filter(|it| it.is_same_machine(new))
+    }
+
+    /// Whether a record with this key is revoked, under whatever name.
+    pub(crate) fn is_key_revoked(&self, public_key: &[u8]) -> bool {
+        let mut found = self.candidates(&[public_key]);
+        found.any(|it| it.is_revoked && it.public_key == public_key)
+    }
+
+    /// The record whose ACL token has this accessor.
+    pub(crate) fn of_token(&self, accessor: &str) -> Option<&Record> {
+        let mut found = self.candidates(&[accessor.as_bytes()]);
+        found.find(|it| it.accessor.as_deref() == Some(accessor))
+    }
+
+    /// The records of a class, beginning with the one that was renewed longest ago.
+    pub(crate) fn oldest(&self, class: Class) -> impl Iterator<Item = &Record> {
+        let from = self.index.by_renewal.range((class, 0, Key::from(""))..);
+        let names = from.map_while(move |(own, _, name)| (*own == class).then_some(name));
+        names.filter_map(|name| self.records.get(name.as_str()))
+    }
+}

@@ -1,0 +1,70 @@
+//! What a restore does to enrolment (ADR 51). `self` is the backup, and `current` the state that it
+//! is about to replace.
+
+use super::{CAS_MAX, Record};
+use crate::acl::Kind;
+use crate::state::catalog::lower;
+use crate::state::{Changes, State};
+
+impl State {
+    /// Whether both states have the same node CA, which only a restore carries to another cluster.
+    pub(in crate::state) fn shares_ca_with(&self, current: &Self) -> bool {
+        let mut cas = self.enrolment.cas.iter();
+        cas.any(|ca| current.enrolment.cas.contains(ca))
+    }
+
+    /// Takes the current enrolment in place of the backup's. A node that has lost its record since
+    /// leaves the catalog, or else the services of a revoked machine would return to DNS.
+    pub(in crate::state) fn take_enrolment(&mut self, index: u64, current: &Self) {
+        let saved = std::mem::replace(&mut self.enrolment, current.enrolment.clone());
+        (self.given_cas, self.granted) = (current.given_cas.clone(), current.granted.clone());
+        for old in saved.records() {
+            let now = current.enrolment.record(old.name.as_str());
+            if now.is_none_or(|now| now.is_revoked || now.public_key != old.public_key) {
+                self.remove_node(index, &lower(old.name.as_str()), &mut Changes::default());
+            }
+        }
+    }
+
+    /// Adds the current enrolment to the backup's, and lets it win: a restore must not undo a
+    /// revocation, revive a spent token, or lock out a node that enrolled later.
+    ///
+    /// Servers of version 0.4 do the same for a log entry, so the result must not change.
+    pub(in crate::state) fn keep_enrolment(&mut self, index: u64, current: &Self) {
+        self.given_cas.0.extend(current.given_cas.0.clone());
+        self.granted.keep(&current.granted, &current.enrolment);
+        let current = &current.enrolment;
+        let (restored, it) = (self.enrolment.records.clone(), &mut self.enrolment);
+        it.tokens = current.tokens.clone();
+        for record in current.records() {
+            it.put(record.clone());
+        }
+        // The backup's CAs count as replaced, so its nodes have time to renew.
+        it.cas.retain(|ca| !current.cas.contains(ca));
+        it.cas.extend_from_slice(&current.cas);
+        it.cas.drain(..it.cas.len().saturating_sub(CAS_MAX));
+        self.delete_node_tokens(index, restored.values(), &mut Changes::default());
+    }
+
+    /// Follows [`Self::keep_enrolment`]. Gives each current record its current token, and deletes the
+    /// records that the backup has of revoked machines, whose names may have been freed.
+    pub(in crate::state) fn keep_node_tokens(&mut self, index: u64, current: &Self) {
+        for accessor in current.enrolment.records().flat_map(|it| &it.accessor) {
+            match current.acls.get(Kind::Token, accessor) {
+                Some(token) => self.acls.insert(token.clone()),
+                None => self.acls.remove(Kind::Token, accessor),
+            }
+        }
+        let is_revived = |old: &&Record| {
+            current.enrolment.record(old.name.as_str()).is_none()
+                && current.enrolment.of_machine(old).any(|it| it.is_revoked)
+        };
+        let revived = self.enrolment.records().filter(is_revived);
+        let revived: Vec<Record> = revived.cloned().collect();
+        self.enrolment = self.enrolment.without(&revived);
+        self.clean_up_after(index, &revived, &mut Changes::default());
+        for old in &revived {
+            self.remove_node(index, &lower(old.name.as_str()), &mut Changes::default());
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Everything that an operator does to the servers, while clients come and go.
+
+use super::*;
+use crate::support::throughout;
+
+impl Fleet {
+    /// Takes a step of the rotation, and restarts all servers one at a time, the primary's first.
+    async fn rotate(&self, step: &str, servers: &mut Servers) {
+        let words = ["secure-join", "rotate", step, &self.file];
+        // The command refuses while a server has not been heard from since its restart.
+        eventually(&format!("rotate {step} is accepted"), || async {
+            let output = self.try_run(&servers[0][0], &words).await;
+            (output.code == Some(0)).then_some(())
+        })
+        .await;
+        for server in servers.iter_mut().flatten() {
+            server.signal("TERM").await;
+            server.ended().await;
+            server.restart();
+            ready(server).await;
+        }
+    }
+
+    async fn rotate_secret_file(&self, servers: &mut Servers) {
+        self.rotate("add", servers).await;
+        self.rotate("switch", servers).await;
+        self.take_management_token().await;
+        for (dc, servers) in servers.iter().enumerate() {
+            self.create_join_token(dc, &servers[0]).await;
+        }
+        self.rotate("finish", servers).await;
+    }
+
+    async fn rotate_gossip_key(&self, server: &Agent, old: &str) {
+        let new = self.show("gossip-key").await;
+        for (flag, key) in [("-install", &*new), ("-use", &new), ("-remove", old)] {
+            self.run(server, &["keyring", flag, key]).await;
+        }
+    }
+
+    /// Kills one server after the other, and starts an empty one at another address for each.
+    async fn replace_servers(&self, dc: usize, servers: &mut Vec<Agent>) {
+        for n in 4..=6 {
+            servers.remove(0).kill().await;
+            self.templates[dc].lock().unwrap().servers =
+                (n - 2..=n).map(|n| number(dc, n)).collect();
+            servers.push(self.server(dc, n));
+            self.all_vote(dc, &servers[2]).await;
+        }
+    }
+
+    async fn snapshot(&self, verb: &str, servers: &Servers) {
+        for (dc, servers) in servers.iter().enumerate() {
+            let file = self.world.path(&format!("{dc}.snap"));
+            let words = ["snapshot", verb, file.to_str().unwrap()];
+            self.run(&servers[0], &words).await;
+        }
+    }
+
+    /// Checks that a token of the old file and the old gossip key are of no use in a datacenter.
+    async fn has_retired(&self, server: &Agent, token: &str, key: &str) {
+        let own = format!("/v1/acl/token/self?token={token}");
+        assert_eq!(server.get(&own).await.0, 403);
+        let keys = self.run(server, &["keyring", "-list"]).await;
+        assert!(!keys.contains(key), "{keys}");
+    }
+}
+
+/// How often each steady client has got a certificate from the servers.
+fn certificates(steady: &[Steady; 2]) -> [usize; 2] {
+    let count = |it: &Steady| it.client.log_text().matches("certificate renewed").count();
+    steady.each_ref().map(count)
+}
+
+#[tokio::test]
+#[ignore = "takes about 90 s"]
+async fn rotations_new_servers_and_a_restore_cost_the_clients_nothing() {
+    let (fleet, mut servers, steady) = Fleet::start(None).await;
+    let (old_root, old_key) = (fleet.root(), fleet.show("gossip-key").await);
+    let began = std::time::Instant::now();
+    let overhaul = async {
+        fleet.snapshot("save", &servers).await;
+        fleet.rotate_secret_file(&mut servers).await;
+        println!("the secret file is rotated after {:?}", began.elapsed());
+        for servers in &servers {
+            fleet.rotate_gossip_key(&servers[0], &old_key).await;
+        }
+
+        let before = certificates(&steady);
+        let [first, second] = &mut servers;
+        join(
+            fleet.replace_servers(0, first),
+            fleet.replace_servers(1, second),
+        )
+        .await;
+        println!("the servers are replaced after {:?}", began.elapsed());
+        assert_eq!(certificates(&steady), before);
+        // The restore would bring a lost session back.
+        fleet.have_sessions(&servers, &steady).await;
+
+        fleet.snapshot("restore", &servers).await;
+        for (dc, servers) in servers.iter().enumerate() {
+            fleet.run(&servers[0], &["secure-join", "rotate-ca"]).await;
+            let newcomer = fleet.client(dc, STEADY_CLIENT + 1, "job");
+            fleet.resolves(dc, &newcomer).await;
+            fleet.has_retired(&servers[0], &old_root, &old_key).await;
+        }
+        // After a restore, a leader gives the nodes that are no members 15 s.
+        throughout(Duration::from_secs(17), || {
+            fleet.have_sessions(&servers, &steady)
+        })
+        .await;
+    };
+    fleet.during_churn(&steady, overhaul).await;
+}
