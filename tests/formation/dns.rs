@@ -13,7 +13,7 @@ const PORT: u16 = 8600;
 
 /// Queries the addresses of a name once; `None` without an answer.
 pub(super) async fn ask(at: Ipv4Addr, name: &str) -> Option<Message> {
-    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.ok()?;
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await.ok()?;
     socket.connect((at, PORT)).await.ok()?;
     let mut question = Message::query();
     question.add_query(Query::query(Name::from_ascii(name).unwrap(), RecordType::A));

@@ -16,8 +16,9 @@ use crate::types::{Check, Health, Member, MemberStatus, NodeId, ServerRole, Serv
 /// Name and id of the service that every server has.
 const CONSUL: &str = "consul";
 
-/// Retry delay after a failed write to the catalog.
-const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// Retry delay after a failed write to the catalog. Meanwhile a new member cannot have a session,
+/// and a failed one stays in DNS.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Keeps the catalog in line with the member list while this server leads.
 #[derive(Debug, Default)]
@@ -40,16 +41,16 @@ impl MemberNodes {
             return false;
         }
         let missing = missing(members, &raft.state(), is_gone);
-        for registration in &missing {
-            log_registration(registration);
-        }
         let removals = former_servers(members, &raft.state());
         let registration = (!missing.is_empty()).then_some(Command::Register(missing));
         for command in registration.into_iter().chain(removals) {
-            if let Err(error) = raft.write(command).await {
+            if let Err(error) = raft.write(command.clone()).await {
                 warn!(target: "agent.server", %error, "cannot write members to the catalog, will retry");
                 self.failed_at = Some(Instant::now());
                 return false;
+            }
+            if let Command::Register(written) = &command {
+                written.iter().for_each(log_registration);
             }
         }
         true

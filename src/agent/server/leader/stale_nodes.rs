@@ -17,7 +17,7 @@ const STALE_AFTER: Duration = Duration::from_secs(15);
 
 /// Retry delay after a failed catalog write. It limits log noise on a partitioned leader, where
 /// every write fails until the leader steps down.
-const RETRY_DELAY: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Tracks how long each catalog node has been missing from the member list.
 #[derive(Debug, Default)]

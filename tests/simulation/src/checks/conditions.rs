@@ -13,6 +13,9 @@ pub const HEALING_MS: u64 = 35_000;
 /// How long the effects of a fault may linger once the agent is ready again, in milliseconds. TCP
 /// takes up to 5 s to resend, and a verdict that was reached during the fault must be committed.
 const GRACE_MS: u64 = 10_000;
+/// How long a verdict may stay in force once a leader can commit again, in milliseconds. An entry
+/// that is in the log of the next leader is committed, however old it is.
+const COMMIT_MS: u64 = 1_000;
 /// How long after a fault, and after the agent is ready, its requests are served as usual, in
 /// milliseconds. This too waits for TCP.
 const SETTLING_MS: u64 = 6_000;
@@ -67,6 +70,9 @@ impl Conditions {
         for (at, computer) in &view.computers {
             let machine = self.machines.entry(*at).or_default();
             machine.update(computer, view, self.is_recovering);
+            if self.led_since == now && now < machine.exposed_until {
+                machine.exposed_until = machine.exposed_until.max(now + COMMIT_MS);
+            }
             let since = machine.well_since.max(self.steady_since);
             if machine.ready_since == now && since < now {
                 Check::AgentHeals.that(now < since + HEALING_MS, || {

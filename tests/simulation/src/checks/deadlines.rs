@@ -117,7 +117,8 @@ impl Deadlines {
                 {
                     now
                 }
-                None => 0,
+                // The history has no renewals from before a restore.
+                None => log.era_began,
             };
             let since = renewed.max(first_seen).max(conditions.led_since);
             if now > renewed.max(first_seen) + ttl {

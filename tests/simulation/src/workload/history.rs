@@ -20,6 +20,8 @@ pub struct History(Arc<Mutex<Log>>);
 pub struct Log {
     /// Counts the times at which the operator has put the state back. Each era has its own keys.
     pub era: u32,
+    /// When this era began.
+    pub era_began: u64,
     /// Whether the programs begin no further rounds.
     pub is_stopped: bool,
     /// The writes and reads of keys.
@@ -92,6 +94,7 @@ impl History {
         old.ended_tokens.retain(|(_, ended)| *ended < to);
         *log = Log {
             era: old.era + 1,
+            era_began: crate::story::now(),
             is_stopped: true,
             healthy: old.healthy,
             registered: old.registered,
