@@ -293,10 +293,12 @@ impl Router {
             Ok(server) => server,
             Err(error) => return Attempt::Fatal(error),
         };
-        // Stop waiting for a read if the server stops answering probes. Reads are safe to retry.
+        // Stop waiting for a read if the server is no longer alive in gossip or stops answering
+        // probes. Reads are safe to retry.
         let is_read = !request.is_change();
         let tried = tokio::select! {
             tried = self.send(&server.addr, caller, request, false, deadline) => tried,
+            () = self.gone(server.addr), if is_read => Attempt::Retry(NodeError::NoLeader),
             () = self.silent(server), if is_read => Attempt::Retry(NodeError::NoLeader),
         };
         let is_good_server = match &tried {
@@ -330,26 +332,33 @@ impl Router {
         })
     }
 
-    /// The task that ends the requests to a server at the moment when gossip fails it.
+    /// Returns once gossip no longer sees the server alive.
+    async fn gone(&self, server: SocketAddr) {
+        let mut members = self.gossip.watch_servers();
+        while self.servers().contains(&server) {
+            if members.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// The task that ends all requests to a server at the moment when gossip fails it.
     ///
-    /// A server that leaves finishes its requests itself. One that stays failed may still be used,
+    /// A server that leaves finishes its writes itself. One that stays failed may still be used,
     /// because raft can know a leader that gossip does not reach.
     pub(crate) fn close_failed(&self) -> impl Future<Output = ()> + use<> {
-        let pools = [self.pool.clone(), self.bulk.clone()];
+        let (pool, bulk) = (self.pool.clone(), self.bulk.clone());
         let mut members = self.gossip.watch_servers();
         let mut before = Arc::clone(&members.borrow_and_update());
         async move {
             while members.changed().await.is_ok() {
                 let now = Arc::clone(&members.borrow_and_update());
-                for (member, role) in alive_servers(&before) {
-                    let mut same = now
-                        .iter()
-                        .filter(|it| it.says.node_id == member.says.node_id);
-                    if same.any(|it| it.status == MemberStatus::Failed) {
-                        for pool in &pools {
-                            pool.close(role.rpc_addr);
-                        }
-                    }
+                let failed = now.iter().filter(|it| it.status == MemberStatus::Failed);
+                let failed: Vec<_> = failed.map(|it| it.says.node_id).collect();
+                let ended = alive_servers(&before).filter(|it| failed.contains(&it.0.says.node_id));
+                for (_, role) in ended {
+                    pool.close(role.rpc_addr);
+                    bulk.close(role.rpc_addr);
                 }
                 before = now;
             }

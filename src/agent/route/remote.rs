@@ -66,7 +66,7 @@ impl Router {
             Some((wan, clusters, Ok(to), name)) => (wan, clusters, to, name),
             Some((wan, _, Err(cause), name)) => {
                 if let Some(via) = wan.detour(&name).filter(|_| !caller.is_detour) {
-                    return Box::pin(self.send(&via, caller, request, true, deadline)).await;
+                    return Box::pin(self.attempt_detour(via, caller, request, deadline)).await;
                 }
                 series::CROSS_DC_FAILED.count();
                 let text = format!("Remote DC has no server currently reachable: {cause}");
@@ -106,6 +106,20 @@ impl Router {
             }
         };
         conclude(wan, name, to, request, answer)
+    }
+
+    /// Passes a request to a server of this cluster that still reaches the caller's datacenter.
+    async fn attempt_detour(
+        &self,
+        via: SocketAddr,
+        caller: &ApiCaller,
+        request: &Request,
+        deadline: Instant,
+    ) -> Attempt {
+        tokio::select! {
+            tried = self.send(&via, caller, request, true, deadline) => tried,
+            () = self.gone(via), if !request.is_change() => Attempt::Retry(NodeError::NoLeader),
+        }
     }
 
     /// Serves a request that needs no leader, but other servers.
