@@ -67,7 +67,7 @@ pub(crate) async fn run(parts: Arc<Parts>) {
             )
         });
         warnings.set(WarningCode::AclNotEnforced, waiting);
-        let replication = parts.router.local().and_then(|it| it.replica().warnings());
+        let replication = parts.router.local().map(|it| it.replica().warnings());
         for (code, warning) in replication.into_iter().flatten() {
             warnings.set(code, warning);
         }

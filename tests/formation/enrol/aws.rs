@@ -139,8 +139,8 @@ async fn session_has_the_name_of_its_node_unless_it_is_given_one() {
     );
     let cluster = Secured::start(World::new(), 1, &rule).await;
     let file = |name, text: &str| cluster.world.write(name, text).display().to_string();
-    let role = "arn:aws-eusc:iam::123456789012:role/pod";
-    let assumes = format!("role_arn = {role}\nsource_profile = user\n");
+    let arn = "arn:aws-eusc:iam::123456789012:role/pod";
+    let assumes = format!("role_arn = {arn}\nsource_profile = user\n");
     let config = format!("[default]\n{assumes}[profile named]\n{assumes}role_session_name = own\n");
     let user = "[user]\naws_access_key_id = user\naws_secret_access_key = s\n";
     let common = [
@@ -156,7 +156,7 @@ async fn session_has_the_name_of_its_node_unless_it_is_given_one() {
         cluster.client(n, &[&cluster.trust(), settings], variables)
     };
     let web = [
-        env("AWS_ROLE_ARN", role),
+        env("AWS_ROLE_ARN", arn),
         env("AWS_WEB_IDENTITY_TOKEN_FILE", &file("jwt", "a.b.c")),
         env("AWS_ROLE_SESSION_NAME", "own"),
     ];

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica};
-use super::reads::{Reads, barrier};
+use super::reads::{Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
 use super::voters;
@@ -186,14 +186,7 @@ impl Local {
     /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
     #[expect(clippy::cognitive_complexity, reason = "one arm for each request")]
     pub(crate) async fn answer(&self, caller: &ApiCaller, request: &Request) -> Response {
-        if let Some(fetching) = self.replica().fetch(caller, request) {
-            fetching.await;
-            // A server that stops no longer asks the primary, so it cannot tell that a token is unknown.
-            if self.stopping.is_cancelled() {
-                return Response::NotLeader;
-            }
-        }
-        let authorizer = match self.guard.admit(caller, request).await {
+        let authorizer = match self.admit(caller, request).await {
             Ok(authorizer) => authorizer,
             Err(response) => return response,
         };
@@ -250,6 +243,22 @@ impl Local {
                 Response::Failed(NodeError::Invalid("unexpected request type".to_owned()))
             }
         }
+    }
+
+    /// Checks the caller's rights. A secondary first fetches the tokens that it lacks.
+    async fn admit(
+        &self,
+        caller: &ApiCaller,
+        request: &Request,
+    ) -> Result<Arc<Authorizer>, Rejection> {
+        if let Some(fetching) = self.replica().fetch(caller, request) {
+            fetching.await;
+            // A server that stops no longer asks the primary, so it cannot tell that a token is unknown.
+            if self.stopping.is_cancelled() {
+                return Err(Response::NotLeader);
+            }
+        }
+        self.guard.admit(caller, request).await
     }
 
     async fn offer_acls(&self, pull: &Pull) -> Response {

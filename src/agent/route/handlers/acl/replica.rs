@@ -300,9 +300,12 @@ impl Replica {
     }
 
     /// In a secondary, the warnings about replication. Only the leader has any.
-    pub(crate) fn warnings(&self) -> Option<[(WarningCode, Option<Warning>); 2]> {
+    pub(crate) fn warnings(&self) -> Vec<(WarningCode, Option<Warning>)> {
+        if self.primary().is_none() {
+            return Vec::new();
+        }
         let (status, since) = (self.status(), lock(&self.progress).failing_since);
-        let primary = Some(self.primary()?).filter(|_| self.leads());
+        let primary = self.primary().filter(|_| self.leads());
         let is_failing = since.is_some_and(|it| it.elapsed() >= GRACE);
         let failing = primary.filter(|_| is_failing).map(|primary| {
             Warning::new(
@@ -325,10 +328,10 @@ impl Replica {
                 ),
             )
         });
-        Some([
+        vec![
             (WarningCode::AclReplicationFailing, failing),
             (WarningCode::AclReplicationHeld, held),
-        ])
+        ]
     }
 
     /// Runs the rounds until the agent stops.
