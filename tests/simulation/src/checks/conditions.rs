@@ -59,7 +59,10 @@ impl Conditions {
         let now = story::now();
         self.update_leader(view);
         let servers: Vec<_> = view.servers().map(|(at, it)| (at, it.started())).collect();
+        // Clients may use the copy of a server, which can end at any time.
+        let is_copy = |it: &Computer| it.is_copy && it.is_server() && it.is_on();
         let is_steady = self.led_since < now
+            && !view.computers.iter().any(|(_, it)| is_copy(it))
             && !self.is_recovering
             && self.servers == servers
             && view.servers().all(|(_, it)| is_well(it, view));
