@@ -99,7 +99,10 @@ pub(super) async fn check(
             all.retain(|it| !it.has_other_file(before));
             obstacles.extend(all.iter().flat_map(|it| it.obstacles(next)));
             if all.is_empty() {
-                obstacles.push("no server runs with this file".to_owned());
+                return Err(Failure::new(
+                    "Error: no server runs with this file. It may be another cluster's, or a copy \
+                     from before a rotation. -force skips this check.",
+                ));
             }
             obstacles
         }
@@ -114,8 +117,8 @@ pub(super) async fn check(
         return Ok(());
     }
     Err(Failure::new(format!(
-        "Error: this step could lock servers out: {}. Restart all servers with the file as it is, \
-         and see `quorate secure-join status`. -force skips this check.",
+        "Error: this step could lock servers out: {}. All servers have to answer, and to run with \
+         the file as it is now; `quorate secure-join status` shows them. -force skips this check.",
         obstacles.join("; ")
     )))
 }

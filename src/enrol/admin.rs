@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use data_encoding::HEXLOWER;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::duties::lacks_ca;
@@ -14,17 +15,19 @@ use super::{Issuer, Server};
 use crate::acl::NodeRights;
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
-use crate::raft::Freshness;
+use crate::raft::{self, Freshness};
 use crate::state::Applied;
 use crate::state::enrolment::{Change, Digest, JoinToken, Method, NodeCa, Record, Replacement};
 use crate::telemetry::rfc3339;
 use crate::tls::sha256;
-use crate::types::JoinTokenText;
+use crate::types::{JoinTokenText, MemberStatus, short_list};
 
 /// The longest life of a join token, as in kubeadm by default.
 const TOKEN_TTL_MAX: Duration = Duration::from_hours(24);
 /// How many records one request forgets. They are written together, and within its timeout.
 const FORGOTTEN_MAX: usize = 64;
+/// How long a revocation waits for the servers that its quorum did not need.
+const SPREAD_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Issuer {
     /// Returns the result as JSON.
@@ -50,10 +53,7 @@ impl Issuer {
             Operation::RotateCa => return done(self.add_ca(server, false).await?),
             Operation::Nodes => return Ok(self.nodes()),
             Operation::Status => return Ok(json!(self.status())),
-            Operation::Stage => {
-                let stage = self.tls.secret().map(|it| it.stage());
-                return Ok(json!(stage.unwrap_or_default()));
-            }
+            Operation::Stage => return Ok(json!(self.stage())),
             Operation::ForgetGone => return self.forget_gone(server).await,
             Operation::GettingKeys(names) => return Ok(self.getting_keys(names)),
             Operation::HasOtherCas(name, cas) => {
@@ -84,18 +84,7 @@ impl Issuer {
                 is_prefix,
                 ..
             } => {
-                if ttl.is_zero() || *ttl > TOKEN_TTL_MAX || *uses == 0 || name.len() > 128 {
-                    return Err(invalid(
-                        "a join token needs a TTL of at most 24h, at least one use, and a name of \
-                         at most 128 bytes",
-                    ));
-                }
-                let token = JoinToken {
-                    expires_ms: now_ms + u64::try_from(ttl.as_millis()).unwrap_or_default(),
-                    uses: *uses,
-                    name: name.to_lowercase(),
-                    is_prefix: *is_prefix,
-                };
+                let token = join_token(now_ms, *ttl, *uses, name, *is_prefix)?;
                 return self.create_token(server, token, operation.rights()).await;
             }
         };
@@ -104,7 +93,29 @@ impl Issuer {
 
     async fn revoke(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
         let revoked = done(self.change(server, Change::Revoke(name.to_owned())).await?)?;
-        self.deregister_revoked(server).await.map(|()| revoked)
+        self.deregister_revoked(server).await?;
+        let last = self.raft.status().last_log.map(|(index, _term)| index);
+        let mut status = self.raft.watch_status();
+        let spread = status.wait_for(|it| self.servers_behind(it, last).is_empty());
+        drop(timeout(SPREAD_TIMEOUT, spread).await);
+        let behind = self.servers_behind(&self.raft.status(), last);
+        if behind.is_empty() {
+            return Ok(revoked);
+        }
+        Err(NodeError::Failed(format!(
+            "{name} is revoked, but can go on reading through servers that have not confirmed that: \
+             {}. Restore their link to the leader, or stop them; then repeat the command",
+            short_list(&behind)
+        )))
+    }
+
+    /// The other servers that are alive in gossip, and lack the log entry with this index.
+    fn servers_behind(&self, status: &raft::Status, index: Option<u64>) -> Vec<String> {
+        let roster = self.gossip.roster();
+        let is_alive = |id| roster.get(id).map(|it| it.status) == Some(MemberStatus::Alive);
+        let others = status.peers.iter().filter(|it| it.id != status.id);
+        let behind = others.filter(|it| it.matched < index && is_alive(it.peer.node_id));
+        behind.map(|it| it.peer.name.clone()).collect()
     }
 
     /// Returns the name that the revoked record has from now on.
@@ -231,6 +242,27 @@ fn done(applied: Applied) -> Result<Value, NodeError> {
 
 fn id_of(digest: &Digest) -> String {
     HEXLOWER.encode(digest.get(..8).unwrap_or_default())
+}
+
+fn join_token(
+    now_ms: u64,
+    ttl: Duration,
+    uses: u32,
+    name: &str,
+    is_prefix: bool,
+) -> Result<JoinToken, NodeError> {
+    if ttl.is_zero() || ttl > TOKEN_TTL_MAX || uses == 0 || name.len() > 128 {
+        return Err(invalid(
+            "a join token needs a TTL of at most 24h, at least one use, and a name of at most 128 \
+             bytes",
+        ));
+    }
+    Ok(JoinToken {
+        expires_ms: now_ms + u64::try_from(ttl.as_millis()).unwrap_or_default(),
+        uses,
+        name: name.to_lowercase(),
+        is_prefix,
+    })
 }
 
 fn show_token(digest: &Digest, token: &JoinToken, rights: Option<&NodeRights>) -> Value {

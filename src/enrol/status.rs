@@ -60,6 +60,11 @@ impl Status {
 }
 
 impl Issuer {
+    /// Where this server's secret file stands.
+    pub(super) fn stage(&self) -> Stage {
+        self.tls.secret().map(|it| it.stage()).unwrap_or_default()
+    }
+
     /// The status, without what only each server itself can tell.
     pub(super) fn status(&self) -> Status {
         let (state, roster) = (self.raft.shared_state(), self.gossip.roster());
@@ -99,15 +104,13 @@ impl Issuer {
         status
     }
 
-    /// Gossip does not know a node that has just enrolled, nor all nodes just after this server's
-    /// start. The record and the catalog decide then.
+    /// This server's member list may be wrong, or may lack a node that has just enrolled. So the
+    /// catalog, which has only checked verdicts, and the record count too.
     pub(super) fn is_running(&self, state: &State, record: &Record) -> bool {
         let name = record.name.as_str();
         let named = self.gossip.named(name);
-        if named.is_empty() {
-            return self.clock.now_ms().abs_diff(record.renewed_ms) < JOINING_MS
-                || state.health(name, SERF_HEALTH) == Some(Health::Passing);
-        }
         named.iter().any(|it| it.status == MemberStatus::Alive)
+            || state.health(name, SERF_HEALTH) == Some(Health::Passing)
+            || named.is_empty() && self.clock.now_ms().abs_diff(record.renewed_ms) < JOINING_MS
     }
 }

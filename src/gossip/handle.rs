@@ -327,6 +327,14 @@ impl Gossip {
         }
     }
 
+    /// Whether a member of the list answers a ping over TCP now.
+    pub(crate) async fn answers(&self, node_id: NodeId) -> bool {
+        let Some(member) = self.entry(node_id).map(|it| it.identity()) else {
+            return false;
+        };
+        Check::of(&member, &ping(&self.driver, member.addr, node_id).await) == Check::Answered
+    }
+
     /// Whether the member is in the list, even if it is hidden because it was pruned or replaced.
     pub(crate) fn knows(&self, node_id: NodeId) -> bool {
         self.entry(node_id).is_some()

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
@@ -27,8 +28,11 @@ use crate::http::{
 };
 use crate::services::Services;
 use crate::state::{Applied, Command, SessionEntry};
-use crate::types::{Announcement, Coordinate, Member, SessionId};
+use crate::types::{Announcement, Coordinate, Member, SessionId, short_list};
 use crate::why::{Details, Report, ServerWord};
+
+/// How long a server that gossip has failed gets to show that it runs. It allows one lost packet.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running agent as the backend of HTTP and DNS. Its requests to servers name one caller.
 #[derive(Debug, Clone)]
@@ -73,6 +77,30 @@ impl AgentNode {
             .ok()
             .and_then(|it| serde_json::from_str(it.expose()).ok());
         names.unwrap_or_default()
+    }
+
+    /// Fails unless gossip reaches a majority of the voters, and each one that runs. Servers take the
+    /// leader's gossip keys, so a voter that misses a change and then leads would undo it.
+    async fn reaches_servers(&self) -> Result<(), String> {
+        let (voters, alive) = (self.ask(call::peers()).await, self.parts.router.servers());
+        let mut missing = voters.map_err(|error| format!("cannot list the servers: {error}"))?;
+        let all = missing.len();
+        missing.retain(|it| !alive.contains(it));
+        if !missing.is_empty() && missing.len() * 2 >= all {
+            return Err(format!(
+                "gossip does not reach the servers at {}, so the others are no majority",
+                short_list(&missing)
+            ));
+        }
+        for server in missing {
+            let asked = call::leader().send(self.parts.router.pool(), server, SERVER_TIMEOUT);
+            if asked.await.is_ok() {
+                return Err(format!(
+                    "the server at {server} runs, but gossip does not reach it; repair that, or stop it"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Asks the servers again with the caller's token. They tell a client's probe only their code.
@@ -151,7 +179,20 @@ impl Source for AgentNode {
         change: Option<KeyChange>,
     ) -> BoxFuture<'a, KeyringReport> {
         let fetching = move |failed| self.for_caller(caller.clone()).fetching_keys(failed);
-        self.parts.gossip.keyring_skipping(change, fetching).boxed()
+        async move {
+            let parts = &self.parts;
+            let has_issued_keys = parts.config.secret.content.is_some() || parts.joiner.is_some();
+            if change.is_some()
+                && has_issued_keys
+                && let Err(why) = self.reaches_servers().await
+            {
+                let (member, keys) = (Arc::new(parts.gossip.own()), Err(why));
+                let (members, skipped) = (vec![MemberKeys { member, keys }], Vec::new());
+                return KeyringReport { members, skipped };
+            }
+            parts.gossip.keyring_skipping(change, fetching).await
+        }
+        .boxed()
     }
 
     fn is_local(&self, consistency: Consistency) -> bool {

@@ -93,12 +93,13 @@ async fn restore(context: Context, request: ApiRequest) -> HandlerResult {
         // Decode the whole archive first, so that a corrupt snapshot never reaches the raft log.
         let verified = blocking(move || verify(file, current)).await;
         let verified = verified.map_err(|error| unreadable(&error))?;
+        let keeps_acls = last == RestoreStep::Commit;
         replicate(&context, verified.export, verified.len, last).await?;
         info!(target: "agent", index = verified.index, "restored snapshot");
         let mut report = verified.report;
         // This fails if the restore has replaced the caller's token, and so all ACL objects.
         let now = current_acls(&context).await.unwrap_or_default();
-        if let Some(note) = unrestored_note(verified.acls, &now) {
+        if let Some(note) = unrestored_note(verified.acls, &now).filter(|_| keeps_acls) {
             report.get_or_insert_default().push_str(&note);
         }
         Ok(report.map_or_else(Reply::empty, Reply::text))

@@ -8,6 +8,7 @@ mod hosts;
 mod leaderless;
 mod mistakes;
 mod removed;
+mod secret;
 mod sessions;
 mod staleness;
 mod watch;

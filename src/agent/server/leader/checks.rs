@@ -12,13 +12,17 @@ use tokio::sync::{OnceCell, Semaphore};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep};
 
+use super::answering_voters;
 use crate::gossip::Gossip;
 use crate::raft::{Freshness, Raft};
-use crate::types::NodeId;
+use crate::types::{MemberStatus, NodeId};
 
 /// How many pings must fail. One outage of the leader itself can spoil only one of them, because
 /// a quorum must answer before each.
 const PINGS: usize = 2;
+
+/// How many live clients are asked for a sign that this server's gossip works, if no server gives it.
+const WITNESSES_MAX: usize = 2;
 
 /// Maximum number of concurrent checks. 500 vanished nodes then take 4 s, and the connections fit
 /// into the third of 1,024 descriptors that neither the API nor the server port may use.
@@ -121,7 +125,7 @@ impl Checks {
     }
 }
 
-/// Whether `node` fails all pings while this server is in touch with a quorum.
+/// Whether `node` fails all pings while this server is in touch with a quorum, and its pings work.
 ///
 /// The other servers may know the node at a new address, or know a node that this server has never
 /// heard of. Their lists are merged during the first ping, so the second one profits from them.
@@ -143,7 +147,28 @@ async fn fails_pings(
             return false;
         }
     }
-    true
+    pings_work(raft, gossip).await
+}
+
+/// Returns `false` if nobody answers a ping, although other voters answer over raft. Then the fault
+/// is at this server's gossip port.
+async fn pings_work(raft: &Raft, gossip: &Gossip) -> bool {
+    let mut voters = answering_voters(&raft.status(), &gossip.servers());
+    if voters.is_empty() {
+        return true;
+    }
+    voters.sort_by_key(|it| it.status != MemberStatus::Alive);
+    let mut witnesses: Vec<NodeId> = voters.iter().map(|it| it.says.node_id).collect();
+    let roster = gossip.roster();
+    let clients = roster.iter().filter(|it| it.says.server().is_none());
+    let clients = clients.filter(|it| it.status == MemberStatus::Alive);
+    witnesses.extend(clients.take(WITNESSES_MAX).map(|it| it.says.node_id));
+    for witness in witnesses {
+        if gossip.answers(witness).await {
+            return true;
+        }
+    }
+    false
 }
 
 #[cfg(test)]

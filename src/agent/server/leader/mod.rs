@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use crate::agent::common::members::{alive_servers, holder};
@@ -44,6 +44,10 @@ const LEARNER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A peer that responded to raft within this time (about ten heartbeats) counts as alive,
 /// regardless of its gossip status.
 const ANSWERING: Duration = Duration::from_secs(2);
+
+/// For how long a leader stays whose gossip fails most voters. If gossip fails between all servers,
+/// the leadership moves at this interval.
+const WITHOUT_GOSSIP_MAX: Duration = Duration::from_secs(10);
 
 /// Carries out a leader's duties while this server leads.
 #[derive(Debug)]
@@ -77,9 +81,10 @@ impl Reconciler {
         let mut checks = Checks::new(self.raft.clone(), self.gossip.clone());
         let mut members = self.gossip.watch_roster();
         let mut view = self.raft_view.clone();
-        let mut is_start = true;
+        let (mut is_start, mut had_gossip) = (true, Instant::now());
         loop {
             members.borrow_and_update();
+            self.yield_without_gossip(&mut had_gossip).await;
             checks.collect();
             let cluster = cluster().filter(|_| self.raft.status().is_leader());
             if cluster.is_some() && self.acls.maintain(is_start).await {
@@ -106,6 +111,22 @@ impl Reconciler {
                 changed = members.changed() => if changed.is_err() { return },
                 _ = until(&mut view, |view| !view.is_leader) => return,
             }
+        }
+    }
+
+    /// Hands leadership over if gossip has long failed most voters, although they answer over raft.
+    /// Such a leader notices neither new members nor failed ones.
+    async fn yield_without_gossip(&self, had_gossip: &mut Instant) {
+        let status = self.raft.status();
+        let mut failed = answering_voters(&status, &self.gossip.servers());
+        failed.retain(|it| it.status == MemberStatus::Failed);
+        if failed.len() * 2 <= status.voters().count() {
+            *had_gossip = Instant::now();
+        } else if had_gossip.elapsed() >= WITHOUT_GOSSIP_MAX {
+            *had_gossip = Instant::now();
+            warn!(target: "agent.server",
+                "handing leadership over: the other servers answer over raft, but not at their gossip ports");
+            let _tried_again_later = self.raft.transfer_leader(None).await;
         }
     }
 
@@ -350,6 +371,21 @@ fn as_peer(server: &Server) -> Peer {
         name: server.name.to_string(),
         rpc_addr: server.addr,
     }
+}
+
+/// The member list's entries of the other voters that answer over raft.
+fn answering_voters(status: &Status, servers: &[Member]) -> Vec<Member> {
+    let answers = |member: &&Member| {
+        let role = member.says.server();
+        let peer = role.and_then(|it| status.peer(it.raft_id));
+        peer.is_some_and(|it| {
+            it.is_voter
+                && it.id != status.id
+                && it.peer.node_id == member.says.node_id
+                && it.last_answer.is_some_and(|ago| ago <= ANSWERING)
+        })
+    };
+    servers.iter().filter(answers).cloned().collect()
 }
 
 /// The raft configuration in the form that autopilot uses.

@@ -1,0 +1,146 @@
+//! One server of a cluster with a secret file loses one of its ports. No other node may pay for that,
+//! and no command may report a success that this server would undo.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::support::{
+    Agent, Net, Output, SOON, World, eventually, quorate, quorate_with, ready, throughout,
+};
+
+const SERVERS: [u8; 3] = [1, 2, 3];
+const ALL: [u8; 4] = [1, 2, 3, 4];
+const KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
+
+/// Three servers, and the enrolled client `n4`.
+struct Secured {
+    agents: Vec<Agent>,
+    root: String,
+    world: World,
+}
+
+impl Secured {
+    async fn form(net: &Net) -> Self {
+        let world = World::new();
+        let file = world.path("cluster.secret").display().to_string();
+        quorate(&["secure-join", "init", &file], None).await;
+        let shown = quorate(&["secure-join", "show", "management-token", &file], None).await;
+        let start = |world: &World, n, more: &[&str]| {
+            let mut flags = world.flags(n);
+            flags.push(format!("-bind={}", Net::addr(n)));
+            flags.push(format!("-client={}", Net::api(n)));
+            flags.extend(SERVERS.map(|it| format!("-retry-join={}", Net::addr(it))));
+            flags.extend(more.iter().map(ToString::to_string));
+            Agent::start_through(net.through(n), Net::api(n), flags)
+        };
+        let secret = format!("-secret-file={file}");
+        let server = ["-server", "-bootstrap-expect=3", &secret, SOON];
+        let mut it = Self {
+            agents: SERVERS.map(|n| start(&world, n, &server)).into(),
+            root: shown.stdout.trim().to_owned(),
+            world,
+        };
+        for server in &it.agents {
+            ready(server).await;
+        }
+        let created = it.run(1, "secure-join token create").await;
+        let token = format!("-join-token={}", created.stdout.trim());
+        let client = start(&it.world, 4, &[&token]);
+        it.agents.push(client);
+        eventually("the client passes", || async {
+            (it.health(1, 4).await? == "passing").then_some(())
+        })
+        .await;
+        it
+    }
+
+    fn at(&self, n: u8) -> &Agent {
+        &self.agents[usize::from(n) - 1]
+    }
+
+    async fn run(&self, at: u8, line: &str) -> Output {
+        let env = vec![
+            ("QUORATE_HTTP_ADDR".to_owned(), self.at(at).url("")),
+            ("QUORATE_HTTP_TOKEN".to_owned(), self.root.clone()),
+        ];
+        quorate_with(&line.split(' ').collect::<Vec<_>>(), env).await
+    }
+
+    /// The status of a node's `serfHealth`.
+    async fn health(&self, at: u8, of: u8) -> Option<String> {
+        let path = format!("/v1/health/node/n{of}?stale&token={}", self.root);
+        let checks: Value = serde_json::from_str(&self.at(at).try_get(&path).await?.1).ok()?;
+        Some(checks[0]["Status"].as_str()?.to_owned())
+    }
+
+    /// The leader, and a follower.
+    async fn roles(&self) -> (u8, u8) {
+        let leader = self.at(1).led().await;
+        let leads = |n: &u8| leader == format!("{}:8300", Net::addr(*n));
+        let leader = SERVERS.into_iter().find(leads).unwrap();
+        (leader, leader % 3 + 1)
+    }
+
+    /// Waits until a command fails with these words.
+    async fn refuses(&self, at: u8, line: &str, words: &str) {
+        eventually(&format!("`{line}` says {words:?}"), || async {
+            let output = self.run(at, line).await;
+            assert_eq!(output.code, Some(1), "{output:?}");
+            output.stderr.contains(words).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs root and `ip`: just netns"]
+async fn leader_without_gossip_fails_nobody_and_holds_a_key_change_back() {
+    let name = "leader_without_gossip_fails_nobody_and_holds_a_key_change_back";
+    let Some(net) = Net::enter(module_path!(), name, 4) else {
+        return;
+    };
+    let cluster = Secured::form(&net).await;
+    let (leader, follower) = cluster.roles().await;
+    for protocol in ["tcp", "udp"] {
+        net.drop_port(&ALL, &[leader], protocol, 8301);
+        net.drop_port(&[leader], &ALL, protocol, 8301);
+    }
+    let is_running = || async {
+        assert_eq!(cluster.health(follower, 4).await.unwrap(), "passing");
+        let status = cluster.run(follower, "secure-join status").await;
+        assert!(!status.stdout.contains("n4"), "{status:?}");
+    };
+    eventually("the next leader finds the former one failed", || async {
+        is_running().await;
+        (cluster.health(follower, leader).await? == "critical").then_some(())
+    })
+    .await;
+    throughout(Duration::from_secs(1), is_running).await;
+
+    let install = format!("keyring -install {KEY}");
+    let words = "runs, but gossip does not reach it";
+    cluster.refuses(follower, &install, words).await;
+    cluster.refuses(leader, &install, "no majority").await;
+}
+
+#[tokio::test]
+#[ignore = "needs root and `ip`: just netns"]
+async fn revocation_fails_until_every_live_server_has_it() {
+    let name = "revocation_fails_until_every_live_server_has_it";
+    let Some(net) = Net::enter(module_path!(), name, 4) else {
+        return;
+    };
+    let cluster = Secured::form(&net).await;
+    let (leader, follower) = cluster.roles().await;
+    net.drop_port(&SERVERS, &[follower], "tcp", 8300);
+    let (revoke, words) = ("secure-join revoke n4", format!("that: n{follower}."));
+    cluster.refuses(leader, revoke, &words).await;
+    for n in SERVERS {
+        net.reset(n);
+    }
+    eventually("the revocation succeeds", || async {
+        (cluster.run(leader, revoke).await.code == Some(0)).then_some(())
+    })
+    .await;
+}
