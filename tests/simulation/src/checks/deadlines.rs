@@ -117,8 +117,9 @@ impl Deadlines {
                 {
                     now
                 }
-                // The history has no renewals from before a restore.
-                None => log.era_began,
+                // The history has no renewals from before a restore, and one may be on its way.
+                None if log.era > 0 => log.era_began + HOLD_MS,
+                None => 0,
             };
             let since = renewed.max(first_seen).max(conditions.led_since);
             if now > renewed.max(first_seen) + ttl {
