@@ -1,7 +1,7 @@
-//! Servers do not grow while clients come and go.
+//! While clients come and go, a server grows only by what it keeps on purpose.
 //!
-//! Names and addresses are reused, because a server keeps a failed member and its record for days on
-//! purpose. What it keeps beyond that is a leak.
+//! Names are reused, so the catalog and the enrolment records stay level. The member list does not:
+//! it keeps each former client for up to three days, hidden behind its successor.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -14,8 +14,10 @@ const MINUTES: &str = "QUORATE_CHURN_MINUTES";
 /// How many descriptors a server may have more than before the churn: those of the clients that have
 /// vanished in the last 30 s, and those of the moment.
 const DESCRIPTORS_MORE_MAX: usize = 25;
-/// How much a server may grow in the second half of the run, besides a twentieth.
-const GROWTH_KIB_MAX: u64 = 1_024;
+/// How much a server may grow in a minute: 4 KiB for each of the 20 clients that go.
+const GROWTH_KIB_MAX: u64 = 80;
+/// The shortest run. In its first half, the cache of raft's log fills.
+const MINUTES_MIN: usize = 50;
 
 /// The memory that no file backs, in KiB, and the open descriptors.
 fn measure(server: &Agent) -> (u64, usize) {
@@ -24,13 +26,16 @@ fn measure(server: &Agent) -> (u64, usize) {
 
 #[tokio::test]
 #[ignore = "needs root and `ip`, and takes an hour: just long"]
-async fn memory_and_descriptors_of_the_oldest_servers_level_off() {
-    let name = "memory_and_descriptors_of_the_oldest_servers_level_off";
+async fn oldest_servers_keep_little_memory_and_no_descriptor_for_a_former_client() {
+    let name = "oldest_servers_keep_little_memory_and_no_descriptor_for_a_former_client";
     let Some(net) = Net::enter(module_path!(), name, HOSTS) else {
         return;
     };
     let minutes: usize = std::env::var(MINUTES).map_or(60, |it| it.parse().unwrap());
-    assert!(minutes >= 2, "{MINUTES} must be 2 or more");
+    assert!(
+        minutes >= MINUTES_MIN,
+        "{MINUTES} must be {MINUTES_MIN} or more"
+    );
     let (fleet, servers, steady) = Fleet::start(Some(net)).await;
     let watch = async {
         let (mut rows, mut tick) = (Vec::new(), tokio::time::interval(Duration::from_mins(1)));
@@ -51,7 +56,7 @@ async fn memory_and_descriptors_of_the_oldest_servers_level_off() {
         let peak = |rows: &[Vec<(u64, usize)>]| rows.iter().map(|it| it[server].0).max().unwrap();
         let (first_half, all) = (peak(&rows[..=minutes / 2]), peak(&rows));
         assert!(
-            all <= first_half + first_half / 20 + GROWTH_KIB_MAX,
+            all <= first_half + GROWTH_KIB_MAX * u64::try_from(minutes / 2).unwrap(),
             "server {server} has grown from {first_half} to {all} KiB in the second half"
         );
         let most = rows.iter().map(|it| it[server].1).max().unwrap();
