@@ -51,10 +51,6 @@ pub struct Io {
     skipped: Option<Sender<Gap>>,
     /// The cloud that `provider=auto cloud=...` declares this machine to be in.
     pub(crate) assumed_cloud: Option<&'static str>,
-    #[cfg_attr(
-        not(feature = "aws"),
-        allow(dead_code, reason = "only the SDK assumes roles")
-    )]
     pub(crate) aws_session_name: Option<String>,
 }
 
