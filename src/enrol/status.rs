@@ -104,8 +104,8 @@ impl Issuer {
         status
     }
 
-    /// This server's member list may be wrong, or may lack a node that has just enrolled. So the
-    /// catalog, which has only checked verdicts, and the record count too.
+    /// This server's member list may be wrong, so a node also counts as running while it passes in
+    /// the catalog. So does one that has just enrolled, and that gossip does not know yet.
     pub(super) fn is_running(&self, state: &State, record: &Record) -> bool {
         let name = record.name.as_str();
         let named = self.gossip.named(name);

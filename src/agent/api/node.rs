@@ -31,7 +31,7 @@ use crate::state::{Applied, Command, SessionEntry};
 use crate::types::{Announcement, Coordinate, Member, SessionId, short_list};
 use crate::why::{Details, Report, ServerWord};
 
-/// How long a server that gossip has failed gets to show that it runs. It allows one lost packet.
+/// The timeout for asking a server that gossip lists as failed. It allows one lost packet.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running agent as the backend of HTTP and DNS. Its requests to servers name one caller.

@@ -45,8 +45,8 @@ const LEARNER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// regardless of its gossip status.
 const ANSWERING: Duration = Duration::from_secs(2);
 
-/// For how long a leader stays whose gossip fails most voters. If gossip fails between all servers,
-/// the leadership moves at this interval.
+/// How long a leader keeps its role while gossip lists most voters as failed. If gossip is blocked
+/// between all servers, the leadership moves at this interval.
 const WITHOUT_GOSSIP_MAX: Duration = Duration::from_secs(10);
 
 /// Carries out a leader's duties while this server leads.
@@ -114,8 +114,8 @@ impl Reconciler {
         }
     }
 
-    /// Hands leadership over if gossip has long failed most voters, although they answer over raft.
-    /// Such a leader notices neither new members nor failed ones.
+    /// Hands leadership over if gossip has listed most voters as failed for a while, although they
+    /// answer over raft. Such a leader notices neither new members nor failed ones.
     async fn yield_without_gossip(&self, had_gossip: &mut Instant) {
         let status = self.raft.status();
         let mut failed = answering_voters(&status, &self.gossip.servers());
