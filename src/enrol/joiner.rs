@@ -263,8 +263,8 @@ impl Joiner {
         replaced.await.map_err(JoinFailure::local)?;
         self.publish_token();
         if takes_keys {
-            let gossip = gossip.clone();
-            self.stored.dir.work(move |_| gossip.adopt_keys(keys)).await;
+            gossip.adopt_keys(keys);
+            gossip.store_keys().await;
         }
         info!(target: "agent", "{message}");
         // The servers' gossip ports may differ from this agent's.

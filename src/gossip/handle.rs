@@ -383,10 +383,16 @@ impl Gossip {
         keyring::configure(&self.driver, keys)
     }
 
-    /// Takes the cluster's keys from an enrolment; `None` if it does not encrypt. May block on the
-    /// disk.
+    /// Switches to the keys that a server has sent; `None` if the cluster does not encrypt. This does
+    /// not wait for the disk, because members fail an agent that they cannot decrypt. Call
+    /// [`Self::store_keys`] afterwards.
     pub(crate) fn adopt_keys(&self, keys: Option<Keys>) {
-        keyring::adopt(&self.driver, keys);
+        self.driver.step(|machine, _| machine.replace_keys(keys));
+    }
+
+    /// Writes the keys that are in use to the keyring file. A failure is only logged.
+    pub(crate) async fn store_keys(&self) {
+        keyring::store_current(&self.driver).await;
     }
 
     /// This agent's keys.

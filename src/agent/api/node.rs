@@ -181,7 +181,8 @@ impl Source for AgentNode {
         let fetching = move |failed| self.for_caller(caller.clone()).fetching_keys(failed);
         async move {
             let parts = &self.parts;
-            let has_issued_keys = parts.config.secret.content.is_some() || parts.joiner.is_some();
+            let has_issued_keys = parts.config.secret.content.is_some()
+                || (parts.joiner.as_ref()).is_some_and(|it| it.stored.gets_keys());
             if change.is_some()
                 && has_issued_keys
                 && let Err(why) = self.reaches_servers().await

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::info;
 
@@ -69,24 +70,41 @@ pub(crate) async fn start(
 
 /// Takes the keys of this client's server whenever a live member has others. Unlike an enrolment,
 /// that needs no proof and no leader, so it is done before the client is taken for failed.
-#[expect(clippy::infinite_loop, reason = "the agent's stop cancels the task")]
 pub(super) async fn follow_keys(parts: Arc<Parts>) {
-    loop {
-        parts.gossip.doubted_keys().await;
-        // Not the keys after the answer: a keyring operation may have overtaken that.
-        let before = parts.gossip.keys();
-        if !upgrade::has_server_before(upgrade::V0_5, &parts.gossip.servers())
-            && let Ok(offer) = parts.router.ask(call::gossip_keys()).await
-            && gossip_keys::outranks(&offer, parts.membership.cluster())
-            && let Some(keys) = gossip_keys::of_offer(&offer)
-            && before.as_ref() != Some(&keys)
-        {
-            let (gossip, key) = (parts.gossip.clone(), keys.own().fingerprint());
-            parts.dir.work(move |_| gossip.adopt_keys(Some(keys))).await;
-            info!(target: "agent", %key, "took the gossip keys from a server");
+    let (adopted, mut unstored) = watch::channel(());
+    let fetching = async {
+        while !adopted.is_closed() {
+            parts.gossip.doubted_keys().await;
+            if fetch_keys(&parts).await {
+                adopted.send_replace(());
+            }
+            sleep(KEYS_PAUSE).await;
         }
-        sleep(KEYS_PAUSE).await;
+    };
+    // The next step of a key change can come before a slow disk has stored the last one.
+    let storing = async {
+        while unstored.changed().await.is_ok() {
+            parts.gossip.store_keys().await;
+        }
+    };
+    tokio::join!(fetching, storing);
+}
+
+/// Asks a server for its keys. Returns whether this client has switched to them.
+async fn fetch_keys(parts: &Parts) -> bool {
+    // Not the keys after the answer: a keyring operation may have overtaken that.
+    let before = parts.gossip.keys();
+    if !upgrade::has_server_before(upgrade::V0_5, &parts.gossip.servers())
+        && let Ok(offer) = parts.router.ask(call::gossip_keys()).await
+        && gossip_keys::outranks(&offer, parts.membership.cluster())
+        && let Some(keys) = gossip_keys::of_offer(&offer)
+        && before.as_ref() != Some(&keys)
+    {
+        info!(target: "agent", key = %keys.own().fingerprint(), "took the gossip keys from a server");
+        parts.gossip.adopt_keys(Some(keys));
+        return true;
     }
+    false
 }
 
 /// The intervals and timeouts of gossip.

@@ -261,8 +261,8 @@ async fn fetch_keys(parts: &Parts, evidence: &Evidence, has_mismatch: bool) {
     };
     let keys = gossip_keys::of_offer(&offer);
     if keys.is_some() && keys != parts.gossip.keys() {
-        let gossip = parts.gossip.clone();
-        parts.dir.work(move |_| gossip.adopt_keys(keys)).await;
+        parts.gossip.adopt_keys(keys);
+        parts.gossip.store_keys().await;
         info!(target: "agent", %addr, "took the gossip keys from another server");
     }
     parts.gossip.join(&[addr]).await;

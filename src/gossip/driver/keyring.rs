@@ -216,13 +216,13 @@ pub(crate) fn configure(driver: &Driver, keys: Keys) -> Result<(), String> {
     Ok(())
 }
 
-/// Takes the keys that a server has sent. May block on the disk.
-pub(crate) fn adopt(driver: &Driver, keys: Option<Keys>) {
-    let mut keyring = lock(&driver.keyring);
-    if let Err(error) = keyring.adopt(keys.as_ref()) {
+/// Writes the keys that are in use to the keyring file.
+pub(crate) async fn store_current(driver: &Arc<Driver>) {
+    let (storage, driver) = (Volume::of(&*driver.host), Arc::clone(driver));
+    let work = move || lock(&driver.keyring).adopt(current(&driver).ok().as_ref());
+    if let Err(error) = storage.work(work).await {
         tracing::warn!(target: "agent", error, "cannot update the keyring file");
     }
-    driver.step(|machine, _| machine.replace_keys(keys));
 }
 
 fn current(driver: &Driver) -> Result<Keys, String> {
