@@ -425,7 +425,7 @@ impl Router {
                  setting acl.default_policy to deny"
             )));
         } else if is_new && (ignores_callers || (since > upgrade::V0_3 && lacks(since))) {
-            return Err(ErrorKind::TooOld.error(""));
+            return Err(ErrorKind::TooOld.error(&format!("; upgrade the server at {to} first")));
         }
         let anonymous = ApiCaller::default();
         let caller = if ignores_callers { &anonymous } else { caller };

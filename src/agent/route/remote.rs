@@ -16,7 +16,7 @@ use crate::agent::peers::datacenters::{Datacenters, kind_of};
 use crate::agent::protocol::wan::{Part, Target, WanRequest};
 use crate::agent::protocol::{self, Request, Response, upgrade};
 use crate::api::wan::{FailedOver, Failover, no_path};
-use crate::api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Select, Selection};
+use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, NodeError, Select, Selection};
 use crate::peers::datacenters::{Trouble, TroubleKind};
 use crate::rpc::RpcError;
 use crate::state::{Answer, PreparedQuery, Query};
@@ -48,6 +48,13 @@ impl Router {
         known.is_some_and(|(wan, name)| wan.table(|table| table.live_servers(&name).all(runs)))
     }
 
+    /// Like [`Self::all_run`], for the own datacenter and all others.
+    pub(crate) fn all_linked_run(&self, version: upgrade::Version) -> bool {
+        let listed = self.datacenters().map(Datacenters::listed);
+        let mut names = listed.iter().flatten().map(|it| it.name.as_str());
+        names.all(|name| self.all_run(version, name))
+    }
+
     /// Sends a request to one server of the caller's datacenter.
     pub(super) async fn attempt_remote(
         &self,
@@ -62,6 +69,7 @@ impl Router {
             let name: Datacenter = name.parse().ok()?;
             Some((wan, clusters, wan.table(|table| table.pick(&name))?, name))
         });
+        let is_new = |wan: &Datacenters| wan.cluster().is_none() || wan.is_catching_up();
         let (wan, clusters, to, name) = match known {
             Some((wan, clusters, Ok(to), name)) => (wan, clusters, to, name),
             Some((wan, _, Err(cause), name)) => {
@@ -72,8 +80,17 @@ impl Router {
                 let text = format!("Remote DC has no server currently reachable: {cause}");
                 return Attempt::Fatal(NodeError::Failed(text));
             }
+            None if self.datacenters().is_some_and(is_new) => {
+                return Attempt::Retry(NodeError::NoLeader);
+            }
             None => return Attempt::Fatal(no_path()),
         };
+        let since = upgrade::request_since(request);
+        let is_older = |it: &Member| it.says.gossip_addr == to && !upgrade::runs(since, &it.says);
+        if since > upgrade::V0_4 && wan.table(|table| table.live_servers(&name).any(is_older)) {
+            let advice = format!("; upgrade the server of {name} at {to} first");
+            return Attempt::Fatal(ErrorKind::TooOld.error(&advice));
+        }
         let target = Target {
             datacenter: name.to_string(),
             clusters: Some(clusters),
@@ -131,8 +148,9 @@ impl Router {
         deadline: Instant,
     ) -> Attempt {
         match (request, self.datacenters()) {
-            (WanRequest::List, Some(wan)) => Attempt::Answer(Response::Datacenters(wan.listed())),
             (WanRequest::Relay(relay), _) => self.relay(local, **relay, deadline).await,
+            (_, Some(wan)) if wan.is_catching_up() => Attempt::Retry(NodeError::NoLeader),
+            (WanRequest::List, Some(wan)) => Attempt::Answer(Response::Datacenters(wan.listed())),
             (WanRequest::Failover(failover), Some(wan)) => {
                 match Box::pin(self.fail_over(local, wan, caller, failover)).await {
                     Ok(found) => Attempt::Answer(Response::FailedOver(Box::new(found))),

@@ -3,6 +3,7 @@
 //! They are ignored by default, because they need root. `just netns` runs them.
 
 mod cuts;
+mod datacenters;
 mod half;
 mod hosts;
 mod leaderless;

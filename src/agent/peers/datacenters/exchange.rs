@@ -20,7 +20,7 @@ use crate::host::lock;
 use crate::peers::datacenters::{Claim, Contact, Listed, Met, Rejection, Trouble, TroubleKind};
 use crate::rpc::{HelloError, Pool, RpcError};
 use crate::tls::Fault;
-use crate::types::{ClusterId, Datacenter, NodeId};
+use crate::types::{ClusterId, Datacenter, Member, NodeId};
 
 /// The timeout of an exchange. It allows TCP, TLS, the handshake and the request half a second each,
 /// and one lost packet. It leaves a read time for another server within `rpc_hold_timeout`.
@@ -243,7 +243,9 @@ impl Datacenters {
     pub(super) async fn ask_neighbour(&self, (id, to): (NodeId, Contact)) {
         let Some(own) = self.cluster() else { return };
         let met = self.exchange(own, &self.own, &self.inputs.pool, &to).await;
+        let live = self.live_neighbours();
         let mut neighbours = lock(&self.neighbours);
+        neighbours.has_answer |= matches!(met, Ok(_) | Err(Failure::Theirs(_, Rejection::Closed)));
         let known = neighbours.asked.entry(id).or_default();
         if let Ok((_, welcome)) = met {
             let reaches = match welcome.listing {
@@ -261,6 +263,10 @@ impl Datacenters {
                 reaches,
             });
         }
+        // The first to answer may be as new as this server.
+        let is_asked = |it: &Member| neighbours.asked.contains_key(&it.says.node_id);
+        let has_asked_all = live.iter().all(is_asked);
+        neighbours.has_asked_all |= has_asked_all;
     }
 
     /// Carries out `join -wan`. Unlike a source, it ends a removal, and takes the name of a silent

@@ -96,6 +96,10 @@ struct Neighbours {
     asked: BTreeMap<NodeId, Option<Neighbour>>,
     /// Whether one has said that it has something to share.
     has_invited: bool,
+    /// Whether all live ones have been asked at some time since this server started.
+    has_asked_all: bool,
+    /// Whether one has told this server what it knows.
+    has_answer: bool,
     turn: usize,
 }
 
@@ -199,6 +203,24 @@ impl Datacenters {
         drop(usable.wait_for(|all| !all.contains(&(cluster, addr))).await);
     }
 
+    /// The other live servers that can have a table.
+    fn live_neighbours(&self) -> Vec<Member> {
+        let (members, own) = (self.inputs.gossip.servers(), self.inputs.gossip.own());
+        other_servers(&members, own.node_id)
+            .filter(|it| it.says.cluster.is_some() && upgrade::runs(upgrade::V0_4, &it.says))
+            .cloned()
+            .collect()
+    }
+
+    /// Whether the other servers may know datacenters that this one has not heard of yet. It must
+    /// not say that a datacenter is unknown then, or list them.
+    pub(crate) fn is_catching_up(&self) -> bool {
+        let neighbours = lock(&self.neighbours);
+        let has_caught_up = neighbours.has_asked_all && neighbours.has_answer;
+        drop(neighbours);
+        !self.is_closed && !has_caught_up && !self.live_neighbours().is_empty()
+    }
+
     /// A live server of this cluster that has last said that it reaches a datacenter.
     pub(crate) fn detour(&self, name: &Datacenter) -> Option<SocketAddr> {
         let members = self.inputs.gossip.servers();
@@ -284,6 +306,17 @@ impl Datacenters {
             };
             Box::pin(self.probe(to)).await;
         }
+        // Otherwise this server would forget the datacenter, and tell its clients that there is none.
+        let is_silent = |it: &Listed| it.name == name && it.is_silent();
+        if node != "*"
+            && self.listed().iter().any(is_silent)
+            && let Some(other) = self.detour(&name)
+        {
+            return Err(NodeError::Failed(format!(
+                "this server reaches no server of {name}, but the server at {other} does; run the \
+                 command there, and `quorate info -why` here"
+            )));
+        }
         if !self.update(|table, _| table.force_leave(&name, node)) {
             return Err(unknown());
         }
@@ -316,7 +349,8 @@ impl Datacenters {
         }
     }
 
-    /// Probes until the agent stops. A server that knows no other datacenter sends nothing.
+    /// Probes until the agent stops. A server that knows no other datacenter asks the other servers of
+    /// its cluster when it starts, and then sends nothing.
     pub(crate) async fn run(self: Arc<Self>, warnings: Warnings) {
         let mut rounds = interval(ROUND);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -336,18 +370,15 @@ impl Datacenters {
         }
     }
 
-    /// One neighbour in turn, and those that were never asked.
+    /// One neighbour in turn, and those that were never asked. A server that may lack something asks all.
     fn due_neighbours(&self) -> Vec<(NodeId, Contact)> {
         let invites = !lock(&self.table).is_empty();
         let has_invited = std::mem::take(&mut lock(&self.neighbours).has_invited);
-        if !invites && !has_invited {
+        let asks_all = self.is_catching_up() || (has_invited && !invites);
+        if !invites && !asks_all {
             return Vec::new();
         }
-        let (members, own) = (self.inputs.gossip.servers(), self.inputs.gossip.own());
-        let others = other_servers(&members, own.node_id);
-        let others: Vec<_> = others
-            .filter(|it| upgrade::runs(upgrade::V0_4, &it.says))
-            .collect();
+        let (members, others) = (self.inputs.gossip.servers(), self.live_neighbours());
         let mut neighbours = lock(&self.neighbours);
         let is_member = |id: &NodeId| members.iter().any(|it| it.says.node_id == *id);
         neighbours.asked.retain(|id, _| is_member(id));
@@ -361,7 +392,7 @@ impl Datacenters {
                 digest: asked.and_then(Option::as_ref).map_or(0, |it| it.digest),
                 invites,
             };
-            let is_due = !invites || asked.is_none() || Some(at) == turn;
+            let is_due = asks_all || asked.is_none() || Some(at) == turn;
             is_due.then_some((member.says.node_id, to))
         });
         due.collect()

@@ -1,27 +1,17 @@
 //! Replaces everything that can be replaced, while clients come, go and have faults. The first
 //! client of each datacenter is never touched, and must notice nothing.
 
-use std::collections::BTreeMap;
-use std::sync::Mutex;
-
 use rand::RngExt as _;
 
 use super::{FAMILIES, Wan, add_secured, datacenter};
 use crate::checks::Check;
 use crate::net::What;
 use crate::operator::{self, Run as _, VOTERS_MS};
-use crate::story;
 use crate::workload::{Load, SERVICE};
 use crate::world::World;
 
 /// How often a client is replaced in one of the datacenters, in milliseconds.
 const CHURN_MS: u64 = 2_000;
-/// How long a new server may take to learn of the other datacenters, in milliseconds. Until then it
-/// says that their names do not exist, which is a known fault of the agent (see `datacenters.md`).
-const LEARNING_MS: u64 = 5_000;
-
-/// When each family last got a new server.
-static LAUNCHED: Mutex<BTreeMap<char, u64>> = Mutex::new(BTreeMap::new());
 
 /// The computer of a family's first client.
 pub(super) fn untouched(world: &World, family: char) -> usize {
@@ -43,7 +33,6 @@ impl Wan {
             for old in self.world.server_numbers(family) {
                 self.world.terminate(old);
                 self.launch_server(family);
-                LAUNCHED.lock().unwrap().insert(family, self.world.now);
                 self.expect(VOTERS_MS, "a replacement: no new voter", |it| {
                     it.has_all_voters(family)
                 })?;
@@ -83,11 +72,6 @@ impl Wan {
         client.spawn(async move {
             let name = format!("{SERVICE}.service.{}.consul.", datacenter(to));
             if let Some(found) = agent.resolve(&name).await {
-                let launched = LAUNCHED.lock().unwrap().get(&from).copied();
-                let is_learning = launched.is_some_and(|at| story::now() < at + LEARNING_MS);
-                if is_learning && from != to && found.is_empty() {
-                    return;
-                }
                 Check::RemoteDnsStaysTrue.that(found.contains(&wanted), || {
                     format!("{name} in {} gave {found:?}", datacenter(from))
                 });
