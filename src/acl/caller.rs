@@ -3,8 +3,12 @@
 use std::fmt;
 use std::sync::Arc;
 
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
+
+/// Begins a [digest](Secret::digest_of). No token's real secret does, because those are UUIDs.
+const DIGEST_PREFIX: &str = "sha256:";
 
 /// Text that never appears in `Debug` output, such as a token's secret.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -13,6 +17,16 @@ pub(crate) struct Secret(Arc<str>);
 impl Secret {
     pub(crate) fn expose(&self) -> &str {
         &self.0
+    }
+
+    /// What is stored in place of a token's secret that nobody may read back.
+    pub(crate) fn digest_of(secret: &str) -> Self {
+        let hex = HEXLOWER.encode(digest(&SHA256, secret.as_bytes()).as_ref());
+        Self(format!("{DIGEST_PREFIX}{hex}").into())
+    }
+
+    pub(crate) fn is_digest(&self) -> bool {
+        self.0.starts_with(DIGEST_PREFIX)
     }
 }
 

@@ -25,6 +25,9 @@ pub(crate) struct AclConfig {
     /// `acl.enable_token_replication`.
     pub(crate) replicates_tokens: bool,
     pub(crate) initial_management: Option<Secret>,
+    /// Whether `initial_management` comes from a secret file that has been rotated. Only its digest
+    /// is stored then, so that the holder of an older management token cannot read it.
+    pub(crate) hides_initial_management: bool,
     /// From the secret file: the tokens that servers accept from each other, this server's first.
     pub(crate) server_tokens: Vec<Secret>,
     /// From the secret file: former management tokens, which the leader deletes.
@@ -47,6 +50,7 @@ impl Default for AclConfig {
             primary: None,
             replicates_tokens: false,
             initial_management: None,
+            hides_initial_management: false,
             server_tokens: Vec::new(),
             retired_tokens: Vec::new(),
             tokens: AgentTokens::default(),

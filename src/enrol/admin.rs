@@ -7,7 +7,6 @@ use base64::engine::general_purpose::STANDARD;
 use data_encoding::HEXLOWER;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use tokio::time::timeout;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::duties::lacks_ca;
@@ -15,19 +14,17 @@ use super::{Issuer, Server};
 use crate::acl::NodeRights;
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
-use crate::raft::{self, Freshness};
+use crate::raft::Freshness;
 use crate::state::Applied;
 use crate::state::enrolment::{Change, Digest, JoinToken, Method, NodeCa, Record, Replacement};
 use crate::telemetry::rfc3339;
 use crate::tls::sha256;
-use crate::types::{JoinTokenText, MemberStatus, short_list};
+use crate::types::JoinTokenText;
 
 /// The longest life of a join token, as in kubeadm by default.
 const TOKEN_TTL_MAX: Duration = Duration::from_hours(24);
 /// How many records one request forgets. They are written together, and within its timeout.
 const FORGOTTEN_MAX: usize = 64;
-/// How long a revocation waits for the servers that its quorum did not need.
-const SPREAD_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Issuer {
     /// Returns the result as JSON.
@@ -95,28 +92,8 @@ impl Issuer {
     async fn revoke(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
         let revoked = done(self.change(server, Change::Revoke(name.to_owned())).await?)?;
         self.deregister_revoked(server).await?;
-        let last = self.raft.status().last_log.map(|(index, _term)| index);
-        let mut status = self.raft.watch_status();
-        let spread = status.wait_for(|it| self.servers_behind(it, last).is_empty());
-        drop(timeout(SPREAD_TIMEOUT, spread).await);
-        let behind = self.servers_behind(&self.raft.status(), last);
-        if behind.is_empty() {
-            return Ok(revoked);
-        }
-        Err(NodeError::Failed(format!(
-            "{name} is revoked, but can go on reading through servers that have not confirmed that: \
-             {}. Restore their link to the leader, or stop them; then repeat the command",
-            short_list(&behind)
-        )))
-    }
-
-    /// The other servers that are alive in gossip, and lack the log entry with this index.
-    fn servers_behind(&self, status: &raft::Status, index: Option<u64>) -> Vec<String> {
-        let roster = self.gossip.roster();
-        let is_alive = |id| roster.get(id).map(|it| it.status) == Some(MemberStatus::Alive);
-        let others = status.peers.iter().filter(|it| it.id != status.id);
-        let behind = others.filter(|it| it.matched < index && is_alive(it.peer.node_id));
-        behind.map(|it| it.peer.name.clone()).collect()
+        server.reach_live_servers().await?;
+        Ok(revoked)
     }
 
     /// Returns the name that the revoked record has from now on.

@@ -61,6 +61,9 @@ pub(crate) trait Server: Sync {
 
     /// Writes a command if this server is the leader.
     fn commit(&self, command: Command) -> impl Future<Output = Result<Applied, NodeError>> + Send;
+
+    /// Waits until every live server has what was committed.
+    fn reach_live_servers(&self) -> impl Future<Output = Result<(), NodeError>> + Send;
 }
 
 /// Admits nodes and signs their certificates.

@@ -152,6 +152,11 @@ impl Link for Weak<super::Parts> {
         parts.is_some_and(|it| it.router.all_run(version, datacenter))
     }
 
+    fn all_linked_run(&self, version: Version) -> bool {
+        let parts = self.upgrade();
+        parts.is_some_and(|it| it.router.all_linked_run(version))
+    }
+
     fn ask(
         &self,
         datacenter: &str,

@@ -232,7 +232,14 @@ impl Acls {
         found.filter(|_| kind != Kind::Token)
     }
 
+    /// The token of a caller with this secret. A stored digest does not work as a secret.
     pub(crate) fn by_secret(&self, secret: &str) -> Option<&Object> {
+        let is_plain = |it: &&Object| it.token().is_some_and(|it| !it.secret.is_digest());
+        let plain = self.by_stored_secret(secret).filter(is_plain);
+        plain.or_else(|| self.by_stored_secret(Secret::digest_of(secret).expose()))
+    }
+
+    fn by_stored_secret(&self, secret: &str) -> Option<&Object> {
         self.by_alias(&Alias((Kind::Token, secret.to_owned())))
     }
 
@@ -409,7 +416,9 @@ impl Acls {
     /// must not wake the callers of other tokens.
     fn concerned(&self, change: &Change) -> Vec<Topic> {
         let topic = |object: &Object| match object.token() {
-            Some(token) if object.id != ANONYMOUS_ID => Topic::Token(token.secret.clone()),
+            Some(token) if object.id != ANONYMOUS_ID && !token.secret.is_digest() => {
+                Topic::Token(token.secret.clone())
+            }
             _ => Topic::Rights,
         };
         match change {

@@ -177,7 +177,9 @@ impl Acls {
         let mut found: Vec<&Object> = if scope == Scope::Tokens {
             self.global_tokens().collect()
         } else {
-            let named = secrets.iter().filter_map(|it| self.by_secret(it.expose()));
+            // A secondary names the secrets of its callers, and those of its copy.
+            let find = |it| self.by_stored_secret(it).or_else(|| self.by_secret(it));
+            let named = secrets.iter().map(Secret::expose).filter_map(find);
             named.chain(self.anonymous()).collect()
         };
         found.retain(|it| it.is_global());

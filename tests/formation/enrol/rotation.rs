@@ -126,6 +126,39 @@ async fn step_that_comes_too_early_is_refused_and_steps_can_be_undone() {
 }
 
 #[tokio::test]
+async fn old_management_token_cannot_read_the_new_one() {
+    let world = World::new();
+    let (file, _) = init(&world, "cluster.secret").await;
+    let secret = format!("-secret-file={file}");
+    let mut server = world.agent(1, &["-server", "-bootstrap-expect=1", &secret]);
+    let show = ["secure-join", "show", "management-token", &file];
+    let current = async || quorate(&show, None).await.stdout.trim().to_owned();
+    let list = async |server: &Agent, token: &str| {
+        let path = format!("/v1/acl/tokens?token={token}");
+        eventually("the token works", || async {
+            server.try_get(&path).await.filter(|it| it.0 == 200)
+        })
+        .await
+        .1
+    };
+    let old = current().await;
+    list(&server, &old).await;
+    for step in ["add", "switch"] {
+        let rotate = ["secure-join", "rotate", "-force", step, &file];
+        assert_eq!(quorate(&rotate, Some(server.url(""))).await.code, Some(0));
+    }
+    restart(&mut server).await;
+    let new = current().await;
+    list(&server, &new).await;
+
+    let listed = list(&server, &old).await;
+    assert!(listed.contains(&old) && !listed.contains(&new), "{listed}");
+    let digest = &listed[listed.find("sha256:").unwrap()..][..71];
+    let path = format!("/v1/acl/tokens?token={digest}");
+    assert_eq!(server.get(&path).await.0, 403);
+}
+
+#[tokio::test]
 async fn server_of_another_datacenter_holds_a_step_back() {
     let (mut cluster, file) = cluster().await;
     let link = format!("-retry-join-wan={}", cluster.world.addr(1));

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join;
 use serde_json::Value;
 
 use crate::support::{
@@ -11,6 +12,7 @@ use crate::support::{
 
 const SERVERS: [u8; 3] = [1, 2, 3];
 const ALL: [u8; 4] = [1, 2, 3, 4];
+const ACCESSOR: &str = "6f1c0b0e-3c56-4b0a-9d53-0f3a4f1d2c77";
 const KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
 
 /// Three servers, and the enrolled client `n4`.
@@ -109,14 +111,19 @@ async fn leader_without_gossip_fails_nobody_and_holds_a_key_change_back() {
     let is_running = || async {
         assert_eq!(cluster.health(follower, 4).await.unwrap(), "passing");
         let status = cluster.run(follower, "secure-join status").await;
+        // While the leader changes, there is no status.
         assert!(!status.stdout.contains("n4"), "{status:?}");
+        status.stdout.contains("Absent nodes in dc1: none")
     };
     eventually("the next leader finds the former one failed", || async {
         is_running().await;
         (cluster.health(follower, leader).await? == "critical").then_some(())
     })
     .await;
-    throughout(Duration::from_secs(1), is_running).await;
+    throughout(Duration::from_secs(1), || async {
+        assert!(is_running().await);
+    })
+    .await;
 
     let install = format!("keyring -install {KEY}");
     let words = "runs, but gossip does not reach it";
@@ -133,9 +140,16 @@ async fn revocation_fails_until_every_live_server_has_it() {
     };
     let cluster = Secured::form(&net).await;
     let (leader, follower) = cluster.roles().await;
+    let create = format!("acl token create -node-identity=n9:dc1 -accessor={ACCESSOR}");
+    assert_eq!(cluster.run(leader, &create).await.code, Some(0));
     net.drop_port(&SERVERS, &[follower], "tcp", 8300);
-    let (revoke, words) = ("secure-join revoke n4", format!("that: n{follower}."));
-    cluster.refuses(leader, revoke, &words).await;
+    let (revoke, words) = ("secure-join revoke n4", format!("it: n{follower}."));
+    let delete = format!("acl token delete -accessor-id={ACCESSOR}");
+    join(
+        cluster.refuses(leader, revoke, &words),
+        cluster.refuses(leader, &delete, &words),
+    )
+    .await;
     for n in SERVERS {
         net.reset(n);
     }

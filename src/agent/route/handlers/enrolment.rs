@@ -39,6 +39,10 @@ impl Server for Local {
             _ => Err(NodeError::NoLeader),
         }
     }
+
+    async fn reach_live_servers(&self) -> Result<(), NodeError> {
+        self.writes.reach_live_servers().await
+    }
 }
 
 impl Enrolments for Local {

@@ -2,15 +2,22 @@
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::time::Duration;
 
 use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::timeout;
 
 use super::reads::{Rejection, barrier, failed};
 use crate::agent::protocol::{Response, upgrade};
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers};
 use crate::gossip::Gossip;
-use crate::raft::{Freshness, Raft, WriteError};
+use crate::raft::{Freshness, Raft, Status, WriteError};
 use crate::state::{Applied, Command, KvVerb, TxnOp};
+use crate::types::{MemberStatus, short_list};
+
+/// How long a revocation waits for the servers that its quorum did not need. Gossip notices a server
+/// that has just died within this time, and the caller waits longer.
+const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The writes of one server.
 #[derive(Debug)]
@@ -61,6 +68,36 @@ impl Writes {
             Err(WriteError::NotLeader { .. }) => Response::NotLeader,
             Err(error) => Response::Failed(NodeError::Failed(error.to_string())),
         }
+    }
+
+    /// Waits until every server that is alive in gossip has the entries that this leader has now.
+    pub(super) async fn reach_live_servers(&self) -> Result<(), NodeError> {
+        let last = self.raft.status().last_log.map(|(index, _term)| index);
+        let mut status = self.raft.watch_status();
+        let mut behind = Vec::new();
+        let spread = status.wait_for(|status| {
+            behind = self.servers_behind(status, last);
+            behind.is_empty()
+        });
+        drop(timeout(SPREAD_TIMEOUT, spread).await);
+        if behind.is_empty() {
+            return Ok(());
+        }
+        Err(NodeError::Failed(format!(
+            "the change is stored, but the former rights still work for stale reads at servers that \
+             have not confirmed it: {}. Restore their link to the leader, or stop them; then repeat \
+             the command",
+            short_list(&behind)
+        )))
+    }
+
+    /// The other servers that are alive in gossip, and lack the log entry with this index.
+    fn servers_behind(&self, status: &Status, index: Option<u64>) -> Vec<String> {
+        let roster = self.gossip.roster();
+        let is_alive = |id| roster.get(id).map(|it| it.status) == Some(MemberStatus::Alive);
+        let others = status.peers.iter().filter(|it| it.id != status.id);
+        let behind = others.filter(|it| it.matched < index && is_alive(it.peer.node_id));
+        behind.map(|it| it.peer.name.clone()).collect()
     }
 
     /// Rejects a command that some server is too old for, whose results are too large, or that would

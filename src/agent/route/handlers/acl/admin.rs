@@ -48,12 +48,26 @@ impl AclAdmin {
         self.guard.now_ms().saturating_mul(1_000_000)
     }
 
-    /// Performs an edit that the guard has admitted.
+    /// Performs an edit that the guard has admitted. One that may take rights away succeeds only
+    /// when every live server has it, because each serves stale reads from its own state.
     pub(in crate::agent::route) async fn edit(
         &self,
         caller: &ApiCaller,
         edit: Edit,
     ) -> Result<Option<Object>, Rejection> {
+        let may_revoke = match &edit {
+            Edit::Put { is_new, .. } => !is_new,
+            Edit::Delete(..) | Edit::Logout => true,
+            Edit::Clone { .. } | Edit::Bootstrap(_) | Edit::Login { .. } => false,
+        };
+        let object = self.perform(caller, edit).await?;
+        if may_revoke {
+            self.writes.reach_live_servers().await.map_err(failed)?;
+        }
+        Ok(object)
+    }
+
+    async fn perform(&self, caller: &ApiCaller, edit: Edit) -> Result<Option<Object>, Rejection> {
         if !self.guard.config.enabled {
             return Err(failed(self.guard.disabled()));
         }
@@ -133,16 +147,15 @@ impl AclAdmin {
             return Ok(None);
         };
         let change = Acls::check_delete(object).map_err(invalid)?;
-        if object
-            .token()
-            .is_some_and(|it| it.secret == *caller.secret())
-        {
+        let state = self.raft.shared_state();
+        if state.acls().by_secret(caller.secret()) == Some(object) {
             return Err(invalid(
                 "Deletion of the request's authorization token is not permitted",
             ));
         }
         // An upgrade must not hold up a revocation, so older servers get the plain deletion.
-        let sparing = self.raft.shared_state().acls().delete_sparing_copy(object);
+        let sparing = state.acls().delete_sparing_copy(object);
+        drop(state);
         let sparing = sparing.filter(|_| self.writes.all_run(upgrade::V0_5));
         self.write(sparing.unwrap_or(change)).await?;
         Ok(Some(object.clone()))
@@ -223,12 +236,14 @@ impl AclAdmin {
         if exists() || (only_first && !is_first) {
             return Ok(());
         }
-        let token = management_token(
-            &uuid(),
-            "Initial Management Token",
-            secret.clone(),
-            self.now(),
-        );
+        let is_hidden =
+            self.guard.config.hides_initial_management && self.replica.may_store_digests();
+        let stored = if is_hidden {
+            Secret::digest_of(secret.expose())
+        } else {
+            secret.clone()
+        };
+        let token = management_token(&uuid(), "Initial Management Token", stored, self.now());
         let change = if is_first {
             Change::Bootstrap(token, 0)
         } else {

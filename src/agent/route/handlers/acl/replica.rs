@@ -54,6 +54,9 @@ pub(crate) trait Link: std::fmt::Debug + Send + Sync {
     /// Whether all live servers of a datacenter run at least `version`.
     fn all_run(&self, version: upgrade::Version, datacenter: &str) -> bool;
 
+    /// The same for this datacenter and all others.
+    fn all_linked_run(&self, version: upgrade::Version) -> bool;
+
     fn ask(
         &self,
         datacenter: &str,
@@ -257,6 +260,12 @@ impl Replica {
         let mut both = self.primary().into_iter().chain([&*self.guard.datacenter]);
         let link = self.link.get();
         link.is_some_and(|link| both.all(|it| link.all_run(upgrade::V0_5, it)))
+    }
+
+    /// Whether all servers that could get a token know that a digest is not its secret.
+    pub(super) fn may_store_digests(&self) -> bool {
+        let link = self.link.get();
+        self.writes.all_run(upgrade::V0_5) && link.is_none_or(|it| it.all_linked_run(upgrade::V0_5))
     }
 
     /// The replication token. With a secret file, its management token is the default.
