@@ -43,6 +43,8 @@ const COPY_TTL_MIN: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 struct Cache {
     rules: usize,
+    /// How many tokens were left when the deleted ones were last dropped.
+    kept: usize,
     by_secret: HashMap<Option<Secret>, Cached>,
 }
 
@@ -52,6 +54,14 @@ struct Cached {
     rights_index: u64,
     grant: Grant,
     authorizer: Arc<Authorizer>,
+}
+
+impl Cached {
+    /// What the entry counts towards [`CACHED_RULES_MAX`].
+    fn rules(&self) -> usize {
+        let rules = self.grant.sources.iter().map(|it| it.rules.len());
+        30 + rules.sum::<usize>()
+    }
 }
 
 impl Cache {
@@ -68,12 +78,19 @@ impl Cache {
         Some(Arc::clone(&cached.authorizer))
     }
 
-    fn insert(&mut self, caller: &ApiCaller, cached: Cached) {
+    /// Adds a token. Each replaced client leaves a deleted token behind, so those are dropped whenever
+    /// the cache has doubled.
+    fn insert(&mut self, caller: &ApiCaller, cached: Cached, is_stored: impl Fn(&Secret) -> bool) {
         if self.rules > CACHED_RULES_MAX {
             *self = Self::default();
+        } else if self.by_secret.len() > self.kept * 2 + 16 {
+            self.by_secret.retain(|secret, it| {
+                it.rights_index >= cached.rights_index || secret.as_ref().is_none_or(&is_stored)
+            });
+            self.kept = self.by_secret.len();
+            self.rules = self.by_secret.values().map(Cached::rules).sum();
         }
-        let rules = cached.grant.sources.iter().map(|it| it.rules.len());
-        self.rules += 30 + rules.sum::<usize>();
+        self.rules += cached.rules();
         self.by_secret.insert(caller.token.clone(), cached);
     }
 }
@@ -329,7 +346,9 @@ impl Guard {
                 grant,
                 authorizer: Arc::clone(&authorizer),
             };
-            lock(&self.cache).insert(caller, cached);
+            let state = self.raft.shared_state();
+            let is_stored = |it: &Secret| state.acls().by_secret(it.expose()).is_some();
+            lock(&self.cache).insert(caller, cached, is_stored);
         }
         authorizer
     }
@@ -618,9 +637,25 @@ mod tests {
                 grant: grant.clone(),
                 authorizer: Authorizer::unrestricted(),
             };
-            cache.insert(&ApiCaller::with_token(&n.to_string()), cached);
+            cache.insert(&ApiCaller::with_token(&n.to_string()), cached, |_| true);
             assert_eq!(cache.by_secret.len(), n % 10 + 1);
         }
+    }
+
+    #[test]
+    fn cache_drops_deleted_tokens() {
+        let mut cache = Cache::default();
+        for n in 0..1_000 {
+            let cached = Cached {
+                rights_index: n,
+                grant: Grant::new(Holder::Unresolved, None),
+                authorizer: Authorizer::unrestricted(),
+            };
+            let caller = ApiCaller::with_token(&n.to_string());
+            cache.insert(&caller, cached, |it| it.expose() == "0");
+            assert!(cache.by_secret.len() < 20);
+        }
+        assert!(cache.by_secret.contains_key(&Some("0".into())));
     }
 
     #[test]
@@ -633,7 +668,7 @@ mod tests {
             grant: grant.clone(),
             authorizer: Arc::clone(&authorizer),
         };
-        cache.insert(&caller, cached);
+        cache.insert(&caller, cached, |_| true);
         let renewed = cache.renew(&caller, &grant, 2).unwrap();
         assert!(Arc::ptr_eq(&renewed, &authorizer));
         grant.index = 3;
