@@ -122,21 +122,25 @@ async fn client_reads_and_writes_in_another_datacenter_which_fails_alone() {
 }
 
 #[tokio::test]
-async fn new_server_never_denies_a_datacenter_that_its_cluster_knows() {
+async fn new_or_closed_server_never_denies_a_datacenter_that_its_cluster_knows() {
     let world = World::new();
     let one = server(&world, 1, "dc1", &[]);
     let two = server(&world, 2, "dc2", &[&join_wan(&world, 1)]);
     lists(&one, json!(["dc1", "dc2"])).await;
     two.write("who", "two").await;
-    let new = world.agent(3, &["-server", &format!("-retry-join={}", world.addr(1))]);
-    eventually("the new server reads in dc2", || async {
-        let (status, text) = new.try_get("/v1/kv/who?dc=dc2").await?;
-        assert!(!text.contains("No path"), "{text}");
-        (status == 200).then_some(())
-    })
-    .await;
-    let unknown = (500, "No path to datacenter".to_owned());
-    assert_eq!(new.get("/v1/kv/who?dc=dc3").await, unknown);
+    let join = format!("-retry-join={}", world.addr(1));
+    let open = world.agent(3, &["-server", &join]);
+    let closed = world.agent(4, &["-server", &join, "-serf-wan-port=-1"]);
+    for new in [&open, &closed] {
+        eventually("the new server reads in dc2", || async {
+            let (status, text) = new.try_get("/v1/kv/who?dc=dc2").await?;
+            assert!(!text.contains("No path"), "{text}");
+            (status == 200).then_some(())
+        })
+        .await;
+        let unknown = (500, "No path to datacenter".to_owned());
+        assert_eq!(new.get("/v1/kv/who?dc=dc3").await, unknown);
+    }
 }
 
 #[tokio::test]

@@ -67,7 +67,7 @@ impl Router {
         let known = self.datacenters().and_then(|wan| {
             let clusters = (self.cluster_of(name)?, wan.cluster()?);
             let name: Datacenter = name.parse().ok()?;
-            Some((wan, clusters, wan.table(|table| table.pick(&name))?, name))
+            Some((wan, clusters, wan.pick(&name)?, name))
         });
         let is_new = |wan: &Datacenters| wan.cluster().is_none() || wan.is_catching_up();
         let (wan, clusters, to, name) = match known {

@@ -127,15 +127,16 @@ impl Datacenters {
     }
 
     fn welcome(&self, hello: &Hello, is_proven: bool) -> Result<Welcome, Rejection> {
-        let (own, claim) = (self.ready()?, &hello.claim);
-        let is_neighbour = claim.cluster == own && claim.name == self.own;
+        let claim = &hello.claim;
+        let is_neighbour = Some(claim.cluster) == self.cluster() && claim.name == self.own;
+        lock(&self.neighbours).has_invited |= is_neighbour && hello.invites;
+        let own = self.ready()?;
         let has_key = self.is_proof(ASKS, hello.nonce, hello.proof.as_deref());
         // The keys of linked datacenters may differ later, because each rotates its own.
         let is_known = is_neighbour || self.cluster_of(claim.name.as_str()) == Some(claim.cluster);
         if !has_key && !is_known && !self.is_certified() {
             return Err(Rejection::Key);
         }
-        lock(&self.neighbours).has_invited |= is_neighbour && hello.invites;
         let (servers, now) = (self.own_servers(false), self.started.elapsed());
         let listing = self.table(|table| {
             let judged = table.judge(own, claim);
@@ -233,7 +234,7 @@ impl Datacenters {
 
     /// Exchanges tables, and records the outcome.
     pub(super) async fn probe(&self, mut to: Contact) {
-        let Some(own) = self.cluster() else { return };
+        let Ok(own) = self.ready() else { return };
         let met = self.meet(own, &mut to).await;
         let outcome = met.map_err(|failure| self.explain(&to, failure));
         self.update(|table, now| table.record(&to, outcome, now));

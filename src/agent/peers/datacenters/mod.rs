@@ -203,6 +203,14 @@ impl Datacenters {
         drop(usable.wait_for(|all| !all.contains(&(cluster, addr))).await);
     }
 
+    /// Chooses the server for a request, as [`Table::pick`] does. A closed server learns of the
+    /// datacenters from its cluster, and reaches none itself.
+    pub(crate) fn pick(&self, name: &Datacenter) -> Option<Result<SocketAddr, String>> {
+        let picked = lock(&self.table).pick(name)?;
+        let closed = || Err("ports.serf_wan closes this server to other datacenters".to_owned());
+        Some(if self.is_closed { closed() } else { picked })
+    }
+
     /// The other live servers that can have a table.
     fn live_neighbours(&self) -> Vec<Member> {
         let (members, own) = (self.inputs.gossip.servers(), self.inputs.gossip.own());
@@ -218,7 +226,7 @@ impl Datacenters {
         let neighbours = lock(&self.neighbours);
         let has_caught_up = neighbours.has_asked_all && neighbours.has_answer;
         drop(neighbours);
-        !self.is_closed && !has_caught_up && !self.live_neighbours().is_empty()
+        !has_caught_up && !self.live_neighbours().is_empty()
     }
 
     /// A live server of this cluster that has last said that it reaches a datacenter.
@@ -359,7 +367,7 @@ impl Datacenters {
         loop {
             tokio::select! {
                 Some(()) = probes.next() => {}
-                _ = rounds.tick() => if !self.is_closed && self.cluster().is_some() {
+                _ = rounds.tick() => if self.cluster().is_some() {
                     let due = self.update(Table::next_round);
                     probes.extend(due.into_iter().map(|to| self.probe(to).boxed()));
                     let due = self.due_neighbours();
