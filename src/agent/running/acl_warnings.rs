@@ -116,8 +116,16 @@ async fn dns(parts: &Parts) -> Option<Warning> {
         return None;
     }
     let caller = parts.access.identify(&ApiCaller::of(TokenSetting::Dns));
+    let tokens = &parts.access.tokens;
+    let is_enrolled = parts.joiner.is_some() && tokens.issued().is_some();
+    let token = if is_enrolled && tokens.now().dns.is_none() {
+        "this node's token is not used, because it may not read all nodes and prepared queries; the \
+         default or anonymous token"
+    } else {
+        "acl.tokens.dns"
+    };
     let why = match parts.access.authorizer(caller, Resolution::Confirmed).await {
-        Err(error) if error.is_refusal() => format!("acl.tokens.dns is refused: {error}"),
+        Err(error) if error.is_refusal() => format!("{token} is refused: {error}"),
         Err(_no_server) => return None,
         Ok(authorizer) => {
             // With access to the service, what is missing is access to its nodes.
@@ -129,14 +137,15 @@ async fn dns(parts: &Parts) -> Option<Warning> {
                 .check_visible(&authorizer)
                 .err()
                 .map(|denial| denial.missing);
-            format!("acl.tokens.dns needs the rule {}", missing.or_else(nodes)?)
+            format!("{token} needs the rule {}", missing.or_else(nodes)?)
         }
     };
     Some(Warning::new(
         format!("a DNS lookup found nothing because of ACLs: {why}"),
-        if parts.joiner.is_some() && parts.access.tokens.issued().is_some() {
+        if is_enrolled {
             "Add `dns = true` to the servers' rule for this machine, or run `quorate secure-join \
-             forget` for it and give it a join token with -dns."
+             forget` for it and give it a join token with -dns. A granted policy can allow fewer \
+             services, if it reads `node_prefix \"\"` and `query_prefix \"\"`."
         } else {
             "Create a token with `quorate acl token create -templated-policy=builtin/dns`, and set \
              it with `quorate acl set-agent-token dns`."

@@ -60,6 +60,40 @@ async fn reload_with(cluster: &Secured, edits: &[(&str, &str)]) {
 }
 
 #[tokio::test]
+async fn policy_serves_dns_once_it_has_the_rules_that_the_warning_names() {
+    let cluster = Secured::start(World::new(), 1, "secure_join { allow_tokens = true }").await;
+    let rules = r#"-rules=node_prefix "" { policy = "read" } service "consul" { policy = "read" }"#;
+    cluster
+        .run(&["acl", "policy", "create", "-name=few", rules])
+        .await;
+    let token = cluster
+        .run(&["secure-join", "token", "create", "-policy=few"])
+        .await;
+    let client = cluster.client(2, &[&format!("-join-token={token}")], Env::new());
+    cluster.admits(&client, "n2").await;
+    let resolves = || async {
+        let answer = crate::formation::dns::ask(client.addr(), "consul.service.consul.").await?;
+        answer.answers.first().map(drop)
+    };
+    let why = format!("/v1/agent/why?token={ROOT}");
+    eventually("the warning names the missing rule", || async {
+        resolves().await;
+        client
+            .get(&why)
+            .await
+            .1
+            .contains("query_prefix")
+            .then_some(())
+    })
+    .await;
+    let rules = format!(r#"{rules} query_prefix "" {{ policy = "read" }}"#);
+    cluster
+        .run(&["acl", "policy", "update", "-name=few", &rules])
+        .await;
+    eventually("the client resolves the service", resolves).await;
+}
+
+#[tokio::test]
 async fn node_gets_no_rights_from_a_rule_that_refused_it() {
     let (live, staging) = (Issuer::start().await, Issuer::start().await);
     let rules = [
