@@ -60,6 +60,7 @@ codes! {
     AclDnsDenied, "acl-dns-denied";
     AclNotEnforced, "acl-not-enforced";
     AclPoliciesDiffer, "acl-policies-differ";
+    AclPrimariesDiffer, "acl-primaries-differ";
     AclReplicationFailing, "acl-replication-failing";
     AclReplicationHeld, "acl-replication-held";
     AclApiOpen, "acl-api-open";

@@ -175,9 +175,9 @@ calls! {
         Request::AskPrimary(Box::new(Question::Differences(comparison))),
         Response::AclPiece(piece) => *piece
     }
-    has_inherited(cluster: ClusterId, digests: Vec<u64>) -> bool {
+    inherited(cluster: ClusterId, digests: Vec<u64>) -> Option<Vec<u64>> {
         Request::AskPrimary(Box::new(Question::Inherited(cluster, digests))),
-        Response::AclInherited(has) => has
+        Response::AclInherited(found) => found
     }
     replication(what: Replication) -> ReplicationStatus {
         Request::Replication(what), Response::Replication(status) => *status

@@ -391,7 +391,7 @@ pub(crate) enum Response {
     /// The response to `Question::Differences`.
     AclPiece(Box<Piece>),
     /// The response to `Question::Inherited`.
-    AclInherited(bool),
+    AclInherited(Option<Vec<u64>>),
 }
 
 /// The result of a `Select`.

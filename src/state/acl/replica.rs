@@ -67,7 +67,7 @@ pub(crate) struct Offer {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Question {
     Differences(Comparison),
-    /// Did this cluster have the objects with these digests when it became the primary?
+    /// Which of the objects with these digests did this cluster have when it became the primary?
     Inherited(ClusterId, Vec<u64>),
 }
 
@@ -97,6 +97,8 @@ pub(crate) struct Plan {
     pub(crate) lost: BTreeSet<Key>,
     /// For a new source, the digests of those that it is known to lack or to have changed.
     pub(crate) lost_digests: Vec<u64>,
+    /// If the stored objects are this datacenter's own, the kinds and ids of the further ones, by digest.
+    pub(crate) added: BTreeMap<u64, String>,
     scope: Scope,
     delete: Vec<Key>,
     put: Vec<Object>,
@@ -233,7 +235,21 @@ impl Acls {
             .filter(|it| is_new_source && !unlisted.contains(it));
         let known = known.filter_map(|it| self.objects.get(it));
         let lost_digests = known.map(|it| measure(&self.content(it)).0).collect();
+        let is_added = |it: &&Object| !self.is_copy() && self.get(it.kind(), &it.id).is_none();
+        let added = put.iter().filter(is_added).map(|it| {
+            // The links are resolved already, and some of their targets may be missing here.
+            let content = Object {
+                create_index: 0,
+                modify_index: 0,
+                ..it.clone()
+            };
+            (
+                measure(&content).0,
+                format!("{} {}", it.kind().as_str(), it.id),
+            )
+        });
         Plan {
+            added: added.collect(),
             source: offer.cluster,
             is_new_source,
             lost,
@@ -266,11 +282,12 @@ impl Acls {
         (self.source, self.lineage.inherited) = (None, Arc::new(digests));
     }
 
-    /// Whether this primary was a secondary and had these objects then. If they are gone or
-    /// different now, somebody has changed them here on purpose.
-    pub(crate) fn has_inherited(&self, digests: &[u64]) -> bool {
+    /// If this primary was a secondary, those of the digests whose objects it had then. If they are
+    /// gone or different now, somebody has changed them here on purpose.
+    pub(crate) fn inherited(&self, digests: &[u64]) -> Option<Vec<u64>> {
         let inherited = &self.lineage.inherited;
-        !inherited.is_empty() && digests.iter().all(|it| inherited.contains(it))
+        let found = digests.iter().filter(|it| inherited.contains(it));
+        (!inherited.is_empty()).then(|| found.copied().collect())
     }
 
     /// Decides about the global objects of this backup, which replaces `old`. A secondary keeps its
@@ -368,9 +385,10 @@ impl Acls {
 }
 
 impl Plan {
-    /// Whether only an operator may carry it out: another cluster would take something away.
+    /// Whether it may need an operator: another cluster would take something away, or might bring
+    /// back what was deleted here.
     pub(crate) fn needs_consent(&self) -> bool {
-        self.is_new_source && !self.lost.is_empty()
+        self.is_new_source && !(self.lost.is_empty() && self.added.is_empty())
     }
 
     /// Only records the new source.

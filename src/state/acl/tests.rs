@@ -339,7 +339,7 @@ fn promoted_secondary_vouches_only_for_what_it_has_copied() {
     let is_vouched = |to: &State, new: &State, scope| {
         let plan = plan_for(to, new, 2, scope);
         assert!(plan.needs_consent());
-        new.acls.has_inherited(&plan.lost_digests)
+        new.acls.inherited(&plan.lost_digests) == Some(plan.lost_digests)
     };
     assert!(!is_vouched(&other, &State::default(), Scope::Named));
     apply(&mut new, Change::TakeOver);

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::commands::{output, run};
 use super::{ROOT, Token, acl, get, put, send};
-use crate::support::{Agent, World, eventually, quorate, ready};
+use crate::support::{Agent, SOON, World, eventually, quorate, ready};
 
 const PRIMARY: &str = "-hcl=primary_datacenter = \"DC1\"";
 const COPIES_ALL: &str =
@@ -237,6 +237,53 @@ async fn promoted_secondary_is_followed_although_it_has_deleted_a_token() {
     .await;
     status(&old, has_copied).await;
     until_write(&old, &revoked.secret, "a", 403).await;
+}
+
+#[tokio::test]
+async fn former_primary_is_held_until_the_new_one_has_its_last_revocations() {
+    let world = World::new();
+    let (mut old, mut new) = tokio::join!(
+        server(&world, 1, &[]),
+        server(&world, 2, &[PRIMARY, COPIES_ALL]),
+    );
+    status(&new, has_copied).await;
+    let revoked = Token::create(&new, "key_prefix * write").await;
+    new.kill().await;
+    new = server(&world, 2, &[]).await;
+    let added = Token::create(&new, "key_prefix * write").await;
+    revoked.delete(&old).await;
+    old.kill().await;
+    let follows = ["-hcl=primary_datacenter = \"dc2\"", COPIES_ALL];
+    old = server(&world, 1, &follows).await;
+    warns(&old, "dc2 still has what was deleted here").await;
+    assert_eq!(write(&old, &revoked.secret, "a").await, 403);
+
+    revoked.delete(&new).await;
+    until_write(&old, &added.secret, "a", 200).await;
+    assert_eq!(write(&old, &revoked.secret, "a").await, 403);
+}
+
+#[tokio::test]
+async fn server_that_lacks_the_primary_of_its_datacenter_does_not_lead_it() {
+    let world = World::new();
+    let (primary, right) = tokio::join!(
+        server(&world, 1, &[]),
+        server(&world, 2, &[PRIMARY, COPIES_ALL, SOON]),
+    );
+    status(&right, has_copied).await;
+    let revoked = Token::create(&right, "key_prefix * write").await;
+    let join = format!("-retry-join={}", world.addr(2));
+    let wrong = world.agent(3, &["-server", "-datacenter=dc2", &join, &acl("deny", "")]);
+    wrong.led().await;
+    warns(&wrong, "acl-primaries-differ").await;
+    eventually("the other server is made the leader", || async {
+        let path = "operator/raft/transfer-leader";
+        (send(&right, ROOT, "POST", path, &json!({})).await.status == 200).then_some(())
+    })
+    .await;
+    wrong.logged("handing the leadership over").await;
+    revoked.delete(&wrong).await;
+    assert_eq!(write(&primary, &revoked.secret, "a").await, 403);
 }
 
 #[tokio::test]

@@ -87,6 +87,7 @@ impl Local {
                 guard: Arc::clone(&guard),
                 writes: Arc::clone(&writes),
                 raft: raft.clone(),
+                pool: pool.clone(),
                 data_dir: config.data_dir.as_ref().map(|dir| dir.as_path().to_owned()),
                 logins: Logins::default(),
                 replica: Arc::new(replica),

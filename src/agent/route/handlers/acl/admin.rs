@@ -18,8 +18,9 @@ use crate::agent::route::handlers::writes::Writes;
 use crate::api::{Edit, ErrorKind, NodeError};
 use crate::config::AclRules;
 use crate::raft::{Freshness, Raft};
+use crate::rpc::Pool;
 use crate::state::Applied;
-use crate::state::acl::{Acls, Batch, Change};
+use crate::state::acl::{Acls, Change};
 
 /// The file in the leader's data directory that allows another bootstrap.
 const RESET_FILE: &str = "acl-bootstrap-reset";
@@ -33,6 +34,7 @@ pub(crate) struct AclAdmin {
     pub(in crate::agent::route) guard: Arc<Guard>,
     pub(in crate::agent::route) writes: Arc<Writes>,
     pub(in crate::agent::route) raft: Raft,
+    pub(in crate::agent::route) pool: Pool,
     pub(in crate::agent::route) data_dir: Option<PathBuf>,
     pub(in crate::agent::route) logins: Logins,
     pub(in crate::agent::route) replica: Arc<Replica>,
@@ -78,6 +80,7 @@ impl AclAdmin {
             // In a cluster that has ignored tokens so far, this counts as the bootstrap.
             self.create_initial_management(true).await?;
         }
+        Box::pin(self.take_over()).await?;
         let mut state = self.raft.shared_state();
         let is_secondary = self.replica.followed(&state).is_some();
         if is_secondary && is_global(state.acls(), caller, &edit) {
@@ -119,7 +122,7 @@ impl AclAdmin {
     }
 
     /// Writes a change, and returns the object as it is stored now.
-    async fn write(&self, change: Change) -> Result<Option<Object>, Rejection> {
+    pub(super) async fn write(&self, change: Change) -> Result<Option<Object>, Rejection> {
         let written = match &change {
             Change::Create(it) | Change::Update(it) | Change::Bootstrap(it, _) => Some(it.clone()),
             Change::Delete(..)
@@ -278,15 +281,8 @@ impl AclAdmin {
         if state.acls().default_policy() != Some(policy) {
             self.write(Change::SetDefault(policy)).await?;
         }
-        if self.replica.primary().is_none() && state.acls().source().is_some() {
-            // From now on the objects are this datacenter's own, and only consent replaces them.
-            let change = if self.writes.all_run(upgrade::V0_5) {
-                Change::TakeOver
-            } else {
-                Change::Replicate(Batch::default())
-            };
-            self.write(change).await?;
-        } else if is_start && self.replica.primary().is_some() {
+        self.take_over().await?;
+        if is_start && self.replica.primary().is_some() {
             self.replica.catch_up_soon();
         }
         self.create_initial_management(!is_start).await?;

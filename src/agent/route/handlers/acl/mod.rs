@@ -8,6 +8,7 @@ mod guard;
 mod logins;
 mod primary;
 mod replica;
+mod takeover;
 #[cfg(test)]
 mod tests;
 

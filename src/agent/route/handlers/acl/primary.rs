@@ -45,7 +45,7 @@ impl Replica {
                 Ok(Response::AclPiece(piece))
             }
             Question::Inherited(meant, digests) => Ok(Response::AclInherited(
-                *meant == cluster && state.acls().has_inherited(digests),
+                (state.acls().inherited(digests)).filter(|_| *meant == cluster),
             )),
         }
     }

@@ -26,7 +26,7 @@ use crate::raft::{Freshness, Raft, ServerState};
 use crate::state::acl::{Change, Key, Offer, Plan, Pull, Scope};
 use crate::state::{Applied, Command, RestoreStep, State};
 use crate::telemetry::series;
-use crate::types::ClusterId;
+use crate::types::{ClusterId, short_list};
 use crate::why::{Warning, WarningCode};
 
 /// How many jobs wait for a round, and so how many unknown tokens one pull names.
@@ -85,6 +85,8 @@ pub(super) struct Progress {
     pub(super) failing_since: Option<Instant>,
     /// The stored objects that this new cluster has lacked, or had differently, in every round.
     doubted: Option<(ClusterId, BTreeSet<Key>)>,
+    /// The objects that were deleted here, and that this new cluster would bring back.
+    revived: Vec<String>,
 }
 
 /// Replication at one server.
@@ -133,6 +135,11 @@ impl Replica {
     pub(super) fn followed(&self, state: &State) -> Option<&str> {
         self.primary()
             .filter(|_| state.acls().is_copy() && self.guard.enforced(state).is_some())
+    }
+
+    /// Whether the objects are a copy, although this server's settings name no other primary.
+    pub(super) fn is_orphaned(&self) -> bool {
+        self.primary().is_none() && self.raft.shared_state().acls().source().is_some()
     }
 
     pub(super) fn leads(&self) -> bool {
@@ -308,10 +315,18 @@ impl Replica {
         Response::Replication(Box::new(self.status()))
     }
 
-    /// In a secondary, the warnings about replication. Only the leader has any.
+    /// In a secondary, the warnings about replication.
     pub(crate) fn warnings(&self) -> Vec<(WarningCode, Option<Warning>)> {
         if self.primary().is_none() {
-            return Vec::new();
+            let differs = (self.guard.config.enabled && self.is_orphaned()).then(|| {
+                Warning::new(
+                    "the ACLs here are copied from another datacenter, but this server's \
+                     primary_datacenter names no other",
+                    "Give all servers of this datacenter the same `primary_datacenter`. Until a \
+                     majority of the voters names no other datacenter, this server does not lead.",
+                )
+            });
+            return vec![(WarningCode::AclPrimariesDiffer, differs)];
         }
         let (status, since) = (self.status(), lock(&self.progress).failing_since);
         let primary = self.primary().filter(|_| self.leads());
@@ -326,6 +341,19 @@ impl Replica {
             )
         });
         let held = primary.zip(status.held).map(|(primary, (cluster, lost))| {
+            let revived = &lock(&self.progress).revived;
+            if !revived.is_empty() {
+                return Warning::new(
+                    format!(
+                        "{primary} still has what was deleted here since it last copied: {}",
+                        short_list(revived)
+                    ),
+                    format!(
+                        "Delete those objects with `-datacenter={primary}`. To take them back, run \
+                         `quorate acl replication accept`."
+                    ),
+                );
+            }
             Warning::new(
                 format!(
                     "{primary} is cluster {cluster}, from which the ACLs here do not come; copying \
@@ -560,7 +588,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Handles a new cluster that would take something away. What it once had, it has changed on
+    /// Handles a new cluster that would take something away, or bring it back. What it once had, it has changed on
     /// purpose. Returns whether more is at stake; otherwise the cluster becomes the source.
     async fn hold_back(&self, cluster: ClusterId, plan: Plan) -> Result<bool, NodeError> {
         let source = self.raft.shared_state().acls().source();
@@ -571,12 +599,21 @@ impl Replica {
         {
             doubted.retain(|it| before.contains(it));
         }
-        if doubted.is_empty() || self.has_inherited(cluster, &plan.lost_digests).await? {
+        let asked = plan.lost_digests.iter().chain(plan.added.keys()).copied();
+        let inherited = self.inherited(cluster, asked.collect()).await?;
+        let is_inherited = |digest| inherited.as_ref().is_some_and(|it| it.contains(digest));
+        // The new primary has copied these from here, so they were deleted here afterwards.
+        let revived = plan.added.iter().filter(|it| is_inherited(it.0));
+        let revived: Vec<String> = revived.map(|it| it.1.clone()).collect();
+        let is_on_purpose = inherited.is_some() && plan.lost_digests.iter().all(is_inherited);
+        let at_stake = revived.len() + if is_on_purpose { 0 } else { doubted.len() };
+        lock(&self.progress).revived = revived;
+        if at_stake == 0 {
             let index = self.status().index;
             self.follow(cluster, index, plan.into_adoption()).await?;
             return Ok(false);
         }
-        lock(&self.progress).status.held = Some((cluster, doubted.len()));
+        lock(&self.progress).status.held = Some((cluster, at_stake));
         if let Some(source) = source {
             let revocations = plan.into_revocations(source, &doubted);
             lock(&self.progress).doubted = Some((cluster, doubted));
@@ -585,17 +622,28 @@ impl Replica {
         Ok(true)
     }
 
-    async fn has_inherited(&self, cluster: ClusterId, digests: &[u64]) -> Result<bool, NodeError> {
-        // It is asked even about nothing, because only a former secondary says yes.
+    /// Those of the digests that the primary had copied before it became one; `None` if it was no
+    /// secondary, or cannot tell.
+    async fn inherited(
+        &self,
+        cluster: ClusterId,
+        digests: Vec<u64>,
+    ) -> Result<Option<BTreeSet<u64>>, NodeError> {
+        if !self.is_upgraded() {
+            return Ok(None);
+        }
+        let mut all = BTreeSet::new();
+        // It is asked even about nothing, because only a former secondary has an answer.
         let parts = digests.chunks(DIGESTS_MAX).map(<[u64]>::to_vec);
         let parts: Vec<Vec<u64>> = parts.chain([Vec::new()]).collect();
         for part in parts {
-            let call = call::has_inherited(cluster, part);
-            if !self.is_upgraded() || !self.ask(ApiCaller::default(), call).await? {
-                return Ok(false);
-            }
+            let call = call::inherited(cluster, part);
+            let Some(found) = self.ask(ApiCaller::default(), call).await? else {
+                return Ok(None);
+            };
+            all.extend(found);
         }
-        Ok(true)
+        Ok(Some(all))
     }
 
     /// What the copy lacks because of the replication token.
