@@ -63,12 +63,18 @@ pub(super) fn spawn(metrics: Metrics, inbox: Arc<Inbox>, timers: Timers) -> watc
 }
 
 impl Raft {
-    /// Returns how stale the local state may be, or `None` if no entry has been applied yet. If
-    /// this server has had no contact since it started, the age is [`AGE_UNKNOWN`]. Cheaper than
-    /// [`Self::status`].
+    /// Returns how stale the local state may be. If this server has had no contact since it started,
+    /// the age is [`AGE_UNKNOWN`]. Cheaper than [`Self::status`].
+    ///
+    /// The result is `None` until this server has applied the entry that added it. A new server
+    /// replays the cluster's whole past before that, while it is in contact with the leader.
     pub(crate) fn state_age(&self) -> Option<Duration> {
         let metrics = self.inner.metrics.borrow_watched();
-        metrics.last_applied?;
+        let members = &metrics.committed_membership_config;
+        members.get_node(&metrics.id)?;
+        if metrics.last_applied < *members.log_id() {
+            return None;
+        }
         Some(age(&metrics, &self.inner.inbox, self.inner.timers).unwrap_or(AGE_UNKNOWN))
     }
 

@@ -209,7 +209,7 @@ impl Reads {
         match consistency {
             Consistency::Default => barrier(&self.raft, Freshness::Lease).await?,
             Consistency::Consistent => barrier(&self.raft, Freshness::Quorum).await?,
-            // A server that has never heard from a leader has no state to serve.
+            // A new server has no state to serve until it has caught up.
             Consistency::Stale if self.raft.state_age().is_none() => {
                 return Err(Response::NotLeader);
             }
