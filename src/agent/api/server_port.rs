@@ -185,12 +185,16 @@ impl ServerPort {
         self.start(caller, user.in_datacenter(&target.datacenter), envelope)
     }
 
-    /// Whether a change would have to wait here for a leader. Another datacenter should then try the
-    /// next server, because this one may be cut off.
+    /// Whether a change, or the replication of ACLs, would have to wait here for a leader. Another
+    /// datacenter should then try the next server, because this one may be cut off.
     fn lacks_leader(&self, request: &Request) -> bool {
         let needs_leader = matches!(
             request,
-            Request::Write(_) | Request::Acl(_) | Request::RenewSession(_)
+            Request::Write(_)
+                | Request::Acl(_)
+                | Request::RenewSession(_)
+                | Request::PullAcls(_)
+                | Request::AskPrimary(_)
         );
         needs_leader && self.raft.contact().leader.is_none()
     }

@@ -244,9 +244,14 @@ impl Request {
         }
     }
 
-    /// Whether this is a blocking `Select`. Its sender retries it, so no router does.
+    /// Whether this waits for a change, and its sender retries it. No router does then, because a
+    /// server without a leader would keep the request for the whole wait.
     pub(crate) const fn is_poll(&self) -> bool {
-        matches!(self, Self::Select(select) if select.min_index.is_some())
+        match self {
+            Self::Select(select) => select.min_index.is_some(),
+            Self::PullAcls(pull) => pull.known.is_some(),
+            _ => false,
+        }
     }
 
     /// How long the server may block before it responds; zero except for blocking reads.

@@ -287,6 +287,31 @@ async fn server_that_lacks_the_primary_of_its_datacenter_does_not_lead_it() {
 }
 
 #[tokio::test]
+async fn server_with_a_misspelt_primary_does_not_lead() {
+    let world = World::new();
+    let first = server(&world, 1, &[SOON]).await;
+    let (join, acl) = (format!("-retry-join={}", world.addr(1)), acl("deny", ""));
+    let _second = world.agent(2, &["-server", &join, &acl]);
+    let misspelt = "-hcl=primary_datacenter = \"dcx\"";
+    let wrong = world.agent(3, &["-server", &join, &acl, misspelt]);
+    let id = eventually("all three vote", || async {
+        let listed = get(&first, ROOT, "operator/raft/configuration").await.text;
+        let listed: Value = serde_json::from_str(&listed).ok()?;
+        let is_third = listed["Servers"][2]["Node"] == "n3";
+        let have_votes = (0..3).all(|at| listed["Servers"][at]["Voter"] == true);
+        (is_third && have_votes).then(|| listed["Servers"][2]["ID"].as_str().unwrap().to_owned())
+    })
+    .await;
+    let path = format!("operator/raft/transfer-leader?id={id}");
+    send(&first, ROOT, "POST", &path, &json!({})).await;
+    wrong.logged("handing the leadership over").await;
+    eventually("another server leads", || async {
+        (first.led().await != format!("{}:8300", world.addr(3))).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn restored_secondary_revives_no_token_and_loses_none_to_an_empty_primary() {
     let world = World::new();
     let (mut primary, secondary) = tokio::join!(

@@ -246,8 +246,10 @@ impl Datacenters {
         let met = self.exchange(own, &self.own, &self.inputs.pool, &to).await;
         let live = self.live_neighbours();
         let mut neighbours = lock(&self.neighbours);
-        neighbours.has_answer |= matches!(met, Ok(_) | Err(Failure::Theirs(_, Rejection::Closed)));
+        let is_closed = matches!(met, Err(Failure::Theirs(_, Rejection::Closed)));
+        neighbours.has_answer |= met.is_ok() || is_closed;
         let known = neighbours.asked.entry(id).or_default();
+        known.take_if(|_| is_closed);
         if let Ok((_, welcome)) = met {
             let reaches = match welcome.listing {
                 Some(listing) => listing

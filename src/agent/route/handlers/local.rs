@@ -213,7 +213,7 @@ impl Local {
             }
             Request::PullAcls(pull) => Box::pin(self.offer_acls(pull)).await,
             Request::AskPrimary(question) => Box::pin(self.answer_secondary(question)).await,
-            Request::Replication(what) => Box::pin(self.replica().operate(*what)).await,
+            Request::Replication(what) => Box::pin(self.replica().operate(caller, *what)).await,
             Request::Chunk { id, offset } => self.chunk(*id, *offset),
             Request::Leader => Response::Leader(self.leader()),
             Request::Peers => Response::Peers(addresses(&self.raft.status())),

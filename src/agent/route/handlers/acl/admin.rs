@@ -80,7 +80,9 @@ impl AclAdmin {
             // In a cluster that has ignored tokens so far, this counts as the bootstrap.
             self.create_initial_management(true).await?;
         }
-        Box::pin(self.take_over()).await?;
+        if self.replica.is_orphaned() {
+            Box::pin(self.confirm_primary()).await?;
+        }
         let mut state = self.raft.shared_state();
         let is_secondary = self.replica.followed(&state).is_some();
         if is_secondary && is_global(state.acls(), caller, &edit) {
@@ -281,7 +283,9 @@ impl AclAdmin {
         if state.acls().default_policy() != Some(policy) {
             self.write(Change::SetDefault(policy)).await?;
         }
-        self.take_over().await?;
+        if is_start || self.replica.is_orphaned() {
+            Box::pin(self.confirm_primary()).await?;
+        }
         if is_start && self.replica.primary().is_some() {
             self.replica.catch_up_soon();
         }

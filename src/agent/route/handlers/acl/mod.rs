@@ -7,8 +7,8 @@ mod forward;
 mod guard;
 mod logins;
 mod primary;
+mod primary_setting;
 mod replica;
-mod takeover;
 #[cfg(test)]
 mod tests;
 

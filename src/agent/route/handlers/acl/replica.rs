@@ -295,9 +295,13 @@ impl Replica {
         }
     }
 
-    /// Answers an operator.
-    pub(in crate::agent::route) async fn operate(&self, operation: Replication) -> Response {
-        if self.primary().is_some() && !self.leads() {
+    /// Answers an operator, or a leader that compares the settings.
+    pub(in crate::agent::route) async fn operate(
+        &self,
+        caller: &ApiCaller,
+        operation: Replication,
+    ) -> Response {
+        if self.primary().is_some() && !self.leads() && !caller.is_server {
             return Response::NotLeader;
         }
         if operation == Replication::Accept {
