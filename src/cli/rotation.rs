@@ -14,20 +14,31 @@ const STATUS: &str = "/v1/secure-join/status";
 /// How much of a digest is shown: `sha256:` and 12 digits.
 const DIGEST_CHARS: usize = 19;
 
-/// The status of each datacenter that answers, and a line for each that does not.
+/// The status of each datacenter that answers, and a line for each that does not or cannot be asked.
 async fn ask(client: &Client) -> Result<(Vec<Status>, Vec<String>), ClientError> {
     let own: Status = client.get(STATUS, "", &[]).await?.json()?;
     let names = client.get("/v1/catalog/datacenters", "", &[]).await?;
     let mut names: Vec<String> = names.json()?;
-    names.retain(|it| *it != own.datacenter);
+    let here = own.datacenter.clone();
+    names.retain(|it| *it != here);
     names.sort();
     let (mut all, mut silent) = (vec![own], Vec::new());
-    for name in names {
-        let got = client.get(STATUS, "", &[("dc", &name)]).await;
+    for name in &names {
+        let got = client.get(STATUS, "", &[("dc", name)]).await;
         match got.and_then(|it| it.json()) {
             Ok(status) => all.push(status),
             Err(error) => silent.push(format!("{name} does not answer: {error}")),
         }
+    }
+    names.push(here);
+    for status in all.iter().skip(1) {
+        let hub = &status.datacenter;
+        let beyond = status.linked.iter().filter(|it| !names.contains(it));
+        silent.extend(beyond.map(|name| {
+            format!(
+                "{name} is linked to {hub} and not to this datacenter, so run the command in {hub}"
+            )
+        }));
     }
     Ok((all, silent))
 }

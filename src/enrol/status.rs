@@ -17,6 +17,8 @@ use crate::types::{Health, MemberStatus};
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Status {
     pub(crate) datacenter: String,
+    /// The datacenters that this one is linked to. The caller's may not be linked to all of them.
+    pub(crate) linked: Vec<String>,
     pub(crate) servers: Vec<ServerStatus>,
     /// The running nodes that trust other CAs than the leader.
     pub(crate) lagging: Vec<String>,

@@ -91,17 +91,16 @@ async fn new_server_serves_no_stale_read_while_it_replays_the_log() {
     let world = World::new();
     let first = world.agent(1, &["-server", "-bootstrap"]);
     first.led().await;
-    for round in 0..20 {
-        let keys: Vec<String> = (0..50).map(|n| format!("earlier/{round}/{n}")).collect();
-        futures_util::future::join_all(keys.iter().map(|key| first.write(key, "1"))).await;
+    // Large entries reach a new server one by one.
+    let large = "x".repeat(400_000);
+    for _ in 0..60 {
+        first.write("earlier", &large).await;
     }
     first.write("last", "1").await;
     let new = world.agent(2, &["-server", &format!("-retry-join={}", world.addr(1))]);
-    // The server holds this request until it has a state.
-    let read = || async {
-        new.try_get("/v1/kv/last?stale")
-            .await
-            .filter(|it| it.0 != 500)
-    };
-    assert_eq!(eventually("the new server answers", read).await.0, 200);
+    eventually("the new server has caught up", || async {
+        assert_ne!(new.try_get("/v1/kv/last?stale").await?.0, 404);
+        (new.try_get("/v1/status/ready").await?.0 == 200).then_some(())
+    })
+    .await;
 }

@@ -114,6 +114,7 @@ pub(super) fn server(
     else {
         return;
     };
+    local.replica().connect(Box::new(Arc::downgrade(parts)));
     let (initial, gossip) = (parts.config.autopilot.clone(), parts.gossip.clone());
     let health = Health::new(Arc::clone(&parts.host), local.report());
     let duties = Reconciler {
@@ -139,8 +140,7 @@ pub(super) fn server(
         ),
     );
     if local.replica().primary().is_some() {
-        let link = Box::new(Arc::downgrade(parts));
-        tasks.spawn("acl-replication", Arc::clone(local.replica()).run(link));
+        tasks.spawn("acl-replication", Arc::clone(local.replica()).run());
     } else if parts.config.acl.enabled {
         let watch = secondaries::watch(Arc::clone(&parts.router), parts.why.warnings.clone());
         tasks.spawn("acl-secondaries", watch);

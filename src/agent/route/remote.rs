@@ -48,13 +48,6 @@ impl Router {
         known.is_some_and(|(wan, name)| wan.table(|table| table.live_servers(&name).all(runs)))
     }
 
-    /// Like [`Self::all_run`], for the own datacenter and all others.
-    pub(crate) fn all_linked_run(&self, version: upgrade::Version) -> bool {
-        let listed = self.datacenters().map(Datacenters::listed);
-        let mut names = listed.iter().flatten().map(|it| it.name.as_str());
-        names.all(|name| self.all_run(version, name))
-    }
-
     /// Sends a request to one server of the caller's datacenter.
     pub(super) async fn attempt_remote(
         &self,

@@ -152,9 +152,14 @@ impl Link for Weak<super::Parts> {
         parts.is_some_and(|it| it.router.all_run(version, datacenter))
     }
 
-    fn all_linked_run(&self, version: Version) -> bool {
+    fn linked(&self) -> Vec<String> {
         let parts = self.upgrade();
-        parts.is_some_and(|it| it.router.all_linked_run(version))
+        let listed = parts.and_then(|it| Some(it.router.datacenters()?.table(|it| it.listed())));
+        listed
+            .iter()
+            .flatten()
+            .map(|it| it.name.to_string())
+            .collect()
     }
 
     fn ask(

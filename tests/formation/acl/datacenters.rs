@@ -257,6 +257,13 @@ async fn former_primary_is_held_until_the_new_one_has_its_last_revocations() {
     old = server(&world, 1, &follows).await;
     warns(&old, "dc2 still has what was deleted here").await;
     assert_eq!(write(&old, &revoked.secret, "a").await, 403);
+    let path = format!("acl/token/{}", revoked.accessor);
+    let again = send(&old, ROOT, "DELETE", &path, &Value::Null).await;
+    assert!(
+        again.text.contains("delete it in the primary"),
+        "{}",
+        again.text
+    );
 
     revoked.delete(&new).await;
     until_write(&old, &added.secret, "a", 200).await;
@@ -291,7 +298,7 @@ async fn server_with_a_misspelt_primary_does_not_lead() {
     let world = World::new();
     let first = server(&world, 1, &[SOON]).await;
     let (join, acl) = (format!("-retry-join={}", world.addr(1)), acl("deny", ""));
-    let _second = world.agent(2, &["-server", &join, &acl]);
+    let mut second = world.agent(2, &["-server", &join, &acl]);
     let misspelt = "-hcl=primary_datacenter = \"dcx\"";
     let wrong = world.agent(3, &["-server", &join, &acl, misspelt]);
     let id = eventually("all three vote", || async {
@@ -302,8 +309,13 @@ async fn server_with_a_misspelt_primary_does_not_lead() {
         (is_third && have_votes).then(|| listed["Servers"][2]["ID"].as_str().unwrap().to_owned())
     })
     .await;
+    // Of two voters, neither is a majority, so the third decides when it is back.
+    second.kill().await;
     let path = format!("operator/raft/transfer-leader?id={id}");
-    send(&first, ROOT, "POST", &path, &json!({})).await;
+    let moved = send(&first, ROOT, "POST", &path, &json!({})).await;
+    assert_eq!(moved.status, 200, "{}", moved.text);
+    until_write(&wrong, ROOT, "a", 200).await;
+    second.restart();
     wrong.logged("handing the leadership over").await;
     eventually("another server leads", || async {
         (first.led().await != format!("{}:8300", world.addr(3))).then_some(())

@@ -98,3 +98,60 @@ async fn follower_of_the_primary_that_is_cut_off_holds_no_revocation_back() {
         began.elapsed()
     );
 }
+
+#[tokio::test]
+#[ignore = "needs root and `ip`: just netns"]
+async fn rotation_in_a_spoke_is_refused_because_it_cannot_ask_the_other_spokes() {
+    let name = "rotation_in_a_spoke_is_refused_because_it_cannot_ask_the_other_spokes";
+    let Some(net) = Net::enter(module_path!(), name, 3) else {
+        return;
+    };
+    let world = World::new();
+    let file = world.path("cluster.secret").display().to_string();
+    quorate(&["secure-join", "init", &file], None).await;
+    let root = quorate(&["secure-join", "show", "management-token", &file], None).await;
+    net.cut(&[&[2], &[3]]);
+    let (secret, link) = (
+        format!("-secret-file={file}"),
+        format!("-retry-join-wan={}", Net::addr(1)),
+    );
+    let [hub, spoke, _other] = [1, 2, 3].map(|n| {
+        let name = format!("-datacenter=dc{n}");
+        server(
+            &net,
+            &world,
+            n,
+            &[
+                "-bootstrap",
+                "-retry-interval-wan=1s",
+                &name,
+                &secret,
+                &link,
+            ],
+        )
+    });
+    let run = async |at: &Agent, words: &[&str]| {
+        let env = [
+            ("ADDR", at.url("")),
+            ("TOKEN", root.stdout.trim().to_owned()),
+        ];
+        let env = env.map(|(name, value)| (format!("QUORATE_HTTP_{name}"), value));
+        quorate_with(words, env.into()).await
+    };
+    eventually("the hub has both spokes", || async {
+        let status = run(&hub, &["secure-join", "status"]).await.stdout;
+        (status.contains("n2 ") && status.contains("n3 ")).then_some(())
+    })
+    .await;
+    eventually("the spoke has the hub", || async {
+        let status = run(&spoke, &["secure-join", "status"]).await.stdout;
+        status.contains("n1 ").then_some(())
+    })
+    .await;
+    let refused = run(&spoke, &["secure-join", "rotate", "add", &file]).await;
+    assert_eq!(refused.code, Some(1), "{refused:?}");
+    assert!(
+        refused.stderr.contains("dc3 is linked to dc1"),
+        "{refused:?}"
+    );
+}

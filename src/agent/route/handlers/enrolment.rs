@@ -72,15 +72,19 @@ impl Local {
     async fn add_stages(&self, caller: &ApiCaller, status: Value) -> Result<Value, NodeError> {
         let status = serde_json::from_value::<Status>(status);
         let mut status = status.map_err(|error| NodeError::Failed(error.to_string()))?;
+        status.linked = self.replica().linked();
         let mut asked = Vec::new();
         for server in &status.servers {
             let call = call::enrolment(Operation::Stage);
             asked.push(call.send_for(caller, &self.pool, server.address, STAGE_TIMEOUT));
         }
-        let answers = join_all(asked).await;
+        let (answers, members) = (join_all(asked).await, self.gossip.servers());
         for (server, answer) in status.servers.iter_mut().zip(answers) {
             match answer {
                 Ok(json) => server.stage = serde_json::from_str(json.expose()).unwrap_or_default(),
+                Err(_) if upgrade::server_lacks(upgrade::V0_5, server.address, &members) => {
+                    server.error = Some("it runs a version before 0.5; upgrade it".to_owned());
+                }
                 Err(error) => server.error = Some(chain(&error)),
             }
         }

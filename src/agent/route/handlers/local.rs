@@ -36,7 +36,7 @@ use crate::types::{NodeName, RaftId, SessionId};
 #[derive(Debug, Clone)]
 pub(crate) struct Local {
     raft: Raft,
-    gossip: Gossip,
+    pub(super) gossip: Gossip,
     clock: Arc<Clock>,
     stopping: CancellationToken,
     /// Server health, published by the leader.
@@ -88,6 +88,7 @@ impl Local {
                 writes: Arc::clone(&writes),
                 raft: raft.clone(),
                 pool: pool.clone(),
+                confirmed_term: 0.into(),
                 data_dir: config.data_dir.as_ref().map(|dir| dir.as_path().to_owned()),
                 logins: Logins::default(),
                 replica: Arc::new(replica),

@@ -4,6 +4,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use tracing::{info, warn};
@@ -35,6 +36,8 @@ pub(crate) struct AclAdmin {
     pub(in crate::agent::route) writes: Arc<Writes>,
     pub(in crate::agent::route) raft: Raft,
     pub(in crate::agent::route) pool: Pool,
+    /// The last term in which a majority of the voters had this leader's `primary_datacenter`.
+    pub(in crate::agent::route) confirmed_term: AtomicU64,
     pub(in crate::agent::route) data_dir: Option<PathBuf>,
     pub(in crate::agent::route) logins: Logins,
     pub(in crate::agent::route) replica: Arc<Replica>,
@@ -149,7 +152,13 @@ impl AclAdmin {
         object: Option<&Object>,
     ) -> Result<Option<Object>, Rejection> {
         let Some(object) = object else {
-            return Ok(None);
+            // A former primary that is held deletes only its own objects. The new one may have this.
+            let advice =
+                |hold| format!("it does not exist here, so delete it in the primary: {hold}");
+            return self
+                .replica
+                .hold()
+                .map_or(Ok(None), |hold| Err(invalid(advice(hold))));
         };
         let change = Acls::check_delete(object).map_err(invalid)?;
         let state = self.raft.shared_state();
@@ -283,9 +292,7 @@ impl AclAdmin {
         if state.acls().default_policy() != Some(policy) {
             self.write(Change::SetDefault(policy)).await?;
         }
-        if is_start || self.replica.is_orphaned() {
-            Box::pin(self.confirm_primary()).await?;
-        }
+        Box::pin(self.confirm_primary()).await?;
         if is_start && self.replica.primary().is_some() {
             self.replica.catch_up_soon();
         }

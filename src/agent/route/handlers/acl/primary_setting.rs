@@ -3,6 +3,7 @@
 //! Only the leader's `primary_datacenter` takes effect. One server with a wrong or missing setting would
 //! end the replication whenever it leads, and revocations with it, so it hands the leadership over.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -25,18 +26,29 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 type Primary = Option<String>;
 
 impl AclAdmin {
-    /// Compares this leader's setting with those of the other voters. The result is `NotLeader` if
-    /// this server must not act on its own.
+    /// Compares this leader's setting with those of the other voters, unless a majority has confirmed
+    /// it in this term. The result is `NotLeader` if this server must not act on its own.
     pub(super) async fn confirm_primary(&self) -> Result<(), Rejection> {
+        let (is_orphaned, term) = (self.replica.is_orphaned(), self.raft.status().term);
+        // Before version 0.4 there is no primary, and the question is unknown.
+        let is_settled =
+            self.confirmed_term.load(Relaxed) == term || !self.writes.all_run(upgrade::V0_4);
+        if is_settled && !is_orphaned {
+            return Ok(());
+        }
         let (status, own) = (
             self.raft.status(),
             self.replica.primary().map(str::to_owned),
         );
         let is_majority = |count: usize| count * 2 > status.voters().count();
-        let others = status.voters().filter(|it| it.id != status.id);
+        // The leader's other duties wait for this, so it asks only those that answer.
+        let answers = |it: &&PeerStatus| it.last_answer.is_some_and(|ago| ago < TIMEOUT);
+        let others = status
+            .voters()
+            .filter(|it| it.id != status.id)
+            .filter(answers);
         let mut asking: FuturesUnordered<_> = others.map(|it| self.ask_primary(it)).collect();
         let (mut agreeing, mut differing) = (1, Vec::new());
-        // A voter that has just died must not delay a new leader.
         while !is_majority(agreeing)
             && let Some(answer) = asking.next().await
         {
@@ -46,12 +58,12 @@ impl AclAdmin {
             }
         }
         if is_majority(agreeing) {
+            self.confirmed_term.store(term, Relaxed);
             return self.take_over().await;
         }
         let is_common =
             |primary: &Primary| is_majority(differing.iter().filter(|it| it.1 == *primary).count());
         // Without any majority, a secondary goes on copying.
-        let is_orphaned = self.replica.is_orphaned();
         let next = differing.iter().find(|it| is_orphaned || is_common(&it.1));
         if let Some((to, theirs)) = next {
             warn!(target: "agent.acl", to = to.peer.name, ?own, ?theirs,

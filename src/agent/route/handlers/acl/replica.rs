@@ -54,8 +54,8 @@ pub(crate) trait Link: std::fmt::Debug + Send + Sync {
     /// Whether all live servers of a datacenter run at least `version`.
     fn all_run(&self, version: upgrade::Version, datacenter: &str) -> bool;
 
-    /// The same for this datacenter and all others.
-    fn all_linked_run(&self, version: upgrade::Version) -> bool;
+    /// The names of the other datacenters.
+    fn linked(&self) -> Vec<String>;
 
     fn ask(
         &self,
@@ -269,10 +269,19 @@ impl Replica {
         link.is_some_and(|link| both.all(|it| link.all_run(upgrade::V0_5, it)))
     }
 
+    /// The names of the other datacenters.
+    pub(in crate::agent::route) fn linked(&self) -> Vec<String> {
+        self.link.get().map(|it| it.linked()).unwrap_or_default()
+    }
+
     /// Whether all servers that could get a token know that a digest is not its secret.
     pub(super) fn may_store_digests(&self) -> bool {
-        let link = self.link.get();
-        self.writes.all_run(upgrade::V0_5) && link.is_none_or(|it| it.all_linked_run(upgrade::V0_5))
+        let runs = |name: &String| {
+            self.link
+                .get()
+                .is_some_and(|it| it.all_run(upgrade::V0_5, name))
+        };
+        self.writes.all_run(upgrade::V0_5) && self.linked().iter().all(runs)
     }
 
     /// The replication token. With a secret file, its management token is the default.
@@ -375,10 +384,14 @@ impl Replica {
         ]
     }
 
+    /// Connects this to the rest of the agent, which is created later.
+    pub(crate) fn connect(&self, link: Box<dyn Link>) {
+        self.link.get_or_init(|| link);
+    }
+
     /// Runs the rounds until the agent stops.
-    pub(crate) async fn run(self: Arc<Self>, link: Box<dyn Link>) {
-        let inbox = lock(&self.inbox).take();
-        let (Some(mut inbox), Ok(())) = (inbox, self.link.set(link)) else {
+    pub(crate) async fn run(self: Arc<Self>) {
+        let Some(mut inbox) = lock(&self.inbox).take() else {
             return;
         };
         let mut not_before = Instant::now();
