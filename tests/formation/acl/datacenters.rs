@@ -257,8 +257,8 @@ async fn former_primary_is_held_until_the_new_one_has_its_last_revocations() {
     old = server(&world, 1, &follows).await;
     warns(&old, "dc2 still has what was deleted here").await;
     assert_eq!(write(&old, &revoked.secret, "a").await, 403);
-    let path = format!("acl/token/{}", revoked.accessor);
-    let again = send(&old, ROOT, "DELETE", &path, &Value::Null).await;
+
+    let again = send(&old, ROOT, "DELETE", &revoked.path, &Value::Null).await;
     assert!(
         again.text.contains("delete it in the primary"),
         "{}",

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use quorate::types::ClusterId;
+use serde_json::Value;
 
 use super::{Run, VOTERS_MS};
 use crate::checks::Check;
@@ -23,11 +24,29 @@ const LATER: &str = "/v1/kv/app/after-the-backup";
 
 /// Restores a backup into the running cluster.
 pub fn restore(run: &mut impl Run, family: char) -> Option<()> {
+    let root = run.security(family).map(|it| it.management_token());
+    let mut token = Value::Null;
+    if root.is_some() {
+        token = run
+            .request(family, "PUT /v1/acl/token", r#"{"Local": true}"#)?
+            .json();
+    }
     let (backup, taken) = save(run, family)?;
+    let mut is_deleted = false;
+    if let Some((root, id)) = root.zip(token["AccessorID"].as_str()) {
+        // Only once, because a server with a fault may fail the deletion for as long as that lasts.
+        let deletion = run.send(family, &root, &format!("DELETE /v1/acl/token/{id}"), "")?;
+        is_deleted = deletion.status == 200;
+    }
     // The cluster that has ended a token never takes it back from a backup.
     let written = run.world_mut().begin_recovery(family, u64::MAX);
     run.request(family, "PUT /v1/snapshot", backup)?;
-    finish(run, family, &written, taken)
+    finish(run, family, &written, taken)?;
+    if let Some(secret) = token["SecretID"].as_str().filter(|_| is_deleted) {
+        let own = run.send(family, secret, "GET /v1/acl/token/self", "")?;
+        Check::EndedTokenIsRefused.that(own.status != 200, || format!("a restore revived {own}"));
+    }
+    Some(())
 }
 
 /// Loses all servers, and gives the backup to a successor before the clients may follow it.

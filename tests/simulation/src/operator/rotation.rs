@@ -9,6 +9,9 @@ use crate::checks::Check;
 
 /// How soon all clients must have a new CA, in milliseconds. It covers the longest backoff.
 const LEARN_MS: u64 = 90_000;
+/// How long a client's disk hangs, in milliseconds. Each step of a key change waits 5 s for it.
+const HANG_MS: u64 = 20_000;
+
 /// How soon a client that a change of the gossip key has skipped must have the key, in milliseconds.
 const CATCH_UP_MS: u64 = 3_000;
 /// How often the operator tries a change of the keyring while the faults go on. A member that has
@@ -54,8 +57,16 @@ pub fn replace_ca(run: &mut impl Run, family: char) -> Option<()> {
     restart_servers(run, family)
 }
 
-/// Changes the gossip key, and replaces a server with one that has only the file's first key.
+/// Changes the gossip key while a client's disk hangs, and replaces a server with one that has only
+/// the file's first key.
 pub fn rotate_gossip_key(run: &mut impl Run, family: char) -> Option<()> {
+    let world = run.world();
+    // The change skips this client, which has to fetch the key without its disk.
+    let mut clients = world.members(family).filter(|it| !it.is_server());
+    if let Some(client) = clients.find(|it| it.is_ready()) {
+        client.disk.hang(world.now + HANG_MS);
+    }
+    drop(clients);
     change_gossip_key(run, family, &BASE64.encode(rand::random::<[u8; 32]>()))?;
     let old = run.world().server_numbers(family)[0];
     run.world_mut().terminate(old);
