@@ -1,4 +1,4 @@
-//! While clients come and go, a server grows only by what it keeps on purpose.
+//! While clients come and go, a server grows by little for each.
 //!
 //! Names are reused, so the catalog and the enrolment records stay level. The member list does not:
 //! it keeps each former client for up to three days, hidden behind its successor.
