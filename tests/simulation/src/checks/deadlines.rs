@@ -121,7 +121,12 @@ impl Deadlines {
                 None if log.era > 0 => log.era_began + HOLD_MS,
                 None => 0,
             };
-            let since = renewed.max(first_seen).max(conditions.led_since);
+            let slow = log.renewals.get(&session.id).and_then(|it| it.slow_since);
+            let copied = slow.map_or(0, |began| began + HOLD_MS);
+            let since = renewed
+                .max(copied)
+                .max(first_seen)
+                .max(conditions.led_since);
             if now > renewed.max(first_seen) + ttl {
                 self.awaits_expiry |= 2 * ttl < HOLD_MS;
                 Check::AbandonedSessionEnds.that(now < since + 2 * ttl + EXPIRY_MS, || {

@@ -30,6 +30,9 @@ pub struct Renewals {
     pub attempted: u64,
     /// How many attempts have no answer, and so may still reach the leader.
     pub unanswered: u32,
+    /// When the last attempt began that took over a second. The agent may have sent it twice, and
+    /// TCP can deliver the first copy after the second was answered.
+    pub slow_since: Option<u64>,
 }
 
 /// One time that a lock was granted.
@@ -76,6 +79,7 @@ impl Round {
             lasts_until: if is_own { began + 2 * ttl_ms } else { 0 },
             attempted: story::now(),
             unanswered: 0,
+            slow_since: None,
         };
         if let Some(mut log) = self.log().filter(|_| ttl_ms > 0) {
             log.renewals.insert(session, renewals);
@@ -96,6 +100,9 @@ impl Round {
         if let Some(renewals) = history.lock().renewals.get_mut(&session) {
             renewals.attempted = story::now();
             renewals.unanswered -= 1;
+            if story::now() > began + 1_000 {
+                renewals.slow_since = Some(began);
+            }
             // A late renewal can succeed while the session's end is being committed.
             if response.status == 200 && story::now() < renewals.lasts_until {
                 renewals.lasts_until = began + 2 * ttl_ms;
