@@ -189,6 +189,11 @@ impl State {
         }
     }
 
+    /// The index of the last restore; 0 if there was none.
+    pub(crate) const fn restore_index(&self) -> u64 {
+        self.tables.restores.index
+    }
+
     /// Applies one step of restoring a backup. A restore spans several log entries, which all carry
     /// the same `id`.
     pub(super) fn restore(

@@ -1,5 +1,6 @@
 //! Finds the nodes that the leader has to look at: those that have changed in gossip or in the
-//! catalog, and those that wait for a check, a delay or a retry. A new leader looks at all, once.
+//! catalog, and those that wait for a check, a delay or a retry. A new leader looks at all, once,
+//! and so does one that has restored a backup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,6 +67,10 @@ impl Catalog {
     }
 
     fn note_changes(&mut self, roster: Roster, state: State) {
+        // A restore can undo what the last sweep wrote, which then looks like no change at all.
+        if state.restore_index() != self.seen.1.restore_index() {
+            self.seen = (Roster::default(), State::default());
+        }
         for (old, new) in roster.changes_since(&self.seen.0) {
             for member in old.into_iter().chain(new) {
                 self.due
@@ -97,7 +102,7 @@ mod tests {
     use crate::host::Real;
     use crate::http::fake::server;
     use crate::raft::tests::{Cluster, leader};
-    use crate::state::{Command, NodeRecord, SERF_HEALTH};
+    use crate::state::{Command, NodeRecord, RestoreStep, SERF_HEALTH};
     use crate::types::{Announcement, Health, MemberStatus, RaftId, Role};
 
     /// The gossip of the server `s1`, whose raft id is 1.
@@ -152,10 +157,21 @@ mod tests {
             meta: Vec::new(),
         };
         raft.write(Command::RegisterNode(record)).await.unwrap();
+        let mut backup = Vec::new();
+        raft.state().export(&mut backup).unwrap();
         for (is_gone, health) in [(false, None), (false, None), (true, Some(Health::Critical))] {
             catalog.sweep(&raft, &gossip, |_| is_gone).await;
             assert_eq!(raft.state().health("web7", SERF_HEALTH), health);
         }
+
+        let chunk = RestoreStep::Chunk(backup.into());
+        for step in [RestoreStep::Begin, chunk, RestoreStep::Commit] {
+            raft.write(Command::Restore { id: 1, step }).await.unwrap();
+        }
+        assert_eq!(raft.state().health("web7", SERF_HEALTH), None);
+        catalog.sweep(&raft, &gossip, |_| true).await;
+        let health = raft.state().health("web7", SERF_HEALTH);
+        assert_eq!(health, Some(Health::Critical));
 
         let id = gossip.own().node_id;
         raft.write(Command::DeregisterNode { id }).await.unwrap();
