@@ -378,7 +378,8 @@ impl Datacenters {
         }
     }
 
-    /// One neighbour in turn, and those that were never asked. A server that may lack something asks all.
+    /// One neighbour in turn, and those that were never asked. All are due while this server catches
+    /// up, or if it has an empty table and a neighbour has something to share.
     fn due_neighbours(&self) -> Vec<(NodeId, Contact)> {
         let invites = !lock(&self.table).is_empty();
         let has_invited = std::mem::take(&mut lock(&self.neighbours).has_invited);

@@ -605,8 +605,9 @@ impl Replica {
         Ok(())
     }
 
-    /// Handles a new cluster that would take something away, or bring it back. What it once had, it has changed on
-    /// purpose. Returns whether more is at stake; otherwise the cluster becomes the source.
+    /// Handles a new primary whose objects would replace some here, or bring back deleted ones. An
+    /// object that it had copied and has changed since does not count. Returns whether replication is
+    /// held; otherwise that cluster becomes the source.
     async fn hold_back(&self, cluster: ClusterId, plan: Plan) -> Result<bool, NodeError> {
         let source = self.raft.shared_state().acls().source();
         let mut doubted = plan.lost.clone();
