@@ -411,7 +411,7 @@ impl Gossip {
         self.keyring_skipping(change, nobody).await.members
     }
 
-    /// Like [`Self::keyring`]. `fetching` gets the members that have failed, and returns the names of
+    /// Like [`Self::keyring`]. `fetching` gets the live members, and returns the names of
     /// those that fetch the keys by themselves. The operation goes on without these.
     pub(crate) async fn keyring_skipping<F: Future<Output = BTreeSet<String>>>(
         &self,

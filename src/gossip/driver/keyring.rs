@@ -7,10 +7,12 @@
 //! stops the change, unless it can fetch the keys by itself (ADR 22).
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt, stream};
+use futures_util::future::{Either, select};
+use futures_util::{FutureExt as _, StreamExt, stream};
 use tracing::{debug, info};
 
 use super::Driver;
@@ -48,22 +50,29 @@ pub(crate) struct KeyringReport {
 }
 
 /// Reads the keyrings of all live members, and applies the change if there is one. `fetching` gets
-/// the members that have failed, and returns the names of those that may be skipped.
+/// those members, and returns the names of the ones that may be skipped.
 pub(crate) async fn operate<F: Future<Output = BTreeSet<String>>>(
     driver: &Arc<Driver>,
     change: Option<KeyChange>,
     fetching: impl Fn(Vec<Arc<Announcement>>) -> F,
 ) -> KeyringReport {
-    let reads = alive(driver).into_iter().map(|it| (it, None)).collect();
-    let mut answers = ask_all(driver, reads).await;
+    let members = alive(driver);
+    // It is asked at once, because a machine that goes may lose its enrolment before its call has
+    // timed out. Only a failure makes the operation wait for the answer, which needs a leader.
+    let fetching = fetching(members.clone()).shared();
+    let reads = members.into_iter().map(|it| (it, None)).collect();
+    let mut answers = match select(pin!(ask_all(driver, reads)), fetching.clone()).await {
+        Either::Left((answers, _)) => answers,
+        Either::Right((_, reading)) => reading.await,
+    };
     let steps = change.map_or_else(Vec::new, |it| plan(it, &mut answers));
     let (mut steps, mut skipped, mut has_begun) = (steps.into_iter(), Vec::new(), false);
     loop {
-        let failed = answers.iter().filter(|(_, answer)| answer.is_err());
-        let failed: Vec<_> = failed.map(|(member, _)| Arc::clone(member)).collect();
-        if !failed.is_empty() {
-            let names = fetching(failed).await;
-            skipped.extend(answers.extract_if(.., |(it, _)| names.contains(it.name.as_str())));
+        if answers.iter().any(|(_, answer)| answer.is_err()) {
+            let names = fetching.clone().await;
+            skipped.extend(answers.extract_if(.., |(it, answer)| {
+                answer.is_err() && names.contains(it.name.as_str())
+            }));
         }
         let is_possible = answers.iter().all(|(_, answer)| answer.is_ok());
         let Some(step) = steps.next().filter(|_| is_possible) else {

@@ -93,6 +93,23 @@ async fn member_that_cannot_make_a_change_stops_it_unless_it_fetches_keys() {
 }
 
 #[tokio::test]
+async fn members_that_fetch_keys_are_found_before_any_call_and_skipped_only_if_they_fail() {
+    let [a, b] = [1, 2].map(|n| agent(n, keys(1, &[]), Options::default()));
+    join(&a, &b).await;
+    let asked = std::cell::Cell::new(0);
+    let fetching = |members: Vec<Arc<Announcement>>| {
+        asked.set(members.len());
+        std::future::ready(["s2".to_owned()].into())
+    };
+    let report = a.keyring_skipping(Some(Install(key(2))), fetching).await;
+    assert_eq!((asked.get(), report.skipped.len()), (2, 0));
+    let no_leader = |_| std::future::pending();
+    let change = a.keyring_skipping(Some(Use(key(2))), no_leader);
+    timeout(DEADLINE, change).await.unwrap();
+    assert_eq!(b.keys(), Some(keys(2, &[1])));
+}
+
+#[tokio::test]
 async fn member_of_version_0_1_is_named_and_nothing_changes() {
     let new = agent(1, keys(1, &[]), Options::default());
     let old = encrypted(announcement("s2", 2), 1);

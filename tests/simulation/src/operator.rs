@@ -13,7 +13,7 @@ use crate::security::Security;
 use crate::story;
 use crate::world::World;
 pub use recovery::{recover_from_backup, recover_quorum, restore};
-pub use rotation::{replace_ca, rotate_gossip_key, rotate_secret_file};
+pub use rotation::{replace_ca, restart_server, rotate_gossip_key, rotate_secret_file};
 
 /// How long the operator repeats a request that fails, in milliseconds.
 const PATIENCE_MS: u64 = 20_000;

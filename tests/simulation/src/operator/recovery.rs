@@ -44,7 +44,7 @@ pub fn restore(run: &mut impl Run, family: char) -> Option<()> {
     finish(run, family, &written, taken)?;
     if let Some(secret) = token["SecretID"].as_str().filter(|_| is_deleted) {
         let own = run.send(family, secret, "GET /v1/acl/token/self", "")?;
-        Check::EndedTokenIsRefused.that(own.status != 200, || format!("a restore revived {own}"));
+        Check::EndedTokenIsRefused.that(own.status == 403, || format!("after a restore: {own}"));
     }
     Some(())
 }

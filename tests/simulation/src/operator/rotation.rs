@@ -14,9 +14,6 @@ const HANG_MS: u64 = 20_000;
 
 /// How soon a client that a change of the gossip key has skipped must have the key, in milliseconds.
 const CATCH_UP_MS: u64 = 3_000;
-/// How often the operator tries a change of the keyring while the faults go on. A member that has
-/// just gone holds one up if its enrolment has passed to a new name.
-const KEYRING_TRIES: usize = 3;
 
 /// Rotates the secret file. Each step is finished in all datacenters before the next.
 pub fn rotate_secret_file(run: &mut impl Run, families: &[char]) -> Option<()> {
@@ -80,15 +77,21 @@ pub fn rotate_gossip_key(run: &mut impl Run, family: char) -> Option<()> {
 
 /// Restarts the servers one at a time, each once the last is ready.
 fn restart_servers(run: &mut impl Run, family: char) -> Option<()> {
-    for at in run.world().server_numbers(family) {
-        run.world_mut().computers[at].kill();
-        run.world_mut().family(family).reasons.server_stopped(at);
-        run.world_mut().start(at);
-        run.expect(VOTERS_MS, "a restart: not ready", |it| {
-            it.computers[at].is_ready() && it.has_all_voters(family)
-        })?;
-    }
-    Some(())
+    let servers = run.world().server_numbers(family);
+    servers
+        .into_iter()
+        .try_for_each(|at| restart_server(run, at))
+}
+
+/// Restarts a server, and waits until it is ready.
+pub fn restart_server(run: &mut impl Run, at: usize) -> Option<()> {
+    let family = run.world().computers[at].role.family;
+    run.world_mut().computers[at].kill();
+    run.world_mut().family(family).reasons.server_stopped(at);
+    run.world_mut().start(at);
+    run.expect(VOTERS_MS, "a restart: not ready", |it| {
+        it.computers[at].is_ready() && it.has_all_voters(family)
+    })
 }
 
 /// Waits until no client that exists lacks the new CA.
@@ -122,10 +125,7 @@ fn await_clients(run: &mut impl Run, family: char) -> Option<()> {
 
 fn change_gossip_key(run: &mut impl Run, family: char, key: &str) -> Option<()> {
     run.world().tell("the gossip key changes");
-    let mut is_done = false;
-    for _ in 0..KEYRING_TRIES {
-        is_done = is_done || try_keyring(run, family, key)?;
-    }
+    let is_done = try_keyring(run, family, key)?;
     run.calm()?;
     let world = run.world_mut();
     world.run_until(world.now + CATCH_UP_MS);
@@ -143,7 +143,6 @@ fn try_keyring(run: &mut impl Run, family: char, key: &str) -> Option<bool> {
         let response = run.send(family, &token, &request, json!({"Key": key}).to_string())?;
         if response.status != 200 {
             run.world().tell(&format!("{request} gave {response}"));
-            run.pass(3_000);
         }
         response.ok().ok()
     };
