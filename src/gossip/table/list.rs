@@ -162,7 +162,7 @@ impl List {
     /// A client without a persistent disk gets a new node id at each start, but to users it is
     /// still the same node. A server never counts as replaced, because raft may still list it as a
     /// voter; the leader prunes it once raft does not.
-    fn is_replaced(&self, entry: &Entry) -> bool {
+    pub(super) fn is_replaced(&self, entry: &Entry) -> bool {
         let started = |entry: &Entry| (entry.says.generation, entry.says.node_id);
         let is_later = |other: &Entry| {
             !other.is_pruned() && (!other.is_down() || started(other) > started(entry))

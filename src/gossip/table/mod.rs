@@ -35,6 +35,10 @@ pub(crate) use roster::Roster;
 /// cluster has. Beyond that, the clients that went down first are forgotten early.
 const DOWN_MAX: usize = 10_000;
 
+/// How long a client that is down stays listed, hidden, once a newer member has its name. Its entry
+/// only refutes late news that it is alive, so this covers several exchanges of member lists.
+const REPLACED_KEPT: Duration = Duration::from_mins(10);
+
 /// Whether a gossiped update changed the member table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Update {
@@ -161,10 +165,18 @@ impl Table {
         Ok(intent.filter(|it| *it == Update::New).unwrap_or(update))
     }
 
-    /// Whether a member that is down would outlast the next [`Self::reap`].
+    /// Whether a member that is down would be kept.
     fn has_room_for(&self, entry: &Entry) -> bool {
         let is_full = self.list.down(entry.status()).len() >= DOWN_MAX;
-        !entry.is_expired(self.now, self.failed_kept) && (!is_full || entry.says.server().is_some())
+        !entry.is_expired(self.now, self.failed_kept)
+            && !self.is_long_replaced(entry)
+            && (!is_full || entry.says.server().is_some())
+    }
+
+    fn is_long_replaced(&self, entry: &Entry) -> bool {
+        entry.says.node_id != self.list.own().node_id
+            && entry.down_for(self.now) >= REPLACED_KEPT
+            && self.list.is_replaced(entry)
     }
 
     /// Stores another member's state if it is newer than the known one, and returns whether it is.
@@ -266,6 +278,12 @@ impl Table {
             for holder in holders.map(Entry::identity).collect::<Vec<_>>() {
                 self.mark_down(&holder);
             }
+        }
+        // A scaling group that reuses its names would otherwise fill the list with hidden entries.
+        let former = self.list.same_name(&record.says);
+        let former = former.filter(|it| self.is_long_replaced(it));
+        for node_id in former.map(|it| it.says.node_id).collect::<Vec<_>>() {
+            self.list.remove(node_id);
         }
         let identity = record.identity();
         let mut entry = Entry::new(record.says, record.renewal);

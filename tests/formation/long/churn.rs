@@ -1,7 +1,6 @@
-//! While clients come and go, a server grows by little for each.
+//! While clients come and go, a server's memory levels off.
 //!
-//! Names are reused, so the catalog and the enrolment records stay level. The member list does not:
-//! it keeps each former client for up to three days, hidden behind its successor.
+//! Names are reused, so the catalog, the enrolment records and the member list stay level.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -14,8 +13,9 @@ const MINUTES: &str = "QUORATE_CHURN_MINUTES";
 /// How many descriptors a server may have more than before the churn: those of the clients that have
 /// vanished in the last 30 s, and those of the moment.
 const DESCRIPTORS_MORE_MAX: usize = 25;
-/// How much a server may grow in a minute: 4 KiB for each of the 20 clients that go.
-const GROWTH_KIB_MAX: u64 = 80;
+/// How much a server's peak may rise in the second half, in KiB. It is for the allocator, and does not
+/// depend on the length of the run.
+const GROWTH_KIB_MAX: u64 = 512;
 /// The shortest run. In its first half, the cache of raft's log fills.
 const MINUTES_MIN: usize = 50;
 
@@ -56,7 +56,7 @@ async fn oldest_servers_keep_little_memory_and_no_descriptor_for_a_former_client
         let peak = |rows: &[Vec<(u64, usize)>]| rows.iter().map(|it| it[server].0).max().unwrap();
         let (first_half, all) = (peak(&rows[..=minutes / 2]), peak(&rows));
         assert!(
-            all <= first_half + GROWTH_KIB_MAX * u64::try_from(minutes / 2).unwrap(),
+            all <= first_half + GROWTH_KIB_MAX,
             "server {server} has grown from {first_half} to {all} KiB in the second half"
         );
         let most = rows.iter().map(|it| it[server].1).max().unwrap();

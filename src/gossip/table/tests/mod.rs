@@ -364,3 +364,22 @@ fn server_that_was_wiped_stays_in_the_list_under_its_old_id() {
     }
     assert_eq!(table.list.members().len(), 3, "its vote may be missed");
 }
+
+#[test]
+fn reused_name_keeps_only_its_recent_holders_and_takes_no_old_one_back() {
+    let (mut table, start) = (table(), Instant::now());
+    let mut first = None;
+    for n in 2..100 {
+        table.set_now(start + REPLACED_KEPT / 2 * n);
+        first = table.record(NodeId::new(2)).or(first);
+        let holder = Announcement {
+            node_id: NodeId::new(n.into()),
+            generation: n.into(),
+            ..says("web", 2)
+        };
+        table.apply(holder, 0).unwrap();
+        down(&mut table, n.into());
+    }
+    assert_eq!(table.apply_record(first.unwrap()).unwrap(), Update::Old);
+    assert_eq!(table.list.named("web").count(), 2);
+}
