@@ -64,6 +64,8 @@ pub(crate) enum Replication {
     Status,
     /// Lets the cluster for which replication is held replace the stored objects.
     Accept,
+    /// A status that has only the asked server's own `primary_datacenter`.
+    Setting,
 }
 
 /// What the leader knows about replication. It is sent between agents.

@@ -144,8 +144,10 @@ reasons! {
          join at, not 8300 or 8500.";
     KeyMismatch, Refused, "gossip-key-mismatch",
         "the others use another gossip key",
-        "Set the same `encrypt` on every agent. A reload changes the key, but an agent that had \
-         none must be restarted. The fingerprint identifies this agent's key.";
+        "With a secret file or enrolment, agents fetch the key by themselves, so let this one reach \
+         port 8300 of the servers; a revoked node gets no key. Otherwise set the same `encrypt` on \
+         every agent. A reload changes the key, but an agent that had none must be restarted. \
+         The fingerprint identifies this agent's key.";
     TlsMismatch, Refused, "tls-mismatch",
         "this agent and a server do not agree about TLS on the server port",
         "With a secret file, give all servers the same one, and clients its `ca_digest`. Otherwise \

@@ -139,9 +139,8 @@ pub(super) fn server(
             parts.raft_view.clone(),
         ),
     );
-    if local.replica().primary().is_some() {
+    if parts.config.acl.enabled {
         tasks.spawn("acl-replication", Arc::clone(local.replica()).run());
-    } else if parts.config.acl.enabled {
         let watch = secondaries::watch(Arc::clone(&parts.router), parts.why.warnings.clone());
         tasks.spawn("acl-secondaries", watch);
     }

@@ -226,7 +226,7 @@ impl Request {
             | Self::Resolve(_)
             | Self::PullAcls(_)
             | Self::AskPrimary(_)
-            | Self::Replication(Replication::Status)
+            | Self::Replication(Replication::Status | Replication::Setting)
             | Self::Enrolment(_)
             | Self::Predecessors
             | Self::Time

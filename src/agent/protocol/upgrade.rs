@@ -13,6 +13,7 @@ use std::net::SocketAddr;
 
 use super::Request;
 use crate::agent::common::members::{alive_servers, has_raft_id};
+use crate::api::Replication;
 use crate::api::enrolment::Operation;
 use crate::http::NodeError;
 use crate::raft::PeerStatus;
@@ -45,6 +46,7 @@ pub(crate) const fn request_since(request: &Request) -> Version {
     }
     match request {
         Request::AskPrimary(_)
+        | Request::Replication(Replication::Setting)
         | Request::Enrolment(
             Operation::GettingKeys(_)
             | Operation::Status
@@ -87,7 +89,7 @@ const fn command_since(command: &Command) -> Version {
     match command {
         Command::Acl(change) if matches!(*change.0, Change::DeleteLocalMethod(_)) => V0_5,
         Command::Acl(change) if matches!(*change.0, Change::Replicate(_)) => V0_4,
-        Command::Acl(change) if matches!(*change.0, Change::TakeOver) => V0_5,
+        Command::Acl(change) if matches!(*change.0, Change::SetPrimary(_)) => V0_5,
         Command::Restore {
             step: RestoreStep::Finish { .. },
             ..

@@ -87,7 +87,7 @@ impl Secondaries {
     }
 }
 
-/// Runs on a server that has ACLs and no other primary, until the agent stops.
+/// Runs on a server that has ACLs, until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn watch(router: Arc<Router>, warnings: Warnings) {
     let mut secondaries = Secondaries {
@@ -107,6 +107,14 @@ pub(crate) async fn watch(router: Arc<Router>, warnings: Warnings) {
     let mut tick = every(POLL_INTERVAL);
     loop {
         tick.tick().await;
+        // In a secondary, the replication raises these warnings about itself.
+        if router
+            .local()
+            .and_then(|it| it.replica().primary())
+            .is_some()
+        {
+            continue;
+        }
         secondaries.record(ask_all(&router).await, Instant::now());
         let held = secondaries.held();
         let held = held.map(|names| format!("ACL replication is held in {names}"));

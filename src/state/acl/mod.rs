@@ -21,7 +21,7 @@ use crate::acl::{
 };
 use crate::types::ClusterId;
 pub(crate) use difference::{Comparison, Piece};
-pub(crate) use replica::{Batch, Lineage, Offer, Plan, Pull, Question, Scope};
+pub(crate) use replica::{Batch, Dispute, Lineage, Offer, Plan, Primary, Pull, Question, Scope};
 pub(crate) use visible::View;
 
 /// A change of ACL objects. Only the leader creates one, after checking it.
@@ -50,8 +50,8 @@ pub(crate) enum Change {
     Replicate(Batch),
     /// Deletes an auth method, but not the copied tokens of the primary's method of the same name.
     DeleteLocalMethod(String),
-    /// Makes the copy this datacenter's own, and records what it held.
-    TakeOver,
+    /// Records the primary datacenter. If that is this one, a copy becomes its own.
+    SetPrimary(Primary),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -391,9 +391,12 @@ impl Acls {
                 (self.default, self.floor) = (Some(*policy), index);
                 Ok(())
             }
-            Change::TakeOver => {
-                self.take_over();
+            Change::SetPrimary(primary) => {
+                self.set_primary(primary);
                 Ok(())
+            }
+            Change::Replicate(_) if self.primary() == Some(&Primary::Own) => {
+                Err("this datacenter has become a primary".to_owned())
             }
             Change::Replicate(batch) => {
                 affects_rights = self.apply_batch(index, batch);

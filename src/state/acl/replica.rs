@@ -9,6 +9,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecow::EcoString;
 use serde::{Deserialize, Serialize};
 
 use super::difference::{Comparison, measure};
@@ -23,7 +24,8 @@ const BATCH_BYTES: usize = 512 << 10;
 /// How many objects one batch deletes, at about 40 bytes each.
 const DELETIONS_MAX: usize = 4_096;
 
-/// The source of objects from a backup that names none. No cluster has this id.
+/// The source of objects from a backup that names none, and of those of a former primary.
+/// No cluster has this id.
 const UNKNOWN_SOURCE: ClusterId = ClusterId::new(0);
 
 /// How much of the primary's objects is copied. Each scope includes the one before it.
@@ -67,15 +69,42 @@ pub(crate) struct Offer {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Question {
     Differences(Comparison),
-    /// Which of the objects with these digests did this cluster have when it became the primary?
+    /// Which of the objects and ids with these digests did this cluster have when it became the primary?
     Inherited(ClusterId, Vec<u64>),
+}
+
+/// The datacenter that holds the policies, roles and global tokens.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Primary {
+    /// This one, also after it is renamed.
+    Own,
+    Other(EcoString),
+}
+
+impl Primary {
+    pub(crate) fn other(self) -> Option<EcoString> {
+        match self {
+            Self::Own => None,
+            Self::Other(name) => Some(name),
+        }
+    }
+
+    pub(crate) fn name_in<'a>(&'a self, datacenter: &'a str) -> &'a str {
+        match self {
+            Self::Own => datacenter,
+            Self::Other(name) => name,
+        }
+    }
 }
 
 /// What the ACL table remembers of its copy, besides the source. It is in no backup.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lineage {
-    /// In a primary that was a secondary, the digests of the objects that it had copied.
+    /// In a primary that was a secondary, the digests of the objects that it had copied, and of
+    /// their ids.
     inherited: Arc<BTreeSet<u64>>,
+    /// What a majority of the voters last had as `primary_datacenter`.
+    primary: Option<Primary>,
 }
 
 /// One log entry that changes the copy.
@@ -96,12 +125,35 @@ pub(crate) struct Plan {
     /// The stored objects that would be deleted or overwritten.
     pub(crate) lost: BTreeSet<Key>,
     /// For a new source, the digests of those that it is known to lack or to have changed.
-    pub(crate) lost_digests: Vec<u64>,
-    /// If the stored objects are this datacenter's own, the kinds and ids of the further ones, by digest.
-    pub(crate) added: BTreeMap<u64, String>,
+    lost_digests: BTreeMap<Key, u64>,
+    /// For a new source, the objects that it lists and that are not stored.
+    added: Vec<Key>,
+    /// For a new source, the digests of the stored ids, except those that every cluster has.
+    stored_ids: Vec<u64>,
     scope: Scope,
     delete: Vec<Key>,
     put: Vec<Object>,
+}
+
+/// The differences to a new source that need an operator's consent.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Dispute {
+    /// The stored objects that it would delete or overwrite, and that it never had in this version.
+    pub(crate) lost: BTreeSet<Key>,
+    /// The objects that it has from the former primary, which may have deleted them afterwards.
+    pub(crate) revived: BTreeSet<Key>,
+    /// Whether it was a secondary of this datacenter, or of the same primary.
+    pub(crate) is_promoted: bool,
+}
+
+impl Dispute {
+    pub(crate) fn count(&self) -> usize {
+        self.lost.len() + self.revived.len()
+    }
+}
+
+fn id_digest(key: &Key) -> u64 {
+    measure(key).0
 }
 
 impl State {
@@ -233,23 +285,18 @@ impl Acls {
         let known = lost
             .iter()
             .filter(|it| is_new_source && !unlisted.contains(it));
-        let known = known.filter_map(|it| self.objects.get(it));
-        let lost_digests = known.map(|it| measure(&self.content(it)).0).collect();
-        let is_added = |it: &&Object| !self.is_copy() && self.get(it.kind(), &it.id).is_none();
-        let added = put.iter().filter(is_added).map(|it| {
-            // The links are resolved already, and some of their targets may be missing here.
-            let content = Object {
-                create_index: 0,
-                modify_index: 0,
-                ..it.clone()
-            };
-            (
-                measure(&content).0,
-                format!("{} {}", it.kind().as_str(), it.id),
-            )
-        });
+        let digest = |key: &Key| Some((key.clone(), self.digest(self.objects.get(key)?)));
+        let lost_digests = known.filter_map(digest).collect();
+        // A copy that fetches tokens when they are used lacks the others without having deleted them.
+        let is_added = |it: &&Object| {
+            let needed = it.token().map_or(Scope::Policies, |_| Scope::Tokens);
+            is_new_source && offer.scope >= needed && self.get(it.kind(), &it.id).is_none()
+        };
+        let added = put.iter().filter(is_added).map(|it| key(it.kind(), &it.id));
+        let stored_ids = is_new_source.then(|| self.created_globals().map(id_digest).collect());
         Plan {
             added: added.collect(),
+            stored_ids: stored_ids.unwrap_or_default(),
             source: offer.cluster,
             is_new_source,
             lost,
@@ -276,10 +323,30 @@ impl Acls {
         old.is_none_or(|old| old.description != new.description || old.body != new.body)
     }
 
-    pub(super) fn take_over(&mut self) {
-        let copied = self.objects.values().filter(|it| it.is_global());
-        let digests = copied.map(|it| measure(&self.content(it)).0).collect();
-        (self.source, self.lineage.inherited) = (None, Arc::new(digests));
+    fn digest(&self, object: &Object) -> u64 {
+        measure(&self.content(object)).0
+    }
+
+    /// The global objects that are not built in.
+    fn created_globals(&self) -> impl Iterator<Item = &Key> {
+        let is_builtin = |id: &str| BUILTINS.iter().any(|it| it.id == id);
+        let all = self.objects.iter();
+        let created = all.filter(move |(_, it)| it.is_global() && !is_builtin(&it.id));
+        created.map(|(key, _)| key)
+    }
+
+    /// The recorded primary; `None` in a datacenter that is alone, or not upgraded to 0.5.
+    pub(crate) const fn primary(&self) -> Option<&Primary> {
+        self.lineage.primary.as_ref()
+    }
+
+    pub(super) fn set_primary(&mut self, primary: &Primary) {
+        self.lineage.primary = Some(primary.clone());
+        if *primary == Primary::Own && self.source.take().is_some() {
+            let copied = self.objects.iter().filter(|(_, it)| it.is_global());
+            let digests = copied.flat_map(|(key, it)| [id_digest(key), self.digest(it)]);
+            self.lineage.inherited = Arc::new(digests.collect());
+        }
     }
 
     /// If this primary was a secondary, those of the digests whose objects it had then. If they are
@@ -297,7 +364,10 @@ impl Acls {
     /// Every server runs this for a log entry, so what [`Self::plan`] makes of it must not change.
     pub(super) fn restore_copy(&mut self, old: &Self, index: u64, is_secondary: bool) {
         let saved = std::mem::replace(&mut self.source, old.source);
-        self.lineage = Lineage::default();
+        self.lineage = Lineage {
+            inherited: Arc::default(),
+            primary: old.lineage.primary.clone(),
+        };
         if !is_secondary {
             return;
         }
@@ -305,10 +375,7 @@ impl Acls {
             self.source = saved;
             return;
         };
-        let is_builtin = |id: &str| BUILTINS.iter().any(|it| it.id == id);
-        let all = self.objects.iter();
-        let brought = all.filter(|(_, it)| it.is_global() && !is_builtin(&it.id));
-        let brought: Vec<&Key> = brought.map(|(key, _)| key).collect();
+        let brought: Vec<&Key> = self.created_globals().collect();
         let is_earlier =
             saved == old.source || brought.iter().any(|it| old.objects.contains_key(*it));
         if !brought.is_empty() && (!is_earlier || cluster == UNKNOWN_SOURCE) {
@@ -388,7 +455,30 @@ impl Plan {
     /// Whether it may need an operator: another cluster would take something away, or might bring
     /// back what was deleted here.
     pub(crate) fn needs_consent(&self) -> bool {
-        self.is_new_source && !(self.lost.is_empty() && self.added.is_empty())
+        let may_revive = !self.added.is_empty() && !self.stored_ids.is_empty();
+        self.is_new_source && (may_revive || !self.lost.is_empty())
+    }
+
+    /// The digests about which [`Self::dispute`] needs the new source's answer.
+    pub(crate) fn digests(&self) -> Vec<u64> {
+        let stored = self.lost_digests.values().chain(&self.stored_ids).copied();
+        stored.chain(self.added.iter().map(id_digest)).collect()
+    }
+
+    /// Finds what needs consent, given the digests that the new source has inherited.
+    pub(crate) fn dispute(&self, inherited: &BTreeSet<u64>) -> Dispute {
+        let is_promoted = self.stored_ids.iter().any(|it| inherited.contains(it));
+        // Without a digest, it is a policy or role that the offer does not cover.
+        let is_lost = |key: &&Key| {
+            let digest = self.lost_digests.get(*key);
+            digest.map_or(!is_promoted, |it| !inherited.contains(it))
+        };
+        let is_revived = |key: &&Key| is_promoted && inherited.contains(&id_digest(key));
+        Dispute {
+            lost: self.lost.iter().filter(is_lost).cloned().collect(),
+            revived: self.added.iter().filter(is_revived).cloned().collect(),
+            is_promoted,
+        }
     }
 
     /// Only records the new source.
@@ -398,14 +488,19 @@ impl Plan {
         self
     }
 
-    /// Only deletes and overwrites what is not `doubted`, and leaves the copy with its `source`. It
+    /// Only deletes and overwrites what is not disputed, and leaves the copy with its `source`. It
     /// adds nothing, because anyone may have bootstrapped a primary that came back empty.
-    pub(crate) fn into_revocations(mut self, source: ClusterId, doubted: &BTreeSet<Key>) -> Self {
-        let is_revoked = |it: &Key| self.lost.contains(it) && !doubted.contains(it);
+    ///
+    /// The objects of a former primary become a copy, so that its deletions go to the new one. An
+    /// independent datacenter stays as it is.
+    pub(crate) fn into_revocations(mut self, source: Option<ClusterId>, dispute: &Dispute) -> Self {
+        let is_copy = source.is_some() || dispute.is_promoted;
+        let is_revoked = |it: &Key| is_copy && self.lost.contains(it) && !dispute.lost.contains(it);
         let is_listed = |it: &Key| self.scope > Scope::Named || it.0 == Kind::Token;
         self.delete.retain(|it| is_revoked(it) && is_listed(it));
         self.put.retain(|it| is_revoked(&key(it.kind(), &it.id)));
-        (self.source, self.is_new_source) = (source, false);
+        self.source = source.unwrap_or(UNKNOWN_SOURCE);
+        self.is_new_source = is_copy && source.is_none();
         self
     }
 

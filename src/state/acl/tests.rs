@@ -332,6 +332,40 @@ fn groups_and_digests_are_pinned() {
     });
 }
 
+fn dispute(plan: &Plan, primary: &State) -> Dispute {
+    let inherited = primary.acls.inherited(&plan.digests());
+    plan.dispute(&inherited.into_iter().flatten().collect())
+}
+
+#[test]
+fn deletion_that_a_promoted_secondary_has_missed_is_disputed_although_it_edits_the_object() {
+    let (mut old, mut new) = primary_and_copy();
+    let (mut third, mut independent) = (new.clone(), State::default());
+    apply(&mut new, Change::SetPrimary(Primary::Own));
+    apply(&mut old, Change::Delete(Kind::Token, vec![id(2)]));
+    assert!(replicate(&mut third, &old, 1, Scope::Tokens, false));
+    put(&mut new, token(2, "global-management"), false);
+    put(&mut new, token(4, "a"), true);
+    let revived = |to: &State| dispute(&plan_for(to, &new, 2, Scope::Tokens), &new).revived;
+    for state in [&old, &third] {
+        assert_eq!(revived(state), [(Kind::Token, id(2))].into());
+    }
+    put(&mut independent, policy(5, "own"), true);
+    assert!(revived(&independent).is_empty());
+}
+
+#[test]
+fn promoted_secondary_refuses_a_batch_that_was_still_on_its_way() {
+    let (mut old, mut new) = primary_and_copy();
+    put(&mut old, token(4, "a"), true);
+    let late = plan_for(&new, &old, 1, Scope::Tokens)
+        .into_changes()
+        .remove(0);
+    apply(&mut new, Change::SetPrimary(Primary::Own));
+    assert_ne!(apply(&mut new, late), Applied::Done);
+    assert_eq!(new.acls.source, None);
+}
+
 #[test]
 fn promoted_secondary_vouches_only_for_what_it_has_copied() {
     let (mut old, mut new) = primary_and_copy();
@@ -339,10 +373,10 @@ fn promoted_secondary_vouches_only_for_what_it_has_copied() {
     let is_vouched = |to: &State, new: &State, scope| {
         let plan = plan_for(to, new, 2, scope);
         assert!(plan.needs_consent());
-        new.acls.inherited(&plan.lost_digests) == Some(plan.lost_digests)
+        dispute(&plan, new).count() == 0
     };
     assert!(!is_vouched(&other, &State::default(), Scope::Named));
-    apply(&mut new, Change::TakeOver);
+    apply(&mut new, Change::SetPrimary(Primary::Own));
     apply(&mut new, Change::Delete(Kind::Token, vec![id(2)]));
     put(&mut new, policy(1, "b"), false);
     for scope in [Scope::Named, Scope::Policies, Scope::Tokens] {
@@ -357,12 +391,12 @@ fn held_copy_takes_revocations_but_nothing_new() {
     for scope in [Scope::Named, Scope::Tokens] {
         let (mut recovered, mut copy) = primary_and_copy();
         put(&mut copy, token(4, "global-management"), true);
-        let doubted = plan_for(&copy, &recovered, 2, scope).lost;
+        let disputed = dispute(&plan_for(&copy, &recovered, 2, scope), &recovered);
         apply(&mut recovered, Change::Delete(Kind::Token, vec![id(2)]));
         put(&mut recovered, token(5, "a"), true);
         let plan = plan_for(&copy, &recovered, 2, scope);
         for change in plan
-            .into_revocations(ClusterId::new(1), &doubted)
+            .into_revocations(copy.acls.source, &disputed)
             .into_changes()
         {
             apply(&mut copy, change);
@@ -427,7 +461,7 @@ fn lineage_is_kept_in_snapshots_but_not_in_backups() {
     use crate::state::codec::Layout;
     let (_, copy) = primary_and_copy();
     let mut promoted = copy.clone();
-    apply(&mut promoted, Change::TakeOver);
+    apply(&mut promoted, Change::SetPrimary(Primary::Own));
     for state in [copy, promoted] {
         let (mut snapshot, mut backup) = (Vec::new(), Vec::new());
         Layout::Tagged.write(&state, &mut snapshot).unwrap();

@@ -215,26 +215,31 @@ async fn secondary_that_denies_when_down_trusts_copied_tokens_only_for_their_ttl
     until_write(&secondary, &global.secret, "a", 200).await;
 }
 
+const FOLLOWS_DC2: [&str; 2] = ["-hcl=primary_datacenter = \"dc2\"", COPIES_ALL];
+
+/// The primary dc1, and dc2 after it has copied these tokens and has become a primary too.
+async fn promote(world: &World) -> (Agent, Agent, [Token; 3]) {
+    let (old, mut new) = tokio::join!(
+        server(world, 1, &[]),
+        server(world, 2, &[PRIMARY, COPIES_ALL]),
+    );
+    status(&new, has_copied).await;
+    let token = || Token::create(&new, "key_prefix * write");
+    let tokens = [token().await, token().await, token().await];
+    new.kill().await;
+    new = server(world, 2, &[]).await;
+    // An edit waits until the new setting is recorded.
+    create(&new, json!({})).await;
+    (old, new, tokens)
+}
+
 #[tokio::test]
 async fn promoted_secondary_is_followed_although_it_has_deleted_a_token() {
     let world = World::new();
-    let (mut old, mut new) = tokio::join!(
-        server(&world, 1, &[]),
-        server(&world, 2, &[PRIMARY, COPIES_ALL]),
-    );
-    status(&new, has_copied).await;
-    let revoked = Token::create(&new, "key_prefix * write").await;
-    new.kill().await;
-    new = server(&world, 2, &[]).await;
-    until_write(&new, ROOT, "a", 200).await;
+    let (mut old, new, [revoked, ..]) = promote(&world).await;
     revoked.delete(&new).await;
     old.kill().await;
-    old = server(
-        &world,
-        1,
-        &["-hcl=primary_datacenter = \"dc2\"", COPIES_ALL],
-    )
-    .await;
+    old = server(&world, 1, &FOLLOWS_DC2).await;
     status(&old, has_copied).await;
     until_write(&old, &revoked.secret, "a", 403).await;
 }
@@ -242,36 +247,28 @@ async fn promoted_secondary_is_followed_although_it_has_deleted_a_token() {
 #[tokio::test]
 async fn former_primary_is_held_until_the_new_one_has_its_last_revocations() {
     let world = World::new();
-    let (mut old, mut new) = tokio::join!(
-        server(&world, 1, &[]),
-        server(&world, 2, &[PRIMARY, COPIES_ALL]),
-    );
-    status(&new, has_copied).await;
-    let revoked = Token::create(&new, "key_prefix * write").await;
-    new.kill().await;
-    new = server(&world, 2, &[]).await;
+    let (mut old, new, [revoked, here, there]) = promote(&world).await;
     let added = Token::create(&new, "key_prefix * write").await;
     revoked.delete(&old).await;
+    let edited = json!({"Description": "edited", "Policies": [{"ID": revoked.policy["ID"]}]});
+    put(&new, &revoked.path, edited).await;
     old.kill().await;
-    let follows = ["-hcl=primary_datacenter = \"dc2\"", COPIES_ALL];
-    old = server(&world, 1, &follows).await;
-    warns(&old, "dc2 still has what was deleted here").await;
+    old = server(&world, 1, &FOLLOWS_DC2).await;
+    warns(&old, "bring back what this datacenter has deleted").await;
+
+    there.delete(&new).await;
+    until_write(&old, &there.secret, "a", 403).await;
     assert_eq!(write(&old, &revoked.secret, "a").await, 403);
-
-    let again = send(&old, ROOT, "DELETE", &revoked.path, &Value::Null).await;
-    assert!(
-        again.text.contains("delete it in the primary"),
-        "{}",
-        again.text
-    );
-
-    revoked.delete(&new).await;
+    for token in [&here, &revoked] {
+        token.delete(&old).await;
+        assert_eq!(write(&new, &token.secret, "a").await, 403);
+    }
     until_write(&old, &added.secret, "a", 200).await;
     assert_eq!(write(&old, &revoked.secret, "a").await, 403);
 }
 
 #[tokio::test]
-async fn server_that_lacks_the_primary_of_its_datacenter_does_not_lead_it() {
+async fn leader_without_the_setting_follows_the_primary_of_its_cluster() {
     let world = World::new();
     let (primary, right) = tokio::join!(
         server(&world, 1, &[]),
@@ -288,15 +285,19 @@ async fn server_that_lacks_the_primary_of_its_datacenter_does_not_lead_it() {
         (send(&right, ROOT, "POST", path, &json!({})).await.status == 200).then_some(())
     })
     .await;
-    wrong.logged("handing the leadership over").await;
     revoked.delete(&wrong).await;
     assert_eq!(write(&primary, &revoked.secret, "a").await, 403);
 }
 
 #[tokio::test]
-async fn server_with_a_misspelt_primary_does_not_lead() {
+async fn leader_with_a_misspelt_primary_passes_revocations_on_while_a_voter_is_down() {
     let world = World::new();
-    let first = server(&world, 1, &[SOON]).await;
+    let (first, secondary) = tokio::join!(
+        server(&world, 1, &[SOON]),
+        server(&world, 4, &[PRIMARY, COPIES_ALL]),
+    );
+    status(&secondary, has_copied).await;
+    let revoked = Token::create(&secondary, "key_prefix * write").await;
     let (join, acl) = (format!("-retry-join={}", world.addr(1)), acl("deny", ""));
     let mut second = world.agent(2, &["-server", &join, &acl]);
     let misspelt = "-hcl=primary_datacenter = \"dcx\"";
@@ -309,18 +310,14 @@ async fn server_with_a_misspelt_primary_does_not_lead() {
         (is_third && have_votes).then(|| listed["Servers"][2]["ID"].as_str().unwrap().to_owned())
     })
     .await;
-    // Of two voters, neither is a majority, so the third decides when it is back.
+    warns(&wrong, "acl-primaries-differ").await;
     second.kill().await;
     let path = format!("operator/raft/transfer-leader?id={id}");
     let moved = send(&first, ROOT, "POST", &path, &json!({})).await;
     assert_eq!(moved.status, 200, "{}", moved.text);
     until_write(&wrong, ROOT, "a", 200).await;
-    second.restart();
-    wrong.logged("handing the leadership over").await;
-    eventually("another server leads", || async {
-        (first.led().await != format!("{}:8300", world.addr(3))).then_some(())
-    })
-    .await;
+    revoked.delete(&wrong).await;
+    until_write(&secondary, &revoked.secret, "a", 403).await;
 }
 
 #[tokio::test]

@@ -92,6 +92,7 @@ counted! {
         RightDatacenterAnswers,
         RemoteRequestNeedsOnlyItsPath,
         GlobalTokenFollowsThePrimary,
+        NewPrimaryRevivesNoToken,
         RemoteDnsStaysTrue,
     }
 }

@@ -6,6 +6,7 @@
 
 mod cost;
 mod overhaul;
+mod primary;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -217,6 +218,12 @@ impl Wan {
             Check::RightDatacenterAnswers.that(keys == json!([format!("app/for/{dc}/")]), || {
                 format!("{dc} holds {keys}")
             });
+        }
+        if !seed.is_multiple_of(2) {
+            self.is_asking = false;
+            self.pass(ANSWER_MS);
+            self.lead_with_wrong_primary(one)?;
+            self.change_primary()?;
         }
         self.world.ask_all();
         Some(())
@@ -432,8 +439,7 @@ fn add_secured(
     let at = add(world, place, expect, 3);
     let role = &mut world.computers[at].role;
     role.security = Some(Arc::clone(security));
-    role.words
-        .push(r#"--hcl=primary_datacenter = "dc-a""#.to_owned());
+    role.words.push(primary::flag('a'));
     if place.0 == 'c' && expect.is_some() {
         role.words
             .push("--hcl=acl { enable_token_replication = false }".to_owned());

@@ -88,7 +88,6 @@ impl Local {
                 writes: Arc::clone(&writes),
                 raft: raft.clone(),
                 pool: pool.clone(),
-                confirmed_term: 0.into(),
                 data_dir: config.data_dir.as_ref().map(|dir| dir.as_path().to_owned()),
                 logins: Logins::default(),
                 replica: Arc::new(replica),
@@ -214,7 +213,7 @@ impl Local {
             }
             Request::PullAcls(pull) => Box::pin(self.offer_acls(pull)).await,
             Request::AskPrimary(question) => Box::pin(self.answer_secondary(question)).await,
-            Request::Replication(what) => Box::pin(self.replica().operate(caller, *what)).await,
+            Request::Replication(what) => Box::pin(self.replica().operate(*what)).await,
             Request::Chunk { id, offset } => self.chunk(*id, *offset),
             Request::Leader => Response::Leader(self.leader()),
             Request::Peers => Response::Peers(addresses(&self.raft.status())),

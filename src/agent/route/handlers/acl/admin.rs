@@ -4,7 +4,6 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use tracing::{info, warn};
@@ -36,8 +35,6 @@ pub(crate) struct AclAdmin {
     pub(in crate::agent::route) writes: Arc<Writes>,
     pub(in crate::agent::route) raft: Raft,
     pub(in crate::agent::route) pool: Pool,
-    /// The last term in which a majority of the voters had this leader's `primary_datacenter`.
-    pub(in crate::agent::route) confirmed_term: AtomicU64,
     pub(in crate::agent::route) data_dir: Option<PathBuf>,
     pub(in crate::agent::route) logins: Logins,
     pub(in crate::agent::route) replica: Arc<Replica>,
@@ -77,16 +74,20 @@ impl AclAdmin {
             return Err(failed(self.guard.disabled()));
         }
         barrier(&self.raft, Freshness::Lease).await?;
+        Box::pin(self.settle_primary()).await?;
         if self.guard.is_initial_management(caller)
             && !matches!(edit, Edit::Login { .. } | Edit::Bootstrap(_))
         {
             // In a cluster that has ignored tokens so far, this counts as the bootstrap.
             self.create_initial_management(true).await?;
         }
-        if self.replica.is_orphaned() {
-            Box::pin(self.confirm_primary()).await?;
-        }
         let mut state = self.raft.shared_state();
+        if self.replica.lacks_primary() && is_global(state.acls(), caller, &edit) {
+            return Err(invalid(
+                "the ACLs here are copied from another datacenter, but the leader's \
+                 primary_datacenter names none; give all servers the same value",
+            ));
+        }
         let is_secondary = self.replica.followed(&state).is_some();
         if is_secondary && is_global(state.acls(), caller, &edit) {
             return Box::pin(self.replica.edit_at_primary(caller, edit)).await;
@@ -133,7 +134,7 @@ impl AclAdmin {
             Change::Delete(..)
             | Change::SetDefault(_)
             | Change::Replicate(_)
-            | Change::TakeOver
+            | Change::SetPrimary(_)
             | Change::DeleteLocalMethod(_) => None,
         };
         match self.writes.write(&change.into()).await {
@@ -152,7 +153,7 @@ impl AclAdmin {
         object: Option<&Object>,
     ) -> Result<Option<Object>, Rejection> {
         let Some(object) = object else {
-            // A former primary that is held deletes only its own objects. The new one may have this.
+            // An independent datacenter that is held deletes only its own objects.
             let advice =
                 |hold| format!("it does not exist here, so delete it in the primary: {hold}");
             return self
@@ -234,7 +235,8 @@ impl AclAdmin {
     /// Stores `acl.tokens.initial_management` unless it exists. With `only_first`, does so only
     /// before the bootstrap. A secondary datacenter gets it from the primary.
     async fn create_initial_management(&self, only_first: bool) -> Result<(), Rejection> {
-        let is_own = self.replica.followed(&self.raft.shared_state()).is_none();
+        let is_own = self.replica.followed(&self.raft.shared_state()).is_none()
+            && !self.replica.lacks_primary();
         let initial = self.guard.config.initial_management.as_ref();
         let Some(secret) = initial.filter(|_| is_own) else {
             return Ok(());
@@ -292,7 +294,7 @@ impl AclAdmin {
         if state.acls().default_policy() != Some(policy) {
             self.write(Change::SetDefault(policy)).await?;
         }
-        Box::pin(self.confirm_primary()).await?;
+        Box::pin(self.settle_primary()).await?;
         if is_start && self.replica.primary().is_some() {
             self.replica.catch_up_soon();
         }

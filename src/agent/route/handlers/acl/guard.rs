@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use ecow::EcoString;
 use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
@@ -28,6 +29,7 @@ use crate::gossip::Gossip;
 use crate::host::{Clock, lock};
 use crate::raft::{Freshness, Raft, ServerState};
 use crate::rpc::Pool;
+use crate::state::acl::Primary;
 use crate::state::{Command, State};
 use crate::types::NodeId;
 
@@ -230,7 +232,8 @@ impl Guard {
     }
 
     fn realm(&self) -> Realm {
-        let primary = self.config.primary.as_ref().unwrap_or(&self.datacenter);
+        let other = self.primary();
+        let primary = other.as_deref().unwrap_or(&self.datacenter);
         Realm::new(primary, &self.config.server_tokens)
     }
 
@@ -250,10 +253,20 @@ impl Guard {
         Ok(state.acls().grant(token, &self.datacenter, default))
     }
 
-    /// The primary datacenter, if it is another one and ACLs are switched on.
-    pub(super) fn primary(&self) -> Option<&str> {
-        let primary = self.config.primary.as_deref();
-        primary.filter(|it| self.config.enabled && *it != self.datacenter)
+    /// The primary datacenter, if it is another one and ACLs are switched on. This server's setting
+    /// counts only while the state names none.
+    pub(super) fn primary(&self) -> Option<EcoString> {
+        let state = self.config.enabled.then(|| self.raft.shared_state())?;
+        let recorded = state.acls().primary().cloned();
+        recorded.unwrap_or_else(|| self.primary_setting()).other()
+    }
+
+    /// What this server's own `primary_datacenter` says.
+    pub(super) fn primary_setting(&self) -> Primary {
+        match self.config.primary.as_deref() {
+            Some(name) if name != self.datacenter => Primary::Other(name.into()),
+            _ => Primary::Own,
+        }
     }
 
     /// For how long a secondary trusts copied tokens without the primary; `None` for no limit.
@@ -571,7 +584,7 @@ pub(super) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
         | Request::Removal(_)
         | Request::Enrolment(Operation::Roots | Operation::HasOtherCas(..))
         | Request::Acl(Edit::Bootstrap(_) | Edit::Login { .. })
-        | Request::Replication(Replication::Status)
+        | Request::Replication(Replication::Status | Replication::Setting)
         // It carries its own token, which decides how much it gets.
         | Request::PullAcls(_)
         | Request::AskPrimary(_)

@@ -5,6 +5,7 @@ mod admin;
 pub(crate) mod agreement;
 mod forward;
 mod guard;
+mod hold;
 mod logins;
 mod primary;
 mod primary_setting;

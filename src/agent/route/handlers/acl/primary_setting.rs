@@ -1,109 +1,94 @@
-//! Lets the majority of the voters decide which datacenter is the primary.
+//! Records in the state which datacenter is the primary (ADR 53).
 //!
-//! Only the leader's `primary_datacenter` takes effect. One server with a wrong or missing setting would
-//! end the replication whenever it leads, and revocations with it, so it hands the leadership over.
+//! Every server follows that record, whatever its own `primary_datacenter` says. Otherwise one server
+//! with a wrong setting would end the replication whenever it leads, and revocations with it. Only the
+//! setting of a majority of the voters changes the record.
 
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use tracing::warn;
+use tracing::info;
 
 use super::AclAdmin;
 use crate::acl::ApiCaller;
-use crate::agent::protocol::call::{self, CallError};
-use crate::agent::protocol::{Response, upgrade};
+use crate::agent::protocol::call;
+use crate::agent::protocol::upgrade;
 use crate::agent::route::handlers::reads::Rejection;
-use crate::api::{NodeError, Replication};
+use crate::api::Replication;
 use crate::raft::PeerStatus;
-use crate::state::acl::{Batch, Change};
+use crate::state::acl::{Batch, Change, Primary};
 
 /// How long the leader waits for a voter. It allows one lost packet.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The other datacenter that a server's settings name as the primary.
-type Primary = Option<String>;
-
 impl AclAdmin {
-    /// Compares this leader's setting with those of the other voters, unless a majority has confirmed
-    /// it in this term. The result is `NotLeader` if this server must not act on its own.
-    pub(super) async fn confirm_primary(&self) -> Result<(), Rejection> {
-        let (is_orphaned, term) = (self.replica.is_orphaned(), self.raft.status().term);
-        // Before version 0.4 there is no primary, and the question is unknown.
-        let is_settled =
-            self.confirmed_term.load(Relaxed) == term || !self.writes.all_run(upgrade::V0_4);
-        if is_settled && !is_orphaned {
+    /// Lets the voters decide, if this leader's setting is not the recorded one.
+    pub(super) async fn settle_primary(&self) -> Result<(), Rejection> {
+        let (state, own) = (self.raft.shared_state(), self.guard.primary_setting());
+        let (acls, recorded) = (state.acls(), state.acls().primary());
+        if recorded == Some(&own) {
             return Ok(());
         }
-        let (status, own) = (
-            self.raft.status(),
-            self.replica.primary().map(str::to_owned),
-        );
-        let is_majority = |count: usize| count * 2 > status.voters().count();
-        // The leader's other duties wait for this, so it asks only those that answer.
-        let answers = |it: &&PeerStatus| it.last_answer.is_some_and(|ago| ago < TIMEOUT);
-        let others = status
-            .voters()
-            .filter(|it| it.id != status.id)
-            .filter(answers);
-        let mut asking: FuturesUnordered<_> = others.map(|it| self.ask_primary(it)).collect();
-        let (mut agreeing, mut differing) = (1, Vec::new());
-        while !is_majority(agreeing)
-            && let Some(answer) = asking.next().await
-        {
-            match answer {
-                Some((_, primary)) if primary == own => agreeing += 1,
-                answer => differing.extend(answer),
+        if !self.writes.all_run(upgrade::V0_5) {
+            // Version 0.4 has no record, so all that a majority can do is to take the copy over.
+            if self.replica.lacks_primary() && self.setting_of_majority().await == Some(own) {
+                self.write(Change::Replicate(Batch::default())).await?;
             }
-        }
-        if is_majority(agreeing) {
-            self.confirmed_term.store(term, Relaxed);
-            return self.take_over().await;
-        }
-        let is_common =
-            |primary: &Primary| is_majority(differing.iter().filter(|it| it.1 == *primary).count());
-        // Without any majority, a secondary goes on copying.
-        let next = differing.iter().find(|it| is_orphaned || is_common(&it.1));
-        if let Some((to, theirs)) = next {
-            warn!(target: "agent.acl", to = to.peer.name, ?own, ?theirs,
-                "primary_datacenter differs between the servers, handing the leadership over");
-            let _tried_again_later = self.raft.transfer_leader(Some(to.id)).await;
-        } else if !is_orphaned {
             return Ok(());
         }
-        Err(Response::NotLeader)
+        // A datacenter that is alone needs no record. Before it creates its first token it still asks,
+        // because the other voters may know that it is a secondary.
+        let is_alone = recorded.is_none()
+            && own == Primary::Own
+            && acls.source().is_none()
+            && self.replica.linked().is_empty();
+        let is_new = acls.is_copy() && self.guard.config.initial_management.is_some();
+        if is_alone && !is_new {
+            return Ok(());
+        }
+        let is_change = |it: &Primary| recorded != Some(it) && !(is_alone && *it == own);
+        if let Some(agreed) = self.setting_of_majority().await.filter(is_change) {
+            self.write(Change::SetPrimary(agreed.clone())).await?;
+            let datacenter = agreed.name_in(&self.guard.datacenter);
+            info!(target: "agent.acl", datacenter, "recorded the primary datacenter");
+            self.replica.catch_up_soon();
+        }
+        Ok(())
     }
 
-    /// If the objects are a copy and there is no primary any more, makes them this datacenter's own.
-    /// Only consent replaces them afterwards.
-    async fn take_over(&self) -> Result<(), Rejection> {
-        if !self.replica.is_orphaned() {
-            return Ok(());
+    /// The setting that more than half of the voters have, if that many answer and agree.
+    async fn setting_of_majority(&self) -> Option<Primary> {
+        let status = self.raft.status();
+        // The leader's other duties wait for this, so it asks only those that answer.
+        let answers = |it: &&PeerStatus| it.last_answer.is_some_and(|ago| ago < TIMEOUT);
+        let others = status.voters().filter(|it| it.id != status.id);
+        let asking = others.filter(answers).map(|it| self.setting_of(it));
+        let mut asking: FuturesUnordered<_> = asking.collect();
+        let mut settings = vec![self.guard.primary_setting()];
+        loop {
+            let same = settings.iter().filter(|it| Some(*it) == settings.last());
+            if same.count() * 2 > status.voters().count() {
+                return settings.pop();
+            }
+            settings.extend(asking.next().await?);
         }
-        let change = if self.writes.all_run(upgrade::V0_5) {
-            Change::TakeOver
-        } else {
-            Change::Replicate(Batch::default())
-        };
-        self.write(change).await.map(drop)
     }
 
     /// Asks a voter for its setting; `None` without an answer.
-    async fn ask_primary<'a>(&self, voter: &'a PeerStatus) -> Option<(&'a PeerStatus, Primary)> {
+    async fn setting_of(&self, voter: &PeerStatus) -> Option<Primary> {
         let caller = ApiCaller {
             is_server: true,
             ..ApiCaller::default()
         };
-        let (asked, to) = (call::replication(Replication::Status), voter.peer.rpc_addr);
-        match asked.send_for(&caller, &self.pool, to, TIMEOUT).await {
-            Ok(status) => Some((voter, status.primary)),
-            // A follower of version 0.4 refers to its leader if it has a primary, and names none.
-            Err(CallError::Failed(NodeError::NoLeader)) => {
-                let presumed = self.replica.primary().unwrap_or("unknown");
-                Some((voter, Some(presumed.to_owned())))
-            }
-            Err(_no_answer) => None,
-        }
+        // A follower of version 0.4 answers `Status` only if it names no primary.
+        let asked = call::replication(if self.writes.all_run(upgrade::V0_5) {
+            Replication::Setting
+        } else {
+            Replication::Status
+        });
+        let status = asked.send_for(&caller, &self.pool, voter.peer.rpc_addr, TIMEOUT);
+        let name = status.await.ok()?.primary;
+        Some(name.map_or(Primary::Own, |name| Primary::Other(name.into())))
     }
 }

@@ -4,10 +4,10 @@
 //! one. A waiting pull only tells it when a round is due. Requests that need the primary hand it a job,
 //! and share the next round.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use ecow::EcoString;
 use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -23,7 +23,7 @@ use crate::agent::route::handlers::writes::Writes;
 use crate::api::{NodeError, ROW_BYTES, Replication, ReplicationStatus, Workers};
 use crate::host::lock;
 use crate::raft::{Freshness, Raft, ServerState};
-use crate::state::acl::{Change, Key, Offer, Plan, Pull, Scope};
+use crate::state::acl::{Change, Dispute, Offer, Plan, Pull, Scope};
 use crate::state::{Applied, Command, RestoreStep, State};
 use crate::telemetry::series;
 use crate::types::{ClusterId, short_list};
@@ -43,8 +43,6 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const WAIT: Duration = Duration::from_secs(30);
 /// How long replication may fail without a warning. Chosen: longer than an election.
 const GRACE: Duration = Duration::from_secs(10);
-/// How many digests one question names: 160 kB on the wire.
-const DIGESTS_MAX: usize = 16_384;
 
 /// What replication needs from the rest of the agent.
 pub(crate) trait Link: std::fmt::Debug + Send + Sync {
@@ -83,10 +81,8 @@ pub(super) struct Progress {
     pub(super) status: ReplicationStatus,
     /// Since when the rounds have had the error in `status`, or another.
     pub(super) failing_since: Option<Instant>,
-    /// The stored objects that this new cluster has lacked, or had differently, in every round.
-    doubted: Option<(ClusterId, BTreeSet<Key>)>,
-    /// The objects that were deleted here, and that this new cluster would bring back.
-    revived: Vec<String>,
+    /// While replication is held, the new cluster and the objects that need consent.
+    pub(super) dispute: Option<(ClusterId, Dispute)>,
 }
 
 /// Replication at one server.
@@ -126,19 +122,19 @@ impl Replica {
     }
 
     /// The primary datacenter, if it is another one and ACLs are switched on.
-    pub(crate) fn primary(&self) -> Option<&str> {
+    pub(crate) fn primary(&self) -> Option<EcoString> {
         self.guard.primary()
     }
 
     /// The primary, if it decides about global objects. A datacenter that has its own stays
     /// independent until they match the primary's, or an operator gives them up.
-    pub(super) fn followed(&self, state: &State) -> Option<&str> {
+    pub(super) fn followed(&self, state: &State) -> Option<EcoString> {
         self.primary()
             .filter(|_| state.acls().is_copy() && self.guard.enforced(state).is_some())
     }
 
-    /// Whether the objects are a copy, although this server's settings name no other primary.
-    pub(super) fn is_orphaned(&self) -> bool {
+    /// Whether the objects are a copy, but neither the state nor this server's settings say of what.
+    pub(super) fn lacks_primary(&self) -> bool {
         self.primary().is_none() && self.raft.shared_state().acls().source().is_some()
     }
 
@@ -236,7 +232,7 @@ impl Replica {
         } else {
             RestoreStep::Commit
         };
-        lock(&self.progress).doubted = None;
+        lock(&self.progress).dispute = None;
         let response = self.writes.write(&Command::Restore { id, step }).await;
         if is_enforced && !is_upgraded && matches!(response, Response::Written(Applied::Done)) {
             tracing::warn!(
@@ -248,23 +244,18 @@ impl Replica {
         response
     }
 
-    /// The explanation for a caller, while replication is held.
-    pub(super) fn hold(&self) -> Option<String> {
-        let (cluster, lost) = lock(&self.progress).status.held?;
-        Some(format!(
-            "replication is held, because cluster {cluster} would delete or overwrite {lost} of \
-             the objects here; restore its snapshot, or run `quorate acl replication accept`"
-        ))
-    }
-
     pub(super) async fn ask<T>(&self, caller: ApiCaller, call: Call<T>) -> Result<T, NodeError> {
         let (link, primary) = (self.link.get().zip(self.primary())).ok_or(NodeError::NoLeader)?;
-        (call.answer)(link.ask(primary, caller, call.request).await?)
+        (call.answer)(link.ask(&primary, caller, call.request).await?)
     }
 
     /// Whether `Request::AskPrimary` is understood there, and by the servers here that may pass it on.
-    fn is_upgraded(&self) -> bool {
-        let mut both = self.primary().into_iter().chain([&*self.guard.datacenter]);
+    pub(super) fn is_upgraded(&self) -> bool {
+        let primary = self.primary();
+        let mut both = primary
+            .as_deref()
+            .into_iter()
+            .chain([&*self.guard.datacenter]);
         let link = self.link.get();
         link.is_some_and(|link| both.all(|it| link.all_run(upgrade::V0_5, it)))
     }
@@ -298,19 +289,23 @@ impl Replica {
     }
 
     pub(super) fn status(&self) -> ReplicationStatus {
+        let progress = lock(&self.progress);
         ReplicationStatus {
-            primary: self.primary().map(str::to_owned),
-            ..lock(&self.progress).status.clone()
+            primary: self.primary().map(String::from),
+            held: progress.dispute.as_ref().map(|it| (it.0, it.1.count())),
+            ..progress.status.clone()
         }
     }
 
     /// Answers an operator, or a leader that compares the settings.
-    pub(in crate::agent::route) async fn operate(
-        &self,
-        caller: &ApiCaller,
-        operation: Replication,
-    ) -> Response {
-        if self.primary().is_some() && !self.leads() && !caller.is_server {
+    pub(in crate::agent::route) async fn operate(&self, operation: Replication) -> Response {
+        if operation == Replication::Setting {
+            return Response::Replication(Box::new(ReplicationStatus {
+                primary: self.guard.primary_setting().other().map(String::from),
+                ..ReplicationStatus::default()
+            }));
+        }
+        if self.primary().is_some() && !self.leads() {
             return Response::NotLeader;
         }
         if operation == Replication::Accept {
@@ -328,60 +323,55 @@ impl Replica {
         Response::Replication(Box::new(self.status()))
     }
 
-    /// In a secondary, the warnings about replication.
+    /// The warnings about this server's setting and, in a secondary, about replication.
     pub(crate) fn warnings(&self) -> Vec<(WarningCode, Option<Warning>)> {
-        if self.primary().is_none() {
-            let differs = (self.guard.config.enabled && self.is_orphaned()).then(|| {
-                Warning::new(
-                    "the ACLs here are copied from another datacenter, but this server's \
-                     primary_datacenter names no other",
-                    "Give all servers of this datacenter the same `primary_datacenter`. Until a \
-                     majority of the voters names no other datacenter, this server does not lead.",
-                )
-            });
-            return vec![(WarningCode::AclPrimariesDiffer, differs)];
+        let mut all = vec![(WarningCode::AclPrimariesDiffer, self.setting_warning())];
+        if let Some(primary) = self.primary() {
+            let failing = self.failure_warning(&primary).filter(|_| self.leads());
+            let held = self.hold_warning(&primary).filter(|_| self.leads());
+            all.push((WarningCode::AclReplicationFailing, failing));
+            all.push((WarningCode::AclReplicationHeld, held));
         }
-        let (status, since) = (self.status(), lock(&self.progress).failing_since);
-        let primary = self.primary().filter(|_| self.leads());
-        let is_failing = since.is_some_and(|it| it.elapsed() >= GRACE);
-        let failing = primary.filter(|_| is_failing).map(|primary| {
-            Warning::new(
-                format!("ACLs are not fully copied from {primary}: {}", status.last_error),
-                format!(
-                    "Changes in {primary} may not arrive, and `acl.down_policy` decides about its tokens. \
-                     If this datacenter shall manage its own ACLs, remove `primary_datacenter` on its servers."
-                ),
-            )
-        });
-        let held = primary.zip(status.held).map(|(primary, (cluster, lost))| {
-            let revived = &lock(&self.progress).revived;
-            if !revived.is_empty() {
-                return Warning::new(
-                    format!(
-                        "{primary} still has what was deleted here since it last copied: {}",
-                        short_list(revived)
-                    ),
-                    format!(
-                        "Delete those objects with `-datacenter={primary}`. To take them back, run \
-                         `quorate acl replication accept`."
-                    ),
-                );
-            }
-            Warning::new(
-                format!(
-                    "{primary} is cluster {cluster}, from which the ACLs here do not come; copying \
-                     would delete or overwrite {lost} of the policies, roles and global tokens here"
-                ),
-                format!(
-                    "If {primary} has lost its data, restore its snapshot. To give up what is stored \
-                     here, run `quorate acl replication accept`."
-                ),
-            )
-        });
-        vec![
-            (WarningCode::AclReplicationFailing, failing),
-            (WarningCode::AclReplicationHeld, held),
-        ]
+        all
+    }
+
+    fn setting_warning(&self) -> Option<Warning> {
+        let (state, own) = (self.raft.shared_state(), self.guard.primary_setting());
+        let in_force = match state.acls().primary() {
+            _ if !self.guard.config.enabled => return None,
+            Some(recorded) if *recorded != own => recorded.name_in(&self.guard.datacenter),
+            None if self.lacks_primary() => "another datacenter",
+            _ => return None,
+        };
+        Some(Warning::new(
+            format!(
+                "by this server's settings the primary datacenter is {}, but its cluster uses {in_force}",
+                own.name_in(&self.guard.datacenter)
+            ),
+            "Give all servers of this datacenter the same `primary_datacenter`, and restart them. A \
+             new value takes effect once the leader and a majority of the voters have it.",
+        ))
+    }
+
+    fn failure_warning(&self, primary: &str) -> Option<Warning> {
+        let since = lock(&self.progress).failing_since;
+        since.filter(|it| it.elapsed() >= GRACE)?;
+        let linked = self.linked();
+        let remedy = if linked.is_empty() || linked.iter().any(|it| it == primary) {
+            "If this datacenter shall manage its own ACLs, remove `primary_datacenter` on its servers."
+                .to_owned()
+        } else {
+            let linked = short_list(linked);
+            format!("Check `primary_datacenter`: the linked datacenters are {linked}.")
+        };
+        let error = self.status().last_error;
+        Some(Warning::new(
+            format!("ACLs are not fully copied from {primary}: {error}"),
+            format!(
+                "Changes in {primary} may not arrive, and `acl.down_policy` decides about its tokens. \
+                 {remedy}"
+            ),
+        ))
     }
 
     /// Connects this to the rest of the agent, which is created later.
@@ -505,7 +495,8 @@ impl Replica {
     /// Brings the whole copy up to date, and notes the result. Returns the pull that waits for the
     /// next change; `None` after a failure.
     async fn round(&self, secrets: &[Secret], accepted: Option<ClusterId>) -> Option<Pull> {
-        if !self.leads() || self.guard.enforced(&self.raft.shared_state()).is_none() {
+        let is_enforced = self.guard.enforced(&self.raft.shared_state()).is_some();
+        if !self.leads() || !is_enforced || self.primary().is_none() {
             *lock(&self.progress) = Progress::default();
             return None;
         }
@@ -592,76 +583,22 @@ impl Replica {
         }
     }
 
-    async fn follow(&self, cluster: ClusterId, index: u64, plan: Plan) -> Result<(), NodeError> {
+    pub(super) async fn follow(
+        &self,
+        cluster: ClusterId,
+        index: u64,
+        plan: Plan,
+    ) -> Result<(), NodeError> {
         let (is_new_source, count) = (plan.is_new_source, plan.lost.len());
         self.store(plan).await?;
         if is_new_source {
             info!(target: "agent.acl", %cluster, count, "ACLs are now copied from the primary");
         }
         let mut progress = lock(&self.progress);
-        (progress.status.held, progress.doubted) = (None, None);
+        progress.dispute = None;
         progress.status.index = index;
         progress.status.last_success_ms = Some(self.guard.now_ms());
         Ok(())
-    }
-
-    /// Handles a new primary whose objects would replace some here, or bring back deleted ones. An
-    /// object that it had copied and has changed since does not count. Returns whether replication is
-    /// held; otherwise that cluster becomes the source.
-    async fn hold_back(&self, cluster: ClusterId, plan: Plan) -> Result<bool, NodeError> {
-        let source = self.raft.shared_state().acls().source();
-        let mut doubted = plan.lost.clone();
-        // An independent datacenter may have created more since the last round.
-        if let (Some(_), Some((of, before))) = (source, &lock(&self.progress).doubted)
-            && *of == cluster
-        {
-            doubted.retain(|it| before.contains(it));
-        }
-        let asked = plan.lost_digests.iter().chain(plan.added.keys()).copied();
-        let inherited = self.inherited(cluster, asked.collect()).await?;
-        let is_inherited = |digest| inherited.as_ref().is_some_and(|it| it.contains(digest));
-        // The new primary has copied these from here, so they were deleted here afterwards.
-        let revived = plan.added.iter().filter(|it| is_inherited(it.0));
-        let revived: Vec<String> = revived.map(|it| it.1.clone()).collect();
-        let is_on_purpose = inherited.is_some() && plan.lost_digests.iter().all(is_inherited);
-        let at_stake = revived.len() + if is_on_purpose { 0 } else { doubted.len() };
-        lock(&self.progress).revived = revived;
-        if at_stake == 0 {
-            let index = self.status().index;
-            self.follow(cluster, index, plan.into_adoption()).await?;
-            return Ok(false);
-        }
-        lock(&self.progress).status.held = Some((cluster, at_stake));
-        if let Some(source) = source {
-            let revocations = plan.into_revocations(source, &doubted);
-            lock(&self.progress).doubted = Some((cluster, doubted));
-            self.store(revocations).await?;
-        }
-        Ok(true)
-    }
-
-    /// Those of the digests that the primary had copied before it became one; `None` if it was no
-    /// secondary, or cannot tell.
-    async fn inherited(
-        &self,
-        cluster: ClusterId,
-        digests: Vec<u64>,
-    ) -> Result<Option<BTreeSet<u64>>, NodeError> {
-        if !self.is_upgraded() {
-            return Ok(None);
-        }
-        let mut all = BTreeSet::new();
-        // It is asked even about nothing, because only a former secondary has an answer.
-        let parts = digests.chunks(DIGESTS_MAX).map(<[u64]>::to_vec);
-        let parts: Vec<Vec<u64>> = parts.chain([Vec::new()]).collect();
-        for part in parts {
-            let call = call::inherited(cluster, part);
-            let Some(found) = self.ask(ApiCaller::default(), call).await? else {
-                return Ok(None);
-            };
-            all.extend(found);
-        }
-        Ok(Some(all))
     }
 
     /// What the copy lacks because of the replication token.
@@ -697,7 +634,7 @@ impl Replica {
     }
 
     /// Returns whether there was anything to write.
-    async fn store(&self, plan: Plan) -> Result<bool, NodeError> {
+    pub(super) async fn store(&self, plan: Plan) -> Result<bool, NodeError> {
         let changes = plan.into_changes();
         let has_changes = !changes.is_empty();
         for change in changes {
@@ -708,6 +645,7 @@ impl Replica {
 
     pub(super) async fn write(&self, change: Change) -> Result<(), NodeError> {
         match self.writes.write(&change.into()).await {
+            Response::Written(Applied::Refused(why)) => Err(NodeError::Failed(why)),
             Response::Written(_) => Ok(()),
             Response::Failed(error) => Err(error),
             _ => Err(NodeError::NoLeader),
