@@ -321,7 +321,8 @@ impl Router {
         let members = needs_wan.then(|| self.gossip.servers());
         let fits = |it: &Probe| {
             let members = members.as_ref();
-            members.is_none_or(|all| upgrade::server_runs(upgrade::V0_4, it.addr, all))
+            // The table may be newer than this list. A server that has just appeared is no old one.
+            members.is_none_or(|all| !upgrade::server_lacks(upgrade::V0_4, it.addr, all))
         };
         self.peers.table(|table, _| {
             table.servers().next().ok_or(NodeError::NoServers)?;
