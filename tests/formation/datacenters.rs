@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::dns::ask;
 use super::tls::{Pki, flag};
-use crate::support::{Agent, World, eventually, quorate};
+use crate::support::{Agent, World, eventually, quorate, ready};
 
 const KEYS: [&str; 2] = [
     "-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==",
@@ -240,4 +240,51 @@ async fn server_without_a_cluster_is_not_taken_for_a_closed_port() {
     .await;
     let (_, why) = one.get("/v1/agent/why").await;
     assert!(!why.contains("force-leave"), "{why}");
+}
+
+#[tokio::test]
+#[ignore = "waits twice for the servers to share their records"]
+async fn successor_that_has_already_formed_is_linked_only_when_all_its_servers_hold() {
+    let world = World::new();
+    let (near, wan) = (server(&world, 1, "dc1", &[]), join_wan(&world, 1));
+    let mut lost = server(&world, 2, "dc2", &[&wan]);
+    lists(&near, json!(["dc1", "dc2"])).await;
+    let old = &lost.cluster_id().await;
+    lost.kill().await;
+    let first = server(&world, 3, "dc2", &[&wan]);
+    let flags = ["-server", "-datacenter=dc2", &world.list([3])[0]];
+    let others = [4, 5].map(|n| world.agent(n, &flags));
+    for other in &others {
+        ready(other).await;
+    }
+    warns(&near, &["datacenter-conflict"]).await;
+    let hold = ["operator", "raft", "replace-cluster", "-hold-clients", old];
+    assert_eq!(run(&first, &hold).await, "");
+    eventually("the successor is linked", || async {
+        let (status, text) = near.get("/v1/kv/a?dc=dc2").await;
+        assert_eq!(status, 500, "{text}");
+        text.contains("is being recovered").then_some(())
+    })
+    .await;
+    for other in &others {
+        assert!(other.stat("quorate", "replaces").await.contains(old));
+    }
+}
+
+#[tokio::test]
+async fn removal_of_a_name_that_one_server_has_by_mistake_is_refused() {
+    let world = World::new();
+    let (near, wan) = (server(&world, 1, "dc1", &[]), join_wan(&world, 1));
+    let _far = server(&world, 2, "dc2", &[&wan]);
+    let mut second = world.agent(3, &["-server", "-datacenter=dc2", &world.list([2])[0]]);
+    ready(&second).await;
+    lists(&near, json!(["dc1", "dc2"])).await;
+    second.kill().await;
+    let _misnamed = world.agent(3, &["-server", "-datacenter=dc9", &wan]);
+    eventually("the wrong name answers", || async {
+        (near.get("/v1/status/peers?dc=dc9").await.0 == 200).then_some(())
+    })
+    .await;
+    let error = run(&near, &["force-leave", "-wan", "*.dc9"]).await;
+    assert!(error.contains("dc9 and dc2 are one cluster"), "{error}");
 }

@@ -122,7 +122,16 @@ impl Parts {
         let addresses = servers.filter_map(|it| Some(it.says.server()?.rpc_addr));
         let asked =
             addresses.map(|addr| call::predecessors().send(self.router.pool(), addr, TIMEOUT));
-        for offer in join_all(asked).await.into_iter().flatten() {
+        let offers = join_all(asked).await;
+        let held = self.membership.predecessors().held();
+        if let Some((wan, held)) = self.router.datacenters().zip(held)
+            && offers
+                .iter()
+                .all(|it| it.as_ref().is_ok_and(|it| it.predecessors.contains(held)))
+        {
+            wan.note_shared_hold(held);
+        }
+        for offer in offers.into_iter().flatten() {
             let known = self.membership.predecessors();
             if known.merged(&offer.predecessors) != known {
                 self.take(&offer, Vec::new()).await?;

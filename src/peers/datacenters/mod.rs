@@ -320,6 +320,13 @@ impl Table {
         row.is_silent() && self.rows.values().any(answers)
     }
 
+    /// If a datacenter answers, another name under which its cluster is listed.
+    pub(crate) fn second_name(&self, name: &Datacenter) -> Option<Datacenter> {
+        let cluster = self.rows.get(name).filter(|it| !it.is_silent())?.cluster;
+        let mut others = self.rows.iter().filter(|it| it.0 != name);
+        Some(others.find(|it| it.1.cluster == cluster)?.0.clone())
+    }
+
     /// Carries out `force-leave` for a failed server, or with `*` for a whole datacenter. A server
     /// that answers stays. Returns whether the name is known.
     pub(crate) fn force_leave(&mut self, name: &Datacenter, node: &str) -> bool {

@@ -42,8 +42,19 @@ enum Failure {
 }
 
 impl Datacenters {
+    /// Notes that all live servers of this cluster know of a predecessor whose clients are held.
+    pub(crate) fn note_shared_hold(&self, held: ClusterId) {
+        *lock(&self.shared_hold) = Some(held);
+    }
+
     fn claim(&self, cluster: ClusterId) -> Claim {
-        let mut replaces = self.inputs.membership.predecessors().clusters();
+        let predecessors = self.inputs.membership.predecessors();
+        let mut replaces = predecessors.clusters();
+        // A link reaches all servers, and one that lacks the hold would answer from an empty state.
+        let unshared = predecessors
+            .held()
+            .filter(|it| Some(*it) != *lock(&self.shared_hold));
+        replaces.retain(|it| Some(*it) != unshared);
         replaces.extend(*lock(&self.replaces));
         Claim {
             name: self.own.clone(),

@@ -123,6 +123,8 @@ pub(crate) struct Datacenters {
     neighbours: Mutex<Neighbours>,
     /// The lost cluster whose name `join -wan` has claimed for this one.
     replaces: Mutex<Option<ClusterId>>,
+    /// The predecessor whose clients all live servers of this cluster are known to hold back.
+    shared_hold: Mutex<Option<ClusterId>>,
     pools: Mutex<BTreeMap<Datacenter, Pools>>,
     usable: watch::Sender<BTreeSet<(ClusterId, SocketAddr)>>,
     /// What is on disk. Locked while it is written.
@@ -154,6 +156,7 @@ impl Datacenters {
             table: Mutex::new(table),
             neighbours: Mutex::default(),
             replaces: Mutex::default(),
+            shared_hold: Mutex::default(),
             pools: Mutex::default(),
             stored: stored.into(),
         }))
@@ -323,6 +326,15 @@ impl Datacenters {
             return Err(NodeError::Failed(format!(
                 "this server reaches no server of {name}, but the server at {other} does; run the \
                  command there, and `quorate info -why` here"
+            )));
+        }
+        // A removal would hit both names, and a name that is only forgotten is back at the next probe.
+        if node == "*"
+            && let Some(other) = self.table(|table| table.second_name(&name))
+        {
+            return Err(NodeError::Failed(format!(
+                "{name} and {other} are one cluster, whose servers differ in `datacenter`; correct \
+                 that setting, and the wrong name goes by itself"
             )));
         }
         if !self.update(|table, _| table.force_leave(&name, node)) {
