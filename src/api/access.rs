@@ -64,7 +64,7 @@ pub(crate) enum Replication {
     Status,
     /// Lets the cluster for which replication is held replace the stored objects.
     Accept,
-    /// A status that has only the asked server's own `primary_datacenter`.
+    /// Asks what a server's own settings say about the primary.
     Setting,
 }
 

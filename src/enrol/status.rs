@@ -53,7 +53,7 @@ impl Status {
             let why = match &it.error {
                 Some(error) => format!("does not answer: {error}"),
                 None if it.stage.works_with(next) => return None,
-                None => "runs with an earlier step, or with another file".to_owned(),
+                None => "runs with another step, or with another file".to_owned(),
             };
             Some(format!("{} in {} {why}", it.name, self.datacenter))
         };

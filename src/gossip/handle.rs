@@ -412,7 +412,7 @@ impl Gossip {
     }
 
     /// Like [`Self::keyring`]. `fetching` gets the live members, and returns the names of
-    /// those that fetch the keys by themselves. The operation goes on without these.
+    /// those that fetch the keys by themselves. The operation goes on if only these fail.
     pub(crate) async fn keyring_skipping<F: Future<Output = BTreeSet<String>>>(
         &self,
         change: Option<KeyChange>,

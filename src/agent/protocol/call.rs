@@ -18,7 +18,7 @@ use crate::http::{
     SavedSnapshot,
 };
 use crate::rpc::{Pool, RpcError};
-use crate::state::acl::{Comparison, Offer, Piece, Pull, Question};
+use crate::state::acl::{Comparison, Offer, Piece, Primary, Pull, Question};
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{ClusterId, NodeName, RaftId, SessionId};
 use crate::why::Said;
@@ -178,6 +178,10 @@ calls! {
     inherited(cluster: ClusterId, digests: Vec<u64>) -> Option<Vec<u64>> {
         Request::AskPrimary(Box::new(Question::Inherited(cluster, digests))),
         Response::AclInherited(found) => found
+    }
+    primary_setting() -> Primary {
+        Request::Replication(Replication::Setting),
+        Response::AclPrimary(primary) => *primary
     }
     replication(what: Replication) -> ReplicationStatus {
         Request::Replication(what), Response::Replication(status) => *status

@@ -24,7 +24,7 @@ use crate::http::{
     AutopilotReport, Consistency, Found, NodeError, PeerName, RaftConfiguration, Read,
     SavedSnapshot,
 };
-use crate::state::acl::{Offer, Piece, Pull, Question};
+use crate::state::acl::{Offer, Piece, Primary, Pull, Question};
 use crate::state::{Applied, Command, RemovalEntry, SessionEntry};
 use crate::types::{ClusterId, NodeName, RaftId, Reason, SessionId, encode_exact};
 use crate::why::Said;
@@ -397,6 +397,8 @@ pub(crate) enum Response {
     AclPiece(Box<Piece>),
     /// The response to `Question::Inherited`.
     AclInherited(Option<Vec<u64>>),
+    /// The response to `Replication::Setting`.
+    AclPrimary(Box<Primary>),
 }
 
 /// The result of a `Select`.

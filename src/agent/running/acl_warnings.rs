@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tracing::warn;
 
 use super::Parts;
 use crate::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
@@ -12,6 +13,7 @@ use crate::agent::common::{AgentError, End, every};
 use crate::agent::route::handlers::acl::agreement;
 use crate::api::{AccessControl as _, Outcome, Resolution, Selection};
 use crate::host::lock;
+use crate::raft::Status;
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -85,6 +87,9 @@ async fn compare_policies(parts: &Parts) -> Option<()> {
         let end = End::Failed(AgentError::AclPolicyMissing.to_string());
         let _already_ending = parts.end.try_send(end);
     }
+    if found.must_not_lead {
+        hand_over(parts).await;
+    }
     let words = |policy| match policy {
         None => "enforces no ACLs",
         Some(DefaultPolicy::Allow) => "allows by default",
@@ -108,6 +113,19 @@ async fn compare_policies(parts: &Parts) -> Option<()> {
     let warnings = &parts.why.warnings;
     warnings.set(WarningCode::AclPoliciesDiffer, warning);
     Some(())
+}
+
+/// If this server leads, hands the leadership to a voter that enforces ACLs.
+async fn hand_over(parts: &Parts) -> Option<()> {
+    let (raft, guard) = (parts.raft.as_ref()?, parts.router.local()?.guard());
+    let status = Some(raft.status()).filter(Status::is_leader)?;
+    let to = status.voters().find(|it| {
+        it.last_answer.is_some_and(|ago| ago < POLL_INTERVAL)
+            && guard.is_enforced_at(it.peer.node_id) == Some(true)
+    })?;
+    warn!(target: "agent.acl", to = to.peer.name,
+        "handing leadership over: the cluster denies by default, but this server enforces no ACLs");
+    raft.transfer_leader(Some(to.id)).await.ok()
 }
 
 async fn dns(parts: &Parts) -> Option<Warning> {

@@ -78,21 +78,42 @@ pub(crate) enum Question {
 pub(crate) enum Primary {
     /// This one, also after it is renamed.
     Own,
-    Other(EcoString),
+    Other {
+        name: EcoString,
+        /// For how long copied tokens work without it; `None` for no limit.
+        copy_ttl: Option<Duration>,
+    },
 }
 
 impl Primary {
     pub(crate) fn other(self) -> Option<EcoString> {
         match self {
             Self::Own => None,
-            Self::Other(name) => Some(name),
+            Self::Other { name, .. } => Some(name),
         }
     }
 
-    pub(crate) fn name_in<'a>(&'a self, datacenter: &'a str) -> &'a str {
+    pub(crate) const fn copy_ttl(&self) -> Option<Duration> {
         match self {
-            Self::Own => datacenter,
-            Self::Other(name) => name,
+            Self::Own => None,
+            Self::Other { copy_ttl, .. } => *copy_ttl,
+        }
+    }
+
+    /// The words for an operator in `datacenter`.
+    pub(crate) fn describe(&self, datacenter: &str) -> String {
+        match self {
+            Self::Own => datacenter.to_owned(),
+            Self::Other {
+                name,
+                copy_ttl: None,
+            } => name.to_string(),
+            Self::Other {
+                name,
+                copy_ttl: Some(ttl),
+            } => {
+                format!("{name} with down_policy deny after {ttl:?}")
+            }
         }
     }
 }
@@ -103,7 +124,7 @@ pub(crate) struct Lineage {
     /// In a primary that was a secondary, the digests of the objects that it had copied, and of
     /// their ids.
     inherited: Arc<BTreeSet<u64>>,
-    /// What a majority of the voters last had as `primary_datacenter`.
+    /// What a majority of the voters last had in their settings.
     primary: Option<Primary>,
 }
 

@@ -268,18 +268,18 @@ async fn former_primary_is_held_until_the_new_one_has_its_last_revocations() {
 }
 
 #[tokio::test]
-async fn leader_without_the_setting_follows_the_primary_of_its_cluster() {
+async fn leader_without_the_settings_uses_the_primary_and_down_policy_of_its_cluster() {
     let world = World::new();
-    let (primary, right) = tokio::join!(
-        server(&world, 1, &[]),
-        server(&world, 2, &[PRIMARY, COPIES_ALL, SOON]),
-    );
+    let strict = "-hcl=acl { down_policy = \"deny\" token_ttl = \"3s\" }";
+    let flags = [PRIMARY, COPIES_ALL, SOON, strict];
+    let (mut primary, right) = tokio::join!(server(&world, 1, &[]), server(&world, 2, &flags));
     status(&right, has_copied).await;
     let revoked = Token::create(&right, "key_prefix * write").await;
+    let kept = Token::create(&right, "key_prefix * write").await;
     let join = format!("-retry-join={}", world.addr(2));
     let wrong = world.agent(3, &["-server", "-datacenter=dc2", &join, &acl("deny", "")]);
     wrong.led().await;
-    warns(&wrong, "acl-primaries-differ").await;
+    warns(&wrong, "its cluster uses dc1 with down_policy deny").await;
     eventually("the other server is made the leader", || async {
         let path = "operator/raft/transfer-leader";
         (send(&right, ROOT, "POST", path, &json!({})).await.status == 200).then_some(())
@@ -287,6 +287,9 @@ async fn leader_without_the_setting_follows_the_primary_of_its_cluster() {
     .await;
     revoked.delete(&wrong).await;
     assert_eq!(write(&primary, &revoked.secret, "a").await, 403);
+    assert_eq!(write(&wrong, &kept.secret, "a").await, 200);
+    primary.kill().await;
+    until_write(&wrong, &kept.secret, "a", 403).await;
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{ROOT, acl, client, get, send};
-use crate::support::{Agent, World, eventually};
+use crate::support::{Agent, SOON, World, eventually};
 
 /// A server whose cluster was formed without enforced ACLs, like every cluster of earlier versions.
 async fn upgraded(world: &World, default: &str) -> Agent {
@@ -109,4 +109,19 @@ async fn new_server_without_acls_serves_nothing_and_an_open_one_is_named() {
         .await;
     let members = get(&server, ROOT, "agent/members?filter=Name==n2").await;
     assert_eq!(members.json()[0]["Tags"]["acls"], "0");
+}
+
+#[tokio::test]
+async fn server_with_acls_switched_off_does_not_stay_the_leader() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap", &acl("deny", ""), SOON]);
+    server.led().await;
+    let join = &world.list([1])[0];
+    let _open = world.agent(2, &["-server", join, "-hcl=acl { enabled = false }"]);
+    for (method, path) in [("POST", "operator/raft/transfer-leader"), ("PUT", "kv/a")] {
+        eventually(path, || async {
+            (send(&server, ROOT, method, path, &json!({})).await.status == 200).then_some(())
+        })
+        .await;
+    }
 }

@@ -77,6 +77,9 @@ pub(crate) struct Comparison {
     pub(crate) different: Vec<(String, Policy)>,
     /// Whether this server would open a cluster that denies by default, without having been told to.
     pub(crate) must_stop: bool,
+    /// Whether this server enforces nothing, while its cluster and at least half of the servers deny.
+    /// Their agents accept no answer from it.
+    pub(crate) must_not_lead: bool,
 }
 
 impl Agreement {
@@ -131,7 +134,10 @@ impl Agreement {
         }
         different.sort_by(|a, b| a.0.cmp(&b.0));
         let deny = Some(DefaultPolicy::Deny);
-        let is_denied = different.iter().any(|it| it.1 == deny);
+        let denying = different.iter().filter(|it| it.1 == deny).count();
+        let is_denied = denying > 0;
+        let must_not_lead =
+            own.enforced.is_none() && own.recorded == deny && denying * 2 > known.len();
         let mut servers = members.iter().filter_map(|it| it.says.server());
         let has_heard_all = known.len() == others.len() && servers.any(|it| it.rpc_addr == leader);
         // Without that record, the others are only beginning to deny, or this server lags behind.
@@ -144,6 +150,7 @@ impl Agreement {
             own: own.enforced,
             different,
             must_stop,
+            must_not_lead,
         }
     }
 }

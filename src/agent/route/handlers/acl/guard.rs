@@ -253,26 +253,33 @@ impl Guard {
         Ok(state.acls().grant(token, &self.datacenter, default))
     }
 
-    /// The primary datacenter, if it is another one and ACLs are switched on. This server's setting
-    /// counts only while the state names none.
+    /// The primary datacenter, if it is another one and ACLs are switched on.
     pub(super) fn primary(&self) -> Option<EcoString> {
-        let state = self.config.enabled.then(|| self.raft.shared_state())?;
-        let recorded = state.acls().primary().cloned();
-        recorded.unwrap_or_else(|| self.primary_setting()).other()
-    }
-
-    /// What this server's own `primary_datacenter` says.
-    pub(super) fn primary_setting(&self) -> Primary {
-        match self.config.primary.as_deref() {
-            Some(name) if name != self.datacenter => Primary::Other(name.into()),
-            _ => Primary::Own,
-        }
+        self.primary_in_force()?.other()
     }
 
     /// For how long a secondary trusts copied tokens without the primary; `None` for no limit.
     pub(super) fn copy_ttl(&self) -> Option<Duration> {
-        let is_limited = self.config.down_policy == DownPolicy::Deny && self.primary().is_some();
-        is_limited.then(|| self.config.token_ttl.max(COPY_TTL_MIN))
+        self.primary_in_force()?.copy_ttl()
+    }
+
+    /// This server's settings count only while the state has no record. `None` without ACLs.
+    fn primary_in_force(&self) -> Option<Primary> {
+        let state = self.config.enabled.then(|| self.raft.shared_state())?;
+        let recorded = state.acls().primary().cloned();
+        Some(recorded.unwrap_or_else(|| self.primary_setting()))
+    }
+
+    /// What this server's own settings say.
+    pub(super) fn primary_setting(&self) -> Primary {
+        let is_limited = self.config.down_policy == DownPolicy::Deny;
+        match self.config.primary.as_deref() {
+            Some(name) if name != self.datacenter => Primary::Other {
+                name: name.into(),
+                copy_ttl: is_limited.then(|| self.config.token_ttl.max(COPY_TTL_MIN)),
+            },
+            _ => Primary::Own,
+        }
     }
 
     /// Notes that the copy has every change that the primary had made at this time.

@@ -1,6 +1,6 @@
-//! Records in the state which datacenter is the primary (ADR 53).
+//! Records in the state which datacenter is the primary, and how long its tokens outlast it (ADR 53).
 //!
-//! Every server follows that record, whatever its own `primary_datacenter` says. Otherwise one server
+//! Every server follows that record, whatever its own settings say. Otherwise one server
 //! with a wrong setting would end the replication whenever it leads, and revocations with it. Only the
 //! setting of a majority of the voters changes the record.
 
@@ -50,7 +50,7 @@ impl AclAdmin {
         let is_change = |it: &Primary| recorded != Some(it) && !(is_alone && *it == own);
         if let Some(agreed) = self.setting_of_majority().await.filter(is_change) {
             self.write(Change::SetPrimary(agreed.clone())).await?;
-            let datacenter = agreed.name_in(&self.guard.datacenter);
+            let datacenter = agreed.describe(&self.guard.datacenter);
             info!(target: "agent.acl", datacenter, "recorded the primary datacenter");
             self.replica.catch_up_soon();
         }
@@ -81,14 +81,14 @@ impl AclAdmin {
             is_server: true,
             ..ApiCaller::default()
         };
-        // A follower of version 0.4 answers `Status` only if it names no primary.
-        let asked = call::replication(if self.writes.all_run(upgrade::V0_5) {
-            Replication::Setting
-        } else {
-            Replication::Status
-        });
-        let status = asked.send_for(&caller, &self.pool, voter.peer.rpc_addr, TIMEOUT);
-        let name = status.await.ok()?.primary;
-        Some(name.map_or(Primary::Own, |name| Primary::Other(name.into())))
+        let to = voter.peer.rpc_addr;
+        if self.writes.all_run(upgrade::V0_5) {
+            let asked = call::primary_setting();
+            return asked.send_for(&caller, &self.pool, to, TIMEOUT).await.ok();
+        }
+        // A follower answers this only if it names no primary.
+        let asked = call::replication(Replication::Status);
+        let status = asked.send_for(&caller, &self.pool, to, TIMEOUT).await;
+        status.ok()?.primary.is_none().then_some(Primary::Own)
     }
 }

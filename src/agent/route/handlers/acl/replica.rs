@@ -300,10 +300,7 @@ impl Replica {
     /// Answers an operator, or a leader that compares the settings.
     pub(in crate::agent::route) async fn operate(&self, operation: Replication) -> Response {
         if operation == Replication::Setting {
-            return Response::Replication(Box::new(ReplicationStatus {
-                primary: self.guard.primary_setting().other().map(String::from),
-                ..ReplicationStatus::default()
-            }));
+            return Response::AclPrimary(Box::new(self.guard.primary_setting()));
         }
         if self.primary().is_some() && !self.leads() {
             return Response::NotLeader;
@@ -339,17 +336,18 @@ impl Replica {
         let (state, own) = (self.raft.shared_state(), self.guard.primary_setting());
         let in_force = match state.acls().primary() {
             _ if !self.guard.config.enabled => return None,
-            Some(recorded) if *recorded != own => recorded.name_in(&self.guard.datacenter),
-            None if self.lacks_primary() => "another datacenter",
+            Some(recorded) if *recorded != own => recorded.describe(&self.guard.datacenter),
+            None if self.lacks_primary() => "another datacenter".to_owned(),
             _ => return None,
         };
         Some(Warning::new(
             format!(
                 "by this server's settings the primary datacenter is {}, but its cluster uses {in_force}",
-                own.name_in(&self.guard.datacenter)
+                own.describe(&self.guard.datacenter)
             ),
-            "Give all servers of this datacenter the same `primary_datacenter`, and restart them. A \
-             new value takes effect once the leader and a majority of the voters have it.",
+            "Give all servers of this datacenter the same `primary_datacenter`, `acl.down_policy` \
+             and `acl.token_ttl`, and restart them. New values take effect once the leader and a \
+             majority of the voters have them.",
         ))
     }
 
