@@ -110,7 +110,13 @@ async fn step_that_comes_too_early_is_refused_and_steps_can_be_undone() {
     assert!(!needs_restart(&cluster).await);
     cluster.run(&["secure-join", "rotate", "add", &file]).await;
     assert!(needs_restart(&cluster).await);
-    refuses(&cluster, "switch", &file, "n1 in dc1 runs with an earlier").await;
+    refuses(
+        &cluster,
+        "switch",
+        &file,
+        "n1 in dc1 runs with another step",
+    )
+    .await;
     restart(&mut cluster.servers[0]).await;
     take(&mut cluster, "switch", &file).await;
     let show = ["secure-join", "show", "management-token", &file];
@@ -173,7 +179,13 @@ async fn server_of_another_datacenter_holds_a_step_back() {
     lists(&cluster, 0).await;
     take(&mut cluster, "add", &file).await;
     lists(&cluster, 1).await;
-    refuses(&cluster, "switch", &file, "n2 in dc2 runs with an earlier").await;
+    refuses(
+        &cluster,
+        "switch",
+        &file,
+        "n2 in dc2 runs with another step",
+    )
+    .await;
     restart(&mut far).await;
     lists(&cluster, 0).await;
     cluster
