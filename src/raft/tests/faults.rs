@@ -73,7 +73,8 @@ async fn wiped_voter_rejoins_with_new_id() {
     within(leading.add_learner(new_id, new_peer)).await.unwrap();
     shows(&new, "before").await;
     until(&leading, "the new one answers", |status| {
-        status.peer(new_id).unwrap().last_answer.is_some()
+        let learner = status.peer(new_id).unwrap();
+        learner.matched.is_some() && learner.last_answer.is_some()
     })
     .await;
     within(leading.promote(new_id)).await.unwrap();
