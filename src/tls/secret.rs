@@ -32,6 +32,8 @@ const RETIRED_MAX: usize = 16;
 const VOUCHING_MAX: usize = 4;
 /// Begins a line of [`Generation::ca`] that holds a certificate of the chain, in base64.
 const CHAIN: &str = "chain: ";
+/// Begins the line of [`Generation::ca`] that holds the checksum. Version 0.4 wrote none.
+const CHECKSUM: &str = "checksum: ";
 /// How many bytes of a CA's digest mark the join tokens that were created under it.
 const MARK_BYTES: usize = 8;
 const VERSION: u8 = 1;
@@ -57,8 +59,8 @@ pub(crate) struct ClusterSecret {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Generation {
-    /// The certificate of the CA that signs servers, in PEM. The lines of its chain follow, where
-    /// version 0.4 skips them; it would refuse a further field.
+    /// The certificate of the CA that signs servers, in PEM. The checksum and the lines of its chain
+    /// follow, where version 0.4 skips them; it would refuse a further field.
     ca: String,
     ca_key: Secret,
     /// In base64.
@@ -109,13 +111,24 @@ impl Generation {
             domains: Vec::new(),
         };
         let ca = ca.make()?;
-        Ok(Self {
+        let mut new = Self {
             ca: ca.certificate,
             ca_key: ca.key.as_str().into(),
             gossip_key: BASE64.encode(&rand::random::<[u8; 32]>()).as_str().into(),
             management_token: token(),
             server_token: token(),
-        })
+        };
+        new.ca = format!("{}{CHECKSUM}{}\n", new.ca, new.checksum());
+        Ok(new)
+    }
+
+    /// Covers the parts that would still look valid with a changed character.
+    fn checksum(&self) -> String {
+        let mut bytes = self.ca_der();
+        for part in [&self.gossip_key, &self.management_token, &self.server_token] {
+            bytes.extend_from_slice(part.expose().as_bytes());
+        }
+        HEXLOWER.encode(&sha256(&bytes))
     }
 
     /// Empty if the PEM is damaged, which `check` rules out.
@@ -126,6 +139,13 @@ impl Generation {
 
     /// The CA's certificate alone.
     pub(crate) fn ca_pem(&self) -> &str {
+        self.without_chain()
+            .split(CHECKSUM)
+            .next()
+            .unwrap_or_default()
+    }
+
+    fn without_chain(&self) -> &str {
         self.ca.split(CHAIN).next().unwrap_or_default()
     }
 
@@ -159,7 +179,11 @@ impl Generation {
         let lines: Vec<_> = chain
             .map(|it| [CHAIN, &BASE64.encode(&it)].concat())
             .collect();
-        next.ca = format!("{}\n{}\n", next.ca_pem().trim_end(), lines.join("\n"));
+        next.ca = format!(
+            "{}\n{}\n",
+            next.without_chain().trim_end(),
+            lines.join("\n")
+        );
         Some(())
     }
 
@@ -202,12 +226,15 @@ impl Generation {
 
     fn check(&self) -> Result<(), &'static str> {
         let is_token = |token: &Secret| token.expose().parse::<NodeId>().is_ok();
+        let stated = self.ca.lines().find_map(|it| it.strip_prefix(CHECKSUM));
         if self.sign("check", 0).is_none() {
             Err("has a damaged CA, or a key that is not that of its CA")
         } else if ![16, 24, 32].contains(&self.gossip_key_bytes().len()) {
             Err("has a gossip key that is not 16, 24 or 32 bytes in base64")
         } else if !is_token(&self.management_token) || !is_token(&self.server_token) {
             Err("has a token that is no UUID")
+        } else if stated.is_some_and(|it| it != self.checksum()) {
+            Err("does not match its checksum, so it was damaged or edited; copy the file again")
         } else {
             Ok(())
         }
@@ -528,6 +555,22 @@ mod tests {
         }
         let endless = ClusterSecret::read(std::io::repeat(b' ')).unwrap_err();
         assert!(endless.contains("64 KiB"), "{endless}");
+    }
+
+    #[test]
+    fn changed_part_is_refused_also_after_a_rotation_unless_the_file_has_no_checksum() {
+        let [first, other] = [(); 2].map(|()| ClusterSecret::new().unwrap());
+        let other = serde_json::to_value(other.active).unwrap();
+        let parse = |file: &serde_json::Value| ClusterSecret::parse(file.to_string().as_bytes());
+        for it in [after(&first, &ALL), first] {
+            for field in ["gossip_key", "management_token", "server_token"] {
+                let mut file = serde_json::to_value(&it).unwrap();
+                file["active"][field] = other[field].clone();
+                assert!(parse(&file).unwrap_err().contains("checksum"), "{field}");
+                file["active"]["ca"] = it.active.ca_pem().into();
+                parse(&file).unwrap();
+            }
+        }
     }
 
     #[test]
