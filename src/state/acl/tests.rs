@@ -459,7 +459,12 @@ fn restore_in_a_secondary_revives_nothing_and_is_held_against_an_empty_primary()
 #[test]
 fn lineage_is_kept_in_snapshots_but_not_in_backups() {
     use crate::state::codec::Layout;
-    let (_, copy) = primary_and_copy();
+    let (_, mut copy) = primary_and_copy();
+    let primary = Primary::Other {
+        name: "dc1".into(),
+        copy_ttl: Some(std::time::Duration::from_secs(3)),
+    };
+    apply(&mut copy, Change::SetPrimary(primary));
     let mut promoted = copy.clone();
     apply(&mut promoted, Change::SetPrimary(Primary::Own));
     for state in [copy, promoted] {
