@@ -9,6 +9,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 
 use super::stats;
+use crate::acl::TokenSetting;
 use crate::agent::peers::Prober;
 use crate::agent::protocol::call::{self, Call};
 use crate::agent::protocol::upgrade;
@@ -18,7 +19,8 @@ use crate::agent::why;
 use crate::api::enrolment::Operation;
 use crate::api::wan::Wan;
 use crate::api::{
-    AccessControl, ApiCaller, ErrorKind, Outcome, Select, Source, Workers, select_by_queries,
+    AccessControl, ApiCaller, ErrorKind, Outcome, Reading, Select, Selected, Source, Workers,
+    select_by_queries,
 };
 use crate::config::{HttpConfig, TelemetryConfig, UiConfig};
 use crate::gossip::{KeyChange, KeyringReport, MemberKeys};
@@ -59,6 +61,19 @@ impl AgentNode {
 
     fn caller(&self) -> ApiCaller {
         self.parts.access.identify(&self.caller)
+    }
+
+    /// Whether ACLs have hidden something from a DNS lookup that began before the agent had a token,
+    /// as during its enrolment. Such a result would deny that a name exists.
+    fn has_missed_token(
+        &self,
+        caller: &ApiCaller,
+        reading: &Reading<Option<Arc<Selected>>>,
+    ) -> bool {
+        caller.setting == TokenSetting::Dns
+            && caller.token.is_none()
+            && reading.data.as_ref().is_some_and(|it| it.is_filtered())
+            && self.parts.access.identify(caller).token.is_some()
     }
 
     /// The names of those members that fetch gossip keys as soon as they lack one. Earlier versions
@@ -129,9 +144,12 @@ impl Source for AgentNode {
                 self.parts.access.tokens.note_unknown(caller);
             }
             match outcome {
+                Ok(reading) if self.has_missed_token(caller, &reading) => {
+                    Err(ErrorKind::Denied.error(": the agent got its token during the lookup"))
+                }
                 Ok(mut reading) if caller.datacenter.is_some() => {
                     if self.parts.translates() && self.parts.router.is_remote(caller) {
-                        reading.data = reading.data.map(crate::api::Selected::translated);
+                        reading.data = reading.data.map(Selected::translated);
                     }
                     Ok(reading)
                 }

@@ -287,3 +287,41 @@ async fn raft_message_with_a_client_or_node_certificate_is_refused() {
         assert!(error.contains("a server must present"), "{name}: {error}");
     }
 }
+
+#[tokio::test]
+async fn dns_lookup_that_began_before_the_agent_had_a_token_fails_instead_of_finding_nothing() {
+    use crate::acl::TokenSetting;
+
+    let own = query::instances("consul".to_owned()).into_selection();
+    let root = "0f0e0d0c-0b0a-4908-8706-050403020100";
+    for (dns_token, is_answered) in [("", true), (root, false)] {
+        let tokens = format!(r#"initial_management = "{root}" dns = "{dns_token}""#);
+        let acl = format!(
+            r#"--hcl=acl {{ enabled = true default_policy = "deny" tokens {{ {tokens} }} }}"#
+        );
+        let ports = [
+            "--server-port=0",
+            "--serf-lan-port=0",
+            "--dns-port=-1",
+            "--http-port=-1",
+        ];
+        let agent = Agent::with_flags(&[&ports[..], &["--dev", &acl]].concat()).await;
+        agent.wait_until_ready().await;
+        let (source, operator) = (agent.source(), ApiCaller::with_token(root));
+        let mut min_index = None;
+        loop {
+            let found = source
+                .select(&operator, select(&own, min_index))
+                .await
+                .unwrap();
+            if found.data.is_some_and(|it| !it.is_empty()) {
+                break;
+            }
+            min_index = Some(found.index);
+        }
+        let without_token = ApiCaller::of(TokenSetting::Dns);
+        let found = source.select(&without_token, select(&own, None)).await;
+        assert_eq!(found.is_ok(), is_answered, "{found:?}");
+        agent.stop().await;
+    }
+}
