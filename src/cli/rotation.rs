@@ -56,7 +56,16 @@ pub(super) async fn show(client: &Client, world: &mut World) -> Result<(), Box<d
             if let Some(error) = &server.error {
                 problems.push(format!("{name} does not answer: {error}"));
             } else if server.stage != first.stage {
-                problems.push(format!("{name} runs with another file than {}", first.name));
+                let has_same_cas = server.stage.cas == first.stage.cas;
+                let what = if has_same_cas {
+                    "a token or the gossip key"
+                } else {
+                    "the step or a CA"
+                };
+                problems.push(format!(
+                    "{name} runs with another file than {}: {what} differs",
+                    first.name
+                ));
             }
         }
     } else {

@@ -92,6 +92,9 @@ pub(crate) struct Stage {
     /// The digests of the trusted CAs, starting with the one that signs.
     #[serde(rename = "CAs")]
     pub(crate) cas: Vec<String>,
+    /// Tells apart files that have the same CAs, but another token or gossip key.
+    #[serde(rename = "Checksum")]
+    pub(crate) checksum: String,
 }
 
 impl Stage {
@@ -314,8 +317,10 @@ impl ClusterSecret {
             (Some(_), None) => "add",
             (None, None) => "none",
         };
+        let checksums: String = self.generations().map(Generation::checksum).collect();
         Stage {
             step: step.to_owned(),
+            checksum: HEXLOWER.encode(&sha256(checksums.as_bytes())),
             cas: self.generations().map(Generation::digest).collect(),
         }
     }

@@ -215,3 +215,27 @@ async fn status_names_members_without_a_record_and_one_command_forgets_the_absen
     let left: Vec<_> = left.collect();
     assert_eq!(json!(left), json!([["n2", true], ["n5", false]]));
 }
+
+#[tokio::test]
+async fn status_tells_files_apart_that_differ_only_in_a_token() {
+    let (cluster, file) = cluster().await;
+    let mut edited: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+    let ca = edited["active"]["ca"].as_str().unwrap();
+    // As version 0.4 wrote it.
+    edited["active"]["ca"] = ca.split("checksum").next().into();
+    edited["active"]["server_token"] = "0f0e0d0c-0b0a-4908-8706-050403020101".into();
+    let copy = cluster.world.write("copy.secret", &edited.to_string());
+    let link = format!("-retry-join-wan={}", cluster.world.addr(1));
+    let _far = server(
+        &cluster.world,
+        2,
+        copy.to_str().unwrap(),
+        &["-datacenter=dc2", &link],
+    );
+    eventually("the status names the difference", || async {
+        let output = cluster.try_run(&["secure-join", "status"]).await;
+        let words = "n2 runs with another file than n1: a token or the gossip key differs";
+        (output.code == Some(1) && output.stderr.contains(words)).then_some(())
+    })
+    .await;
+}
