@@ -44,6 +44,8 @@ pub(crate) enum Operation {
     Stage,
     /// Deletes some records of nodes that do not run. Since version 0.5.
     ForgetGone,
+    /// Asks one server for a digest of its own rules. Since version 0.5.
+    Rules,
 }
 
 impl Operation {
@@ -75,6 +77,7 @@ impl Operation {
                 | Self::GettingKeys(_)
                 | Self::Status
                 | Self::Stage
+                | Self::Rules
         )
     }
 }

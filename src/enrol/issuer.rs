@@ -14,6 +14,7 @@ use tracing::{debug, info, warn};
 
 use super::decide::{self, Holder, Origin};
 use super::duties::Records;
+use super::majority::Comparison;
 use super::message::{self, Proof, Request};
 use super::response::{self, Grant, Response};
 use super::rules::{Admitted, Denial, Rules, refused};
@@ -30,7 +31,9 @@ use crate::state::enrolment::{
 };
 use crate::state::{Applied, Command, EnrolmentCommand, SERF_HEALTH};
 use crate::tls::{self, Channel, NodeCertificate, Tls, sha256};
-use crate::types::{Announcement, ClusterId, ErrorKind, Health, MemberStatus, NodeId, NodeName};
+use crate::types::{
+    Announcement, ClusterId, ErrorKind, Health, MemberStatus, NodeId, NodeName, RaftId,
+};
 
 /// Maximum number of open enrolments. Each may hold 64 KiB.
 const CONNECTIONS_MAX: usize = 512;
@@ -64,6 +67,15 @@ pub(crate) trait Server: Sync {
 
     /// Waits until every live server has what was committed.
     fn reach_live_servers(&self) -> impl Future<Output = Result<(), NodeError>> + Send;
+
+    /// Whether all servers answer `Operation::Rules`.
+    fn can_compare_rules(&self) -> bool;
+
+    /// The digest of the rules that a majority of the voters has, and one of those voters.
+    fn rules_of_majority(
+        &self,
+        own: String,
+    ) -> impl Future<Output = Option<(String, RaftId)>> + Send;
 }
 
 /// Admits nodes and signs their certificates.
@@ -82,6 +94,7 @@ pub(crate) struct Issuer {
     waiting: Mutex<BTreeSet<IpAddr>>,
     /// The last other cluster that a joiner said it belongs to, and when.
     stranger: Mutex<Option<(ClusterId, Instant)>>,
+    pub(super) comparison: Mutex<Comparison>,
 }
 
 /// Whom the servers admit. A reload replaces it.
@@ -134,6 +147,7 @@ impl Issuer {
             refusals: Mutex::default(),
             waiting: Mutex::default(),
             stranger: Mutex::default(),
+            comparison: Mutex::default(),
         });
         issuer.admit_nodes()?;
         Ok(issuer)

@@ -16,6 +16,7 @@ mod duties;
 mod exchange;
 mod issuer;
 mod joiner;
+mod majority;
 mod message;
 pub(crate) mod proof;
 mod response;

@@ -56,6 +56,8 @@ codes! {
     NotEnrolled, "not-enrolled";
     NodesLackCa, "nodes-lack-ca";
     ManyEnrolled, "many-enrolled-nodes";
+    JoinRulesDiffer, "join-rules-differ";
+    ClientsHeld, "clients-held";
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";
     AclNotEnforced, "acl-not-enforced";

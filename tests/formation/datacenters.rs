@@ -269,6 +269,7 @@ async fn successor_that_has_already_formed_is_linked_only_when_all_its_servers_h
     for other in &others {
         assert!(other.stat("quorate", "replaces").await.contains(old));
     }
+    warns(&first, &["clients-held", old]).await;
 }
 
 #[tokio::test]

@@ -51,6 +51,7 @@ pub(crate) const fn request_since(request: &Request) -> Version {
             Operation::GettingKeys(_)
             | Operation::Status
             | Operation::Stage
+            | Operation::Rules
             | Operation::ForgetGone
             | Operation::FreeName(_),
         ) => V0_5,

@@ -15,10 +15,14 @@ fn rule(issuer: &Issuer, more: &str) -> String {
 
 /// Starts the n-th client on the machine `vm`.
 async fn start(cluster: &Secured, issuer: &Issuer, n: u8, vm: &str) -> Agent {
+    start_trusting(cluster, &cluster.trust(), issuer, n, vm).await
+}
+
+async fn start_trusting(cluster: &Secured, trust: &str, issuer: &Issuer, n: u8, vm: &str) -> Agent {
     let engine = json!({"project_id": "shop", "instance_id": n.to_string(), "instance_name": vm});
     let claims = json!({"email": "a@shop", "google": {"compute_engine": engine}});
     let flags = [
-        &cluster.trust(),
+        trust,
         "-secure-join",
         "-hcl=secure_join { platform = \"gce\" }",
     ];
@@ -137,4 +141,72 @@ async fn changed_rule_takes_rights_at_once_and_gives_them_after_a_new_proof() {
     is_granted(&cluster, 3, &["kept"]).await;
     reload_with(&cluster, &[("a@shop", "b@shop")]).await;
     is_granted(&cluster, 2, &[]).await;
+}
+
+#[tokio::test]
+#[ignore = "waits for more than ten seconds"]
+async fn leader_with_a_misspelt_rule_takes_no_grant_and_hands_over() {
+    let (issuer, world) = (Issuer::start().await, World::new());
+    let (file, digest) = secret::init(&world, "cluster.secret").await;
+    let right = format!(
+        "secure_join {{ {} }}",
+        rule(&issuer, "services = [\"web\"]")
+    );
+    let files = [1, 2, 3].map(|n| world.write(&format!("n{n}.hcl"), &right));
+    let server = |(n, rules): (u8, &PathBuf)| {
+        let root = format!("-hcl=acl {{ tokens {{ initial_management = {ROOT:?} }} }}");
+        let (secret, join) = (
+            format!("-secret-file={file}"),
+            format!("-retry-join={}", world.addr(1)),
+        );
+        world.agent(
+            n,
+            &[
+                "-server",
+                "-bootstrap-expect=3",
+                STEADY,
+                &secret,
+                &root,
+                &join,
+                &flag(rules),
+            ],
+        )
+    };
+    let servers: Vec<Agent> = (1..).zip(&files).map(server).collect();
+    for server in &servers {
+        says(server, "ready", "").await;
+    }
+    let cluster = Secured { servers, world };
+    let trust = format!("-hcl=secure_join {{ ca_digest = {digest:?} }}");
+    let _client = start_trusting(&cluster, &trust, &issuer, 4, "n4").await;
+    let leader = async || cluster.get("/v1/status/leader").await;
+    let first = leader().await;
+    let at = cluster
+        .servers
+        .iter()
+        .position(|it| first == format!("{}:8300", it.addr()));
+    let (odd, its_file) = (&cluster.servers[at.unwrap()], &files[at.unwrap()]);
+    let warns = async || {
+        let (_, why) = odd.get(&format!("/v1/agent/why?token={ROOT}")).await;
+        why.contains("join-rules-differ")
+    };
+
+    std::fs::write(its_file, right.replace("a@shop", "a@shpo")).unwrap();
+    odd.signal("HUP").await;
+    eventually("the leader hands over and warns", || async {
+        assert_eq!(granted(&cluster, 4).await, ["web"]);
+        (leader().await != first && warns().await).then_some(())
+    })
+    .await;
+    let _new = start_trusting(&cluster, &trust, &issuer, 5, "n5").await;
+
+    for (server, file) in cluster.servers.iter().zip(&files) {
+        std::fs::write(file, right.replace("web", "shop")).unwrap();
+        server.signal("HUP").await;
+    }
+    is_granted(&cluster, 4, &["shop"]).await;
+    eventually("the warning ends", || async {
+        (!warns().await).then_some(())
+    })
+    .await;
 }

@@ -9,6 +9,7 @@ use futures_util::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
 
 use super::local::Local;
+use super::majority;
 use crate::acl::{ApiCaller, Authorizer};
 use crate::agent::common::chain;
 use crate::agent::protocol::{Response, call, upgrade};
@@ -18,6 +19,7 @@ use crate::enrol::{Issuer, Server, Status};
 use crate::rpc::Enrolments;
 use crate::state::{Applied, Command};
 use crate::tls::Channel;
+use crate::types::RaftId;
 
 /// How long the leader waits for a server's stage. It allows one lost packet.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,6 +44,18 @@ impl Server for Local {
 
     async fn reach_live_servers(&self) -> Result<(), NodeError> {
         self.writes.reach_live_servers().await
+    }
+
+    fn can_compare_rules(&self) -> bool {
+        self.writes.all_run(upgrade::V0_5)
+    }
+
+    async fn rules_of_majority(&self, own: String) -> Option<(String, RaftId)> {
+        let ask = |to| async move {
+            let json = majority::ask(call::enrolment(Operation::Rules), &self.pool, to).await?;
+            serde_json::from_str(json.expose()).ok()
+        };
+        majority::setting(&self.raft.status(), own, ask).await
     }
 }
 

@@ -35,7 +35,7 @@ use crate::types::{NodeName, RaftId, SessionId};
 /// The request handler for this server's own raft node.
 #[derive(Debug, Clone)]
 pub(crate) struct Local {
-    raft: Raft,
+    pub(super) raft: Raft,
     pub(super) gossip: Gossip,
     clock: Arc<Clock>,
     stopping: CancellationToken,

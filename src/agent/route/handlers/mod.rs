@@ -3,6 +3,7 @@
 pub(crate) mod acl;
 mod enrolment;
 pub(crate) mod local;
+mod majority;
 mod reads;
 pub(crate) mod session_timers;
 mod snapshots;

@@ -42,10 +42,26 @@ pub(super) async fn run(inputs: &Inputs) {
                 WarningCode::ManyEnrolled,
                 inputs.issuer.as_ref().and_then(|it| it.crowding()),
             ),
+            (
+                WarningCode::JoinRulesDiffer,
+                inputs.issuer.as_ref().and_then(|it| it.rules_warning()),
+            ),
+            (WarningCode::ClientsHeld, held_clients(inputs, &own)),
         ] {
             inputs.why.warnings.set(code, warning);
         }
     }
+}
+
+/// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
+fn held_clients(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
+    let old = own.server().and(inputs.membership.predecessors().held())?;
+    Some(Warning::new(
+        format!("the clients of cluster {old}, and other datacenters, cannot use this cluster yet"),
+        format!(
+            "Restore the backup, and then run `quorate operator raft replace-cluster {old}` here."
+        ),
+    ))
 }
 
 fn same_address(inputs: &Inputs, own: &Announcement, members: &Roster) -> Option<Warning> {

@@ -589,7 +589,7 @@ pub(super) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
         Request::Leader
         | Request::Peers
         | Request::Removal(_)
-        | Request::Enrolment(Operation::Roots | Operation::HasOtherCas(..))
+        | Request::Enrolment(Operation::Roots | Operation::Rules | Operation::HasOtherCas(..))
         | Request::Acl(Edit::Bootstrap(_) | Edit::Login { .. })
         | Request::Replication(Replication::Status | Replication::Setting)
         // It carries its own token, which decides how much it gets.

@@ -4,23 +4,16 @@
 //! with a wrong setting would end the replication whenever it leads, and revocations with it. Only the
 //! setting of a majority of the voters changes the record.
 
-use std::time::Duration;
+use std::net::SocketAddr;
 
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
 use tracing::info;
 
 use super::AclAdmin;
-use crate::acl::ApiCaller;
-use crate::agent::protocol::call;
-use crate::agent::protocol::upgrade;
+use crate::agent::protocol::{call, upgrade};
+use crate::agent::route::handlers::majority;
 use crate::agent::route::handlers::reads::Rejection;
 use crate::api::Replication;
-use crate::raft::PeerStatus;
 use crate::state::acl::{Batch, Change, Primary};
-
-/// How long the leader waits for a voter. It allows one lost packet.
-const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl AclAdmin {
     /// Lets the voters decide, if this leader's setting is not the recorded one.
@@ -57,38 +50,19 @@ impl AclAdmin {
         Ok(())
     }
 
-    /// The setting that more than half of the voters have, if that many answer and agree.
     async fn setting_of_majority(&self) -> Option<Primary> {
-        let status = self.raft.status();
-        // The leader's other duties wait for this, so it asks only those that answer.
-        let answers = |it: &&PeerStatus| it.last_answer.is_some_and(|ago| ago < TIMEOUT);
-        let others = status.voters().filter(|it| it.id != status.id);
-        let asking = others.filter(answers).map(|it| self.setting_of(it));
-        let mut asking: FuturesUnordered<_> = asking.collect();
-        let mut settings = vec![self.guard.primary_setting()];
-        loop {
-            let same = settings.iter().filter(|it| Some(*it) == settings.last());
-            if same.count() * 2 > status.voters().count() {
-                return settings.pop();
-            }
-            settings.extend(asking.next().await?);
-        }
+        let (status, own) = (self.raft.status(), self.guard.primary_setting());
+        let found = majority::setting(&status, own, |voter| self.setting_of(voter)).await;
+        found.map(|(setting, _voter)| setting)
     }
 
     /// Asks a voter for its setting; `None` without an answer.
-    async fn setting_of(&self, voter: &PeerStatus) -> Option<Primary> {
-        let caller = ApiCaller {
-            is_server: true,
-            ..ApiCaller::default()
-        };
-        let to = voter.peer.rpc_addr;
+    async fn setting_of(&self, voter: SocketAddr) -> Option<Primary> {
         if self.writes.all_run(upgrade::V0_5) {
-            let asked = call::primary_setting();
-            return asked.send_for(&caller, &self.pool, to, TIMEOUT).await.ok();
+            return majority::ask(call::primary_setting(), &self.pool, voter).await;
         }
         // A follower answers this only if it names no primary.
-        let asked = call::replication(Replication::Status);
-        let status = asked.send_for(&caller, &self.pool, to, TIMEOUT).await;
-        status.ok()?.primary.is_none().then_some(Primary::Own)
+        let status = majority::ask(call::replication(Replication::Status), &self.pool, voter).await;
+        status?.primary.is_none().then_some(Primary::Own)
     }
 }
