@@ -72,6 +72,10 @@ pub(crate) struct ApiCaller {
     /// passed on again.
     #[serde(skip)]
     pub(crate) is_detour: bool,
+    /// At a server, the node whose agent has sent the request, unless that is the server itself. It
+    /// travels after the request, where earlier versions skip it.
+    #[serde(skip)]
+    pub(crate) origin: Option<ecow::EcoString>,
 }
 
 impl ApiCaller {
@@ -202,6 +206,7 @@ impl AgentTokens {
         ApiCaller {
             token: self.token_of(caller).cloned(),
             datacenter: caller.datacenter.clone(),
+            origin: caller.origin.clone(),
             ..*caller
         }
     }

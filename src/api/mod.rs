@@ -13,6 +13,7 @@ mod access;
 mod cache;
 pub(crate) mod enrolment;
 pub(crate) mod filter;
+pub(crate) mod limits;
 pub(crate) mod node;
 pub(crate) mod query;
 mod reader;

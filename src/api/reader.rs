@@ -136,6 +136,11 @@ impl Reader {
         self.source.enrolment(&self.caller, operation).await
     }
 
+    /// Reports the quota and the heaviest callers.
+    pub(crate) async fn limits(&self) -> Result<super::limits::Report, NodeError> {
+        self.source.limits(&self.caller).await
+    }
+
     /// Lists or changes the gossip keys of the members.
     pub(crate) async fn keyring(&self, change: Option<KeyChange>) -> KeyringReport {
         self.source.keyring(&self.caller, change).await

@@ -184,7 +184,7 @@ impl Selection {
     }
 
     /// The query whose result holds the items.
-    pub(super) fn query(&self) -> Query {
+    pub(crate) fn query(&self) -> Query {
         match &self.subject {
             Subject::Query(query) | Subject::Plain(query) => query.clone(),
             Subject::ServiceTags if self.is_unfiltered() => Query::ServiceNames,

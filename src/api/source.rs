@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::enrolment;
+use super::limits::Report;
 use super::node::{Found, Node, Read};
 use super::selection::Inputs;
 use super::{
@@ -72,6 +73,14 @@ pub(crate) trait Source: Send + Sync + 'static {
         operation: enrolment::Operation,
     ) -> BoxFuture<'a, Result<serde_json::Value, NodeError>> {
         std::future::ready(operation.unsupported("this agent has no secure join")).boxed()
+    }
+
+    /// Reports the quota and the heaviest callers.
+    fn limits<'a>(&'a self, _caller: &'a ApiCaller) -> BoxFuture<'a, Result<Report, NodeError>> {
+        std::future::ready(Err(NodeError::Failed(
+            "this agent has no limits".to_owned(),
+        )))
+        .boxed()
     }
 
     /// Lists or changes the gossip keys of the members. A backend without gossip has none.

@@ -24,6 +24,8 @@ pub struct AgentConfig {
     pub(crate) enrolment: super::EnrolmentConfig,
     pub(crate) acl: AclConfig,
     pub(crate) secret: super::secret::SecretConfig,
+    pub(crate) rates: super::RateConfig,
+    pub(crate) audit: super::limits::AuditConfig,
 }
 
 /// The cache for DNS lookups.
@@ -97,6 +99,8 @@ impl From<Config> for AgentConfig {
             enrolment: super::EnrolmentConfig::default(),
             acl: AclConfig::default(),
             secret: super::secret::SecretConfig::default(),
+            rates: super::RateConfig::default(),
+            audit: super::limits::AuditConfig::default(),
         }
     }
 }

@@ -327,6 +327,8 @@ impl Services {
                     self.change(|table, _| table.confirm(&batch.marks));
                     continue;
                 }
+                // One service that finds no room must not hold up the health of the others.
+                Err(why) if ErrorKind::of_message(&why) == ErrorKind::QuotaExceeded => (why, None),
                 Err(why) => {
                     let kind = ErrorKind::of_message(&why);
                     let Some(denied) = self.read(|table| Denied::new(kind, &batch, table)) else {

@@ -101,6 +101,8 @@ pub enum Command {
     Enrolment(super::EnrolmentCommand),
     /// Creates, replaces or deletes a prepared query.
     Prepared(super::PreparedCommand),
+    /// Changes the quota of the state, or the rates of a caller.
+    SetLimits(super::LimitsCommand),
 }
 
 impl Command {

@@ -2,9 +2,9 @@
 //! the most recent events, and agents fetch them from there.
 
 use bytes::Bytes;
-use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
+use crate::state::counted::CountedMap;
 use crate::types::EventId;
 
 /// Maximum number of stored events. A Consul agent has the same limit.
@@ -34,15 +34,18 @@ pub struct UserEvent {
 /// The most recent events, keyed by raft index.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Events {
-    #[serde(with = "super::map")]
-    rows: OrdMap<u64, UserEvent>,
+    rows: CountedMap<u64, UserEvent>,
 }
 
 impl Events {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        self.rows.bytes()
+    }
+
     pub(super) fn add(&mut self, index: u64, event: &UserEvent) {
         self.rows.insert(index, event.clone());
         if self.rows.len() > EVENTS_MAX {
-            self.rows = self.rows.without_min().1;
+            self.rows = self.rows.without_min().1.into();
         }
     }
 

@@ -11,16 +11,19 @@ mod changes;
 pub(crate) mod codec;
 mod command;
 mod cost;
+mod counted;
 pub(crate) mod enrolment;
 mod events;
 mod import;
 mod key;
 mod kv;
+pub(crate) mod limits;
 mod map;
 mod prepared;
 #[cfg(test)]
 mod properties;
 mod query;
+pub(crate) mod quota;
 mod reading;
 mod removed;
 mod restore;
@@ -35,9 +38,11 @@ pub use autopilot::{Autopilot, AutopilotEntry};
 pub use catalog::register::SERF_HEALTH;
 pub(crate) use changes::{Changes, Interest, Topic};
 pub use command::{Applied, Command, Deregistration, NodeInfo, NodeRecord, Registration};
+pub(crate) use counted::memory_of;
 pub use enrolment::EnrolmentCommand;
 pub use events::UserEvent;
 pub(crate) use import::{Import, RowIndexes};
+pub use limits::LimitsCommand;
 pub use prepared::{PreparedAnswer, PreparedCommand, PreparedRequest};
 pub(crate) use prepared::{PreparedFound, PreparedQuery, PreparedRead, PreparedWrite};
 pub use query::{
@@ -84,6 +89,8 @@ pub struct State {
     granted: enrolment::Granted,
     #[serde(skip)]
     prepared: prepared::Queries,
+    #[serde(skip)]
+    limits: limits::Limits,
 }
 
 impl State {
@@ -136,6 +143,7 @@ impl State {
             Command::Acl(change) => return self.acls.apply(index, &change.0, changes),
             Command::Enrolment(it) => return self.apply_enrolment(index, it, changes),
             Command::Prepared(write) => return self.write_prepared(index, &write.0, changes),
+            Command::SetLimits(change) => return self.limits.apply(&change.0),
             Command::FireEvent(event) => {
                 self.tables.events.add(index, event);
                 changes.note(Topic::Events);
@@ -164,6 +172,13 @@ impl State {
         let (index, mut changes) = (self.last_index() + 1, Changes::default());
         let applied = self.clone().apply_noting(index, command, &mut changes);
         (applied, changes != Changes::default())
+    }
+
+    /// The state that `command` would lead to.
+    pub(crate) fn after(&self, command: &Command) -> Self {
+        let mut after = self.clone();
+        after.replay(self.last_index() + 1, command, &mut Changes::default());
+        after
     }
 
     fn apply_to_catalog(
@@ -235,6 +250,10 @@ impl State {
 
     pub(crate) const fn acls(&self) -> &Acls {
         &self.acls
+    }
+
+    pub(crate) const fn limits(&self) -> &limits::Limits {
+        &self.limits
     }
 
     /// The servers that an operator removed.

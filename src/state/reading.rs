@@ -21,6 +21,12 @@ impl State {
         self.kv.len()
     }
 
+    /// The `count` folders or single keys that take the most memory, each with its number of keys and
+    /// their bytes. Visits every key.
+    pub(crate) fn largest_prefixes(&self, count: usize) -> Vec<(String, usize, usize)> {
+        self.kv.largest_prefixes(count)
+    }
+
     /// Whether a node is in the catalog.
     pub(crate) fn has_node(&self, name: &str) -> bool {
         self.nodes.get(name).is_some()

@@ -99,11 +99,12 @@ impl io::Read for Chunks {
 }
 
 impl State {
-    /// Writes the state as a backup, in many small pieces. Omits the list of removed servers,
-    /// because that list is specific to this cluster.
+    /// Writes the state as a backup, in many small pieces. Omits the removed servers and the
+    /// limits, because those are specific to this cluster.
     pub(crate) fn export(&self, to: &mut impl Write) -> io::Result<()> {
         let mut state = self.clone().with_removals(Removals::default());
         state.tables.restores.upload = None;
+        state.limits = super::limits::Limits::default();
         state.acls.lineage = super::acl::Lineage::default();
         let (version, layout) = Layout::oldest(Layout::BACKUPS, &state);
         to.write_all(&MAGIC)?;
@@ -144,6 +145,7 @@ impl State {
             enrolment: _,
             given_cas: _,
             granted: _,
+            limits: _,
             prepared,
         } = self;
         let Tables {
@@ -255,6 +257,7 @@ impl State {
         // Ignore the user events in the backup, and keep the current ones. Otherwise, handlers that
         // watch for events would run again for old events.
         self.tables.events = old.tables.events.clone();
+        self.limits = old.limits.clone();
         self.with_removals(old.removals.clone())
     }
 

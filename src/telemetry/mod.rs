@@ -27,6 +27,7 @@
 //!
 //! Messages that reuse Consul's wording also use Consul's field names.
 
+mod audit;
 mod file;
 mod layer;
 mod level;
@@ -37,6 +38,7 @@ pub(crate) mod series;
 mod syslog;
 mod time;
 
+pub(crate) use audit::{AuditLog, AuditSink};
 pub use file::Rotation;
 pub use level::{Level, LevelError};
 pub use line::Format;

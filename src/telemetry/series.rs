@@ -32,9 +32,11 @@ series! {
     ACL_REPLICATION_LOOKUP: Counter "acl.replication.lookup" "Requests to the primary about unknown tokens";
     ACL_REPLICATION_ROUND: Timer "acl.replication.round" "Milliseconds to copy the primary's ACLs";
     ACL_WOULD_DENY: Counter "acl.would_deny" "Requests that only the default policy allowed";
+    AUDIT_DROPPED: Counter "audit.dropped" "Lines that the audit log has lost to a slow or failing disk";
     CATALOG_DEREGISTER: Timer "catalog.deregister" "Milliseconds to remove a catalog entry";
     CATALOG_REGISTER: Timer "catalog.register" "Milliseconds to write catalog entries";
     CLIENT_RPC: Counter "client.rpc" "Requests from this agent to the servers";
+    CLIENT_RPC_EXCEEDED: Counter "client.rpc.exceeded" "Requests beyond the rate of this client";
     CLIENT_RPC_FAILED: Counter "client.rpc.failed" "Requests to the servers that failed";
     CROSS_DC: Counter "rpc.cross-dc" "Requests from this server to other datacenters";
     CROSS_DC_FAILED: Counter "rpc.cross-dc.failed" "Requests for a datacenter that was silent";
@@ -51,6 +53,7 @@ series! {
     RAFT_LAST_CONTACT: Timer "raft.leader.lastContact" "Milliseconds since a follower answered";
     RAFT_CANDIDATE: Counter "raft.state.candidate" "Elections that this server started";
     RAFT_LEADER: Counter "raft.state.leader" "Elections that this server won";
+    RATE_LIMIT_EXCEEDED: Counter "rpc.rate_limit.exceeded" "Requests beyond the rate of their caller or of this server";
     RPC_REQUEST: Counter "rpc.request" "Requests of other agents that this server received";
     SESSION_APPLY: Timer "session.apply" "Milliseconds to create or destroy a session";
     TXN_APPLY: Timer "txn.apply" "Milliseconds to apply a transaction";

@@ -27,12 +27,16 @@ pub(crate) enum ErrorKind {
     OwnAddress,
     /// The results of a transaction exceed their limit.
     ResultsTooLarge,
+    /// The write would take the state beyond its quota.
+    QuotaExceeded,
+    /// The caller has sent more requests than its rate allows.
+    RateLimited,
     Other,
 }
 
 impl ErrorKind {
     /// The kinds that a message starts with. Longer words come before their own beginning.
-    const PREFIXED: [Self; 8] = [
+    const PREFIXED: [Self; 10] = [
         Self::Overloaded,
         Self::Unenforced,
         Self::Denied,
@@ -41,6 +45,8 @@ impl ErrorKind {
         Self::AclsDisabled,
         Self::TooOld,
         Self::ResultsTooLarge,
+        Self::QuotaExceeded,
+        Self::RateLimited,
     ];
 
     /// The words that mark a message; empty for kinds that need none. They must never change: other
@@ -49,6 +55,8 @@ impl ErrorKind {
         match self {
             Self::NoLeader | Self::NoServers | Self::NotFound | Self::Invalid | Self::Other => "",
             Self::Overloaded => "the agent is overloaded",
+            Self::QuotaExceeded => "state quota exceeded",
+            Self::RateLimited => "rate limit exceeded",
             Self::Denied => "Permission denied",
             Self::UnknownToken => "ACL not found",
             Self::NotBootstrapped => {

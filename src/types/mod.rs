@@ -8,6 +8,7 @@ pub const CONSUL_VERSION: &str = "1.21.4";
 
 mod address;
 mod autopilot;
+pub(crate) mod bytes;
 mod catalog;
 mod coordinate;
 pub(crate) mod decode;

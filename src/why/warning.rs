@@ -43,6 +43,9 @@ codes! {
     ClusterGone, "cluster-gone";
     DiskSlow, "disk-slow";
     DiskNearlyFull, "disk-nearly-full";
+    StateNearlyFull, "state-nearly-full";
+    StateFilledBy, "state-filled-by";
+    AuditLinesLost, "audit-lines-lost";
     Unencrypted, "unencrypted-connections";
     CertificateExpiring, "certificate-expiring";
     CaExpiring, "ca-expiring";

@@ -24,6 +24,32 @@ async fn killed_voter_is_shown_with_failure_tolerance() {
 }
 
 #[tokio::test]
+async fn largest_prefix_and_its_writer_are_shown() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = world.alone().await;
+    for n in 0..3 {
+        agent
+            .put(&format!("app/flood/{n}"), &vec![b'x'; 500_000])
+            .await;
+    }
+    let tab = browser.tab().await;
+    tab.open(&agent.page("dc1/server-status")).await;
+    tab.shows("The state takes 1.4 MiB of").await;
+    for (table, row) in [
+        ("Largest prefixes", "app/flood/\t3\t1.4 MiB"),
+        ("Heaviest callers", "1.4 MiB"),
+    ] {
+        let text = tab
+            .run(&format!(
+                "document.querySelector('[aria-label=\"{table}\"] tbody tr').innerText"
+            ))
+            .await;
+        assert!(text.as_str().unwrap().contains(row), "{text}");
+    }
+    tab.keep_screenshot("limits").await;
+}
+
+#[tokio::test]
 async fn gossip_and_raft_differences_have_labels() {
     let (world, browser) = (World::new(), Browser::start());
     let agent = world.alone().await;

@@ -17,6 +17,7 @@ use crate::agent::running::Parts;
 use crate::agent::running::register;
 use crate::agent::why;
 use crate::api::enrolment::Operation;
+use crate::api::limits;
 use crate::api::wan::Wan;
 use crate::api::{
     AccessControl, ApiCaller, ErrorKind, Outcome, Reading, Select, Selected, Source, Workers,
@@ -170,6 +171,14 @@ impl Source for AgentNode {
             }
         }
         .boxed()
+    }
+
+    fn limits<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+    ) -> BoxFuture<'a, Result<limits::Report, NodeError>> {
+        let node = self.for_caller(caller.clone());
+        async move { node.ask(call::limits(limits::Scope::Cluster)).await }.boxed()
     }
 
     fn enrolment<'a>(

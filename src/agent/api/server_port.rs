@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ecow::eco_format;
 use futures_util::FutureExt as _;
 use futures_util::future::ready;
 
@@ -56,7 +57,7 @@ impl ServerPort {
     fn start(
         self: Arc<Self>,
         caller: &Caller,
-        user: crate::api::ApiCaller,
+        mut user: crate::api::ApiCaller,
         envelope: Envelope,
     ) -> Result<Reply, Refusal> {
         let party = &caller.remote.party;
@@ -104,6 +105,13 @@ impl ServerPort {
                 if envelope.is_last_hop {
                     self.peers.table(|table, _| table.note_request());
                 }
+                user.origin = Some(match user.origin.take() {
+                    _ if party.datacenter != self.datacenter => {
+                        eco_format!("{}.{}", party.name, party.datacenter)
+                    }
+                    Some(forwarded) if caller.may_be_server => forwarded,
+                    _ => party.name.as_str().into(),
+                });
                 let router = Arc::clone(&self.router);
                 reply(serve(router, user, envelope.is_last_hop, request))
             }

@@ -191,7 +191,14 @@ fn server(parts: &Parts, status: &Status) -> Group {
     let known = parts.router.datacenters().map(Datacenters::listed);
     let known = known.unwrap_or_default();
     let silent = known.iter().skip(1).filter(|it| it.is_silent()).count();
+    let (bytes, quota) = parts
+        .router
+        .local()
+        .map(Local::size_and_quota)
+        .unwrap_or_default();
     group([
+        ("state_bytes", bytes.to_string()),
+        ("state_quota", quota.to_string()),
         ("acl", acl(parts)),
         ("bootstrap", parts.config.bootstrap.to_string()),
         ("known_datacenters", known.len().to_string()),

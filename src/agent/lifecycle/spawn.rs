@@ -17,7 +17,7 @@ use crate::agent::membership::{adopt, conflicts, duplicate, generation, lost_clu
 use crate::agent::peers::Prober;
 use crate::agent::peers::datacenters::Datacenters;
 use crate::agent::protocol::generations::Generations;
-use crate::agent::route::handlers::session_timers;
+use crate::agent::route::handlers::{limits, session_timers};
 use crate::agent::route::secondaries;
 use crate::agent::running::register::AgentCatalog;
 use crate::agent::running::{Parts, access, acl_warnings, clocks, register, removal, succession};
@@ -32,6 +32,7 @@ use crate::rpc::Listener;
 /// Starts the tasks that run on both servers and clients.
 pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receiver<Evidence>) {
     let (gossip, membership) = (&parts.gossip, &parts.membership);
+    limits(parts, tasks);
     services(parts, tasks);
     if parts.config.auto_reload_config {
         tasks.spawn(
@@ -66,6 +67,20 @@ pub(super) fn common(parts: &Arc<Parts>, tasks: &Tasks, evidence: watch::Receive
         tasks.spawn("adopt", adoption);
         let warning = lost_cluster::run(gossip.clone(), Arc::clone(membership));
         tasks.spawn("lost-cluster", warning);
+    }
+}
+
+/// Starts the tasks that keep the rates and, on a server, the quota up to date.
+fn limits(parts: &Parts, tasks: &Tasks) {
+    let (limiter, mut settings) = (Arc::clone(&parts.router.limiter), parts.settings.watch());
+    limiter.configure(settings.borrow_and_update().rates);
+    tasks.spawn("rates", async move {
+        while settings.changed().await.is_ok() {
+            limiter.configure(settings.borrow_and_update().rates);
+        }
+    });
+    if let Some(local) = parts.router.local().cloned() {
+        tasks.spawn("quota", limits::watch(local, parts.why.warnings.clone()));
     }
 }
 

@@ -189,6 +189,9 @@ calls! {
     enrolment(operation: crate::api::enrolment::Operation) -> crate::acl::Secret {
         Request::Enrolment(operation), Response::Enrolment(json) => json
     }
+    limits(scope: crate::api::limits::Scope) -> crate::api::limits::Report {
+        Request::Limits(scope), Response::Limits(report) => *report
+    }
     hello(hello: Hello) -> Greeting {
         Request::Wan(WanRequest::Hello(Box::new(hello))), Response::Greeting(it) => *it
     }

@@ -39,6 +39,9 @@ const RELAY_WAIT: Duration = Duration::from_mins(2);
 /// The extra time for a failover, enough for two more datacenters that have no leader.
 const FAILOVER_WAIT: Duration = Duration::from_secs(6);
 
+/// A node's name and its datacenter are shorter than this.
+const ORIGIN_BYTES_MAX: usize = 512;
+
 /// A request to a server.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Request {
@@ -119,6 +122,8 @@ pub(crate) enum Request {
     Wan(WanRequest),
     /// From a secondary datacenter to the leader of its primary.
     AskPrimary(Box<Question>),
+    /// Asks for the quota, the memory and the heaviest callers. Any server answers.
+    Limits(crate::api::limits::Scope),
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -226,6 +231,7 @@ impl Request {
             | Self::Resolve(_)
             | Self::PullAcls(_)
             | Self::AskPrimary(_)
+            | Self::Limits(_)
             | Self::Replication(Replication::Status | Replication::Setting)
             | Self::Enrolment(_)
             | Self::Predecessors
@@ -310,6 +316,7 @@ impl Request {
             | Self::Acl(_)
             | Self::PullAcls(_)
             | Self::AskPrimary(_)
+            | Self::Limits(_)
             | Self::Replication(_)
             | Self::To(_)
             | Self::Wan(_) => false,
@@ -399,6 +406,8 @@ pub(crate) enum Response {
     AclInherited(Option<Vec<u64>>),
     /// The response to `Replication::Setting`.
     AclPrimary(Box<Primary>),
+    /// The response to `Limits`.
+    Limits(Box<crate::api::limits::Report>),
 }
 
 /// The result of a `Select`.
@@ -489,25 +498,44 @@ pub(crate) fn encode_request_to(
     caller: &ApiCaller,
     request: &Request,
 ) -> Result<Bytes, WireError> {
-    if let Some(target) = target {
-        let envelope = Envelope {
+    let rest = (request, Origin(caller.origin.as_deref()));
+    let from = || Request::From(caller.clone());
+    match target {
+        Some(target) => {
+            let request = Request::To(Box::new(target));
+            encode(&(
+                Envelope {
+                    is_last_hop,
+                    request,
+                },
+                from(),
+                rest,
+            ))
+        }
+        None if caller.is_sent() => encode(&(
+            Envelope {
+                is_last_hop,
+                request: from(),
+            },
+            rest,
+        )),
+        None => encode(&Envelope {
             is_last_hop,
-            request: Request::To(Box::new(target)),
-        };
-        let from = Request::From(caller.clone());
-        return encode(&(envelope, from, request));
+            request: rest,
+        }),
     }
-    if !caller.is_sent() {
-        return encode(&Envelope {
-            is_last_hop,
-            request,
-        });
+}
+
+/// The node that a server forwards a request for. Without one, nothing is encoded.
+struct Origin<'a>(Option<&'a str>);
+
+impl Serialize for Origin<'_> {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Some(name) => serializer.serialize_str(name),
+            None => serializer.serialize_unit(),
+        }
     }
-    let envelope = Envelope {
-        is_last_hop,
-        request: Request::From(caller.clone()),
-    };
-    encode(&(envelope, request))
 }
 
 /// A request, with its prefixes: the datacenter that it is for, and its caller.
@@ -522,10 +550,17 @@ pub(crate) fn decode_request(payload: &[u8]) -> Result<Decoded, WireError> {
         target = Some(*to);
         (envelope.request, rest) = postcard::take_from_bytes(rest).map_err(WireError)?;
     }
-    let Request::From(caller) = envelope.request else {
-        return Ok((target, ApiCaller::default(), envelope));
-    };
-    envelope.request = decode(rest)?;
+    let mut caller = ApiCaller::default();
+    if let Request::From(from) = envelope.request {
+        caller = from;
+        (envelope.request, rest) = postcard::take_from_bytes(rest).map_err(WireError)?;
+    }
+    if !rest.is_empty() {
+        let origin = decode::<&str>(rest)
+            .ok()
+            .filter(|it| it.len() <= ORIGIN_BYTES_MAX);
+        caller.origin = origin.map(Into::into);
+    }
     Ok((target, caller, envelope))
 }
 

@@ -46,6 +46,8 @@ pub(crate) const fn request_since(request: &Request) -> Version {
     }
     match request {
         Request::AskPrimary(_)
+        | Request::Limits(_)
+        | Request::Write(Command::SetLimits(_))
         | Request::Replication(Replication::Setting)
         | Request::Enrolment(
             Operation::GettingKeys(_)
@@ -91,7 +93,8 @@ const fn command_since(command: &Command) -> Version {
         Command::Acl(change) if matches!(*change.0, Change::DeleteLocalMethod(_)) => V0_5,
         Command::Acl(change) if matches!(*change.0, Change::Replicate(_)) => V0_4,
         Command::Acl(change) if matches!(*change.0, Change::SetPrimary(_)) => V0_5,
-        Command::Restore {
+        Command::SetLimits(_)
+        | Command::Restore {
             step: RestoreStep::Finish { .. },
             ..
         } => V0_5,
@@ -294,7 +297,7 @@ fn outdated(
 fn state_since(state: &State) -> Version {
     use Section::{AclSource, Acls, Catalog, Enrolment, GivenCas, Granted, Prepared, Sessions};
     let uses = |sections: &[Section]| sections.iter().any(|section| section.is_used(state));
-    if uses(&[Section::AclLineage]) {
+    if uses(&[Section::AclLineage, Section::Limits]) {
         V0_5
     } else if uses(&[AclSource, GivenCas, Granted]) {
         V0_4

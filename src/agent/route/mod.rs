@@ -34,6 +34,7 @@ use crate::peers::Probe;
 use crate::rpc::{Outcome, Pool, RpcError};
 use crate::telemetry::series;
 use crate::types::{Datacenter, FleetInterval, MemberStatus};
+use handlers::limits::Limiter;
 use handlers::local::Local;
 
 /// Initial retry backoff. It doubles up to [`PAUSE_MAX`], and is cut short when the leader changes.
@@ -72,6 +73,7 @@ pub(crate) struct Router {
     own: Datacenter,
     /// `None` on a client.
     datacenters: Option<Arc<Datacenters>>,
+    pub(crate) limiter: Arc<Limiter>,
 }
 
 /// The result of one attempt.
@@ -93,6 +95,10 @@ impl Router {
         Self {
             own: gossip.own().datacenter,
             datacenters: None,
+            limiter: local
+                .as_ref()
+                .map(|it| Arc::clone(&it.limiter))
+                .unwrap_or_default(),
             gossip,
             bulk: pool.sibling(),
             workers: local
@@ -166,6 +172,9 @@ impl Router {
             caller.datacenter = None;
         }
         async move {
+            if self.local.is_none() {
+                self.limiter.admit_own(&request)?;
+            }
             let deadline = Instant::now() + self.hold + request.wait();
             let mut pause = PAUSE_MIN;
             loop {
@@ -307,7 +316,13 @@ impl Router {
             // A stale read succeeded, but another server may have newer data.
             Attempt::Answer(Response::Selected(reading)) => reading.known_leader,
             Attempt::Answer(_) | Attempt::Fatal(NodeError::Invalid(_)) => true,
-            Attempt::Fatal(error) => error.is_refusal(),
+            Attempt::Fatal(error) => {
+                error.is_refusal()
+                    || matches!(
+                        error.kind(),
+                        ErrorKind::QuotaExceeded | ErrorKind::RateLimited
+                    )
+            }
             Attempt::Retry(_) => false,
         };
         if !is_good_server {

@@ -241,7 +241,7 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
     enrolment.secure_join.certificate_ttl = admits.secure_join.certificate_ttl;
     enrolment.auto_encrypt.allow_tls = admits.auto_encrypt.allow_tls;
     enrolment.auto_config.authorization = admits.auto_config.authorization;
-    let (dns_cache, acl, next) = (next.dns_cache, next.acl, next.base);
+    let (dns_cache, rates, acl, next) = (next.dns_cache, next.rates, next.acl, next.base);
     let acl = AclConfig {
         tokens: acl.tokens,
         ..before.acl.clone()
@@ -278,6 +278,8 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
         acl,
         secret: before.secret.clone(),
         wan: before.wan.clone(),
+        rates,
+        audit: before.audit.clone(),
         enrolment,
     }
 }

@@ -2,6 +2,7 @@
 
 mod abandon;
 mod autopilot;
+mod limits;
 mod list_peers;
 mod peers;
 mod recover;
@@ -24,6 +25,15 @@ pub(super) enum Operator {
     /// Show catalog usage statistics
     #[command(subcommand, arg_required_else_help = true)]
     Usage(Usage),
+    /// Show who uses the servers, and set the quota and the limits of callers
+    #[command(subcommand, arg_required_else_help = true)]
+    Limits(Limits),
+}
+
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum Limits {
+    Show(limits::Show),
+    Set(limits::Set),
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -64,6 +74,8 @@ impl Operator {
             Self::Autopilot(Autopilot::SetConfig(set)) => set.run(world).await,
             Self::Autopilot(Autopilot::State(state)) => state.run(world).await,
             Self::Usage(Usage::Instances(instances)) => instances.run(world).await,
+            Self::Limits(Limits::Show(show)) => show.run(world).await,
+            Self::Limits(Limits::Set(set)) => set.run(world).await,
             Self::Bootstrap(Bootstrap::Abandon(abandon)) => abandon.run(world).await,
         }
     }

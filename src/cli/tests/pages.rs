@@ -36,6 +36,7 @@ const TESTS: &[(&str, &[&str])] = &[
         "tests/formation/succession.rs",
         &["operator raft replace-cluster"],
     ),
+    ("tests/formation/acl/limits.rs", &["operator limits"]),
     ("src/cli/tests/operator.rs", &["operator"]),
     ("src/cli/tests/shells.rs", &["completion", "man"]),
     ("src/cli/tests/usage.rs", &["keygen", "validate", "version"]),

@@ -61,6 +61,7 @@ mod http;
 mod identity;
 mod joining;
 mod leaving;
+mod limits;
 mod logging;
 mod reader;
 mod secret;
@@ -107,6 +108,11 @@ const PARTS: &[Part] = &[
     (consensus::ROWS, Group::Consensus, None),
     (leaving::ROWS, Group::Leaving, None),
     (logging::ROWS, Group::Logging, None),
+    (
+        limits::ROWS,
+        Group::Logging,
+        Some("Rate limits and the audit log"),
+    ),
     (telemetry::ROWS, Group::Logging, None),
 ];
 

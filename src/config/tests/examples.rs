@@ -123,8 +123,8 @@ fn rows() -> [(&'static str, usize, Value); 14] {
         ),
         (
             "generated.json",
-            1,
-            json!({"server": false, "node_meta": {"rack": "r1", "row": "7"}, "retry_max": 5,
+            0,
+            json!({"limits": {"rpc_rate": "100"}, "server": false, "node_meta": {"rack": "r1", "row": "7"}, "retry_max": 5,
                 "retry_join": ["10.0.0.7"], "performance": {"raft_multiplier": 2},
                 "default_query_time": "1m", "max_query_time": "2m", "discovery_max_stale": "5s"}),
         ),

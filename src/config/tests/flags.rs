@@ -254,6 +254,17 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("log_rotate_max_files", "-1", "-1"),
     ("enable_syslog", "true", "true"),
     ("syslog_facility", "\"DAEMON\"", ""),
+    ("limits.rpc_rate", "100", ""),
+    ("limits.rpc_max_burst", "50", ""),
+    ("limits.request_limits.mode", "\"enforcing\"", ""),
+    ("limits.request_limits.read_rate", "500", ""),
+    ("limits.request_limits.write_rate", "0.5", ""),
+    ("audit.enabled", "true", ""),
+    (
+        "audit.sink",
+        "{ file = { path = \"/var/log/quorate/audit.json\" } }",
+        "",
+    ),
     ("telemetry.statsd_address", "\"127.0.0.1:8125\"", ""),
     ("telemetry.dogstatsd_addr", "\"127.0.0.1:8125\"", ""),
     ("telemetry.dogstatsd_tags", "[\"env:prod\"]", ""),
@@ -276,6 +287,8 @@ pub(super) fn company(key: &str) -> &'static [&'static str] {
     match key {
         "bootstrap" | "bootstrap_expect" | "retry_join_wan" | "start_join_wan" => &["--server"],
         _ if key.starts_with("secure_join.secret") => &["--server"],
+        "audit.enabled" => &["--server"],
+        "audit.sink" => &["--server", "--hcl=audit { enabled = true }"],
         "encrypt_accept" => &["--encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="],
         "secure_join.enabled" | "auto_encrypt.tls" | "auto_config.enabled" => {
             &["--hcl=tls { defaults { ca_file = \"a\" } }"]

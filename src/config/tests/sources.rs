@@ -73,7 +73,10 @@ fn empty_command_line_gives_defaults() {
         "http_config": {
             "response_headers": {}, "block_endpoints": [], "allow_write_http_from": [], "use_cache": true
         },
+        "audit": {"enabled": false, "sink": null},
         "limits": {
+            "rpc_rate": null, "rpc_max_burst": 1000,
+            "request_limits": {"mode": "disabled", "read_rate": null, "write_rate": null},
             "http_max_conns_per_client": 200, "https_handshake_timeout": "5s", "kv_max_value_size": 524288, "txn_max_req_len": 524288
         },
         "default_query_time": "5m", "max_query_time": "10m", "discovery_max_stale": "0s", "enable_debug": false,

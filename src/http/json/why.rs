@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::telemetry::rfc3339;
 use crate::types::Reason;
-use crate::why::{Details, Founding, Gap, Listing, Refused, Report, ServerWord, Source};
+use crate::why::{
+    Details, Founding, Gap, Listing, Refused, Report, ServerWord, Source, WarningCode,
+};
 
 /// Whether the agent is ready to serve, and if not, why.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -260,6 +262,15 @@ impl DetailedWhyJson {
             "details need a token with agent:read".clone_into(&mut warning.line);
             "Use -token-file with agent-recovery-token of the data directory."
                 .clone_into(&mut warning.advice);
+        }
+    }
+
+    /// Removes the names of tokens, nodes and keys, for a caller that may not read them all.
+    pub(in crate::http) fn hide_callers(&mut self) {
+        let naming = |it: &&mut WarningJson| it.code == WarningCode::StateFilledBy.as_str();
+        for warning in self.warnings.iter_mut().filter(naming) {
+            "the names need a token that may read ACLs, all nodes and all keys"
+                .clone_into(&mut warning.line);
         }
     }
 

@@ -25,6 +25,8 @@ const FROM_INFO: &[(&str, &str, &str)] = &[
     ("raft.last_index", "raft", "last_log_index"),
     ("runtime.num_goroutines", "runtime", "goroutines"),
     ("server.isLeader", "consul", "leader"),
+    ("state.bytes", "consul", "state_bytes"),
+    ("state.quota_bytes", "consul", "state_quota"),
 ];
 
 /// Builds the Consul-compatible gauges. A gauge is omitted if this agent has no value for it.

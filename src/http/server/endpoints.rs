@@ -13,7 +13,8 @@ use crate::http::server::reply::HandlerResult;
 use crate::http::server::request::ApiRequest;
 use crate::http::v1::{
     acl, agent, autopilot, catalog, coordinate, enrolment, event, health, host, internal, keyring,
-    kv, mesh, operator, profile, query, session, snapshot, status, telemetry, txn, usage, why,
+    kv, limits, mesh, operator, profile, query, session, snapshot, status, telemetry, txn, usage,
+    why,
 };
 use crate::http::v1::{agent_checks, agent_services};
 
@@ -332,6 +333,12 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         GET,
         Servers,
         &autopilot::state,
+    ),
+    cluster(
+        "/v1/operator/limits",
+        &[Method::GET, Method::PUT],
+        Servers,
+        &limits::limits,
     ),
     local("/v1/operator/why", GET, HANDLER, &why::servers),
     local(

@@ -73,6 +73,16 @@ impl Context {
         })
     }
 
+    /// Whether a warning may name any token, node and key to the caller.
+    pub(in crate::http) async fn shows_callers(&self) -> bool {
+        let authorizer = self.reader.authorizer(Resolution::Quick).await;
+        authorizer.is_ok_and(|it| {
+            it.allows(Resource::Acl, Level::Read, "")
+                && it.reads_all(Resource::Node)
+                && it.reads_all(Resource::Key)
+        })
+    }
+
     async fn require(&self, resource: Resource, level: Level) -> Result<(), Refusal> {
         let name = if resource.is_named() {
             self.own.name.as_str()

@@ -180,6 +180,12 @@ impl Refusal {
             let reason = HeaderValue::from_static(reason);
             response.headers_mut().insert(X_CONSUL_REASON, reason);
         }
+        if self.status == StatusCode::TOO_MANY_REQUESTS {
+            let seconds = HeaderValue::from_static("1");
+            response
+                .headers_mut()
+                .insert(axum::http::header::RETRY_AFTER, seconds);
+        }
         response
     }
 }
@@ -194,6 +200,8 @@ impl From<NodeError> for Refusal {
             ErrorKind::NoServers => (StatusCode::INTERNAL_SERVER_ERROR, Some("no-servers")),
             ErrorKind::Invalid => (StatusCode::BAD_REQUEST, None),
             ErrorKind::Overloaded => (StatusCode::TOO_MANY_REQUESTS, Some("overloaded")),
+            ErrorKind::RateLimited => (StatusCode::TOO_MANY_REQUESTS, Some("rate-limited")),
+            ErrorKind::QuotaExceeded => (StatusCode::INSUFFICIENT_STORAGE, Some("over-quota")),
             ErrorKind::AclsDisabled => (StatusCode::UNAUTHORIZED, None),
             _ if kind.is_refusal() => (StatusCode::FORBIDDEN, None),
             _ => (StatusCode::INTERNAL_SERVER_ERROR, None),

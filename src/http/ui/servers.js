@@ -1,7 +1,22 @@
 // The servers, as gossip sees them and as raft counts them, side by side: what one of the two does not
 // know is mostly what is wrong.
 
-pages.servers = () => ({ title: "Servers", body: isRemote() ? remoteServers() : serversPanel("Gossip and Raft", true) });
+pages.servers = () => ({ title: "Servers", body: [isRemote() ? remoteServers() : serversPanel("Gossip and Raft", true), limitsPanel()] });
+
+/** How full the state is, and who uses the servers most. */
+function limitsPanel() {
+  const limits = ask("operator/limits");
+  const { Bytes, Quota, Parts = [], Prefixes = [], Callers = [] } = limits.value ?? {};
+  const isFull = Parts.some((part) => part.Bytes >= part.Limit * 0.75);
+  const numbers = (...all) => all.map((one) => h("td", { class: "number" }, one.toLocaleString("en")));
+  return panel("Quota and callers", "operator/limits", trouble(limits),
+    Quota > 0 && h("p", { key: "size", class: "summary" }, state(isFull ? "warn" : "good", `The state takes ${size(Bytes)} of ${size(Quota)}.`)),
+    Prefixes.length > 0 && table("Largest prefixes", ["Prefix", "Keys", "Size"], Prefixes.map((one, at) =>
+      h("tr", { key: at }, h("th", { scope: "row" }, one.Prefix), numbers(one.Keys, size(one.Bytes))))),
+    Callers.length > 0 && table("Heaviest callers", ["Token", "Node", "Requests", "Refused", "Written", "Read"], Callers.map((one, at) =>
+      h("tr", { key: at }, h("th", { scope: "row" }, one.AccessorID || "none"), h("td", {}, one.Node),
+        numbers(one.Requests, one.Refused, size(one.BytesWritten), size(one.BytesRead))))));
+}
 
 /** The servers of another datacenter, as its leader sees them. */
 function remoteServers() {

@@ -34,7 +34,8 @@ const until = (seconds, at) =>
 
 function size(bytes) {
   if (bytes < 1024) return count(bytes, "byte");
-  return `${(bytes / 1024).toLocaleString("en", { maximumFractionDigits: 1 })} KiB`;
+  const power = Math.min(3, Math.floor(Math.log2(bytes) / 10));
+  return `${(bytes / 1024 ** power).toLocaleString("en", { maximumFractionDigits: 1 })} ${"KMG"[power - 1]}iB`;
 }
 
 /** An address with its port. */

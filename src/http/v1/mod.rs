@@ -15,6 +15,7 @@ pub(super) mod host;
 pub(super) mod internal;
 pub(super) mod keyring;
 pub(super) mod kv;
+pub(super) mod limits;
 pub(super) mod mesh;
 pub(super) mod operator;
 pub(super) mod profile;

@@ -28,6 +28,8 @@ pub(in crate::http) async fn own(context: Context, request: ApiRequest) -> Handl
         let mut shape = DetailedWhyJson::new(context.node.why(), context.node.why_details());
         if !shows_details {
             shape.redact();
+        } else if !context.shows_callers().await {
+            shape.hide_callers();
         }
         let hash = shape.content_hash();
         let left = until.saturating_duration_since(Instant::now());

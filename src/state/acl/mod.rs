@@ -19,6 +19,7 @@ use crate::acl::{
     ANONYMOUS_ID, Body, DefaultPolicy, Grant, HIDDEN, Holder, Kind, Link, Links, Object, Secret,
     Source,
 };
+use crate::state::counted::CountedMap;
 use crate::types::ClusterId;
 pub(crate) use difference::{Comparison, Piece};
 pub(crate) use replica::{Batch, Dispute, Lineage, Offer, Plan, Primary, Pull, Question, Scope};
@@ -149,8 +150,7 @@ static BUILTINS: LazyLock<[Object; 3]> = LazyLock::new(Object::builtins);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub(crate) struct Acls {
-    #[serde(with = "super::map")]
-    objects: OrdMap<Key, Arc<Object>>,
+    objects: CountedMap<Key, Arc<Object>>,
     #[serde(skip)]
     aliases: OrdMap<Alias, Arc<Object>>,
     /// Lets replication skip the local tokens, of which each enrolled node has one.
@@ -179,6 +179,10 @@ pub(crate) struct Acls {
 reindex_on_load!(Acls);
 
 impl Acls {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        self.objects.bytes()
+    }
+
     fn reindexed(mut self) -> Self {
         let entry = |object: &Arc<Object>| Some((alias(object)?, Arc::clone(object)));
         self.aliases = self.objects.values().filter_map(entry).collect();

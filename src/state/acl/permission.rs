@@ -51,7 +51,7 @@ impl State {
             }
             Command::Prepared(write) => self.permit_prepared(&write.0, authorizer),
             Command::FireEvent(event) => authorizer.require(Resource::Event, Write, &event.name),
-            Command::SetAutopilot { .. } | Command::RemoveServer(_) => {
+            Command::SetAutopilot { .. } | Command::SetLimits(_) | Command::RemoveServer(_) => {
                 authorizer.require(Resource::Operator, Write, "")
             }
             // A backup holds all secrets.

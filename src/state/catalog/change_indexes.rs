@@ -1,8 +1,8 @@
 //! Tracks the raft index at which each service or node last changed.
 
-use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
+use crate::state::counted::CountedMap;
 use crate::state::key::Key;
 
 /// Records the raft index at which each service or node last changed. Blocking queries use the
@@ -12,13 +12,16 @@ use crate::state::key::Key;
 /// lookup of any missing name returns the index of the most recent removal.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct ChangeIndexes {
-    #[serde(with = "crate::state::map")]
-    by_name: OrdMap<Key, u64>,
+    by_name: CountedMap<Key, u64>,
     /// Index of the latest removal.
     gone: u64,
 }
 
 impl ChangeIndexes {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        self.by_name.bytes()
+    }
+
     pub(in crate::state) fn set(&mut self, index: u64, name: &Key) {
         self.by_name.insert(name.clone(), index);
     }

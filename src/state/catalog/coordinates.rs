@@ -1,22 +1,25 @@
 //! The network coordinates of the nodes.
 
-use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::state::catalog::lower;
 use crate::state::changes::{Changes, Topic};
+use crate::state::counted::CountedMap;
 use crate::state::key::Key;
 use crate::types::Coordinate;
 
 /// Coordinates by node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Coordinates {
-    #[serde(with = "crate::state::map")]
-    rows: OrdMap<Key, (String, Coordinate)>,
+    rows: CountedMap<Key, (String, Coordinate)>,
     index: u64,
 }
 
 impl Coordinates {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        self.rows.bytes()
+    }
+
     pub(in crate::state) fn set(&mut self, index: u64, node: &str, coordinate: &Coordinate) {
         let row = (node.to_owned(), coordinate.clone());
         self.rows.insert(lower(node), row);

@@ -5,8 +5,9 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdSet;
 
+use crate::state::counted::CountedMap;
 use crate::state::key::Key;
 use crate::types::{Health, Service};
 
@@ -20,12 +21,16 @@ pub(super) struct Indexes {
     failing: OrdSet<(Health, RowKey)>,
     /// Counts the instances of a service under `(name, None)`, and the uses of each of its tags
     /// under `(name, Some(tag))`.
-    tags: OrdMap<(Key, Option<Key>), usize>,
+    tags: CountedMap<(Key, Option<Key>), usize>,
     /// Counts the instances of each service that have an IP address of their own.
-    addresses: OrdMap<(IpAddr, Key), usize>,
+    addresses: CountedMap<(IpAddr, Key), usize>,
 }
 
 impl Indexes {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        self.tags.bytes() + self.addresses.bytes()
+    }
+
     /// Replaces `old` with `new`. Either is `None` if the instance is created or removed.
     pub(super) fn replace_service(&mut self, old: Option<&Service>, new: Option<&Service>) {
         for (service, step) in [(new, 1), (old, -1)] {
@@ -81,7 +86,11 @@ impl Indexes {
 }
 
 /// Adds `step` to a counter, and removes the counter when it reaches zero.
-fn count<K: Ord + Clone>(counters: &mut OrdMap<K, usize>, key: K, step: isize) {
+fn count<K: Ord + Clone + serde::Serialize>(
+    counters: &mut CountedMap<K, usize>,
+    key: K,
+    step: isize,
+) {
     let old = counters.get(&key).copied().unwrap_or(0);
     match old.saturating_add_signed(step) {
         0 => counters.remove(&key),

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::catalog::change_indexes::ChangeIndexes;
 use crate::state::changes::{Changes, Topic};
+use crate::state::counted::CountedMap;
 use crate::state::key::Key;
 use crate::state::map::{changed_keys, reindex_on_load};
 use crate::state::{CheckEntry, ServiceEntry};
@@ -31,22 +32,16 @@ use indexes::Indexes;
 #[serde(remote = "Self")]
 pub(super) struct Catalog {
     /// Maps each lower-case node name to the name as it was registered, such as `web-1` to `Web-1`.
-    #[serde(with = "crate::state::map")]
-    names: OrdMap<Key, Key>,
-    #[serde(with = "crate::state::map")]
-    details: OrdMap<Key, NodeDetails>,
-    #[serde(with = "crate::state::map")]
-    services: OrdMap<(Key, Key), ServiceEntry>,
+    names: CountedMap<Key, Key>,
+    details: CountedMap<Key, NodeDetails>,
+    services: CountedMap<(Key, Key), ServiceEntry>,
     /// A secondary index of `services`, used to find a service's instances by its name. All the
     /// data is in the keys, which are `(service name, node, service id)`.
-    #[serde(with = "crate::state::map")]
-    instances: OrdMap<(Key, Key, Key), ()>,
-    #[serde(with = "crate::state::map")]
-    checks: OrdMap<(Key, Key), CheckRow>,
+    instances: CountedMap<(Key, Key, Key), ()>,
+    checks: CountedMap<(Key, Key), CheckRow>,
     /// Finds the checks of a service instance. Each key is `(node, service id, check id)`.
     /// Node-level checks have an empty service id.
-    #[serde(with = "crate::state::map")]
-    checks_of: OrdMap<(Key, Key, Key), ()>,
+    checks_of: CountedMap<(Key, Key, Key), ()>,
     services_index: u64,
     checks_index: u64,
     by_service: ChangeIndexes,
@@ -76,11 +71,21 @@ struct CheckRow {
 }
 
 impl Catalog {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        let rows = self.details.bytes() + self.services.bytes() + self.checks.bytes();
+        let lookups = self.names.bytes() + self.instances.bytes() + self.checks_of.bytes();
+        rows + lookups + self.by_service.bytes() + self.by_node.bytes() + self.indexes.bytes()
+    }
+
+    pub(super) const fn check_bytes(&self) -> usize {
+        self.checks.bytes()
+    }
+
     fn reindexed(mut self) -> Self {
         for entry in self.services.values() {
             self.indexes.replace_service(None, Some(&entry.service));
         }
-        for (at, row) in &self.checks {
+        for (at, row) in self.checks.iter() {
             self.indexes.replace_check(at, None, Some(row.check.status));
         }
         self

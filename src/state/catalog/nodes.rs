@@ -6,10 +6,11 @@
 
 use std::net::IpAddr;
 
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
 use crate::state::catalog::lower;
+use crate::state::counted::CountedMap;
 use crate::state::key::Key;
 use crate::state::map::{changed_keys, reindex_on_load};
 use crate::state::{NodeEntry, NodeRecord};
@@ -20,8 +21,7 @@ use crate::types::NodeId;
 #[serde(remote = "Self")]
 pub(in crate::state) struct Nodes {
     /// The nodes keyed by lower-case name. Queries return them in this order.
-    #[serde(with = "crate::state::map")]
-    rows: OrdMap<Key, NodeEntry>,
+    rows: CountedMap<Key, NodeEntry>,
     /// Raft index of the last change of any node.
     index: u64,
     #[serde(skip)]
@@ -33,8 +33,12 @@ pub(in crate::state) struct Nodes {
 reindex_on_load!(Nodes);
 
 impl Nodes {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        self.rows.bytes()
+    }
+
     fn reindexed(mut self) -> Self {
-        for (name, entry) in &self.rows {
+        for (name, entry) in self.rows.iter() {
             self.by_id.insert((entry.record.id, name.clone()));
             self.by_address.insert((entry.record.address, name.clone()));
         }
@@ -88,8 +92,11 @@ impl Nodes {
     /// in another table changes, such as the node's tagged addresses.
     pub(in crate::state) fn touch(&mut self, index: u64, name: &str) {
         let name = name.to_ascii_lowercase();
-        if let Some(entry) = self.rows.get_mut(name.as_str()) {
-            entry.modify_index = index;
+        if self
+            .rows
+            .edit(name.as_str(), |it| it.modify_index = index)
+            .is_some()
+        {
             self.index = index;
         }
     }

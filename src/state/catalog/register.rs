@@ -213,15 +213,13 @@ impl State {
 impl Catalog {
     /// Sets the create index of an imported service instance.
     pub(in crate::state) fn backdate_service(&mut self, index: u64, node: &Key, id: &str) {
-        if let Some(row) = self.services.get_mut(&(node.clone(), lower(id))) {
-            row.create_index = index;
-        }
+        self.services
+            .edit(&(node.clone(), lower(id)), |it| it.create_index = index);
     }
 
     /// Sets the create index of an imported check.
     pub(in crate::state) fn backdate_check(&mut self, index: u64, node: &Key, id: &str) {
-        if let Some(row) = self.checks.get_mut(&(node.clone(), lower(id))) {
-            row.create_index = index;
-        }
+        self.checks
+            .edit(&(node.clone(), lower(id)), |it| it.create_index = index);
     }
 }

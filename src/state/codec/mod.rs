@@ -75,6 +75,7 @@ sections! {
     GivenCas = "given-cas" => given_cas,
     Granted = "granted" => granted,
     AclLineage = "acl-lineage" => acls.lineage,
+    Limits = "limits" => limits,
 }
 
 /// Why a stored state cannot be read.

@@ -57,7 +57,7 @@ impl Index {
 
 impl Enrolment {
     pub(super) fn reindexed(mut self) -> Self {
-        for (name, record) in &self.records {
+        for (name, record) in self.records.iter() {
             self.index.add(name, record);
         }
         self

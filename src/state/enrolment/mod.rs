@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::map::{changed_keys, reindex_on_load};
 use crate::acl::{NodeRights, Object};
+use crate::state::counted::CountedMap;
 use crate::types::NodeName;
 pub(crate) use index::Class;
 pub(crate) use rights::Granted;
@@ -189,17 +190,28 @@ pub struct EnrolmentCommand {
     pub(crate) change: Box<Change>,
 }
 
+impl EnrolmentCommand {
+    /// The node that this admits or renews, if it does.
+    pub(crate) fn admitted(&self) -> Option<&NodeName> {
+        match &*self.change {
+            Change::Admit(it) => Some(&it.record.name),
+            Change::Replace(it) => Some(&it.admission.record)
+                .filter(|it| !it.is_revoked)
+                .map(|it| &it.name),
+            _ => None,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub(crate) struct Enrolment {
     /// The last one signs.
     cas: Vec<NodeCa>,
     /// By node name in lower case.
-    #[serde(with = "super::map")]
-    records: OrdMap<String, Record>,
+    records: CountedMap<String, Record>,
     /// By the digest of the secret.
-    #[serde(with = "super::map")]
-    tokens: OrdMap<Digest, JoinToken>,
+    tokens: CountedMap<Digest, JoinToken>,
     #[serde(skip)]
     index: index::Index,
 }
@@ -209,6 +221,10 @@ reindex_on_load!(Enrolment);
 type Decision = Result<(), &'static str>;
 
 impl Enrolment {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        self.records.bytes() + self.tokens.bytes()
+    }
+
     /// The CAs that are trusted, the active one first.
     pub(crate) fn cas(&self, now_ms: u64) -> impl Iterator<Item = &NodeCa> {
         let mut replaced_ms = u64::MAX;

@@ -1,22 +1,20 @@
 //! What join tokens grant. A node keeps the rights of the token that admitted it, because it renews
 //! without that token.
 
-use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::{Basis, Change, Digest, Enrolment, Record};
 use crate::acl::NodeRights;
 use crate::state::State;
+use crate::state::counted::CountedMap;
 
 /// A table of its own, because the encoding of [`Enrolment`] is released.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Granted {
     /// By the digest of the secret.
-    #[serde(with = "crate::state::map")]
-    pub(super) tokens: OrdMap<Digest, NodeRights>,
+    pub(super) tokens: CountedMap<Digest, NodeRights>,
     /// By node name in lower case.
-    #[serde(with = "crate::state::map")]
-    pub(super) nodes: OrdMap<String, NodeRights>,
+    pub(super) nodes: CountedMap<String, NodeRights>,
 }
 
 impl State {
@@ -33,6 +31,10 @@ impl State {
 }
 
 impl Granted {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        self.tokens.bytes() + self.nodes.bytes()
+    }
+
     fn of(&self, record: &Record, basis: Basis, former: Option<&Record>) -> Option<&NodeRights> {
         match basis {
             _ if former.is_some_and(|it| it.is_renewed_by(record)) => {
@@ -65,7 +67,9 @@ impl Granted {
         for name in records.records.keys() {
             self.nodes.remove(name);
         }
-        self.nodes.extend(current.nodes.clone());
+        for (name, rights) in current.nodes.iter() {
+            self.nodes.insert(name.clone(), rights.clone());
+        }
     }
 }
 
@@ -81,8 +85,8 @@ mod tests {
             dns: true,
         };
         let granted = Granted {
-            tokens: OrdMap::unit([7; 32], NodeRights::default()),
-            nodes: OrdMap::unit("n".to_owned(), rights),
+            tokens: imbl::OrdMap::unit([7; 32], NodeRights::default()).into(),
+            nodes: imbl::OrdMap::unit("n".to_owned(), rights).into(),
         };
         let rest = b"\0\0\0\x01\x01n\x01\x01s\x01\x01p\x01";
         let wanted = [[1].as_slice(), &[7; 32], rest].concat();

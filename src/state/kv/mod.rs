@@ -1,6 +1,7 @@
 //! The key-value store. Its semantics match Consul's.
 
 mod folders;
+mod prefixes;
 pub(super) mod row;
 pub(super) mod tombstones;
 
@@ -27,6 +28,9 @@ pub(super) struct Kv {
     tombstones: Tombstones,
     #[serde(skip)]
     folders: Folders,
+    /// The memory that the rows take.
+    #[serde(skip)]
+    row_bytes: usize,
 }
 
 reindex_on_load!(Kv);
@@ -36,18 +40,25 @@ impl Kv {
         for row in &self.rows.0 {
             let (key, index) = (row.key(), row.modify_index());
             self.folders.record_write(&self.rows, key, index);
+            self.row_bytes += row.bytes();
         }
         self
     }
 
+    pub(super) const fn bytes(&self) -> usize {
+        self.row_bytes + self.tombstones.bytes()
+    }
+
     fn put(&mut self, row: &Row) {
         let index = row.modify_index();
-        self.rows.0.insert(row.clone());
+        let old = self.rows.0.insert(row.clone());
+        self.row_bytes = self.row_bytes + row.bytes() - old.map_or(0, |it| it.bytes());
         self.folders.record_write(&self.rows, row.key(), index);
     }
 
     fn remove(&mut self, key: &str) {
-        self.rows.0.remove(key.as_bytes());
+        let old = self.rows.0.remove(key.as_bytes());
+        self.row_bytes -= old.map_or(0, |it| it.bytes());
         self.folders.record_delete(&self.rows, key);
     }
 

@@ -84,6 +84,14 @@ impl Row {
         content
     }
 
+    /// The memory that the row takes. Its indexes count a fixed amount, so that writing a value of
+    /// the same length is no growth.
+    pub(super) fn bytes(&self) -> usize {
+        /// The indexes, the headers of the allocation, and the pointer in a half-empty leaf.
+        const OVERHEAD: usize = 80;
+        self.key_bytes().len() + self.content().value.len() + OVERHEAD
+    }
+
     pub(super) fn modify_index(&self) -> u64 {
         self.content().modify_index
     }

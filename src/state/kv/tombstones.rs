@@ -8,9 +8,9 @@
 
 use std::ops::Bound;
 
-use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
+use crate::state::counted::CountedMap;
 use crate::state::key::Key;
 
 /// Maximum number of deleted keys to remember. With typical keys, they take under a megabyte.
@@ -22,13 +22,16 @@ pub(in crate::state) const TOMBSTONES_MAX: usize = 8_192;
 /// Maps each deleted key or prefix to the raft index of its deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Tombstones {
-    #[serde(with = "crate::state::map")]
-    by_key: OrdMap<Key, u64>,
+    by_key: CountedMap<Key, u64>,
     /// The highest index among the pruned tombstones.
     forgotten: u64,
 }
 
 impl Tombstones {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        self.by_key.bytes()
+    }
+
     /// Records that a key was deleted.
     pub(in crate::state) fn record_key(&mut self, index: u64, key: &str) {
         self.by_key.insert(Key::from(key), index);
@@ -71,7 +74,8 @@ impl Tombstones {
         let newest_forgotten = indexes.get(oldest).copied().unwrap_or(0);
         let all = self.by_key.iter();
         let kept = all.filter(|(_, index)| **index > newest_forgotten);
-        self.by_key = kept.map(|(key, index)| (key.clone(), *index)).collect();
+        let kept: imbl::OrdMap<Key, u64> = kept.map(|(key, index)| (key.clone(), *index)).collect();
+        self.by_key = kept.into();
         self.forgotten = self.forgotten.max(newest_forgotten);
     }
 

@@ -15,6 +15,7 @@ use super::catalog::lower;
 use super::key::Key;
 use super::map::reindex_on_load;
 use super::{Applied, Changes, Instance, Query, State, Topic};
+use crate::state::counted::CountedMap;
 use crate::types::SessionId;
 use definition::NAME_BYTES_MAX;
 pub(crate) use definition::PreparedQuery;
@@ -80,8 +81,7 @@ impl PreparedFound {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub(super) struct Queries {
-    #[serde(with = "crate::state::map")]
-    rows: OrdMap<Key, Arc<PreparedQuery>>,
+    rows: CountedMap<Key, Arc<PreparedQuery>>,
     /// Raft index of the last change of any query.
     index: u64,
     /// By lower-case name.
@@ -95,9 +95,13 @@ pub(super) struct Queries {
 reindex_on_load!(Queries);
 
 impl Queries {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        self.rows.bytes()
+    }
+
     fn reindexed(mut self) -> Self {
-        for (_, query) in std::mem::take(&mut self.rows) {
-            self.insert(query);
+        for query in std::mem::take(&mut self.rows).values() {
+            self.insert(Arc::clone(query));
         }
         self
     }

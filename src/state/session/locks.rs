@@ -1,8 +1,8 @@
 //! Tracks which session holds each key's lock.
 
-use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
+use crate::state::counted::CountedMap;
 use crate::state::key::Key;
 use crate::types::SessionId;
 
@@ -10,10 +10,8 @@ use crate::types::SessionId;
 /// until it is deleted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Locks {
-    #[serde(with = "crate::state::map")]
-    rows: OrdMap<Key, Lock>,
-    #[serde(with = "crate::state::map")]
-    held: OrdMap<(SessionId, Key), ()>,
+    rows: CountedMap<Key, Lock>,
+    held: CountedMap<(SessionId, Key), ()>,
 }
 
 /// The lock of one key.
@@ -27,6 +25,10 @@ pub(in crate::state) struct Lock {
 }
 
 impl Locks {
+    pub(in crate::state) const fn bytes(&self) -> usize {
+        self.rows.bytes() + self.held.bytes()
+    }
+
     /// The lock state of a key. A key that was never locked has no session and a count of 0.
     pub(in crate::state) fn get(&self, key: &str) -> Lock {
         self.rows.get(key).copied().unwrap_or_default()

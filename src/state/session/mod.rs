@@ -3,11 +3,12 @@
 pub(super) mod locking;
 pub(super) mod locks;
 
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
 use crate::state::SessionEntry;
 use crate::state::catalog::lower;
+use crate::state::counted::CountedMap;
 use crate::state::key::Key;
 use crate::state::map::reindex_on_load;
 use crate::types::{Session, SessionId};
@@ -16,10 +17,8 @@ use crate::types::{Session, SessionId};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub(super) struct Sessions {
-    #[serde(with = "crate::state::map")]
-    rows: OrdMap<SessionId, SessionEntry>,
-    #[serde(with = "crate::state::map")]
-    by_node: OrdMap<(Key, SessionId), ()>,
+    rows: CountedMap<SessionId, SessionEntry>,
+    by_node: CountedMap<(Key, SessionId), ()>,
     /// Raft index of the last change of any session.
     index: u64,
     /// The node, check and id of each check that a session depends on.
@@ -30,6 +29,10 @@ pub(super) struct Sessions {
 reindex_on_load!(Sessions);
 
 impl Sessions {
+    pub(super) const fn bytes(&self) -> usize {
+        self.rows.bytes() + self.by_node.bytes()
+    }
+
     fn reindexed(mut self) -> Self {
         let sessions = self.rows.values().map(|entry| &entry.session);
         self.by_check = sessions.flat_map(dependencies).collect();

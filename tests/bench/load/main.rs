@@ -1,8 +1,8 @@
 //! Three servers under load: keys, services, DNS, blocking queries, and the memory that they take.
 //!
 //! `cargo bench --bench load` prints the median of three runs. `--beside` and `--with` add a
-//! comparison program, as in the `life` benchmark. `--only keys` and `--only services` each select
-//! half of the benchmark.
+//! comparison program, as in the `life` benchmark. `--only` with `keys`, `services` or `greedy`
+//! selects a part of the benchmark.
 //!
 //! The programs run one after the other. With `--alternate`, both clusters run at once and take turns
 //! in short steps, because a shared machine's speed varies more within a minute than two builds
@@ -21,6 +21,7 @@ mod acl;
 #[path = "../client.rs"]
 #[expect(dead_code, reason = "other benches use more of it than this one")]
 mod client;
+mod fairness;
 #[path = "../rows.rs"]
 #[expect(dead_code, reason = "other benches use more of it than this one")]
 mod rows;
@@ -95,6 +96,17 @@ async fn measure(wish: &Wish, program: &Program) -> Figures {
         let cluster = Cluster::start(program).await;
         figures.extend(cluster.services().await);
         figures.extend(cluster.turn(cluster.blocking_queries()).await);
+    }
+    if wish.takes("greedy") {
+        let cluster = Cluster::start(program).await;
+        figures.extend(
+            cluster
+                .turn(fairness::measure(
+                    &cluster.servers[LEADER],
+                    &cluster.servers[FOLLOWER],
+                ))
+                .await,
+        );
     }
     figures
 }

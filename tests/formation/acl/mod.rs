@@ -5,6 +5,7 @@ mod commands;
 mod datacenters;
 mod elections;
 mod gaps;
+mod limits;
 mod objects;
 mod queries;
 mod reads;

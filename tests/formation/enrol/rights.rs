@@ -155,10 +155,7 @@ async fn leader_with_a_misspelt_rule_takes_no_grant_and_hands_over() {
     let files = [1, 2, 3].map(|n| world.write(&format!("n{n}.hcl"), &right));
     let server = |(n, rules): (u8, &PathBuf)| {
         let root = format!("-hcl=acl {{ tokens {{ initial_management = {ROOT:?} }} }}");
-        let (secret, join) = (
-            format!("-secret-file={file}"),
-            format!("-retry-join={}", world.addr(1)),
-        );
+        let (secret, join) = (format!("-secret-file={file}"), world.list([1]).remove(0));
         world.agent(
             n,
             &[

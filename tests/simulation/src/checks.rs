@@ -83,6 +83,10 @@ counted! {
         AgentHeals,
         ClusterHeals,
         ReasonFitsAFault,
+        // A program that runs away.
+        StateStaysWithinQuota,
+        RunawayProgramIsNamed,
+        RateLimitHolds,
         // Procedures.
         ReloadSucceeds,
         NewGossipKeyIsInUse,

@@ -6,6 +6,7 @@ mod endings;
 mod happen;
 mod kinds;
 mod operations;
+mod runaway;
 mod scaling;
 
 use std::sync::Arc;

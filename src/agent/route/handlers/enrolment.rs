@@ -8,11 +8,12 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
 
+use super::audit::Outcome;
 use super::local::Local;
 use super::majority;
 use crate::acl::{ApiCaller, Authorizer};
 use crate::agent::common::chain;
-use crate::agent::protocol::{Response, call, upgrade};
+use crate::agent::protocol::{Request, Response, call, upgrade};
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
 use crate::enrol::{Issuer, Server, Status};
@@ -35,7 +36,17 @@ impl Server for Local {
     }
 
     async fn commit(&self, command: Command) -> Result<Applied, NodeError> {
-        match self.writes.write(&command).await {
+        let node = match &command {
+            Command::Enrolment(it) => it.admitted(),
+            _ => None,
+        };
+        let entry =
+            node.and_then(|it| self.audit(["", it.as_str()], &Request::Write(command.clone())));
+        let response = self.writes.write(&command, None).await;
+        if let Some(mut entry) = entry {
+            entry.finish(&response, Outcome::of(&response));
+        }
+        match response {
             Response::Written(applied) => Ok(applied),
             Response::Failed(error) => Err(error),
             _ => Err(NodeError::NoLeader),

@@ -8,6 +8,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica};
+use super::audit::Outcome;
+use super::limits::{Limiter, Sender};
 use super::reads::{Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
@@ -21,7 +23,7 @@ use crate::api::{Workers, overloaded, rehearse};
 use crate::config::AgentConfig;
 use crate::enrol::Issuer;
 use crate::gossip::Gossip;
-use crate::host::Clock;
+use crate::host::{Clock, memory_limit};
 use crate::http::{
     Archive, AutopilotReport, Consistency, NodeError, PeerName, RaftConfiguration, RaftPeer,
     SavedSnapshot,
@@ -30,7 +32,11 @@ use crate::raft::{Freshness, Raft, ServerState, Status};
 use crate::rpc::Pool;
 use crate::state::acl::{Pull, Question, View};
 use crate::state::{Answer, Applied, Command, Query, Removal, RestoreStep, SessionsOf};
+use crate::telemetry::AuditLog;
 use crate::types::{NodeName, RaftId, SessionId};
+
+/// The bytes of memory that a server counts on if its system does not tell.
+const MEMORY_ASSUMED: usize = 4 << 30;
 
 /// The request handler for this server's own raft node.
 #[derive(Debug, Clone)]
@@ -53,6 +59,8 @@ pub(crate) struct Local {
     acls: Arc<AclAdmin>,
     transfers: Transfers,
     session_ttl_min: Duration,
+    pub(in crate::agent::route) limiter: Arc<Limiter>,
+    pub(super) audit_log: Option<Arc<AuditLog>>,
 }
 
 impl Local {
@@ -75,7 +83,14 @@ impl Local {
             Arc::clone(&guard),
             stopping.clone(),
         );
-        let writes = Arc::new(Writes::new(raft.clone(), gossip.clone(), workers.clone()));
+        let memory = memory_limit().unwrap_or(MEMORY_ASSUMED);
+        let writes = Arc::new(Writes::new(
+            raft.clone(),
+            gossip.clone(),
+            workers.clone(),
+            memory,
+        ));
+        let data_dir = config.data_dir.as_deref();
         let replica = Replica::new(
             Arc::clone(&guard),
             Arc::clone(&writes),
@@ -88,7 +103,7 @@ impl Local {
                 writes: Arc::clone(&writes),
                 raft: raft.clone(),
                 pool: pool.clone(),
-                data_dir: config.data_dir.as_ref().map(|dir| dir.as_path().to_owned()),
+                data_dir: data_dir.map(ToOwned::to_owned),
                 logins: Logins::default(),
                 replica: Arc::new(replica),
             }),
@@ -107,6 +122,11 @@ impl Local {
             timers: Arc::default(),
             snapshots: Arc::default(),
             session_ttl_min: config.session_ttl_min,
+            limiter: Arc::default(),
+            audit_log: config
+                .audit
+                .sink(data_dir)
+                .map(|it| AuditLog::start(it).into()),
         }
     }
 
@@ -132,6 +152,12 @@ impl Local {
     /// This server's state, however old.
     pub(crate) fn state(&self) -> Arc<crate::state::State> {
         self.raft.shared_state()
+    }
+
+    /// The bytes that the state takes, and its quota.
+    pub(crate) fn size_and_quota(&self) -> (usize, usize) {
+        let state = self.state();
+        (state.bytes(), self.writes.quota.of(&state))
     }
 
     /// Whether this server is the leader, as far as it knows.
@@ -185,16 +211,42 @@ impl Local {
     }
 
     /// Handles a request locally. Returns `NotLeader` if another server has to handle it.
-    #[expect(clippy::cognitive_complexity, reason = "one arm for each request")]
     pub(crate) async fn answer(&self, caller: &ApiCaller, request: &Request) -> Response {
         let authorizer = match self.admit(caller, request).await {
             Ok(authorizer) => authorizer,
-            Err(response) => return response,
+            Err(response) => {
+                self.note_refusal(caller, request, &response);
+                return response;
+            }
         };
+        let sender = self.sender(caller, Some(&authorizer));
+        let is_audited = request.is_change() || matches!(request, Request::SaveSnapshot(_));
+        let entry = is_audited.then(|| self.audit(sender, request)).flatten();
+        let response = self
+            .run(caller, sender, request, Arc::clone(&authorizer))
+            .await;
+        let outcome = Outcome::of(&response);
+        if let Some(outcome) = outcome.filter(|_| !caller.is_server || caller.token.is_some()) {
+            self.count(sender, request, &response, outcome);
+        }
+        if let Some(mut entry) = entry {
+            entry.finish(&response, outcome);
+        }
+        response
+    }
+
+    #[expect(clippy::cognitive_complexity, reason = "one arm for each request")]
+    async fn run(
+        &self,
+        caller: &ApiCaller,
+        sender: Sender<'_>,
+        request: &Request,
+        authorizer: Arc<Authorizer>,
+    ) -> Response {
         // Box the futures of the large match arms. Otherwise they would enlarge this function's
         // future, and every read would pay for allocating and moving it.
         match request {
-            Request::Write(command) => Box::pin(self.write(command, &authorizer)).await,
+            Request::Write(command) => Box::pin(self.write(command, sender, &authorizer)).await,
             Request::Select(select) => {
                 let selected = self.reads.select((caller, authorizer), select).await;
                 selected.unwrap_or_else(|it| it)
@@ -208,7 +260,7 @@ impl Local {
             }
             Request::Enrolment(operation) => Box::pin(self.enrolment(caller, operation)).await,
             Request::Acl(edit) => {
-                let edited = Box::pin(self.acls.edit(caller, edit.clone())).await;
+                let edited = Box::pin(self.acls.edit(caller, sender, edit.clone())).await;
                 edited.map_or_else(|it| it, |object| Response::Acl(object.map(Box::new)))
             }
             Request::PullAcls(pull) => Box::pin(self.offer_acls(pull)).await,
@@ -223,6 +275,7 @@ impl Local {
                 Box::pin(self.remove(peer, Some(through.clone()))).await
             }
             Request::Removal(raft_id) => self.removal(*raft_id),
+            Request::Limits(scope) => Box::pin(self.limits_for(*scope, &authorizer)).await,
             Request::Autopilot => self.autopilot(),
             Request::SaveSnapshot(consistency) => Box::pin(self.save_snapshot(*consistency)).await,
             Request::SnapshotChunk(id) => Box::pin(self.snapshots.next(*id))
@@ -246,7 +299,7 @@ impl Local {
         }
     }
 
-    /// Checks the caller's rights. A secondary first fetches the tokens that it lacks.
+    /// Checks the caller's rights and rates. A secondary first fetches the tokens that it lacks.
     async fn admit(
         &self,
         caller: &ApiCaller,
@@ -259,7 +312,9 @@ impl Local {
                 return Err(Response::NotLeader);
             }
         }
-        self.guard.admit(caller, request).await
+        let authorizer = self.guard.admit(caller, request).await?;
+        self.check_rates(self.sender(caller, Some(&authorizer)), request)?;
+        Ok(authorizer)
     }
 
     async fn offer_acls(&self, pull: &Pull) -> Response {
@@ -314,7 +369,12 @@ impl Local {
         Response::Removal(said.filter(|_| !is_in))
     }
 
-    async fn write(&self, command: &Command, authorizer: &Authorizer) -> Response {
+    async fn write(
+        &self,
+        command: &Command,
+        sender: Sender<'_>,
+        authorizer: &Authorizer,
+    ) -> Response {
         let restore = match command {
             Command::Restore { id, step } => match step {
                 RestoreStep::Commit => Some((*id, false)),
@@ -333,10 +393,15 @@ impl Local {
         {
             return Response::Failed(NodeError::Failed(text));
         }
+        if let Command::SetLimits(change) = command
+            && let Err(error) = self.check_limits(&change.0)
+        {
+            return Response::Failed(error);
+        }
         let mut response = if let Some((id, takes_acls)) = restore {
             Box::pin(self.replica().restore(id, takes_acls)).await
         } else {
-            self.writes.write(command).await
+            self.writes.write(command, Some(sender)).await
         };
         if let Response::Written(applied) = &mut response {
             View::new(Some(authorizer)).filter_results(applied);

@@ -1,7 +1,9 @@
 //! Answers the requests that reach a server. [`local::Local`] passes each one to its handler.
 
 pub(crate) mod acl;
+mod audit;
 mod enrolment;
+pub(crate) mod limits;
 pub(crate) mod local;
 mod majority;
 mod reads;

@@ -7,11 +7,13 @@ use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
+use super::limits::{Callers, Quota, Sender};
 use super::reads::{Rejection, barrier, failed};
 use crate::agent::protocol::{Response, upgrade};
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers};
 use crate::gossip::Gossip;
-use crate::raft::{Freshness, Raft, Status, WriteError};
+use crate::raft::{Freshness, Raft, ServerState, Status, WriteError};
+use crate::state::quota::Writer;
 use crate::state::{Applied, Command, KvVerb, TxnOp};
 use crate::types::{MemberStatus, short_list};
 
@@ -25,13 +27,17 @@ pub(crate) struct Writes {
     raft: Raft,
     gossip: Gossip,
     workers: Workers,
+    pub(super) quota: Quota,
+    pub(super) callers: Callers,
     /// Lets one attempt to lock a key be in the log at a time. Indexed by a hash of the key.
     turns: [Mutex<()>; 256],
 }
 
 impl Writes {
-    pub(super) fn new(raft: Raft, gossip: Gossip, workers: Workers) -> Self {
+    pub(super) fn new(raft: Raft, gossip: Gossip, workers: Workers, memory: usize) -> Self {
         Self {
+            quota: Quota::new(memory, workers.clone()),
+            callers: Callers::default(),
             raft,
             gossip,
             workers,
@@ -45,8 +51,30 @@ impl Writes {
         upgrade::all_run(version, &self.gossip.servers(), &peers, &state)
     }
 
-    /// Writes a command, and responds when it is applied.
-    pub(super) async fn write(&self, command: &Command) -> Response {
+    /// Writes a command if the quota has room for it, and responds when it is applied.
+    /// Without a sender, the write is this server's own.
+    pub(super) async fn write(&self, command: &Command, sender: Option<Sender<'_>>) -> Response {
+        // A follower's state may be out of date.
+        if self.raft.role() == ServerState::Follower {
+            return Response::NotLeader;
+        }
+        let writer = |quota| {
+            sender.map_or(Writer::Modest, |[token, node]| {
+                self.callers.writer(token, node, quota)
+            })
+        };
+        match self
+            .quota
+            .admit(self.raft.shared_state(), command, writer)
+            .await
+        {
+            Ok(_pending) => self.write_beyond_quota(command).await,
+            Err(error) => failed(error),
+        }
+    }
+
+    /// Like [`Self::write`], for what an operator cannot do without.
+    pub(super) async fn write_beyond_quota(&self, command: &Command) -> Response {
         let _turns = if upgrade::is_universal(command) {
             Vec::new()
         } else {

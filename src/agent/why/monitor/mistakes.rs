@@ -55,7 +55,8 @@ pub(super) async fn run(inputs: &Inputs) {
 
 /// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
 fn held_clients(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
-    let old = own.server().and(inputs.membership.predecessors().held())?;
+    own.server()?;
+    let old = inputs.membership.predecessors().held()?;
     Some(Warning::new(
         format!("the clients of cluster {old}, and other datacenters, cannot use this cluster yet"),
         format!(

@@ -45,6 +45,8 @@ counted! {
         LoseNodes,
         /// Without other faults, a minute passes.
         LetThingsExpire,
+        /// A program writes new keys in a loop, while the leader is killed.
+        RunAway,
     }
 }
 
@@ -60,6 +62,7 @@ impl Operation {
                 | RotateGossipKey
                 | ChangeRule
                 | LetThingsExpire
+                | RunAway
         )
     }
 
@@ -101,6 +104,7 @@ impl Season {
             Operation::RecoverFromBackup => operator::recover_from_backup(self, FAMILY),
             Operation::LoseNodes => self.lose_nodes(),
             Operation::LetThingsExpire => self.let_things_expire(),
+            Operation::RunAway => self.run_away(),
             Operation::HangLeaderDisk => self.hang_leader_disk(),
             Operation::RestartWithLeave => self.restart_with_leave(&servers),
             Operation::ReplaceServers => servers.iter().take(3).try_for_each(|old| {
@@ -197,7 +201,7 @@ impl Season {
         Some(())
     }
 
-    fn expect_write(&mut self, within_ms: u64, after: &str) -> Option<()> {
+    pub(super) fn expect_write(&mut self, within_ms: u64, after: &str) -> Option<()> {
         let since = self.world.now;
         self.expect(within_ms, &format!("{after}: no write"), |it| {
             it.history(FAMILY).lock().registers.has_written(since)

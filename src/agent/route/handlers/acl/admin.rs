@@ -13,6 +13,7 @@ use super::logins::{Logins, check_binding, uuid, verifier_of};
 use super::replica::Replica;
 use crate::acl::{ApiCaller, Body, DENIED, DefaultPolicy, Kind, NOT_FOUND, Object, Secret};
 use crate::agent::protocol::{Response, upgrade};
+use crate::agent::route::handlers::limits::Sender;
 use crate::agent::route::handlers::reads::{Rejection, barrier, failed};
 use crate::agent::route::handlers::writes::Writes;
 use crate::api::{Edit, ErrorKind, NodeError};
@@ -55,6 +56,7 @@ impl AclAdmin {
     pub(in crate::agent::route) async fn edit(
         &self,
         caller: &ApiCaller,
+        sender: Sender<'_>,
         edit: Edit,
     ) -> Result<Option<Object>, Rejection> {
         let may_revoke = match &edit {
@@ -62,14 +64,19 @@ impl AclAdmin {
             Edit::Delete(..) | Edit::Logout => true,
             Edit::Clone { .. } | Edit::Bootstrap(_) | Edit::Login { .. } => false,
         };
-        let object = self.perform(caller, edit).await?;
+        let object = self.perform(caller, sender, edit).await?;
         if may_revoke {
             self.writes.reach_live_servers().await.map_err(failed)?;
         }
         Ok(object)
     }
 
-    async fn perform(&self, caller: &ApiCaller, edit: Edit) -> Result<Option<Object>, Rejection> {
+    async fn perform(
+        &self,
+        caller: &ApiCaller,
+        sender: Sender<'_>,
+        edit: Edit,
+    ) -> Result<Option<Object>, Rejection> {
         if !self.guard.config.enabled {
             return Err(failed(self.guard.disabled()));
         }
@@ -124,11 +131,19 @@ impl AclAdmin {
                 Ok(Change::Create(object))
             }
         };
-        self.write(change.map_err(invalid)?).await
+        self.write_for(Some(sender), change.map_err(invalid)?).await
     }
 
     /// Writes a change, and returns the object as it is stored now.
     pub(super) async fn write(&self, change: Change) -> Result<Option<Object>, Rejection> {
+        self.write_for(None, change).await
+    }
+
+    async fn write_for(
+        &self,
+        sender: Option<Sender<'_>>,
+        change: Change,
+    ) -> Result<Option<Object>, Rejection> {
         let written = match &change {
             Change::Create(it) | Change::Update(it) | Change::Bootstrap(it, _) => Some(it.clone()),
             Change::Delete(..)
@@ -137,7 +152,7 @@ impl AclAdmin {
             | Change::SetPrimary(_)
             | Change::DeleteLocalMethod(_) => None,
         };
-        match self.writes.write(&change.into()).await {
+        match self.writes.write(&change.into(), sender).await {
             Response::Written(Applied::Done) => {}
             Response::Written(Applied::Refused(text)) => return Err(invalid(text)),
             other => return Err(other),
@@ -265,10 +280,11 @@ impl AclAdmin {
         } else {
             Change::Create(token)
         };
-        match self.write(change).await {
+        match self.writes.write_beyond_quota(&change.into()).await {
             // Another task may have been faster.
-            Err(error) if !exists() => Err(error),
-            _ => Ok(()),
+            _ if exists() => Ok(()),
+            Response::Written(Applied::Refused(text)) => Err(invalid(text)),
+            other => Err(other),
         }
     }
 

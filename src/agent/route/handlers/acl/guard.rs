@@ -102,7 +102,7 @@ impl Cache {
 pub(crate) struct Guard {
     pub(in crate::agent::route) config: AclConfig,
     pub(in crate::agent::route) datacenter: String,
-    node: String,
+    pub(in crate::agent::route) node: String,
     raft: Raft,
     pub(super) clock: Arc<Clock>,
     cache: Mutex<Cache>,
@@ -448,7 +448,7 @@ impl Guard {
     /// Makes sure that the ACLs are as fresh as the data that the request asks for.
     async fn catch_up(&self, request: &Request) -> Result<(), Rejection> {
         let is_stale = match request {
-            Request::RaftConfiguration { stale: true } => return Ok(()),
+            Request::RaftConfiguration { stale: true } | Request::Limits(_) => return Ok(()),
             Request::Select(select) => select.consistency == Consistency::Stale,
             Request::Read(read) => read.consistency == Consistency::Stale,
             Request::SaveSnapshot(consistency) => *consistency == Consistency::Stale,
@@ -519,7 +519,7 @@ impl Guard {
             Request::Select(select) => self.permit_read(&select.selection, authorizer),
             Request::Read(read) => read.query.permit(authorizer, self.config.guards_key_lists),
             Request::RenewSession(id) => state().permit_session(*id, authorizer),
-            Request::RaftConfiguration { .. } | Request::Autopilot => {
+            Request::RaftConfiguration { .. } | Request::Autopilot | Request::Limits(_) => {
                 authorizer.require(Operator, Read, "")
             }
             Request::RemovePeer(_) | Request::RemoveServer { .. } | Request::TransferLeader(_) => {
@@ -598,7 +598,7 @@ pub(super) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
         // Only the caller that was admitted knows the random id.
         | Request::Chunk { .. }
         | Request::SnapshotChunk(_) => true,
-        Request::RaftConfiguration { .. } | Request::Resolve(None) => caller.is_server,
+        Request::RaftConfiguration { .. } | Request::Resolve(None) | Request::Limits(_) => caller.is_server,
         _ => false,
     }
 }

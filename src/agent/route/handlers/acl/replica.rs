@@ -233,7 +233,10 @@ impl Replica {
             RestoreStep::Commit
         };
         lock(&self.progress).dispute = None;
-        let response = self.writes.write(&Command::Restore { id, step }).await;
+        let response = self
+            .writes
+            .write(&Command::Restore { id, step }, None)
+            .await;
         if is_enforced && !is_upgraded && matches!(response, Response::Written(Applied::Done)) {
             tracing::warn!(
                 target: "agent.acl",
@@ -642,7 +645,7 @@ impl Replica {
     }
 
     pub(super) async fn write(&self, change: Change) -> Result<(), NodeError> {
-        match self.writes.write(&change.into()).await {
+        match self.writes.write(&change.into(), None).await {
             Response::Written(Applied::Refused(why)) => Err(NodeError::Failed(why)),
             Response::Written(_) => Ok(()),
             Response::Failed(error) => Err(error),

@@ -1,0 +1,294 @@
+//! Describes a request for the audit log: who asked for what, and what came of it.
+//!
+//! An entry names keys and other objects, but never holds a value, a secret or an error's text, which
+//! could quote one.
+
+use serde::Serialize;
+
+use crate::acl::Object;
+use crate::agent::protocol::{Request, Response};
+use crate::api::enrolment::Operation;
+use crate::api::{Edit, ErrorKind};
+use crate::state::{
+    Applied, ChecksOf, Command, PreparedWrite, Query, Registration, RestoreStep, TxnOp, limits,
+};
+use crate::telemetry::{AuditLog, rfc3339};
+
+/// A longer name is cut, so that one line takes a bounded part of the queue.
+const NAME_CHARS_MAX: usize = 512;
+/// How much of an id is logged if its holder could use it without a token.
+const ID_CHARS: usize = 8;
+
+/// A line of the audit log. It is written when it is dropped, because a caller that hangs up does
+/// not stop its write.
+#[derive(Serialize)]
+pub(in crate::agent::route) struct Entry<'a> {
+    #[serde(skip)]
+    log: Option<&'a AuditLog>,
+    time: String,
+    accessor_id: String,
+    node: String,
+    operation: String,
+    objects: Vec<String>,
+    result: Outcome,
+}
+
+impl<'a> Entry<'a> {
+    pub(super) fn new(
+        log: &'a AuditLog,
+        now_ms: u64,
+        [accessor, node]: [&str; 2],
+        request: &Request,
+    ) -> Self {
+        let (operation, objects) = describe(request);
+        Self {
+            log: Some(log),
+            time: rfc3339(now_ms),
+            accessor_id: accessor.to_owned(),
+            node: node.to_owned(),
+            operation,
+            objects: objects
+                .iter()
+                .map(|it| it.chars().take(NAME_CHARS_MAX).collect())
+                .collect(),
+            result: Outcome::Unknown,
+        }
+    }
+
+    /// Without an outcome, the server that handles the request writes the line.
+    pub(super) fn finish(&mut self, response: &Response, outcome: Option<Outcome>) {
+        if let Response::Acl(Some(object)) = response {
+            self.objects = names_of(object);
+        }
+        match outcome {
+            Some(outcome) => self.result = outcome,
+            None => self.log = None,
+        }
+    }
+}
+
+impl Drop for Entry<'_> {
+    fn drop(&mut self) {
+        if let Some(log) = self.log {
+            log.write(self);
+        }
+    }
+}
+
+/// What came of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(in crate::agent::route) enum Outcome {
+    Ok,
+    /// The condition of `cas` did not hold, or the lock was not free.
+    Mismatch,
+    Denied,
+    OverQuota,
+    RateLimited,
+    Failed,
+    /// The caller hung up.
+    Unknown,
+}
+
+impl Outcome {
+    /// `None` if another server has to handle the request.
+    pub(super) fn of(response: &Response) -> Option<Self> {
+        Some(match response {
+            Response::NotLeader => return None,
+            Response::Failed(error) => match error.kind() {
+                ErrorKind::NoLeader => return None,
+                ErrorKind::QuotaExceeded => Self::OverQuota,
+                ErrorKind::RateLimited | ErrorKind::Overloaded => Self::RateLimited,
+                kind if kind.is_refusal() => Self::Denied,
+                _ => Self::Failed,
+            },
+            Response::Written(Applied::Mismatch) => Self::Mismatch,
+            Response::Written(Applied::Refused(_)) => Self::Failed,
+            Response::Written(Applied::Txn(done)) if !done.errors.is_empty() => Self::Failed,
+            _ => Self::Ok,
+        })
+    }
+}
+
+fn short(id: &impl ToString) -> String {
+    id.to_string().chars().take(ID_CHARS).collect()
+}
+
+fn names_of(object: &Object) -> Vec<String> {
+    let names = [Some(object.id.as_str()), object.name()]
+        .into_iter()
+        .flatten();
+    names.map(str::to_owned).collect()
+}
+
+/// The operation, and the names of its objects.
+fn describe(request: &Request) -> (String, Vec<String>) {
+    let (operation, objects) = match request {
+        Request::Write(command) => describe_write(command),
+        Request::Select(select) => describe_read(&select.selection.query()),
+        Request::Read(read) => describe_read(&read.query),
+        Request::Acl(Edit::Put { object, is_new, .. }) => {
+            let verb = if *is_new { "create" } else { "update" };
+            let name = object
+                .name()
+                .map_or_else(|| short(&object.id), str::to_owned);
+            return (
+                format!("acl.{}.{verb}", object.kind().as_str().replace(' ', "-")),
+                vec![name],
+            );
+        }
+        // A caller may have given a token's secret in place of its accessor.
+        Request::Acl(Edit::Delete(kind, id)) => {
+            return (
+                format!("acl.{}.delete", kind.as_str().replace(' ', "-")),
+                vec![short(id)],
+            );
+        }
+        Request::Acl(Edit::Clone { id, .. }) => ("acl.token.clone", vec![short(id)]),
+        Request::Acl(Edit::Bootstrap(_)) => ("acl.bootstrap", Vec::new()),
+        Request::Acl(Edit::Login { method, .. }) => ("acl.login", vec![method.clone()]),
+        Request::Acl(Edit::Logout) => ("acl.logout", Vec::new()),
+        Request::Replication(_) => ("acl.replication", Vec::new()),
+        Request::Resolve(_) => ("acl.resolve", Vec::new()),
+        Request::Enrolment(operation) => describe_enrolment(operation),
+        Request::RenewSession(id) => ("session.renew", vec![short(id)]),
+        Request::SaveSnapshot(_) => ("snapshot.save", Vec::new()),
+        Request::RemovePeer(peer) | Request::RemoveServer { peer, .. } => {
+            let (crate::http::PeerName::Id(name) | crate::http::PeerName::Address(name)) = peer;
+            ("operator.remove-peer", vec![name.clone()])
+        }
+        Request::TransferLeader(to) => ("operator.transfer-leader", to.iter().cloned().collect()),
+        _ => ("operator.read", Vec::new()),
+    };
+    (operation.to_owned(), objects)
+}
+
+type Description = (&'static str, Vec<String>);
+
+fn describe_write(command: &Command) -> Description {
+    let one = |operation, name: &str| (operation, vec![name.to_owned()]);
+    match command {
+        Command::KvSet { key, .. } => one("kv.set", key),
+        Command::KvDelete { key, .. } => one("kv.delete", key),
+        Command::KvDeleteTree { prefix } => one("kv.delete-tree", prefix),
+        Command::KvLock {
+            key, is_release, ..
+        } => one(
+            if *is_release {
+                "kv.release"
+            } else {
+                "kv.acquire"
+            },
+            key,
+        ),
+        Command::Txn(ops) => ("txn", ops.iter().map(describe_op).collect()),
+        Command::RegisterNode(node) => one("catalog.register", node.name.as_str()),
+        Command::Register(all) => (
+            "catalog.register",
+            all.iter().flat_map(registered).collect(),
+        ),
+        Command::DeregisterNode { id } => one("catalog.deregister", &id.to_string()),
+        Command::Deregister(it) => match it.service_id.as_ref().or(it.check_id.as_ref()) {
+            Some(id) => one("catalog.deregister", &format!("{}/{id}", it.node)),
+            None => one("catalog.deregister", &it.node),
+        },
+        Command::SetCoordinates(all) => (
+            "coordinate.update",
+            all.iter().map(|it| it.0.clone()).collect(),
+        ),
+        Command::BeginSession(it) => ("session.create", vec![short(&it.id), it.node.clone()]),
+        Command::EndSession(id) => one("session.destroy", &short(id)),
+        Command::FireEvent(event) => one("event.fire", &event.name),
+        Command::Prepared(write) => match &write.0 {
+            PreparedWrite::Create(it) => ("query.create", vec![short(&it.id), it.name.clone()]),
+            PreparedWrite::Update(it) => ("query.update", vec![short(&it.id), it.name.clone()]),
+            PreparedWrite::Delete(id) => one("query.delete", &short(id)),
+        },
+        Command::Restore {
+            step: RestoreStep::Commit | RestoreStep::Finish { .. },
+            ..
+        } => ("snapshot.restore", Vec::new()),
+        Command::Restore { .. } => ("snapshot.upload", Vec::new()),
+        Command::SetAutopilot { .. } => ("operator.autopilot", Vec::new()),
+        Command::SetLimits(change) => match &*change.0 {
+            limits::Change::Quota(_) => ("operator.quota", Vec::new()),
+            limits::Change::Rates(_, name, _) => one("operator.rates", name),
+        },
+        Command::RemoveServer(it) => one("operator.remove-peer", &it.raft_id.to_string()),
+        Command::Acl(_) => ("acl.write", Vec::new()),
+        Command::Enrolment(it) => (
+            "secure-join.enrol",
+            it.admitted().map(ToString::to_string).into_iter().collect(),
+        ),
+    }
+}
+
+/// The services and checks of a registration, or else its node.
+fn registered(it: &Registration) -> Vec<String> {
+    let ids = it
+        .service
+        .iter()
+        .map(|it| &it.id)
+        .chain(it.checks.iter().map(|it| &it.id));
+    let names: Vec<_> = ids.map(|id| format!("{}/{id}", it.node.name)).collect();
+    if names.is_empty() {
+        vec![it.node.name.to_string()]
+    } else {
+        names
+    }
+}
+
+fn describe_op(op: &TxnOp) -> String {
+    match op {
+        TxnOp::Kv { verb, key, .. } => format!("KV.{verb:?} {key}"),
+        TxnOp::Node { verb, node, .. } => format!("Node.{verb:?} {}", node.name),
+        TxnOp::Service {
+            verb,
+            node,
+            service,
+            ..
+        } => format!("Service.{verb:?} {node}/{}", service.id),
+        TxnOp::Check {
+            verb, node, check, ..
+        } => format!("Check.{verb:?} {node}/{}", check.id),
+        TxnOp::EndSession(id) => format!("Session.Delete {}", short(id)),
+    }
+}
+
+fn describe_read(query: &Query) -> Description {
+    match query {
+        Query::KvGet { key } | Query::Key { key } => ("kv.get", vec![key.clone()]),
+        Query::KvList { prefix } | Query::KvKeys { prefix, .. } | Query::Tree { prefix } => {
+            ("kv.list", vec![prefix.clone()])
+        }
+        Query::Instances {
+            service: Some(name),
+        }
+        | Query::Checks(ChecksOf::Service(name) | ChecksOf::Node(name))
+        | Query::Node { name }
+        | Query::NodeItems { node: name } => ("catalog.read", vec![name.clone()]),
+        Query::Txn(ops) => ("txn", ops.iter().map(describe_op).collect()),
+        Query::Acl(_) => ("acl.read", Vec::new()),
+        Query::Prepared(_) => ("query.read", Vec::new()),
+        Query::Sessions(_) => ("session.read", Vec::new()),
+        Query::Events => ("event.read", Vec::new()),
+        Query::Autopilot => ("operator.read", Vec::new()),
+        _ => ("catalog.read", Vec::new()),
+    }
+}
+
+fn describe_enrolment(operation: &Operation) -> Description {
+    match operation {
+        Operation::Revoke(name) | Operation::FreeName(name) => {
+            ("secure-join.revoke", vec![name.clone()])
+        }
+        Operation::Forget(name) => ("secure-join.forget", vec![name.clone()]),
+        Operation::ForgetGone => ("secure-join.forget-gone", Vec::new()),
+        Operation::CreateToken { name, .. } | Operation::CreateGrantingToken { name, .. } => {
+            ("secure-join.token.create", vec![name.clone()])
+        }
+        Operation::DeleteToken(id) => ("secure-join.token.delete", vec![short(id)]),
+        Operation::RotateCa => ("secure-join.rotate-ca", Vec::new()),
+        _ => ("secure-join.read", Vec::new()),
+    }
+}

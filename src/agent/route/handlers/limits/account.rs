@@ -1,0 +1,111 @@
+//! Does for each request what depends on its sender: limits its rate, counts it, and audits it.
+
+use super::Sender;
+use super::rates::Class;
+use crate::acl::{ApiCaller, Authorizer};
+use crate::agent::protocol::{Payload, Request, Response};
+use crate::agent::route::handlers::audit::{Entry, Outcome};
+use crate::agent::route::handlers::local::Local;
+use crate::agent::route::handlers::reads::{Rejection, failed};
+use crate::api::Consistency;
+use crate::api::limits::Caller;
+use crate::state::limits::Subject;
+use crate::types::encoded_len;
+
+impl Local {
+    pub(in crate::agent::route) fn sender<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+        rights: Option<&'a Authorizer>,
+    ) -> Sender<'a> {
+        let accessor = rights.and_then(Authorizer::accessor).unwrap_or_default();
+        [
+            accessor,
+            caller.origin.as_deref().unwrap_or(&self.guard().node),
+        ]
+    }
+
+    /// A request counts at the server that answers it, not at one that passes it on.
+    pub(in crate::agent::route) fn check_rates(
+        &self,
+        [token, node]: Sender<'_>,
+        request: &Request,
+    ) -> Result<(), Rejection> {
+        let is_stale = match request {
+            Request::Select(it) => it.consistency == Consistency::Stale,
+            Request::Read(it) => it.consistency == Consistency::Stale,
+            _ => false,
+        };
+        let Some(class) = Class::of(request).filter(|_| is_stale || self.is_leader()) else {
+            return Ok(());
+        };
+        let caller = [(Subject::Token, token), (Subject::Node, node)];
+        self.limiter
+            .admit(class, self.state().limits(), caller)
+            .map_err(failed)
+    }
+
+    /// Begins the audit log's line for a request, if there is such a log.
+    pub(in crate::agent::route) fn audit(
+        &self,
+        sender: Sender<'_>,
+        request: &Request,
+    ) -> Option<Box<Entry<'_>>> {
+        let log = self.audit_log.as_deref()?;
+        Some(Box::new(Entry::new(
+            log,
+            self.guard().now_ms(),
+            sender,
+            request,
+        )))
+    }
+
+    /// Counts and audits a request that was not run.
+    pub(in crate::agent::route) fn note_refusal(
+        &self,
+        caller: &ApiCaller,
+        request: &Request,
+        response: &Response,
+    ) {
+        let outcome = match (response, Outcome::of(response)) {
+            // A transaction reports its denials as a result.
+            (Response::Written(_), _) => Outcome::Denied,
+            (_, Some(outcome)) => outcome,
+            (_, None) => return,
+        };
+        let rights = self.guard().stored_rights(caller).ok();
+        let sender = self.sender(caller, rights.as_deref());
+        self.count(sender, request, response, outcome);
+        if let Some(mut entry) = self.audit(sender, request) {
+            entry.finish(response, Some(outcome));
+        }
+    }
+
+    pub(in crate::agent::route) fn count(
+        &self,
+        [token, node]: Sender<'_>,
+        request: &Request,
+        response: &Response,
+        outcome: Outcome,
+    ) {
+        let is_write = outcome == Outcome::Ok && request.is_change();
+        let counts = Caller {
+            requests: 1,
+            refused: matches!(
+                outcome,
+                Outcome::Denied | Outcome::OverQuota | Outcome::RateLimited
+            )
+            .into(),
+            bytes_written: if is_write { encoded_len(request) } else { 0 },
+            bytes_read: match response {
+                Response::Selected(reading) if let Payload::Local(data) = &reading.data => {
+                    data.size()
+                }
+                Response::SnapshotChunk(chunk) => chunk.len(),
+                _ => 0,
+            },
+            ..Caller::default()
+        };
+        self.writes.callers.count(token, node, &counts);
+    }
+}

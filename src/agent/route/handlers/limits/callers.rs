@@ -1,0 +1,158 @@
+//! Counts the requests that a server answers, by token and node, in a table of bounded size.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::api::limits::Caller;
+use crate::host::lock;
+use crate::state::quota::Writer;
+
+/// The table covers the current period and the one before it.
+const PERIOD: Duration = Duration::from_mins(5);
+/// How many callers a period holds, at about 200 bytes each. Then the lighter half goes.
+const CALLERS_MAX: usize = 2_048;
+/// A modest caller has written less than this part of the quota, or than this many bytes.
+const MODEST_DIVISOR: usize = 1_024;
+const MODEST_BYTES_MIN: usize = 256 << 10;
+/// It has also had fewer refusals than this.
+const MODEST_REFUSALS_MAX: usize = 100;
+
+/// The callers of one server.
+#[derive(Debug)]
+pub(in crate::agent::route) struct Callers {
+    hasher: RandomState,
+    periods: Mutex<Periods>,
+}
+
+/// Both tables are keyed by a hash of the names, so that counting a request allocates nothing.
+#[derive(Debug)]
+struct Periods {
+    began: Instant,
+    current: HashMap<u64, Caller>,
+    previous: HashMap<u64, Caller>,
+}
+
+impl Periods {
+    fn advance(&mut self) {
+        let age = self.began.elapsed();
+        if age >= PERIOD {
+            (self.previous, self.began) = (std::mem::take(&mut self.current), Instant::now());
+        }
+        if age >= PERIOD * 2 {
+            self.previous.clear();
+        }
+    }
+}
+
+impl Default for Callers {
+    fn default() -> Self {
+        let periods = Periods {
+            began: Instant::now(),
+            current: HashMap::new(),
+            previous: HashMap::new(),
+        };
+        Self {
+            hasher: RandomState::new(),
+            periods: periods.into(),
+        }
+    }
+}
+
+impl Callers {
+    /// Adds the numbers of `counts` to those of a token at a node.
+    pub(in crate::agent::route) fn count(&self, accessor: &str, node: &str, counts: &Caller) {
+        let key = self.hasher.hash_one((accessor, node));
+        let mut periods = lock(&self.periods);
+        periods.advance();
+        if periods.current.len() >= CALLERS_MAX {
+            let mut all: Vec<_> = periods.current.drain().collect();
+            all.sort_unstable_by_key(|(_, it)| it.rank());
+            periods
+                .current
+                .extend(all.into_iter().take(CALLERS_MAX / 2));
+        }
+        let new = || Caller {
+            accessor: accessor.to_owned(),
+            node: node.to_owned(),
+            ..Caller::default()
+        };
+        periods.current.entry(key).or_insert_with(new).add(counts);
+    }
+
+    /// Judges a token at a node by what it has written in both periods. A loop stays heavy while it is
+    /// refused, although it writes nothing then.
+    pub(in crate::agent::route) fn writer(
+        &self,
+        accessor: &str,
+        node: &str,
+        quota: usize,
+    ) -> Writer {
+        let (key, periods) = (self.hasher.hash_one((accessor, node)), lock(&self.periods));
+        let mut sum = Caller::default();
+        for period in [&periods.current, &periods.previous] {
+            period.get(&key).inspect(|it| sum.add(it));
+        }
+        let most = MODEST_BYTES_MIN.max(quota / MODEST_DIVISOR);
+        if sum.bytes_written < most && sum.refused < MODEST_REFUSALS_MAX {
+            Writer::Modest
+        } else {
+            Writer::Heavy
+        }
+    }
+
+    /// Both periods. A caller may occur twice.
+    pub(super) fn all(&self) -> Vec<Caller> {
+        let mut periods = lock(&self.periods);
+        periods.advance();
+        periods
+            .current
+            .values()
+            .chain(periods.previous.values())
+            .cloned()
+            .collect()
+    }
+}
+
+/// Adds up the rows of each caller, and returns the `count` heaviest, the heaviest first.
+pub(super) fn heaviest(mut all: Vec<Caller>, count: usize) -> Vec<Caller> {
+    all.sort_unstable_by(|a, b| (&a.accessor, &a.node).cmp(&(&b.accessor, &b.node)));
+    all.dedup_by(|next, kept| {
+        let is_same = next.accessor == kept.accessor && next.node == kept.node;
+        if is_same {
+            kept.add(next);
+        }
+        is_same
+    });
+    all.sort_by_key(Caller::rank);
+    all.truncate(count);
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn heavy_caller_outlasts_a_crowd_and_is_forgotten_after_two_periods() {
+        let callers = Callers::default();
+        let requests = |requests| Caller {
+            requests,
+            ..Caller::default()
+        };
+        callers.count("heavy", "web1", &requests(5));
+        for n in 0..CALLERS_MAX * 3 {
+            callers.count(&n.to_string(), "web1", &requests(1));
+        }
+        assert!(callers.all().len() <= CALLERS_MAX);
+        tokio::time::advance(PERIOD).await;
+        callers.count("heavy", "web1", &requests(2));
+        let first = heaviest(callers.all(), 1).remove(0);
+        assert_eq!((first.accessor.as_str(), first.requests), ("heavy", 7));
+        tokio::time::advance(PERIOD * 2).await;
+        assert_eq!(callers.all(), []);
+    }
+}

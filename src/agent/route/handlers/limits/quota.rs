@@ -1,0 +1,134 @@
+//! Refuses at the leader the writes that would let the state outgrow the servers' memory.
+//! [`crate::state::quota`] has the rule.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+
+use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers};
+use crate::host::lock;
+use crate::state::quota::{Share, Writer};
+use crate::state::{Command, State, memory_of};
+use crate::types::bytes;
+
+/// By default the quota is the smallest server's memory divided by this. A server holds two states
+/// while it installs or writes a snapshot, and three during a restore.
+const MEMORY_PER_QUOTA: usize = 4;
+/// Urgent writes may take the state this part of the quota further.
+const RESERVE_DIVISOR: usize = 16;
+/// With its indexes, no command adds more to the state than this many times its own size.
+const GROWTH_MAX: usize = 8;
+/// Larger commands count before they are applied, because many at once could add up to the quota.
+const LARGE_BYTES: usize = 16 << 10;
+
+/// The quota at one server.
+#[derive(Debug)]
+pub(in crate::agent::route) struct Quota {
+    /// The bytes that this server may use.
+    pub(super) own_memory: usize,
+    /// The same for the smallest server.
+    pub(super) memory: AtomicUsize,
+    /// The bytes of the large commands that were admitted, and are not applied yet.
+    pending: AtomicUsize,
+    ceiling: Mutex<Ceiling>,
+    workers: Workers,
+}
+
+/// Up to how many bytes urgent writes may take the state.
+#[derive(Debug, Default)]
+struct Ceiling {
+    bytes: usize,
+    /// The quota, and the index of the last restore, for which this was found.
+    basis: (usize, u64),
+}
+
+/// Counts a command as pending until it is dropped.
+pub(in crate::agent::route) struct Pending<'a>(&'a AtomicUsize, usize);
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(self.1, Ordering::Relaxed);
+    }
+}
+
+impl Quota {
+    pub(in crate::agent::route) fn new(memory: usize, workers: Workers) -> Self {
+        Self {
+            own_memory: memory,
+            memory: memory.into(),
+            pending: AtomicUsize::default(),
+            ceiling: Mutex::default(),
+            workers,
+        }
+    }
+
+    /// The quota in bytes.
+    pub(in crate::agent::route) fn of(&self, state: &State) -> usize {
+        let default = || self.memory.load(Ordering::Relaxed) / MEMORY_PER_QUOTA;
+        state.limits().quota.unwrap_or_else(default)
+    }
+
+    /// Checks that there is room for a command. Hold the result until the command is applied.
+    /// `writer` judges the sender by the quota, and is called only near the limit.
+    pub(in crate::agent::route) async fn admit(
+        &self,
+        state: Arc<State>,
+        command: &Command,
+        writer: impl FnOnce(usize) -> Writer,
+    ) -> Result<Option<Pending<'_>>, NodeError> {
+        if !command.counts_towards_quota() {
+            return Ok(None);
+        }
+        let (size, quota) = (memory_of(command), self.of(&state));
+        let (mut own, mut others) = (None, 0);
+        if size > LARGE_BYTES {
+            others = self.pending.fetch_add(size, Ordering::Relaxed);
+            own = Some(Pending(&self.pending, size));
+        }
+        if state.bytes() + (others + size) * GROWTH_MAX > Writer::Heavy.share_of(quota) {
+            Box::pin(self.try_out(state, command, writer(quota), others)).await?;
+        }
+        Ok(own)
+    }
+
+    /// Near the limit, applies the command to a copy of the state to see what it adds.
+    async fn try_out(
+        &self,
+        state: Arc<State>,
+        command: &Command,
+        writer: Writer,
+        pending: usize,
+    ) -> Result<(), NodeError> {
+        let (quota, command) = (self.of(&state), command.clone());
+        let ceiling = self.ceiling(&state, quota);
+        let work = ROW_BYTES * state.rows_written(&command, Workers::ROWS_MAX);
+        let judge = move || {
+            let after = state.after(&command);
+            match state.outgrown(&after, quota, writer, pending) {
+                Some(_) if after.bytes() <= ceiling && state.is_urgent(&command, &after) => Ok(()),
+                Some(full) => Err(exceeded(full, quota)),
+                None => Ok(()),
+            }
+        };
+        self.workers.run(work, judge).await
+    }
+
+    /// A state that was above its quota from the start has the reserve on top of that size.
+    fn ceiling(&self, state: &State, quota: usize) -> usize {
+        let (mut found, basis) = (lock(&self.ceiling), (quota, state.restore_index()));
+        if found.basis != basis || state.bytes() < quota {
+            let bytes = state.bytes().max(quota) + quota / RESERVE_DIVISOR;
+            *found = Ceiling { bytes, basis };
+        }
+        found.bytes
+    }
+}
+
+fn exceeded(full: Share, quota: usize) -> NodeError {
+    let [used, limit, quota] = [full.bytes, full.limit, quota].map(bytes::format);
+    ErrorKind::QuotaExceeded.error(&format!(
+        ": {} take {used}, and may take {limit} of the quota of {quota}. Delete some, or raise the \
+         quota with `quorate operator limits set -quota=SIZE`; `quorate operator limits show` names \
+         the heaviest callers",
+        full.part.as_str()
+    ))
+}

@@ -1,0 +1,221 @@
+//! Limits the rate of requests: of one token or node, of all that a server answers, and of all that
+//! a client sends.
+
+use std::collections::HashMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use tokio::time::Instant;
+
+use crate::agent::protocol::Request;
+use crate::api::{Edit, ErrorKind, NodeError};
+use crate::config::{RateConfig, RateMode};
+use crate::host::lock;
+use crate::state::Command;
+use crate::state::limits::{Limits, Subject};
+use crate::telemetry::series;
+
+/// A token or node may send the requests of this time at once.
+const CALLER_BURST: Duration = Duration::from_secs(1);
+/// The same for `limits.request_limits`, as in Consul.
+const SERVER_BURST: Duration = Duration::from_secs(10);
+
+/// What a request counts as.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(in crate::agent::route) enum Class {
+    Read,
+    Write,
+}
+
+impl Class {
+    /// `None` for what is never limited: the renewal and the end of a session, the release of a lock,
+    /// revocations, the operator's commands, and the agents' own work.
+    pub(in crate::agent::route) const fn of(request: &Request) -> Option<Self> {
+        match request {
+            Request::Select(_) | Request::Read(_) => Some(Self::Read),
+            Request::Write(
+                Command::EndSession(_)
+                | Command::KvLock {
+                    is_release: true, ..
+                }
+                | Command::KvDeleteTree { .. }
+                | Command::SetAutopilot { .. }
+                | Command::SetLimits(_)
+                | Command::Restore { .. },
+            ) => None,
+            Request::Write(_)
+            | Request::Acl(
+                Edit::Put { is_new: true, .. } | Edit::Clone { .. } | Edit::Login { .. },
+            ) => Some(Self::Write),
+            _ => None,
+        }
+    }
+
+    const fn as_str(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Write => "write",
+        }
+    }
+}
+
+/// Whose requests share a rate.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+enum Bucket {
+    Client,
+    Server(Class),
+    Caller(Subject, String, Class),
+}
+
+/// The rates at one agent.
+#[derive(Debug, Default)]
+pub(crate) struct Limiter {
+    config: ArcSwap<RateConfig>,
+    /// For each bucket, until when its past requests have used up the rate. This is the generic cell
+    /// rate algorithm, a token bucket that needs no refill.
+    used_until: Mutex<HashMap<Bucket, Instant>>,
+}
+
+impl Limiter {
+    /// Takes the settings, at the start and after a reload.
+    pub(crate) fn configure(&self, config: RateConfig) {
+        self.config.store(config.into());
+    }
+
+    /// Applies `limits.rpc_rate` to a request that a client is about to send.
+    pub(in crate::agent::route) fn admit_own(&self, request: &Request) -> Result<(), NodeError> {
+        let config = self.config.load();
+        let Some(rate) = config.rpc_rate.filter(|_| Class::of(request).is_some()) else {
+            return Ok(());
+        };
+        let burst = rate.interval().saturating_mul(config.rpc_max_burst);
+        if self.take(Bucket::Client, rate.interval(), burst) {
+            return Ok(());
+        }
+        series::CLIENT_RPC_EXCEEDED.count();
+        Err(exceeded(&format!(
+            "limits.rpc_rate of this agent allows {rate} requests a second"
+        )))
+    }
+
+    /// Applies the rates of a caller's token and node, and then those of this server. So the requests
+    /// that a caller's own limit refuses cost other callers nothing.
+    pub(in crate::agent::route) fn admit(
+        &self,
+        class: Class,
+        limits: &Limits,
+        caller: [(Subject, &str); 2],
+    ) -> Result<(), NodeError> {
+        let what = class.as_str();
+        for (subject, name) in caller
+            .into_iter()
+            .filter(|it| !limits.rates.is_empty() && !it.1.is_empty())
+        {
+            let rates = limits.rates_of(subject, name).unwrap_or_default();
+            let Some(rate) = (if class == Class::Read {
+                rates.reads
+            } else {
+                rates.writes
+            }) else {
+                continue;
+            };
+            let bucket = Bucket::Caller(subject, name.to_owned(), class);
+            if !self.take(bucket, Duration::from_secs(1) / rate.get(), CALLER_BURST) {
+                series::RATE_LIMIT_EXCEEDED.count();
+                let who = if subject == Subject::Token {
+                    "token"
+                } else {
+                    "node"
+                };
+                return Err(exceeded(&format!(
+                    "the {who} {name} may send {rate} {what}s a second; see `quorate operator limits show`"
+                )));
+            }
+        }
+        let config = self.config.load();
+        let rate = if class == Class::Read {
+            config.read_rate
+        } else {
+            config.write_rate
+        };
+        let Some(rate) = rate.filter(|_| config.mode != RateMode::Disabled) else {
+            return Ok(());
+        };
+        if !self.take(Bucket::Server(class), rate.interval(), SERVER_BURST) {
+            series::RATE_LIMIT_EXCEEDED.count();
+            if config.mode == RateMode::Enforcing {
+                return Err(exceeded(&format!(
+                    "limits.request_limits.{what}_rate of the server allows {rate} {what}s a second"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts a request, unless that would exceed one in each `interval` by more than `burst`.
+    fn take(&self, bucket: Bucket, interval: Duration, burst: Duration) -> bool {
+        let (mut all, now) = (lock(&self.used_until), Instant::now());
+        if all.len() == all.capacity() {
+            // Such a bucket is as good as a new one, so the table holds only recent callers.
+            all.retain(|_, until| *until > now);
+        }
+        let until = all.entry(bucket).or_insert(now);
+        let next = now.max(*until) + interval;
+        let is_admitted = next - now <= burst.max(interval);
+        if is_admitted {
+            *until = next;
+        }
+        is_admitted
+    }
+}
+
+fn exceeded(detail: &str) -> NodeError {
+    ErrorKind::RateLimited.error(&format!(": {detail}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::num::NonZeroU32;
+
+    use super::*;
+    use crate::state::limits::{EACH, Rates};
+
+    fn admitted(limiter: &Limiter, limits: &Limits, token: &str, class: Class) -> usize {
+        let caller = [(Subject::Token, token), (Subject::Node, "web1")];
+        (0..1_000)
+            .filter(|_| limiter.admit(class, limits, caller).is_ok())
+            .count()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_token_has_its_own_rate_and_its_refusals_cost_others_nothing() {
+        let writes = |name: &str, rate| {
+            let (reads, writes) = (None, NonZeroU32::new(rate));
+            ((Subject::Token, name.to_owned()), Rates { reads, writes })
+        };
+        let limits = Limits {
+            rates: std::sync::Arc::new([writes(EACH, 10), writes("large", 50)].into()),
+            ..Limits::default()
+        };
+        let limiter = Limiter::default();
+        limiter.configure(RateConfig {
+            mode: RateMode::Enforcing,
+            write_rate: "8".parse().ok(),
+            ..RateConfig::default()
+        });
+        let count = |token, class| admitted(&limiter, &limits, token, class);
+        assert_eq!(
+            ["a", "b", "large"].map(|it| count(it, Class::Write)),
+            [10, 10, 50]
+        );
+        assert_eq!(
+            count("", Class::Write),
+            10,
+            "the rest of the server's burst"
+        );
+        assert_eq!(count("a", Class::Read), 1_000);
+        tokio::time::advance(Duration::from_millis(500)).await;
+        assert_eq!(count("a", Class::Write), 4);
+    }
+}

@@ -1,0 +1,129 @@
+//! What an operator asks about the quota and the callers. These types are sent between agents, and
+//! a [`Report`] is also the body of `/v1/operator/limits`.
+
+use std::cmp::Reverse;
+use std::num::NonZeroU32;
+
+use serde::{Deserialize, Serialize};
+
+use crate::acl::{Authorizer, Level, Resource};
+use crate::state::limits::{EACH, Subject};
+use crate::state::quota::Share;
+
+/// Replaces a name that the reader has no right to see.
+const HIDDEN: &str = "<hidden>";
+
+/// Whose report is asked for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Scope {
+    /// That of all servers, added up.
+    Cluster,
+    /// The memory and the callers of the server that is asked.
+    Server,
+}
+
+/// Who uses the servers, and which limits apply.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Report {
+    pub(crate) quota: usize,
+    /// Whether an operator has set the quota. Otherwise it follows `memory`.
+    pub(crate) quota_is_set: bool,
+    /// The bytes that the smallest server may use.
+    pub(crate) memory: usize,
+    pub(crate) smallest_server: String,
+    pub(crate) bytes: usize,
+    pub(crate) parts: Vec<Share>,
+    pub(crate) prefixes: Vec<Prefix>,
+    /// The heaviest callers of the last five to ten minutes.
+    pub(crate) callers: Vec<Caller>,
+    pub(crate) rates: Vec<Rate>,
+    /// The servers whose callers are missing, because they did not answer.
+    pub(crate) silent_servers: Vec<String>,
+}
+
+/// A folder or a single key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Prefix {
+    #[serde(rename = "Prefix")]
+    pub(crate) name: String,
+    pub(crate) keys: usize,
+    pub(crate) bytes: usize,
+}
+
+/// What one token has asked through the agent of one node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Caller {
+    /// Empty without ACLs, for an unknown token, and for the servers' own.
+    #[serde(rename = "AccessorID")]
+    pub(crate) accessor: String,
+    pub(crate) node: String,
+    pub(crate) requests: usize,
+    pub(crate) refused: usize,
+    pub(crate) bytes_written: usize,
+    pub(crate) bytes_read: usize,
+}
+
+/// The limit of a token or a node, in requests per second at each server.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Rate {
+    pub(crate) subject: Subject,
+    pub(crate) name: String,
+    #[serde(rename = "ReadRate")]
+    pub(crate) reads: Option<NonZeroU32>,
+    #[serde(rename = "WriteRate")]
+    pub(crate) writes: Option<NonZeroU32>,
+}
+
+impl Caller {
+    pub(crate) const fn add(&mut self, more: &Self) {
+        self.requests += more.requests;
+        self.refused += more.refused;
+        self.bytes_written += more.bytes_written;
+        self.bytes_read += more.bytes_read;
+    }
+
+    /// Sorts the heaviest caller first. A request costs a server about as much as sending 4 KiB, and
+    /// a byte that is written goes to every server and its disk.
+    pub(crate) const fn rank(&self) -> Reverse<usize> {
+        Reverse(self.requests * 4_096 + self.bytes_written * 8 + self.bytes_read)
+    }
+}
+
+impl Report {
+    /// Replaces the names that `reader` may not read.
+    pub(crate) fn hide(&mut self, reader: &Authorizer) {
+        let hide = |resource, name: &mut String| {
+            let subject = if resource == Resource::Acl {
+                ""
+            } else {
+                name.as_str()
+            };
+            let is_public = resource != Resource::Key && matches!(name.as_str(), "" | EACH);
+            if !is_public && !reader.allows(resource, Level::Read, subject) {
+                HIDDEN.clone_into(name);
+            }
+        };
+        for it in &mut self.prefixes {
+            hide(Resource::Key, &mut it.name);
+        }
+        for it in &mut self.callers {
+            hide(Resource::Acl, &mut it.accessor);
+            hide(Resource::Node, &mut it.node);
+        }
+        for it in &mut self.rates {
+            let is_token = it.subject == Subject::Token;
+            hide(
+                if is_token {
+                    Resource::Acl
+                } else {
+                    Resource::Node
+                },
+                &mut it.name,
+            );
+        }
+    }
+}

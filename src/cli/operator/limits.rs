@@ -1,0 +1,185 @@
+//! `operator limits`: shows who uses the servers, and sets the quota and the rates of callers.
+
+use std::num::NonZeroU32;
+
+use serde_json::json;
+
+use crate::api::limits::Report;
+use crate::cli::connect::{AgentOptions, ServerOptions};
+use crate::cli::format::{Format, print_json};
+use crate::cli::table::columns;
+use crate::cli::{Failure, World};
+use crate::types::{bytes, short_list};
+
+const LIMITS: &str = "/v1/operator/limits";
+
+/// Show the quota of the state, the largest prefixes, the heaviest callers and their limits
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct Show {
+    #[command(flatten)]
+    format: Format,
+
+    #[command(flatten)]
+    server: ServerOptions,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+/// Set the quota of the state, or limit the requests of one token or node
+///
+/// The rates of a token or node are replaced together, so give neither to remove its limit.
+#[derive(Debug, clap::Args)]
+#[command(
+    group = clap::ArgGroup::new("what").required(true).args(["quota", "accessor_id", "node"]),
+    after_help = "Examples:\n  quorate operator limits set -quota=2GiB\n  \
+        quorate operator limits set -node=web1 -write-rate=10"
+)]
+pub(in crate::cli) struct Set {
+    /// Memory that the state may take, such as 512MiB; auto is a quarter of the smallest server's
+    #[arg(long, value_name = "SIZE", value_parser = quota, conflicts_with_all = ["read_rate", "write_rate"])]
+    quota: Option<usize>,
+
+    /// Accessor ID of the token to limit, or * for each token without a limit of its own
+    #[arg(long, value_name = "ID")]
+    accessor_id: Option<String>,
+
+    /// Name of the node to limit, or * for each node without a limit of its own
+    #[arg(long, value_name = "NAME")]
+    node: Option<String>,
+
+    /// Reads per second at each server
+    #[arg(long, value_name = "COUNT")]
+    read_rate: Option<NonZeroU32>,
+
+    /// Writes per second
+    #[arg(long, value_name = "COUNT")]
+    write_rate: Option<NonZeroU32>,
+
+    #[command(flatten)]
+    server: ServerOptions,
+
+    #[command(flatten)]
+    agent: AgentOptions,
+}
+
+/// The API takes 0 for `auto`.
+fn quota(text: &str) -> Result<usize, &'static str> {
+    let size = || bytes::parse(text).filter(|it| *it > 0);
+    (text == "auto")
+        .then_some(0)
+        .or_else(size)
+        .ok_or("use auto, or a size such as 512MiB or 2GiB")
+}
+
+impl Set {
+    pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let body = match self.quota {
+            Some(quota) => json!({ "Quota": quota }),
+            None => json!({
+                "AccessorID": self.accessor_id,
+                "Node": self.node,
+                "ReadRate": self.read_rate,
+                "WriteRate": self.write_rate,
+            }),
+        };
+        let (client, params) = (self.agent.client(&world.env)?, self.server.params());
+        let response = client
+            .put(LIMITS, "", &params, body.to_string().into())
+            .await;
+        response.map_err(Failure::context("Error setting the limit"))?;
+        world.out.line("Limits updated");
+        Ok(())
+    }
+}
+
+impl Show {
+    pub(in crate::cli) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let client = self.agent.client(&world.env)?;
+        let response = client.get(LIMITS, "", &self.server.params()).await;
+        let report = response.and_then(|it| it.json::<Report>());
+        let report = report.map_err(Failure::context("Error reading the limits"))?;
+        if self.format.is_json() {
+            return print_json(&report, world);
+        }
+        world.out.lines(lines(&report));
+        if !report.silent_servers.is_empty() {
+            let names = short_list(&report.silent_servers);
+            world.out.problem(format!(
+                "Warning: these servers did not report their callers: {names}"
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn lines(report: &Report) -> Vec<String> {
+    let [used, quota, memory] = [report.bytes, report.quota, report.memory].map(bytes::format);
+    let origin = if report.quota_is_set {
+        "set by an operator"
+    } else {
+        "a quarter of that"
+    };
+    let (size, or_dash) = (bytes::format, |it: &str| {
+        if it.is_empty() { "-" } else { it }.to_owned()
+    });
+    let parts = report
+        .parts
+        .iter()
+        .map(|it| [it.part.as_str().to_owned(), size(it.bytes), size(it.limit)]);
+    let prefixes = report
+        .prefixes
+        .iter()
+        .map(|it| [it.name.clone(), it.keys.to_string(), size(it.bytes)]);
+    let callers = report.callers.iter().map(|it| {
+        let [requests, refused] = [it.requests, it.refused].map(|it| it.to_string());
+        [
+            or_dash(&it.accessor),
+            it.node.clone(),
+            requests,
+            refused,
+            size(it.bytes_written),
+            size(it.bytes_read),
+        ]
+    });
+    let rates = report.rates.iter().map(|it| {
+        let [reads, writes] =
+            [it.reads, it.writes].map(|it| it.map_or_else(|| "-".to_owned(), |it| it.to_string()));
+        [format!("{:?}", it.subject), it.name.clone(), reads, writes]
+    });
+    [
+        vec![
+            format!("State:   {used}"),
+            format!(
+                "Memory:  {memory} on the smallest server, {}",
+                report.smallest_server
+            ),
+            format!("Quota:   {quota}, {origin}"),
+        ],
+        table(["Part", "Size", "Limit"], parts),
+        table(["Prefix", "Keys", "Size"], prefixes),
+        table(
+            [
+                "AccessorID",
+                "Node",
+                "Requests",
+                "Refused",
+                "Written",
+                "Read",
+            ],
+            callers,
+        ),
+        table(["Limited", "Name", "ReadRate", "WriteRate"], rates),
+    ]
+    .concat()
+}
+
+/// An empty line and a table, unless it has no rows.
+fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Vec<String> {
+    let all = [head.map(str::to_owned)].into_iter().chain(rows);
+    let all: Vec<Vec<String>> = all.map(Vec::from).collect();
+    if all.len() == 1 {
+        return Vec::new();
+    }
+    [vec![String::new()], columns(&all)].concat()
+}

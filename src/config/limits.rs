@@ -1,0 +1,108 @@
+//! Consul's settings for the rate of requests, and for the audit log.
+
+use std::fmt;
+use std::path::Path;
+use std::str::FromStr;
+use std::time::Duration;
+
+use crate::telemetry::{AuditSink, Rotation};
+
+/// `limits.rpc_rate` and `limits.request_limits`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RateConfig {
+    pub(crate) rpc_rate: Option<Rate>,
+    pub(crate) rpc_max_burst: u32,
+    pub(crate) mode: RateMode,
+    pub(crate) read_rate: Option<Rate>,
+    pub(crate) write_rate: Option<Rate>,
+}
+
+impl Default for RateConfig {
+    fn default() -> Self {
+        Self {
+            rpc_rate: None,
+            rpc_max_burst: 1_000,
+            mode: RateMode::Disabled,
+            read_rate: None,
+            write_rate: None,
+        }
+    }
+}
+
+/// What a server does with a request beyond `limits.request_limits`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RateMode {
+    Disabled,
+    /// Counts it, and answers it.
+    Permissive,
+    Enforcing,
+}
+
+impl RateMode {
+    pub(super) const ALL: [Self; 3] = [Self::Disabled, Self::Permissive, Self::Enforcing];
+
+    pub(super) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Disabled => "disabled",
+            Self::Permissive => "permissive",
+            Self::Enforcing => "enforcing",
+        }
+    }
+}
+
+/// A number of requests per second, from one an hour to a thousand million.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Rate(f64);
+
+/// It is never NaN.
+impl Eq for Rate {}
+
+impl Rate {
+    /// The time between two requests.
+    pub(crate) fn interval(self) -> Duration {
+        Duration::from_secs_f64(self.0.recip())
+    }
+}
+
+impl FromStr for Rate {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let rate = text.trim().parse::<f64>().ok().filter(|it| *it > 0.0);
+        let rate = rate.ok_or("is not a number of requests per second; -1 means no limit")?;
+        Ok(Self(rate.clamp(1.0 / 3_600.0, 1e9)))
+    }
+}
+
+impl fmt::Display for Rate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The block `audit`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct AuditConfig {
+    pub(crate) enabled: bool,
+    pub(crate) sink: Option<AuditSink>,
+}
+
+impl AuditConfig {
+    /// Where a server with this data directory writes its audit log, if it does.
+    pub(crate) fn sink(&self, data_dir: Option<&Path>) -> Option<AuditSink> {
+        let default = || {
+            Some(AuditSink {
+                path: data_dir?.join("audit/audit.json"),
+                rotation: Self::ROTATION,
+            })
+        };
+        self.sink.clone().or_else(default).filter(|_| self.enabled)
+    }
+
+    /// Unless the sink says otherwise, a runaway program cannot fill the disk with its refusals.
+    pub(super) const ROTATION: Rotation = Rotation {
+        max_bytes: 64 << 20,
+        max_age: Duration::from_hours(24),
+        kept: Some(15),
+    };
+}

@@ -1,0 +1,132 @@
+//! Settings for the rate of requests, and for the audit log.
+
+use serde_json::{Value, json};
+
+use super::Kind;
+use super::field::Field;
+use super::reader::Reader;
+use crate::config::Mode;
+use crate::config::limits::{AuditConfig, Rate, RateMode};
+use crate::telemetry::AuditSink;
+use crate::types::Loose;
+
+settings! {
+    /// On a client: how many requests a second it sends to the servers. Further ones get 429. -1
+    /// means no limit.
+    "limits.rpc_rate" => rates.rpc_rate = rate, default("-1"), reloaded;
+
+    /// How many of those it may send at once.
+    "limits.rpc_max_burst" => rates.rpc_max_burst = |it| it.limit::<u32>(), default("1000"), reloaded;
+
+    /// On a server: what happens to requests beyond read_rate and write_rate. With disabled nothing,
+    /// with permissive they are counted, and with enforcing they get 429.
+    "limits.request_limits.mode" => rates.mode = |it| it.parse(mode), default("disabled"), reloaded;
+
+    /// How many reads a second the server answers for all callers together. -1 means no limit.
+    "limits.request_limits.read_rate" => rates.read_rate = rate, default("-1"), reloaded;
+
+    /// The same for writes.
+    "limits.request_limits.write_rate" => rates.write_rate = rate, default("-1"), reloaded;
+
+    /// On a server: write a line to the audit log for each write and each refusal.
+    "audit.enabled" => audit.enabled = is_audited, default("false");
+
+    /// The audit log's file, as a named block with path, rotate_bytes, rotate_duration and
+    /// rotate_max_files. By default it is audit/audit.json in the data directory.
+    "audit.sink" => audit.sink = sink, nested;
+}
+
+impl Field for Rate {
+    const KIND: Kind = Kind::Text;
+
+    fn show(&self) -> Value {
+        self.to_string().into()
+    }
+}
+
+impl Field for RateMode {
+    const KIND: Kind = Kind::Text;
+
+    fn show(&self) -> Value {
+        self.as_str().into()
+    }
+}
+
+impl Field for AuditSink {
+    const KIND: Kind = Kind::Map;
+
+    fn show(&self) -> Value {
+        json!({ "path": self.path })
+    }
+}
+
+/// Zero and negative numbers mean no limit.
+fn rate(it: &mut Reader<'_>) -> Option<Rate> {
+    let is_unlimited = it
+        .text()?
+        .trim()
+        .parse::<f64>()
+        .is_ok_and(|rate| rate <= 0.0);
+    if is_unlimited {
+        None
+    } else {
+        it.parse(str::parse)
+    }
+}
+
+fn mode(word: &str) -> Result<RateMode, &'static str> {
+    let mut all = RateMode::ALL.into_iter();
+    all.find(|it| it.as_str().eq_ignore_ascii_case(word))
+        .ok_or("is not disabled, permissive or enforcing")
+}
+
+fn is_audited(it: &mut Reader<'_>) -> Option<bool> {
+    let (is_on, is_server) = (it.value()?.to_bool()?, it.config.mode == Mode::Server);
+    if is_on && !is_server {
+        it.report
+            .warn("audit.enabled has no effect on a client: the servers write the audit log");
+    }
+    Some(is_on && is_server)
+}
+
+fn sink(it: &mut Reader<'_>) -> Option<AuditSink> {
+    let block = it.value().filter(|_| it.config.audit.enabled)?;
+    let parsed = parse_sink(&serde_json::to_value(block).unwrap_or_default());
+    it.accept(block, parsed.map_err(|why| format!("is invalid: {why}")))?
+}
+
+fn parse_sink(named: &Value) -> Result<Option<AuditSink>, Box<dyn std::error::Error>> {
+    let mut all = Loose::new(json!({ "sink": named }))?.named_objects("sink")?;
+    let Some((_, mut sink)) = all.pop() else {
+        return Ok(None);
+    };
+    let (path, default) = (sink.text("path")?, AuditConfig::ROTATION);
+    if !all.is_empty() || path.is_empty() {
+        return Err("give exactly one named sink, with a path".into());
+    }
+    for (name, only) in [
+        ("type", "file"),
+        ("format", "json"),
+        ("delivery_guarantee", "best-effort"),
+    ] {
+        if !["", only].contains(&sink.text(name)?.as_str()) {
+            return Err(format!("{name} can only be {only}").into());
+        }
+    }
+    let max_age = sink.duration("rotate_duration")?.filter(|it| !it.is_zero());
+    let kept = sink.number::<usize>("rotate_max_files")?;
+    let rotation = crate::telemetry::Rotation {
+        max_bytes: sink.number("rotate_bytes")?.unwrap_or(default.max_bytes),
+        max_age: max_age.unwrap_or(default.max_age),
+        kept: kept.or(default.kept).filter(|it| *it > 0),
+    };
+    // Consul's field for the file's permissions. The file is always 0640.
+    sink.take("mode");
+    if let Some(unknown) = sink.left().next() {
+        return Err(format!("{unknown} is no field of a sink").into());
+    }
+    Ok(Some(AuditSink {
+        path: path.into(),
+        rotation,
+    }))
+}

@@ -1,0 +1,79 @@
+//! The limits that an operator sets while the cluster runs: the quota, and the rates of single
+//! callers. They belong to the servers of one cluster, so no backup has them.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::Applied;
+
+/// How many tokens and nodes may have rates of their own.
+const SUBJECTS_MAX: usize = 1_024;
+
+/// Stands for each token, or each node, that has no rates of its own.
+pub(crate) const EACH: &str = "*";
+
+/// A change of the quota, or of a caller's rates.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LimitsCommand(pub(crate) Box<Change>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Change {
+    /// In bytes; `None` lets the quota follow the servers' memory.
+    Quota(Option<usize>),
+    /// Replaces the rates of the token with this accessor, or of the node with this name. Both are
+    /// in lower case.
+    Rates(Subject, String, Rates),
+}
+
+/// What a rate applies to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) enum Subject {
+    Token,
+    Node,
+}
+
+/// Requests per second at each server; `None` for no limit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Rates {
+    pub(crate) reads: Option<NonZeroU32>,
+    pub(crate) writes: Option<NonZeroU32>,
+}
+
+type RatesByName = BTreeMap<(Subject, String), Rates>;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Limits {
+    pub(crate) quota: Option<usize>,
+    pub(crate) rates: Arc<RatesByName>,
+}
+
+impl Limits {
+    pub(super) fn apply(&mut self, change: &Change) -> Applied {
+        match change {
+            Change::Quota(quota) => self.quota = *quota,
+            Change::Rates(subject, name, rates) => {
+                let (all, key) = (Arc::make_mut(&mut self.rates), (*subject, name.clone()));
+                all.remove(&key);
+                if *rates != Rates::default() {
+                    if all.len() >= SUBJECTS_MAX {
+                        return Applied::Refused(format!(
+                            "{SUBJECTS_MAX} tokens and nodes have rates already; remove some, or \
+                             use {EACH} for all"
+                        ));
+                    }
+                    all.insert(key, *rates);
+                }
+            }
+        }
+        Applied::Done
+    }
+
+    /// The rates of a token or node: its own, or else those for each one.
+    pub(crate) fn rates_of(&self, subject: Subject, name: &str) -> Option<Rates> {
+        let get = |name: String| self.rates.get(&(subject, name)).copied();
+        get(name.to_lowercase()).or_else(|| get(EACH.to_owned()))
+    }
+}

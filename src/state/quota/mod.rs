@@ -1,0 +1,198 @@
+//! How much memory each part of the state takes, and how far it may grow (ADR 54).
+//!
+//! A part may fill four fifths of the room that the other parts leave in the quota. So the part
+//! that a runaway program fills stops first, and every other part can still grow. Callers that write
+//! little may go on to seven eighths, so that they can still add to that part too.
+//!
+//! Only the leader applies this rule, before a command enters the log. Applying an entry never
+//! looks at the quota, so all servers reach the same result, and larger data still loads.
+
+use serde::{Deserialize, Serialize};
+
+use super::acl::Change;
+use super::{Command, KvVerb, State, TxnOp, TxnVerb};
+
+/// The largest value with which a lock may use the reserve, in bytes.
+const LOCK_VALUE_MAX: usize = 1 << 10;
+
+/// How much the sender of a command has written lately.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Writer {
+    Heavy,
+    Modest,
+}
+
+impl Writer {
+    /// Up to which size this writer may fill a part, if the other parts leave this room.
+    pub(crate) const fn share_of(self, room: usize) -> usize {
+        match self {
+            Self::Heavy => room / 5 * 4,
+            Self::Modest => room / 8 * 7,
+        }
+    }
+}
+
+/// A group of tables.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Part {
+    Keys,
+    Catalog,
+    Sessions,
+    Access,
+    Queries,
+    Events,
+}
+
+impl Part {
+    pub(crate) const ALL: [Self; 6] = [
+        Self::Keys,
+        Self::Catalog,
+        Self::Sessions,
+        Self::Access,
+        Self::Queries,
+        Self::Events,
+    ];
+
+    /// What the part holds, as a plural.
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Keys => "keys",
+            Self::Catalog => "nodes, services and checks",
+            Self::Sessions => "sessions and locks",
+            Self::Access => "ACL objects and enrolled nodes",
+            Self::Queries => "prepared queries",
+            Self::Events => "events",
+        }
+    }
+}
+
+/// The bytes that one part takes, and the most that it may take beside the other parts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Share {
+    pub(crate) part: Part,
+    pub(crate) bytes: usize,
+    pub(crate) limit: usize,
+}
+
+impl State {
+    fn bytes_of(&self, part: Part) -> usize {
+        let tables = &self.tables;
+        match part {
+            Part::Keys => self.kv.bytes(),
+            Part::Catalog => {
+                self.nodes.bytes() + tables.catalog.bytes() + tables.coordinates.bytes()
+            }
+            Part::Sessions => tables.sessions.bytes() + tables.locks.bytes(),
+            Part::Access => self.acls.bytes() + self.enrolment.bytes() + self.granted.bytes(),
+            Part::Queries => self.prepared.bytes(),
+            Part::Events => tables.events.bytes(),
+        }
+    }
+
+    /// About how many bytes of memory the state takes. Takes constant time.
+    pub(crate) fn bytes(&self) -> usize {
+        Part::ALL.into_iter().map(|it| self.bytes_of(it)).sum()
+    }
+
+    /// The size and the limit of each part.
+    pub(crate) fn shares(&self, quota: usize, writer: Writer) -> [Share; 6] {
+        // After an upgrade, a restore or a lower quota, one part may exceed the whole quota. It must
+        // not take the room of the others.
+        let counted = |part| self.bytes_of(part).min(Writer::Modest.share_of(quota));
+        let all: usize = Part::ALL.into_iter().map(counted).sum();
+        Part::ALL.map(|part| Share {
+            part,
+            bytes: self.bytes_of(part),
+            limit: writer.share_of(quota.saturating_sub(all - counted(part))),
+        })
+    }
+
+    /// A part that has grown from this state to `after`, and exceeds its limit there if `pending`
+    /// more bytes are on their way.
+    pub(crate) fn outgrown(
+        &self,
+        after: &Self,
+        quota: usize,
+        writer: Writer,
+        pending: usize,
+    ) -> Option<Share> {
+        let mut shares = after.shares(quota, writer).into_iter();
+        let full =
+            shares.find(|it| it.bytes > self.bytes_of(it.part) && it.bytes + pending > it.limit)?;
+        let bytes = self.bytes_of(full.part);
+        Some(Share { bytes, ..full })
+    }
+
+    /// Whether a command may use the reserve beyond its part's limit, because the cluster's own work
+    /// depends on it. `after` is the state that it leads to.
+    pub(crate) fn is_urgent(&self, command: &Command, after: &Self) -> bool {
+        let rows = |it: &Self| it.nodes.len() + it.tables.catalog.len();
+        match command {
+            Command::Enrolment(_) => true,
+            // An update may take rights away.
+            Command::Acl(change) => matches!(*change.0, Change::Update(_)),
+            Command::KvLock { value, .. } => {
+                value.len() <= LOCK_VALUE_MAX && after.kv.len() == self.kv.len()
+            }
+            // A change of health may bring a longer output.
+            Command::Register(_) | Command::Txn(_) => {
+                let is_same = |bytes: fn(&Self) -> usize| bytes(after) <= bytes(self);
+                is_same(rows) && is_same(|it| it.bytes() - it.tables.catalog.check_bytes())
+            }
+            _ => false,
+        }
+    }
+}
+
+impl Command {
+    /// Whether the quota applies. It does not to deletions, and to what an operator needs in order to
+    /// repair a cluster.
+    pub(crate) fn counts_towards_quota(&self) -> bool {
+        match self {
+            Self::KvSet { .. }
+            | Self::KvLock { .. }
+            | Self::RegisterNode(_)
+            | Self::Register(_)
+            | Self::BeginSession(_)
+            | Self::SetCoordinates(_)
+            | Self::FireEvent(_)
+            | Self::Enrolment(_)
+            | Self::Prepared(_) => true,
+            Self::Txn(ops) => ops.iter().any(TxnOp::stores),
+            Self::Acl(change) => matches!(
+                *change.0,
+                Change::Create(_) | Change::Update(_) | Change::Replicate(_)
+            ),
+            Self::KvDelete { .. }
+            | Self::KvDeleteTree { .. }
+            | Self::DeregisterNode { .. }
+            | Self::Deregister(_)
+            | Self::EndSession(_)
+            | Self::RemoveServer(_)
+            | Self::SetAutopilot { .. }
+            | Self::SetLimits(_)
+            | Self::Restore { .. } => false,
+        }
+    }
+}
+
+impl TxnOp {
+    const fn stores(&self) -> bool {
+        match self {
+            Self::Kv { verb, .. } => {
+                matches!(
+                    verb,
+                    KvVerb::Set | KvVerb::Cas | KvVerb::Lock | KvVerb::Unlock
+                )
+            }
+            Self::Node { verb, .. } | Self::Service { verb, .. } | Self::Check { verb, .. } => {
+                matches!(verb, TxnVerb::Set | TxnVerb::Cas)
+            }
+            Self::EndSession(_) => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

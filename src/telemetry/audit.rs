@@ -1,0 +1,154 @@
+//! The audit log: a file of JSON lines that a thread of its own writes and rotates.
+//!
+//! Nobody waits for that thread. While its disk is slow or fails, lines are dropped and counted.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+
+use super::file::{LogFile, Rotation};
+use super::series;
+use crate::host::lock;
+
+/// How many bytes may wait for the disk: the lines of about 40,000 writes.
+const BACKLOG_BYTES_MAX: usize = 8 << 20;
+/// How long a dropped line is reported.
+const TROUBLE_KEPT: Duration = Duration::from_mins(1);
+
+/// Where the audit log goes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct AuditSink {
+    pub(crate) path: PathBuf,
+    pub(crate) rotation: Rotation,
+}
+
+/// The sending side of the audit log. Dropping it ends the thread, after the last line.
+#[derive(Debug)]
+pub(crate) struct AuditLog {
+    lines: Sender<Vec<u8>>,
+    backlog: Arc<Backlog>,
+}
+
+#[derive(Debug, Default)]
+struct Backlog {
+    bytes: AtomicUsize,
+    /// How many lines were dropped since the file last said so.
+    dropped: AtomicUsize,
+    /// Why a line was last dropped, and when.
+    trouble: Mutex<Option<(String, Instant)>>,
+}
+
+impl Backlog {
+    fn drop_lines(&self, count: usize, why: String) {
+        (0..count).for_each(|_| series::AUDIT_DROPPED.count());
+        self.dropped.fetch_add(count, Ordering::Relaxed);
+        *lock(&self.trouble) = Some((why, Instant::now()));
+    }
+}
+
+impl AuditLog {
+    /// Starts the thread. It opens the file, and tries again with each line if that fails.
+    pub(crate) fn start(sink: AuditSink) -> Self {
+        let ((lines, queued), backlog) = (channel(), Arc::<Backlog>::default());
+        let shared = Arc::clone(&backlog);
+        let thread = std::thread::Builder::new().name("audit".into());
+        // Without the thread, each line is reported as dropped.
+        drop(thread.spawn(move || drain(&sink, &queued, &shared)));
+        Self { lines, backlog }
+    }
+
+    /// Queues one line. JSON escapes control characters, so no text in it can begin another.
+    pub(crate) fn write(&self, entry: &impl Serialize) {
+        let mut line = serde_json::to_vec(entry).unwrap_or_default();
+        line.push(b'\n');
+        let (bytes, length) = (&self.backlog.bytes, line.len());
+        if bytes.fetch_add(length, Ordering::Relaxed) > BACKLOG_BYTES_MAX
+            || self.lines.send(line).is_err()
+        {
+            bytes.fetch_sub(length, Ordering::Relaxed);
+            self.backlog
+                .drop_lines(1, "its disk does not keep up".to_owned());
+        }
+    }
+
+    /// Why lines were dropped within the last minute.
+    pub(crate) fn trouble(&self) -> Option<String> {
+        let (why, at) = lock(&self.backlog.trouble).clone()?;
+        (at.elapsed() < TROUBLE_KEPT).then_some(why)
+    }
+}
+
+fn drain(sink: &AuditSink, queued: &Receiver<Vec<u8>>, backlog: &Backlog) {
+    let mut file = None;
+    let failed = |error| format!("{} cannot be written: {error}", sink.path.display());
+    if let Err(error) = append(&mut file, sink, b"") {
+        backlog.drop_lines(0, failed(error));
+    }
+    for first in queued {
+        let lines: Vec<_> = [first]
+            .into_iter()
+            .chain(queued.try_iter().take(255))
+            .collect();
+        let (mut text, dropped) = (lines.concat(), backlog.dropped.swap(0, Ordering::Relaxed));
+        backlog.bytes.fetch_sub(text.len(), Ordering::Relaxed);
+        if dropped > 0 {
+            text.extend(
+                format!("{{\"operation\":\"audit.dropped\",\"lines\":{dropped}}}\n").bytes(),
+            );
+        }
+        if let Err(error) = append(&mut file, sink, &text) {
+            backlog.dropped.fetch_add(dropped, Ordering::Relaxed);
+            backlog.drop_lines(lines.len(), failed(error));
+        }
+    }
+}
+
+fn append(file: &mut Option<LogFile>, sink: &AuditSink, text: &[u8]) -> io::Result<()> {
+    let mut open = if let Some(open) = file.take() {
+        open
+    } else {
+        std::fs::create_dir_all(sink.path.parent().unwrap_or_else(|| Path::new("")))?;
+        LogFile::open(&sink.path, sink.rotation)?
+    };
+    open.write_line(text)?;
+    *file = Some(open);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead as _, BufReader};
+
+    use super::*;
+
+    #[test]
+    fn hung_disk_drops_lines_and_the_file_says_how_many() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, rotation) = (dir.path().join("audit.json"), Rotation::default());
+        // Opening a FIFO blocks until it has a reader.
+        rustix::fs::mkfifoat(rustix::fs::CWD, &path, rustix::fs::Mode::RWXU).unwrap();
+        let log = AuditLog::start(AuditSink {
+            path: path.clone(),
+            rotation,
+        });
+        let (entry, total) = (serde_json::json!({ "key": "a\n".repeat(4_096) }), 1_000);
+        (0..total).for_each(|_| log.write(&entry));
+        assert_eq!(log.trouble().unwrap(), "its disk does not keep up");
+        drop(log);
+        let (mut written, mut dropped) = (0, 0);
+        for line in BufReader::new(std::fs::File::open(path).unwrap()).lines() {
+            let line: serde_json::Value = serde_json::from_str(&line.unwrap()).unwrap();
+            written += u64::from(line == entry);
+            dropped += line["lines"].as_u64().unwrap_or(0);
+        }
+        assert!(
+            dropped > 0 && written + dropped == total,
+            "{written}, {dropped}"
+        );
+    }
+}

@@ -1,0 +1,351 @@
+//! A program that runs away meets the quota and its rate, and shows in the report and the audit log.
+
+use super::*;
+
+use crate::support::{STEADY, leader_and_others, quorate_with, ready};
+
+async fn run(at: &Agent, words: &[&str]) -> String {
+    let variables = [
+        ("CONSUL_HTTP_ADDR", at.url("")),
+        ("CONSUL_HTTP_TOKEN", ROOT.to_owned()),
+    ];
+    let output = quorate_with(
+        words,
+        variables.map(|(name, it)| (name.to_owned(), it)).into(),
+    )
+    .await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    output.stdout
+}
+
+fn accessor(token: &Token) -> &str {
+    token.path.rsplit('/').next().unwrap()
+}
+
+/// Writes new keys of 64 KiB until one is refused.
+async fn flood(at: &Agent, token: &Token) -> Reply {
+    let value = json!("x".repeat(64 << 10));
+    for n in 0..1_000 {
+        let reply = send(
+            at,
+            &token.secret,
+            "PUT",
+            &format!("kv/app/flood/{n}"),
+            &value,
+        )
+        .await;
+        if reply.status != 200 {
+            return reply;
+        }
+    }
+    panic!("64 MiB were accepted");
+}
+
+async fn warning(at: &Agent, token: &str, code: &str) -> Option<String> {
+    let why = get(at, token, "agent/why").await.json();
+    let mut all = why["Warnings"].as_array()?.iter();
+    Some(
+        all.find(|it| it["Code"] == code)?["Line"]
+            .as_str()?
+            .to_owned(),
+    )
+}
+
+/// Checks what a caller learns who may read keys and the report, but neither tokens nor nodes.
+async fn hides_names(at: &Agent, greedy: &Token) {
+    let other = Token::create(at, "key_prefix * read; agent_prefix * read; operator read").await;
+    let line = warning(at, &other.secret, "state-filled-by").await.unwrap();
+    let report = get(at, &other.secret, "operator/limits").await.json();
+    assert_eq!(report["Prefixes"][0]["Prefix"], "app/flood/");
+    assert_eq!(report["Callers"][0]["Node"], "<hidden>");
+    assert!(
+        !format!("{line} {report}").contains(accessor(greedy)),
+        "{line} {report}"
+    );
+    assert_eq!(get(at, &greedy.secret, "operator/limits").await.status, 403);
+    let larger = json!({"Quota": 1 << 30});
+    assert_eq!(
+        send(at, &other.secret, "PUT", "operator/limits", &larger)
+            .await
+            .status,
+        403
+    );
+}
+
+#[tokio::test]
+async fn runaway_program_is_refused_and_named_while_others_go_on() {
+    let world = World::new();
+    let servers = world.servers(3, &[&acl("deny", ""), STEADY]);
+    for server in &servers {
+        ready(server).await;
+    }
+    let (leader, followers) = leader_and_others(&servers).await;
+    let greedy = Token::create(leader, "key_prefix app/ write").await;
+    let other = Token::create(leader, "key_prefix * write").await;
+    run(leader, &["operator", "limits", "set", "-quota=8MiB"]).await;
+
+    // The leader has to learn from the follower which node has sent the request.
+    let (through, name) = (
+        followers[0],
+        get(followers[0], ROOT, "agent/self").await.json(),
+    );
+    let refused = flood(through, &greedy).await;
+    assert_eq!(refused.status, 507, "{refused:?}");
+    assert!(
+        refused.text.contains("of the quota of 8.0 MiB"),
+        "{refused:?}"
+    );
+    let value = json!("x".repeat(64 << 10));
+    send(through, &other.secret, "PUT", "kv/other", &value)
+        .await
+        .json();
+    register(leader, "far", "web", "web").await;
+    put(leader, "session/create", json!({})).await;
+
+    let line = eventually("a follower names the caller", || {
+        warning(followers[1], ROOT, "state-filled-by")
+    })
+    .await;
+    let node = format!("the node {}", name["Config"]["NodeName"].as_str().unwrap());
+    for part in [accessor(&greedy), &node, "app/flood/"] {
+        assert!(line.contains(part), "{line}");
+    }
+    let shown = run(followers[1], &["operator", "limits", "show"]).await;
+    assert!(
+        shown.contains(accessor(&greedy)) && shown.contains("app/flood/"),
+        "{shown}"
+    );
+    hides_names(followers[1], &greedy).await;
+
+    run(through, &["kv", "delete", "-recurse", "app/flood/"]).await;
+    send(through, &greedy.secret, "PUT", "kv/app/again", &value)
+        .await
+        .json();
+    eventually("the warning ends", || async {
+        warning(followers[1], ROOT, "state-nearly-full")
+            .await
+            .is_none()
+            .then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn default_quota_follows_the_smallest_server() {
+    let world = World::new();
+    let first = server(&world, "deny").await;
+    let mut flags = world.flags(2);
+    flags.extend(["-server".to_owned(), acl("deny", "")]);
+    flags.extend(world.list([1]));
+    let capped = ["prlimit", "--data=1500000000"].map(str::to_owned);
+    let _second = Agent::start_through(capped.into(), world.addr(2), flags);
+    eventually("the quota is a quarter of that", || async {
+        let report = get(&first, ROOT, "operator/limits").await.json();
+        (report["Quota"] == 375_000_000 && report["SmallestServer"] == "n2").then_some(())
+    })
+    .await;
+    for (body, words) in [
+        (
+            json!({"Quota": 2_000_000_000}),
+            "memory of the smallest server",
+        ),
+        (json!({"Quota": 512}), "1 MiB"),
+        (json!({"Node": "n1", "WriteRat": 1}), "Give either"),
+    ] {
+        let reply = send(&first, ROOT, "PUT", "operator/limits", &body).await;
+        assert!(
+            reply.status == 400 && reply.text.contains(words),
+            "{reply:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn backup_above_the_quota_is_restored_whole_and_the_quota_stays() {
+    let world = World::new();
+    let mut server = server(&world, "deny").await;
+    let greedy = Token::create(&server, "key_prefix app/ write").await;
+    put(&server, "operator/limits", json!({"Quota": 4 << 20})).await;
+    flood(&server, &greedy).await;
+    let keys = get(&server, ROOT, "kv/app/?keys").await.json();
+    let file = world.path("backup.snap").display().to_string();
+    run(&server, &["snapshot", "save", &file]).await;
+    run(&server, &["kv", "delete", "-recurse", "app/"]).await;
+    put(&server, "operator/limits", json!({"Quota": 1 << 20})).await;
+    run(&server, &["snapshot", "restore", &file]).await;
+    server.kill().await;
+    server.restart();
+    ready(&server).await;
+    assert_eq!(get(&server, ROOT, "kv/app/?keys").await.json(), keys);
+    assert_eq!(
+        send(&server, ROOT, "PUT", "kv/new", &json!(1)).await.status,
+        507
+    );
+    register(&server, "far", "web", "web").await;
+}
+
+async fn server_with(world: &World, flag: &str) -> Agent {
+    let server = world.agent(
+        1,
+        &["-server", "-bootstrap-expect=1", &acl("deny", ""), flag],
+    );
+    ready(&server).await;
+    server
+}
+
+/// Sends requests until one gets 429, and returns that one's text.
+async fn limited(at: &Agent, token: &str, method: &str, path: &str) -> String {
+    eventually(&format!("{method} {path} is limited"), || async {
+        let request = at.http().request(method.parse().unwrap(), at.url(path));
+        let response = request
+            .header("x-consul-token", token)
+            .send()
+            .await
+            .unwrap();
+        (response.status() == 429).then_some(())?;
+        assert_eq!(response.headers()["retry-after"], "1");
+        response.text().await.ok()
+    })
+    .await
+}
+
+#[tokio::test]
+async fn rates_limit_a_token_a_node_a_client_and_a_server_but_no_renewal() {
+    let world = World::new();
+    let file = world.write("limits.hcl", "");
+    let config = format!("-config-file={}", file.display());
+    let server = server_with(&world, &config).await;
+    let client = client(&world, 2, &[&config]).await;
+    let token = Token::create(&server, "key_prefix * write; session_prefix * write").await;
+    let session = put(&server, "session/create", json!({"TTL": "1h"})).await;
+    let renew = format!("session/renew/{}", session["ID"].as_str().unwrap());
+    let renews = async || {
+        for _ in 0..30 {
+            send(&client, &token.secret, "PUT", &renew, &Value::Null)
+                .await
+                .json();
+        }
+    };
+    let set = ["operator", "limits", "set"];
+    let of_token = format!("-accessor-id={}", accessor(&token));
+    run(&server, &[&set[..], &[&of_token, "-write-rate=1"]].concat()).await;
+    assert!(
+        limited(&client, &token.secret, "PUT", "/v1/kv/a")
+            .await
+            .contains("1 writes a second")
+    );
+    renews().await;
+    for _ in 0..5 {
+        put(&client, "kv/a", json!(1)).await;
+    }
+    run(&server, &[&set[..], &[&of_token]].concat()).await;
+    run(&server, &[&set[..], &["-node=N2", "-read-rate=1"]].concat()).await;
+    assert!(
+        limited(&client, ROOT, "GET", "/v1/kv/a")
+            .await
+            .contains("the node n2")
+    );
+    for _ in 0..5 {
+        send(&client, &token.secret, "PUT", "kv/a", &json!(1))
+            .await
+            .json();
+    }
+
+    let rates =
+        r#"rpc_rate = 0.5 rpc_max_burst = 2 request_limits { mode = "enforcing" read_rate = 0.2 }"#;
+    world.write("limits.hcl", &format!("limits {{ {rates} }}"));
+    for agent in [&server, &client] {
+        run(agent, &["reload"]).await;
+    }
+    assert!(
+        limited(&server, ROOT, "GET", "/v1/kv/a")
+            .await
+            .contains("request_limits.read_rate")
+    );
+    assert!(
+        limited(&client, ROOT, "PUT", "/v1/kv/a")
+            .await
+            .contains("limits.rpc_rate")
+    );
+    renews().await;
+    run(&client, &[&set[..], &["-node=n2"]].concat()).await;
+}
+
+/// The token, operation, objects and result of the lines about the client's requests for keys.
+fn lines_about_keys(text: &str) -> Value {
+    let lines = text
+        .lines()
+        .map(|it| serde_json::from_str::<Value>(it).unwrap());
+    let of_keys = lines.filter(|it| {
+        it["node"] == "n2"
+            && it["operation"]
+                .as_str()
+                .is_some_and(|it| it.starts_with("kv.") || it == "txn")
+    });
+    of_keys
+        .map(|it| {
+            json!([
+                it["accessor_id"],
+                it["operation"],
+                it["objects"],
+                it["result"]
+            ])
+        })
+        .collect()
+}
+
+#[tokio::test]
+async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
+    let world = World::new();
+    let path = world.path("logs/audit.json");
+    let audit = format!(
+        r#"-hcl=audit {{ enabled = true sink "My sink" {{ type = "file" path = {path:?} }} }}"#
+    );
+    let server = server_with(&world, &audit).await;
+    let client = client(&world, 2, &[]).await;
+    let token = Token::create(&server, "key_prefix app/ write").await;
+    let forged = "app/a\"}\n{\"result\":\"ok";
+    let txn = json!([{"KV": {"Verb": "set", "Key": forged, "Value": "dmFsdWU="}}]);
+    let by_secret = format!("acl/token/{}", token.secret);
+    for (secret, method, path, body) in [
+        (&*token.secret, "PUT", "kv/app/a", json!("a private value")),
+        (&*token.secret, "GET", "kv/app/a", Value::Null),
+        (&*token.secret, "PUT", "kv/app/a?cas=0", json!(1)),
+        (&*token.secret, "GET", "kv/other", Value::Null),
+        (&*token.secret, "PUT", "txn", txn),
+        ("a-guessed-secret", "PUT", "kv/app/b", json!(1)),
+        (ROOT, "DELETE", &by_secret, Value::Null),
+        (&*token.secret, "DELETE", "kv/app/?recurse", Value::Null),
+    ] {
+        send(&client, secret, method, path, &body).await;
+    }
+    let text = eventually("the last line is written", || async {
+        std::fs::read_to_string(&path)
+            .ok()
+            .filter(|it| it.contains("delete-tree") && it.ends_with('\n'))
+    })
+    .await;
+    for secret in [
+        ROOT,
+        &token.secret,
+        "a-guessed-secret",
+        "private",
+        "dmFsdWU",
+    ] {
+        assert!(!text.contains(secret), "{secret} in {text}");
+    }
+    let id = accessor(&token);
+    let wanted = json!([
+        [id, "kv.set", ["app/a"], "ok"],
+        [id, "kv.set", ["app/a"], "mismatch"],
+        [id, "kv.get", ["other"], "denied"],
+        [id, "txn", [format!("KV.Set {forged}")], "ok"],
+        ["", "kv.set", ["app/b"], "denied"],
+        [id, "kv.delete-tree", ["app/"], "ok"],
+    ]);
+    assert_eq!(lines_about_keys(&text), wanted);
+    assert!(
+        text.contains(&format!(r#""acl.token.create","objects":["{id}"]"#)),
+        "{text}"
+    );
+}

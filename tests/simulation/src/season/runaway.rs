@@ -1,0 +1,102 @@
+//! A program that writes ever new keys. The usual checks show that it costs the others nothing.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::{FAMILY, Season};
+use crate::checks::Check;
+use crate::operator::Run as _;
+use crate::process::Running;
+use crate::security::EXPIRING;
+
+const QUOTA: u64 = 4 << 20;
+const VALUE_BYTES: usize = 20 << 10;
+const CONNECTIONS: usize = 4;
+/// The writes per second that the operator finally allows.
+const RATE: u64 = 5;
+/// How long each step may take, in milliseconds.
+const STEP_MS: u64 = 20_000;
+const LIMITS: &str = "/v1/operator/limits";
+
+/// How often the program got each status. It ends when this is dropped.
+type Counts = Mutex<BTreeMap<u16, u64>>;
+
+impl Season {
+    /// Lets the program fill the state under two leaders, then slows it down and deletes its keys.
+    pub(super) fn run_away(&mut self) -> Option<()> {
+        let set = format!("PUT {LIMITS}");
+        self.request(FAMILY, &set, json!({ "Quota": QUOTA }).to_string())?;
+        let (leader, servers) = (
+            self.world.leader(FAMILY)?,
+            self.world.server_numbers(FAMILY),
+        );
+        let at = *servers.iter().find(|it| **it != leader)?;
+        let statuses = self.start_loop(at)?;
+        let count = |status| statuses.lock().unwrap().get(&status).copied().unwrap_or(0);
+        self.expect(STEP_MS, "a loop: no refusal", |_| count(507) > 0)?;
+        self.world.computers[leader].kill();
+        self.expect_write(STEP_MS, "the leader of a full cluster was killed")?;
+        self.world.start(leader);
+        // Long enough for the other programs to be held to the promises of a quiet cluster.
+        self.pass_until(self.world.now + 12_000);
+
+        let report = self.request(FAMILY, &format!("GET {LIMITS}"), "")?.json();
+        let stored = report["Prefixes"][0]["Keys"].as_u64().unwrap_or(0) * VALUE_BYTES as u64;
+        Check::StateStaysWithinQuota
+            .that((QUOTA / 2..QUOTA).contains(&stored), || report.to_string());
+        let own = self
+            .send(FAMILY, EXPIRING, "GET /v1/acl/token/self", "")?
+            .json();
+        let token = self.security.as_ref()?.management_token();
+        let why = self.act(at, |it| async move {
+            it.send(&token, "GET /v1/agent/why", "").await
+        })?;
+        let is_named = why.contains(own["AccessorID"].as_str()?) && why.contains("app/flood/");
+        Check::RunawayProgramIsNamed.that(is_named, || format!("{}", why.json()["Warnings"]));
+
+        let limit =
+            |rate| json!({ "AccessorID": own["AccessorID"], "WriteRate": rate }).to_string();
+        self.request(FAMILY, &set, limit(RATE))?;
+        let (began, before) = (self.world.now, count(200));
+        self.request(FAMILY, "DELETE /v1/kv/app/flood/?recurse", "")?;
+        self.expect(STEP_MS, "a delete: no room", |_| {
+            count(200) > before + RATE * 3
+        })?;
+        let (written, ms) = (count(200) - before, self.world.now - began);
+        let most = RATE * (ms / 1_000 + 2) + CONNECTIONS as u64;
+        Check::RateLimitHolds.that(count(429) > 0 && written <= most, || {
+            format!("{written} writes in {ms} ms")
+        });
+        drop(statuses);
+        self.request(FAMILY, &set, limit(0)).map(drop)
+    }
+
+    fn start_loop(&mut self, at: usize) -> Option<Arc<Counts>> {
+        let (computer, statuses) = (&self.world.computers[at], Arc::default());
+        for connection in 0..CONNECTIONS {
+            computer.spawn(write_keys(
+                computer.agent()?,
+                connection,
+                Arc::downgrade(&statuses),
+            ));
+        }
+        Some(statuses)
+    }
+}
+
+async fn write_keys(agent: Running, connection: usize, statuses: Weak<Counts>) {
+    for n in 0_u64.. {
+        let request = format!("PUT /v1/kv/app/flood/{connection}-{n}");
+        let response = agent
+            .send(EXPIRING, &request, vec![b'x'; VALUE_BYTES])
+            .await;
+        match statuses.upgrade() {
+            Some(it) => *it.lock().unwrap().entry(response.status).or_default() += 1,
+            None => return,
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
