@@ -771,6 +771,43 @@ enable_syslog = false
 # Syslog facility: LOCAL0 to LOCAL7, DAEMON, USER and so on.
 syslog_facility = "LOCAL0"
 
+
+### Rate limits and the audit log
+
+limits {
+  # On a client: how many requests a second it sends to the servers. Further ones get 429. -1
+  # means no limit. Reloadable.
+  rpc_rate = "-1"
+
+  # How many of those it may send at once. Reloadable.
+  rpc_max_burst = 1000
+
+  request_limits {
+    # On a server: what happens to requests beyond read_rate and write_rate. With disabled
+    # nothing, with permissive they are counted, and with enforcing they get 429. Reloadable.
+    mode = "disabled"
+
+    # How many reads a second the server answers for all callers together. -1 means no limit.
+    # Reloadable.
+    read_rate = "-1"
+
+    # The same for writes. Reloadable.
+    write_rate = "-1"
+  }
+}
+
+audit {
+  # On a server: write a line to the audit log for each write and each refusal.
+  enabled = false
+
+  # The audit log's file, as a named block with path, rotate_bytes, rotate_duration and
+  # rotate_max_files. By default it is audit/audit.json in the data directory.
+  #sink = { file = { path = "/var/log/quorate/audit.json" } }
+}
+
+
+### Logging and metrics
+
 telemetry {
   # Host and port of a statsd server, which gets the metrics every 10 s. They are also at
   # /v1/agent/metrics.

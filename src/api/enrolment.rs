@@ -44,8 +44,16 @@ pub(crate) enum Operation {
     Stage,
     /// Deletes some records of nodes that do not run. Since version 0.5.
     ForgetGone,
-    /// Asks one server for a digest of its own rules. Since version 0.5.
-    Rules,
+    /// Asks one server for digests of its own rules and secret file. Since version 0.5.
+    Digests,
+    /// From a leader that cannot reach a platform: asks another server to verify a proof. Since
+    /// version 0.5.
+    Verify {
+        platform: String,
+        bearer: crate::acl::Secret,
+        challenge: String,
+        name: String,
+    },
 }
 
 impl Operation {
@@ -77,7 +85,8 @@ impl Operation {
                 | Self::GettingKeys(_)
                 | Self::Status
                 | Self::Stage
-                | Self::Rules
+                | Self::Digests
+                | Self::Verify { .. }
         )
     }
 }

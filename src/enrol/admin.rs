@@ -39,7 +39,12 @@ impl Issuer {
     ) -> Result<Value, NodeError> {
         // Any server can list the CAs, so that programs start without a leader.
         let has_roots = *operation == Operation::Roots && !self.cas().is_empty();
-        if !has_roots && !matches!(operation, Operation::Stage | Operation::Rules) {
+        if !has_roots
+            && !matches!(
+                operation,
+                Operation::Stage | Operation::Digests | Operation::Verify { .. }
+            )
+        {
             let barrier = self.raft.read_barrier(Freshness::Lease).await;
             barrier.map_err(|_no_leader| NodeError::NoLeader)?;
         }
@@ -52,7 +57,8 @@ impl Issuer {
             Operation::Nodes => return Ok(self.nodes()),
             Operation::Status => return Ok(json!(self.status())),
             Operation::Stage => return Ok(json!(self.stage())),
-            Operation::Rules => return Ok(self.rules_digest().into()),
+            Operation::Digests => return Ok(json!(self.digests())),
+            Operation::Verify { .. } => return Ok(json!(self.verify_here(operation).await)),
             Operation::ForgetGone => return self.forget_gone(server).await,
             Operation::GettingKeys(names) => return Ok(self.getting_keys(names)),
             Operation::HasOtherCas(name, cas) => {

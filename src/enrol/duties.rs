@@ -72,7 +72,7 @@ impl Issuer {
             if is_leader && let Err(error) = self.deregister_revoked(server).await {
                 debug!(target: "agent.server", %error, "cannot deregister a revoked node, will retry");
             }
-            let has_majority = self.compare_rules(server, is_leader).await;
+            let has_majority = self.compare_settings(server, is_leader).await;
             if !is_leader || !has_majority {
                 aligned = Alignment::default();
             } else if let Err(error) = self.align_tokens(server, &mut aligned).await {

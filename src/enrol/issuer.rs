@@ -14,14 +14,15 @@ use tracing::{debug, info, warn};
 
 use super::decide::{self, Holder, Origin};
 use super::duties::Records;
-use super::majority::Comparison;
+use super::majority::{Comparison, Digests};
 use super::message::{self, Proof, Request};
 use super::response::{self, Grant, Response};
 use super::rules::{Admitted, Denial, Rules, refused};
-use crate::acl::{self, ApiCaller, Authorizer, Body, Kind, Level, Object, Resource};
+use crate::acl::{self, ApiCaller, Authorizer, Body, Kind, Level, Object, Resource, Secret};
 use crate::api::NodeError;
+use crate::api::enrolment::Operation;
 use crate::bootstrap::Predecessors;
-use crate::config::{EnrolmentConfig, Platform};
+use crate::config::EnrolmentConfig;
 use crate::gossip::Gossip;
 use crate::host::{Clock, LogLimiter, lock};
 use crate::login::Failure;
@@ -68,14 +69,17 @@ pub(crate) trait Server: Sync {
     /// Waits until every live server has what was committed.
     fn reach_live_servers(&self) -> impl Future<Output = Result<(), NodeError>> + Send;
 
-    /// Whether all servers answer `Operation::Rules`.
-    fn can_compare_rules(&self) -> bool;
+    /// Whether all servers run version 0.5 or later.
+    fn is_on_latest_version(&self) -> bool;
 
-    /// The digest of the rules that a majority of the voters has, and one of those voters.
-    fn rules_of_majority(
+    /// The settings that a majority of the voters has, and one of those voters.
+    fn digests_of_majority(
         &self,
-        own: String,
-    ) -> impl Future<Output = Option<(String, RaftId)>> + Send;
+        own: Digests,
+    ) -> impl Future<Output = Option<(Digests, RaftId)>> + Send;
+
+    /// Lets another live server carry out an operation, and returns its result in JSON.
+    fn ask_another(&self, operation: Operation) -> impl Future<Output = Option<Secret>> + Send;
 }
 
 /// Admits nodes and signs their certificates.
@@ -89,7 +93,7 @@ pub(crate) struct Issuer {
     pub(super) tls: Tls,
     connections: Semaphore,
     next_turn: Mutex<Instant>,
-    refusals: Mutex<LogLimiter<String>>,
+    pub(super) refusals: Mutex<LogLimiter<String>>,
     /// The hosts that have asked to enrol while this server was in no cluster.
     waiting: Mutex<BTreeSet<IpAddr>>,
     /// The last other cluster that a joiner said it belongs to, and when.
@@ -101,7 +105,7 @@ pub(crate) struct Issuer {
 #[derive(Debug)]
 pub(super) struct Policy {
     pub(super) settings: EnrolmentConfig,
-    rules: Rules,
+    pub(super) rules: Rules,
 }
 
 /// The connection and the process that a request comes from.
@@ -375,11 +379,13 @@ impl Issuer {
                 name: platform,
                 bearer,
             } => {
-                let proof = (Platform::parse(platform).map_err(refused)?, bearer.as_str());
-                policy
-                    .rules
-                    .check_platform(proof, &HEXLOWER.encode(challenge), name)
-                    .await?
+                let proof = Operation::Verify {
+                    platform: platform.clone(),
+                    bearer: bearer.as_str().into(),
+                    challenge: HEXLOWER.encode(challenge),
+                    name: name.to_owned(),
+                };
+                self.verify_anywhere(server, proof).await?
             }
             _ if let Some(admitted) = self.by_record(request) => {
                 return Ok((admitted, Basis::Record));

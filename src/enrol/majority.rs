@@ -1,11 +1,14 @@
-//! Checks that a majority of the voters has this server's rules for enrolment (ADR 53).
+//! Checks that a majority of the voters has this server's settings for secure join (ADR 53).
 //!
-//! Only the leader applies the rules. Without this check, one server with a misspelt rule would take
-//! the grants from every node of that rule whenever it leads, and would admit no new machine.
+//! Only the leader applies the rules, and it judges the other servers' own token. Without this check,
+//! one server with a misspelt rule would take the grants from every node of that rule whenever it
+//! leads, and would admit no new machine.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
 use tracing::{debug, warn};
@@ -15,48 +18,86 @@ use crate::host::lock;
 use crate::tls::sha256;
 use crate::why::Warning;
 
-/// How long the rules may differ before a server warns or hands over. Chosen: longer than a reload
+/// How long the settings may differ before a server warns or hands over. Chosen: longer than a reload
 /// of all servers takes.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// What this server has found out about its rules.
+/// Digests of what all servers must have alike.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Digests {
+    /// Of the settings that decide who is admitted, and with which rights.
+    rules: String,
+    /// Of the credentials in the secret file, by their CA.
+    secrets: BTreeMap<String, String>,
+}
+
+impl Digests {
+    /// During a rotation the files differ in their CAs, but not in what belongs to one CA.
+    fn difference(&self, other: &Self) -> Option<&'static str> {
+        let is_edited = |(ca, own)| other.secrets.get(ca).is_some_and(|it| it != own);
+        if self.secrets.iter().any(is_edited) {
+            return Some("secret file");
+        }
+        (self.rules != other.rules).then_some("`secure_join.rules` or `allow_tokens`")
+    }
+}
+
+impl PartialEq for Digests {
+    fn eq(&self, other: &Self) -> bool {
+        self.difference(other).is_none()
+    }
+}
+
+/// What this server has found out about its settings.
 #[derive(Debug, Default)]
 pub(super) struct Comparison {
-    /// The rules that a majority was seen to share, and whether this server led at that time.
-    shared: Option<(String, bool)>,
-    differs_since: Option<Instant>,
+    /// The settings that a majority was seen to share, and whether this server led at that time.
+    shared: Option<(Digests, bool)>,
+    /// What differs, and since when.
+    difference: Option<(&'static str, Instant)>,
 }
 
 impl Issuer {
-    /// A digest of the settings that decide who is admitted, and with which rights.
-    pub(super) fn rules_digest(&self) -> String {
+    pub(super) fn digests(&self) -> Digests {
         let settings = &self.policy.load().settings.secure_join;
         let rules = settings.rules.iter().map(|it| json!([it.id(), it.rights]));
         let all = json!([settings.allow_tokens, rules.collect::<Vec<_>>()]);
-        HEXLOWER.encode(&sha256(all.to_string().as_bytes()))
+        Digests {
+            rules: HEXLOWER.encode(&sha256(all.to_string().as_bytes())),
+            secrets: self
+                .tls
+                .secret()
+                .map(|it| it.checksums())
+                .unwrap_or_default(),
+        }
     }
 
     /// Whether this server may apply its rules to the nodes that have enrolled. It asks the voters
     /// after a start, a change of the rules or a change of its role, until a majority has agreed.
-    pub(super) async fn compare_rules(&self, server: &impl Server, is_leader: bool) -> bool {
-        let own = Some((self.rules_digest(), is_leader));
-        if lock(&self.comparison).shared == own || !server.can_compare_rules() {
+    pub(super) async fn compare_settings(&self, server: &impl Server, is_leader: bool) -> bool {
+        let own = (self.digests(), is_leader);
+        if lock(&self.comparison).shared.as_ref() == Some(&own) || !server.is_on_latest_version() {
             return true;
         } else if self.raft.contact().leader.is_none() {
             return false;
         }
-        let majority = server.rules_of_majority(self.rules_digest()).await;
-        let is_shared = majority.as_ref().map(|it| &it.0) == own.as_ref().map(|it| &it.0);
-        // A follower that finds no majority may only be cut off.
-        let differs = !is_shared && (is_leader || majority.is_some());
-        let since = lock(&self.comparison).differs_since;
-        *lock(&self.comparison) = Comparison {
-            shared: own.filter(|_| is_shared),
-            differs_since: differs.then(|| since.unwrap_or_else(Instant::now)),
+        let majority = server.digests_of_majority(own.0.clone()).await;
+        let what = match &majority {
+            Some((theirs, _)) => own.0.difference(theirs),
+            // A follower that finds no majority may only be cut off.
+            None => is_leader.then_some("`secure_join.rules`, `allow_tokens` or secret file"),
         };
-        if let Some((_, voter)) = majority.filter(|_| is_leader && self.has_other_rules()) {
+        let is_shared = majority.is_some() && what.is_none();
+        let since = lock(&self.comparison)
+            .difference
+            .map_or_else(Instant::now, |it| it.1);
+        *lock(&self.comparison) = Comparison {
+            shared: is_shared.then_some(own),
+            difference: what.map(|what| (what, since)),
+        };
+        if let Some((_, voter)) = majority.filter(|_| is_leader && self.difference().is_some()) {
             warn!(target: "agent.server", to = %voter,
-                "handing leadership over: most servers have other rules for enrolment");
+                "handing leadership over: most servers have other settings for secure join");
             if let Err(error) = self.raft.transfer_leader(Some(voter)).await {
                 debug!(target: "agent.server", %error, "cannot hand leadership over, will retry");
             }
@@ -64,19 +105,42 @@ impl Issuer {
         is_shared
     }
 
-    fn has_other_rules(&self) -> bool {
-        let since = lock(&self.comparison).differs_since;
-        since.is_some_and(|it| it.elapsed() >= GRACE)
+    fn difference(&self) -> Option<&'static str> {
+        let (what, since) = lock(&self.comparison).difference?;
+        (since.elapsed() >= GRACE).then_some(what)
     }
 
-    /// The warning that no majority has this server's rules.
-    pub(crate) fn rules_warning(&self) -> Option<Warning> {
-        self.has_other_rules().then(|| {
-            Warning::new(
-                "no majority of the voters has this server's `secure_join.rules` and \
-                 `secure_join.allow_tokens`, so it changes no grants of enrolled nodes",
-                "Give all servers the same values, and run `quorate reload` on each.",
-            )
-        })
+    /// The warning that no majority has this server's settings.
+    pub(crate) fn difference_warning(&self) -> Option<Warning> {
+        Some(Warning::new(
+            format!(
+                "this server's {} differs from that of most voters, so it changes no grants of enrolled nodes",
+                self.difference()?
+            ),
+            "Give all servers the same. Then run `quorate reload` on each; a secret file needs a restart.",
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls::{ClusterSecret, Rotation};
+
+    #[test]
+    fn steps_of_a_rotation_agree_but_an_edited_token_differs() {
+        let of = |file: &ClusterSecret| Digests {
+            rules: String::new(),
+            secrets: file.checksums(),
+        };
+        let first = ClusterSecret::new().unwrap();
+        let mut file = first.clone();
+        for step in [Rotation::Add, Rotation::Switch, Rotation::Finish] {
+            file.rotate(step).unwrap();
+            assert_eq!(of(&file), of(&first));
+        }
+        let mut edited = file.clone();
+        edited.active.management_token = "another".into();
+        assert_eq!(of(&edited).difference(&of(&file)), Some("secret file"));
     }
 }

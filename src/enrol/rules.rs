@@ -1,6 +1,7 @@
 //! Verifies a proof, and matches its claims and the requested name with the servers' rules.
 
 use data_encoding::HEXLOWER;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::proof::AUDIENCE;
@@ -14,6 +15,7 @@ use crate::types::NodeName;
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// A joiner that a rule admits.
+#[derive(Serialize, Deserialize)]
 pub(super) struct Admitted {
     pub(super) method: Method,
     pub(super) instance: String,
@@ -22,7 +24,7 @@ pub(super) struct Admitted {
 }
 
 /// Why a joiner is not admitted.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Denial {
     /// What the joiner learns.
     pub(super) failure: Failure,

@@ -27,7 +27,7 @@ use crate::types::{Loose, LooseError};
 const BEARER_BYTES_MAX: usize = 32 << 10;
 
 /// Why a proof gave no claims.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize, thiserror::Error)]
 pub(crate) enum Failure {
     /// The proof is invalid, or its identity is not trusted.
     #[error("{0}")]

@@ -105,10 +105,10 @@ impl Fault {
 
     fn of(error: &Error) -> Self {
         match error {
-            // See `node::UNKNOWN_NODE`.
-            Error::InvalidCertificate(CertificateError::UnknownRevocationStatus) => {
-                Self::UnknownNode
-            }
+            // See `node::UNKNOWN_NODE` and `node::EXPIRED_NODE`.
+            Error::InvalidCertificate(
+                CertificateError::UnknownRevocationStatus | CertificateError::NotValidYet,
+            ) => Self::UnknownNode,
             // See `node::NOT_READY`.
             Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)
             | Error::AlertReceived(AlertDescription::AccessDenied) => Self::NotReady,
@@ -172,7 +172,7 @@ fn certificate(why: &CertificateError) -> String {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "it has expired; renew it, or correct the clock".to_owned()
         }
-        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+        CertificateError::NotValidYetContext { .. } => {
             "it is not valid yet; correct the clock".to_owned()
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {

@@ -18,7 +18,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-use super::verify::verify_chain;
+use super::verify::{is_out_of_date, verify_chain};
 
 /// How far a certificate's validity is backdated, to allow for clock skew.
 pub(super) const BACKDATED: Duration = Duration::from_mins(5);
@@ -30,6 +30,9 @@ const CA_NAME: &str = "Quorate node CA";
 /// The error for a node certificate that does not verify. Nothing else causes it, as there are no
 /// revocation lists, and the peer gets the alert for an unknown CA.
 const UNKNOWN_NODE: CertificateError = CertificateError::UnknownRevocationStatus;
+/// The error for one that is out of date. Only the form with a context comes from elsewhere, and the
+/// peer gets the alert for an expired certificate.
+const EXPIRED_NODE: CertificateError = CertificateError::NotValidYet;
 /// The error for a node that a server without the current state does not know. Nothing else causes
 /// it, or its alert `access_denied`.
 const NOT_READY: CertificateError = CertificateError::ApplicationVerificationFailure;
@@ -101,7 +104,8 @@ impl ClientCertVerifier for OperatorOrNode {
         verdict.or_else(|error| {
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(self.registry.cas().into_iter().map(Into::into));
-            let is_signed = verify_chain(end_entity, &[], &roots, now).is_ok();
+            let signed = verify_chain(end_entity, &[], &roots, now);
+            let is_signed = signed.is_ok();
             match node_name(end_entity) {
                 Some(name) if !self.registry.is_current() => {
                     let node = NodePeer::new(Arc::clone(&self.registry), end_entity);
@@ -111,6 +115,7 @@ impl ClientCertVerifier for OperatorOrNode {
                 }
                 // A node that is not enrolled is refused with each request, which can say why.
                 _ if is_signed => Ok(ClientCertVerified::assertion()),
+                Some(_) if signed.as_ref().is_err_and(is_out_of_date) => Err(EXPIRED_NODE.into()),
                 Some(_) => Err(UNKNOWN_NODE.into()),
                 None => Err(error),
             }

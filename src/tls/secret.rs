@@ -2,6 +2,7 @@
 //!
 //! No error and no `Debug` output shows any part of it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt as _;
@@ -311,13 +312,20 @@ impl ClusterSecret {
         digests.join(",")
     }
 
+    /// The checksum of each set of credentials, by the digest of its CA.
+    pub(crate) fn checksums(&self) -> BTreeMap<String, String> {
+        self.generations()
+            .map(|it| (it.digest(), it.checksum()))
+            .collect()
+    }
+
     pub(crate) fn stage(&self) -> Stage {
         let step = match (&self.next, &self.previous) {
             (_, Some(_)) => "switch",
             (Some(_), None) => "add",
             (None, None) => "none",
         };
-        let checksums: String = self.generations().map(Generation::checksum).collect();
+        let checksums: String = self.checksums().into_values().collect();
         Stage {
             step: step.to_owned(),
             checksum: HEXLOWER.encode(&sha256(checksums.as_bytes())),

@@ -131,7 +131,7 @@ fn algorithms() -> WebPkiSupportedAlgorithms {
     rustls::crypto::ring::default_provider().signature_verification_algorithms
 }
 
-const fn is_out_of_date(error: &Error) -> bool {
+pub(super) const fn is_out_of_date(error: &Error) -> bool {
     matches!(
         error,
         Error::InvalidCertificate(

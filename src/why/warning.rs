@@ -59,7 +59,7 @@ codes! {
     NotEnrolled, "not-enrolled";
     NodesLackCa, "nodes-lack-ca";
     ManyEnrolled, "many-enrolled-nodes";
-    JoinRulesDiffer, "join-rules-differ";
+    SecureJoinDiffers, "secure-join-differs";
     ClientsHeld, "clients-held";
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";

@@ -53,7 +53,8 @@ pub(crate) const fn request_since(request: &Request) -> Version {
             Operation::GettingKeys(_)
             | Operation::Status
             | Operation::Stage
-            | Operation::Rules
+            | Operation::Digests
+            | Operation::Verify { .. }
             | Operation::ForgetGone
             | Operation::FreeName(_),
         ) => V0_5,

@@ -1,7 +1,7 @@
 //! Google Cloud, against a mock issuer and metadata service.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;
 
@@ -9,21 +9,32 @@ use super::*;
 pub(super) struct Issuer {
     pub(super) url: String,
     signer: Arc<Signer>,
-    is_up: Arc<AtomicBool>,
+    /// How many of the next requests fail.
+    failures: Arc<AtomicUsize>,
 }
 
 impl Issuer {
     pub(super) async fn start() -> Self {
-        let (signer, is_up) = (Arc::new(Signer::new()), Arc::new(AtomicBool::new(true)));
-        let (keys, flag) = (signer.jwks(), Arc::clone(&is_up));
+        let (signer, failures) = (Arc::new(Signer::new()), Arc::new(AtomicUsize::new(0)));
+        let (keys, left) = (signer.jwks(), Arc::clone(&failures));
         let addr = mock(move |own, path, _| {
             let (issuer, uri) = (format!("http://{own}"), format!("http://{own}/keys"));
             let discovery = json!({"issuer": issuer, "jwks_uri": uri});
             let body = if path == "/keys" { &keys } else { &discovery };
-            flag.load(Ordering::SeqCst).then(|| body.to_string())
+            let failed =
+                left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |it| it.checked_sub(1));
+            failed.is_err().then(|| body.to_string())
         });
         let url = format!("http://{}", addr.await);
-        Self { url, signer, is_up }
+        Self {
+            url,
+            signer,
+            failures,
+        }
+    }
+
+    pub(super) fn fail(&self, requests: usize) {
+        self.failures.store(requests, Ordering::SeqCst);
     }
 
     /// Starts a metadata service that issues tokens with these claims, for the requested audience
@@ -60,11 +71,11 @@ async fn google_instance_joins_once_issuer_is_reachable() {
         "-secure-join",
         "-hcl=secure_join { platform = \"gce\" }",
     ];
-    issuer.is_up.store(false, Ordering::SeqCst);
+    issuer.fail(usize::MAX);
     let client = cluster.client(2, &flags, issuer.machine(claims("shop", "2", "n2")).await);
     says(&client, "discovery-failed", "status 503").await;
     assert_eq!(cluster.records().await.len(), 0);
-    issuer.is_up.store(true, Ordering::SeqCst);
+    issuer.fail(0);
     cluster.admits(&client, "n2").await;
 
     let mut replayed = claims("shop", "6", "n6");

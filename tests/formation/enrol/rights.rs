@@ -185,7 +185,7 @@ async fn leader_with_a_misspelt_rule_takes_no_grant_and_hands_over() {
     let (odd, its_file) = (&cluster.servers[at.unwrap()], &files[at.unwrap()]);
     let warns = async || {
         let (_, why) = odd.get(&format!("/v1/agent/why?token={ROOT}")).await;
-        why.contains("join-rules-differ")
+        why.contains("secure-join-differs")
     };
 
     std::fs::write(its_file, right.replace("a@shop", "a@shpo")).unwrap();
@@ -206,4 +206,39 @@ async fn leader_with_a_misspelt_rule_takes_no_grant_and_hands_over() {
         (!warns().await).then_some(())
     })
     .await;
+}
+
+#[tokio::test]
+async fn another_server_verifies_a_proof_that_the_leader_cannot() {
+    let issuer = Issuer::start().await;
+    let settings = format!(
+        "secure_join {{ {} }}",
+        rule(&issuer, "services = [\"web\"]")
+    );
+    let cluster = Secured::start(World::new(), 3, &settings).await;
+    issuer.fail(1);
+    let client = start(&cluster, &issuer, 4, "n4").await;
+    assert_eq!(granted(&cluster, 4).await, ["web"]);
+    assert!(!client.log_text().contains("503"), "{}", client.log_text());
+    let mut logs = cluster.servers.iter().map(Agent::log_text);
+    assert!(logs.any(|it| it.contains("another server verifies proofs")));
+}
+
+#[tokio::test]
+#[ignore = "waits for more than ten seconds"]
+async fn client_that_cannot_renew_says_that_its_certificate_has_expired() {
+    let issuer = Issuer::start().await;
+    let settings = format!(
+        "secure_join {{ certificate_ttl = \"5s\" {} }}",
+        rule(&issuer, "")
+    );
+    let cluster = Secured::start(World::new(), 1, &settings).await;
+    let client = start(&cluster, &issuer, 2, "n2").await;
+    reload_with(&cluster, &[("a@shop", "b@shop")]).await;
+    client.logged("it is expired").await;
+    assert!(
+        !client.log_text().contains("does not trust"),
+        "{}",
+        client.log_text()
+    );
 }

@@ -6,17 +6,19 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
+use rand::seq::IteratorRandom as _;
 use serde_json::{Value, json};
 
 use super::audit::Outcome;
 use super::local::Local;
 use super::majority;
-use crate::acl::{ApiCaller, Authorizer};
+use crate::acl::{ApiCaller, Authorizer, Secret};
 use crate::agent::common::chain;
+use crate::agent::common::members::other_servers;
 use crate::agent::protocol::{Request, Response, call, upgrade};
 use crate::api::NodeError;
 use crate::api::enrolment::Operation;
-use crate::enrol::{Issuer, Server, Status};
+use crate::enrol::{Digests, Issuer, Server, Status};
 use crate::rpc::Enrolments;
 use crate::state::{Applied, Command};
 use crate::tls::Channel;
@@ -24,6 +26,9 @@ use crate::types::RaftId;
 
 /// How long the leader waits for a server's stage. It allows one lost packet.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long it waits for one that verifies a proof, which may take two calls to the platform.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(9);
 
 impl Server for Local {
     fn authorize(&self, caller: &ApiCaller) -> Result<Arc<Authorizer>, NodeError> {
@@ -57,16 +62,29 @@ impl Server for Local {
         self.writes.reach_live_servers().await
     }
 
-    fn can_compare_rules(&self) -> bool {
+    fn is_on_latest_version(&self) -> bool {
         self.writes.all_run(upgrade::V0_5)
     }
 
-    async fn rules_of_majority(&self, own: String) -> Option<(String, RaftId)> {
+    async fn digests_of_majority(&self, own: Digests) -> Option<(Digests, RaftId)> {
         let ask = |to| async move {
-            let json = majority::ask(call::enrolment(Operation::Rules), &self.pool, to).await?;
+            let json = majority::ask(call::enrolment(Operation::Digests), &self.pool, to).await?;
             serde_json::from_str(json.expose()).ok()
         };
         majority::setting(&self.raft.status(), own, ask).await
+    }
+
+    async fn ask_another(&self, operation: Operation) -> Option<Secret> {
+        let members = self.gossip.servers();
+        let others = other_servers(&members, self.gossip.own().node_id);
+        let able = others.filter(|it| upgrade::runs(upgrade::V0_5, &it.says));
+        let to = able.choose(&mut rand::rng())?.says.server()?.rpc_addr;
+        let caller = ApiCaller {
+            is_server: true,
+            ..ApiCaller::default()
+        };
+        let asked = call::enrolment(operation).send_for(&caller, &self.pool, to, VERIFY_TIMEOUT);
+        asked.await.ok()
     }
 }
 

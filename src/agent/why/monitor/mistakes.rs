@@ -43,8 +43,11 @@ pub(super) async fn run(inputs: &Inputs) {
                 inputs.issuer.as_ref().and_then(|it| it.crowding()),
             ),
             (
-                WarningCode::JoinRulesDiffer,
-                inputs.issuer.as_ref().and_then(|it| it.rules_warning()),
+                WarningCode::SecureJoinDiffers,
+                inputs
+                    .issuer
+                    .as_ref()
+                    .and_then(|it| it.difference_warning()),
             ),
             (WarningCode::ClientsHeld, held_clients(inputs, &own)),
         ] {

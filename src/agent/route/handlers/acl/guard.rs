@@ -589,7 +589,7 @@ pub(super) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
         Request::Leader
         | Request::Peers
         | Request::Removal(_)
-        | Request::Enrolment(Operation::Roots | Operation::Rules | Operation::HasOtherCas(..))
+        | Request::Enrolment(Operation::Roots | Operation::Digests | Operation::HasOtherCas(..))
         | Request::Acl(Edit::Bootstrap(_) | Edit::Login { .. })
         | Request::Replication(Replication::Status | Replication::Setting)
         // It carries its own token, which decides how much it gets.
@@ -598,7 +598,7 @@ pub(super) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
         // Only the caller that was admitted knows the random id.
         | Request::Chunk { .. }
         | Request::SnapshotChunk(_) => true,
-        Request::RaftConfiguration { .. } | Request::Resolve(None) | Request::Limits(_) => caller.is_server,
+        Request::RaftConfiguration { .. } | Request::Resolve(None) | Request::Limits(_) | Request::Enrolment(Operation::Verify { .. }) => caller.is_server,
         _ => false,
     }
 }
