@@ -9,6 +9,7 @@ mod moved;
 mod refresh;
 mod replacement;
 mod rounds;
+mod runaway;
 mod secured;
 mod services;
 
