@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::formation::dns;
 use crate::support::{Agent, OURS, World, eventually, quorate, ready};
 
+const KINDS: &str = "keys transactions sessions services queries tokens";
 const CONNECTIONS: usize = 8;
 /// A node without an agent. Removing it removes the services, sessions and queries of the loops.
 const EXTERNAL: &str = "external";
@@ -134,22 +135,21 @@ async fn run_loop(at: &Agent, secret: &str, kind: &str, session: &Value, until: 
     refused.get()
 }
 
-/// Renews a session, and checks that it keeps its lock and that DNS answers.
-async fn stand_by(cluster: &Cluster, at: &Agent, session: &str, until: Instant) {
+/// Holds a lock, and checks that it stays held and that DNS answers.
+async fn stand_by(cluster: &Cluster, at: &Agent, until: Instant) {
+    let session = json!({"TTL": "10s", "LockDelay": "1ms"});
+    let session = cluster.put(at, "session/create", &session).await;
+    let id = session["ID"].as_str().unwrap();
+    let [renew, lock, end] = ["session/renew/", "kv/lock?acquire=", "session/destroy/"]
+        .map(|path| format!("{path}{id}"));
     let mut tick = tokio::time::interval(Duration::from_secs(1));
     while Instant::now() < until {
         tick.tick().await;
-        cluster
-            .put(at, &format!("session/renew/{session}"), &Value::Null)
-            .await;
-        assert_eq!(
-            cluster
-                .put(at, &format!("kv/lock?acquire={session}"), &json!(1))
-                .await,
-            true
-        );
+        cluster.put(at, &renew, &Value::Null).await;
+        assert_eq!(cluster.put(at, &lock, &json!(1)).await, true);
         eventually("DNS answers", || resolves(at, 10)).await;
     }
+    cluster.put(at, &end, &Value::Null).await;
 }
 
 #[tokio::test]
@@ -170,51 +170,19 @@ async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
     };
     let mut servers: Vec<Agent> = (1..=3).map(|n| cluster.server(n)).collect();
     join_all(servers.iter().map(ready)).await;
-    let (bystander, runner) = (
-        cluster.client(10, &servers[0]).await,
-        cluster.client(11, &servers[0]).await,
-    );
-    cluster
-        .put(
-            &runner,
-            "acl/policy",
-            &json!({"Name": "loops", "Rules": RULES}),
-        )
-        .await;
+    let bystander = cluster.client(10, &servers[0]).await;
+    let runner = cluster.client(11, &servers[0]).await;
+    let policy = json!({"Name": "loops", "Rules": RULES});
+    cluster.put(&runner, "acl/policy", &policy).await;
 
-    for (n, kind) in (20..).zip([
-        "keys",
-        "transactions",
-        "sessions",
-        "services",
-        "queries",
-        "tokens",
-    ]) {
-        let token = cluster
-            .put(
-                &runner,
-                "acl/token",
-                &json!({"Policies": [{"Name": "loops"}]}),
-            )
-            .await;
+    for (n, kind) in (20..).zip(KINDS.split(' ')) {
+        let token = json!({"Policies": [{"Name": "loops"}]});
+        let token = cluster.put(&runner, "acl/token", &token).await;
         let [secret, accessor] = ["SecretID", "AccessorID"].map(|it| token[it].as_str().unwrap());
         let session = cluster.external_session(&runner).await;
-        let own = cluster
-            .put(
-                &bystander,
-                "session/create",
-                &json!({"TTL": "10s", "LockDelay": "1ms"}),
-            )
-            .await;
-        let (own, until) = (
-            own["ID"].as_str().unwrap(),
-            Instant::now() + Duration::from_secs(seconds),
-        );
+        let until = Instant::now() + Duration::from_secs(seconds);
         let looping = run_loop(&runner, secret, kind, &session, until);
-        let (refused, ()) = join(looping, stand_by(&cluster, &bystander, own, until)).await;
-        cluster
-            .put(&bystander, &format!("session/destroy/{own}"), &Value::Null)
-            .await;
+        let (refused, ()) = join(looping, stand_by(&cluster, &bystander, until)).await;
         let (_, why) = send(&servers[1], &cluster.root, "GET agent/why", String::new()).await;
         assert!(
             refused > 0 && why.contains(accessor),
@@ -229,20 +197,22 @@ async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
         if kind == "keys" {
             restart_and_replace(&cluster, &mut servers).await;
         }
-        let (delete, body) = match kind {
-            "keys" | "transactions" => ("DELETE kv/app/k/?recurse", Value::Null),
-            "tokens" => break,
-            _ => ("PUT catalog/deregister", json!({"Node": EXTERNAL})),
-        };
-        assert_eq!(
-            send(&bystander, &cluster.root, delete, body.to_string())
-                .await
-                .0,
-            200
-        );
-        let (again, body) = request(kind, 0, &cluster.external_session(&runner).await);
-        assert_eq!(send(&runner, secret, &again, body).await.0, 200, "{kind}");
+        if kind != "tokens" {
+            heal(&cluster, &runner, secret, kind).await;
+        }
     }
+}
+
+/// Checks that the loop's token can write again after one delete.
+async fn heal(cluster: &Cluster, at: &Agent, secret: &str, kind: &str) {
+    let (delete, body) = match kind {
+        "keys" | "transactions" => ("DELETE kv/app/k/?recurse", Value::Null),
+        _ => ("PUT catalog/deregister", json!({"Node": EXTERNAL})),
+    };
+    let deleted = send(at, &cluster.root, delete, body.to_string()).await;
+    assert_eq!(deleted.0, 200, "{kind}");
+    let (again, body) = request(kind, 0, &cluster.external_session(at).await);
+    assert_eq!(send(at, secret, &again, body).await.0, 200, "{kind}");
 }
 
 /// Restarts one full server, and gives another an empty disk.

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica};
 use super::audit::Outcome;
-use super::limits::{Limiter, Sender};
+use super::limits::{Limiter, Sender, Turns};
 use super::reads::{Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
@@ -60,6 +60,7 @@ pub(crate) struct Local {
     transfers: Transfers,
     session_ttl_min: Duration,
     pub(in crate::agent::route) limiter: Arc<Limiter>,
+    pub(super) turns: Arc<Turns>,
     pub(super) audit_log: Option<Arc<AuditLog>>,
 }
 
@@ -123,6 +124,7 @@ impl Local {
             snapshots: Arc::default(),
             session_ttl_min: config.session_ttl_min,
             limiter: Arc::default(),
+            turns: Arc::default(),
             audit_log: config
                 .audit
                 .sink(data_dir)
@@ -222,9 +224,13 @@ impl Local {
         let sender = self.sender(caller, Some(&authorizer));
         let is_audited = request.is_change() || matches!(request, Request::SaveSnapshot(_));
         let entry = is_audited.then(|| self.audit(sender, request)).flatten();
-        let response = self
-            .run(caller, sender, request, Arc::clone(&authorizer))
-            .await;
+        let response = match self.turn(sender, request).await {
+            Ok(_turn) => {
+                self.run(caller, sender, request, Arc::clone(&authorizer))
+                    .await
+            }
+            Err(error) => Response::Failed(error),
+        };
         let outcome = Outcome::of(&response);
         if let Some(outcome) = outcome.filter(|_| !caller.is_server || caller.token.is_some()) {
             self.count(sender, request, &response, outcome);

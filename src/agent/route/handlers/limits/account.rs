@@ -1,16 +1,25 @@
-//! Does for each request what depends on its sender: limits its rate, counts it, and audits it.
+//! Does for each request what depends on its sender: limits its rate, makes it wait for its
+//! turn, counts it, and audits it.
+
+use tokio::sync::SemaphorePermit;
 
 use super::Sender;
 use super::rates::Class;
+use super::turns::WORK_MAX;
 use crate::acl::{ApiCaller, Authorizer};
 use crate::agent::protocol::{Payload, Request, Response};
 use crate::agent::route::handlers::audit::{Entry, Outcome};
 use crate::agent::route::handlers::local::Local;
 use crate::agent::route::handlers::reads::{Rejection, failed};
-use crate::api::Consistency;
 use crate::api::limits::Caller;
+use crate::api::{Consistency, NodeError};
 use crate::state::limits::Subject;
 use crate::types::encoded_len;
+
+/// Replicating this many bytes takes about as long as a small write.
+const BYTES_PER_WORK: usize = 4 << 10;
+/// Only four reads of one caller are ready to run at a time.
+const WORK_OF_READ: usize = WORK_MAX / 4;
 
 impl Local {
     pub(in crate::agent::route) fn sender<'a>(
@@ -43,6 +52,33 @@ impl Local {
         self.limiter
             .admit(class, self.state().limits(), caller)
             .map_err(failed)
+    }
+
+    /// Lets other callers go first while this one has much work in progress. Hold the result until
+    /// the request is answered.
+    pub(in crate::agent::route) async fn turn(
+        &self,
+        sender: Sender<'_>,
+        request: &Request,
+    ) -> Result<Option<SemaphorePermit<'_>>, NodeError> {
+        let Some(queue) = Class::of(request).and_then(|_| self.turns.queue_of(sender)) else {
+            return Ok(None);
+        };
+        // Boxed, so that a request that does not wait does not pay for the size of these futures.
+        match request {
+            Request::Write(command) => {
+                let rows = self.state().rows_written(command, WORK_MAX);
+                let work = rows + encoded_len(command) / BYTES_PER_WORK;
+                Box::pin(queue.turn(work)).await.map(Some)
+            }
+            // A read may block for minutes, so it holds its turn only while the other tasks run once.
+            Request::Select(_) | Request::Read(_) => {
+                let _turn = Box::pin(queue.turn(WORK_OF_READ)).await?;
+                tokio::task::yield_now().await;
+                Ok(None)
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Begins the audit log's line for a request, if there is such a log.
