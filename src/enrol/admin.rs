@@ -31,7 +31,6 @@ impl Issuer {
     ///
     /// # Errors
     /// `NoLeader` if nothing was done because this server is not the leader.
-    #[expect(clippy::cognitive_complexity, reason = "one arm for each operation")]
     pub(crate) async fn operate(
         &self,
         server: &impl Server,
@@ -51,30 +50,31 @@ impl Issuer {
         let (state, now_ms) = (self.raft.shared_state(), self.clock.now_ms());
         let counts = |key: &Digest| self.token_keys(*key).contains(key);
         let tokens = || state.enrolment().tokens(now_ms).filter(|it| counts(it.0));
-        let change = match operation {
-            Operation::Roots => return self.roots(server).await,
-            Operation::RotateCa => return done(self.add_ca(server, false).await?),
-            Operation::Nodes => return Ok(self.nodes()),
-            Operation::Status => return Ok(json!(self.status())),
-            Operation::Stage => return Ok(json!(self.stage())),
-            Operation::Digests => return Ok(json!(self.digests())),
-            Operation::Verify { .. } => return Ok(json!(self.verify_here(operation).await)),
-            Operation::ForgetGone => return self.forget_gone(server).await,
-            Operation::GettingKeys(names) => return Ok(self.getting_keys(names)),
+        match operation {
+            Operation::Roots => self.roots(server).await,
+            Operation::RotateCa => done(self.add_ca(server, false).await?),
+            Operation::Nodes => Ok(self.nodes()),
+            Operation::Status => Ok(json!(self.status())),
+            Operation::Stage => Ok(json!(self.stage())),
+            Operation::Digests => Ok(json!(self.digests())),
+            Operation::Verify { .. } => Ok(json!(self.verify_here(operation).await)),
+            Operation::ForgetGone => self.forget_gone(server).await,
+            Operation::GettingKeys(names) => Ok(self.getting_keys(names)),
             Operation::HasOtherCas(name, cas) => {
                 let is_outdated = self.has_other_cas(name, cas) || self.is_rule_uncertain(name);
-                return Ok((server.is_upgraded() && is_outdated).into());
+                Ok((server.is_upgraded() && is_outdated).into())
             }
             Operation::Tokens => {
                 let show = |(digest, token)| show_token(digest, token, state.granted_by(digest));
-                return Ok(tokens().map(show).collect());
+                Ok(tokens().map(show).collect())
             }
-            Operation::Revoke(name) => return self.revoke(server, name).await,
-            Operation::FreeName(name) => return self.free_name(server, name).await,
-            Operation::Forget(name) => Change::Forget(name.clone()),
+            Operation::Revoke(name) => self.revoke(server, name).await,
+            Operation::FreeName(name) => self.free_name(server, name).await,
+            Operation::Forget(name) => self.forget(server, name).await,
             Operation::DeleteToken(id) => {
                 let digest = tokens().map(|it| *it.0).find(|it| id_of(it) == *id);
-                Change::DeleteToken(digest.ok_or_else(|| invalid("no join token has this id"))?)
+                let digest = digest.ok_or_else(|| invalid("no join token has this id"))?;
+                done(self.change(server, Change::DeleteToken(digest)).await?)
             }
             Operation::CreateToken {
                 ttl,
@@ -90,10 +90,16 @@ impl Issuer {
                 ..
             } => {
                 let token = join_token(now_ms, *ttl, *uses, name, *is_prefix)?;
-                return self.create_token(server, token, operation.rights()).await;
+                self.create_token(server, token, operation.rights()).await
             }
-        };
-        done(self.change(server, change).await?)
+        }
+    }
+
+    /// The node's token goes with its record, so this waits as a revocation does. So does a repeat.
+    async fn forget(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
+        let applied = self.change(server, Change::Forget(name.to_owned())).await?;
+        server.reach_live_servers().await?;
+        done(applied)
     }
 
     async fn revoke(&self, server: &impl Server, name: &str) -> Result<Value, NodeError> {
@@ -141,6 +147,7 @@ impl Issuer {
         for written in join_all(writes).await {
             written?;
         }
+        server.reach_live_servers().await?;
         Ok(names.into())
     }
 

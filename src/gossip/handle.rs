@@ -390,6 +390,11 @@ impl Gossip {
         self.driver.step(|machine, _| machine.replace_keys(keys));
     }
 
+    /// Whether switching to these keys would undo a `keyring -remove` that this agent has made.
+    pub(crate) fn has_retired(&self, keys: &Keys) -> bool {
+        keyring::was_removed(&self.driver, keys.own())
+    }
+
     /// Writes the keys that are in use to the keyring file. A failure is only logged.
     pub(crate) async fn store_keys(&self) {
         keyring::store_current(&self.driver).await;

@@ -96,7 +96,7 @@ impl AgentNode {
     }
 
     /// Fails unless gossip reaches a majority of the voters, and each one that runs. Servers take the
-    /// leader's gossip keys, so a voter that misses a change and then leads would undo it.
+    /// gossip keys of a majority, or else the leader's, which could otherwise undo a change.
     async fn reaches_servers(&self) -> Result<(), String> {
         let (voters, alive) = (self.ask(call::peers()).await, self.parts.router.servers());
         let mut missing = voters.map_err(|error| format!("cannot list the servers: {error}"))?;

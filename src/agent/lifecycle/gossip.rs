@@ -99,6 +99,7 @@ async fn fetch_keys(parts: &Parts) -> bool {
         && gossip_keys::outranks(&offer, parts.membership.cluster())
         && let Some(keys) = gossip_keys::of_offer(&offer)
         && before.as_ref() != Some(&keys)
+        && !parts.gossip.has_retired(&keys)
     {
         info!(target: "agent", key = %keys.own().fingerprint(), "took the gossip keys from a server");
         parts.gossip.adopt_keys(Some(keys));

@@ -24,6 +24,7 @@ use crate::agent::membership::gossip_keys;
 use crate::agent::protocol::call;
 use crate::agent::running::Parts;
 use crate::config::AgentConfig;
+use crate::gossip::Keys;
 use crate::host::open_regular;
 use crate::tls::{ClusterSecret, SECRET_BYTES_MAX, Tls};
 use crate::types::Reason;
@@ -222,15 +223,34 @@ fn known_servers(parts: &Parts) -> BTreeMap<SocketAddr, SocketAddr> {
     in_raft.chain(in_gossip).collect()
 }
 
+/// The gossip keys of another server.
+#[derive(Clone)]
+struct Offered {
+    /// Its gossip address, and its server port.
+    addr: SocketAddr,
+    to: SocketAddr,
+    /// Whether its keys count even if no majority has them.
+    suffices: bool,
+    alive: usize,
+    keys: Option<Keys>,
+}
+
 /// Asks the hosts that gossip does not reach for their keys, if this server may lack them: it is new
-/// or alone, or it has just met other keys (`has_mismatch`) and gossips with no leader.
+/// or alone, or it has just met other keys (`has_mismatch`) and gossips with no majority.
 ///
-/// A server that has company takes only the leader's keys, so that two sides never swap theirs.
+/// Every change of the keys has reached a majority of the servers, so a majority has the current ones,
+/// whoever leads. Where no side is a majority, the leader's keys count, so that two sides never swap,
+/// unless this server has seen them removed.
 async fn fetch_keys(parts: &Parts, evidence: &Evidence, has_mismatch: bool) {
-    let (cluster, leader) = (parts.membership.cluster(), parts.raft_view.borrow().leader);
+    let (cluster, peers) = (
+        parts.membership.cluster(),
+        parts.raft_view.borrow().peers.clone(),
+    );
+    let is_majority = |servers: &[SocketAddr]| {
+        peers.iter().filter(|it| servers.contains(&it.1)).count() * 2 > peers.len()
+    };
     let is_alone = cluster.is_none() || parts.gossip.is_alone();
-    let has_leader = leader.is_some_and(|it| parts.router.servers().contains(&it));
-    if !is_alone && (has_leader || !has_mismatch) {
+    if !is_alone && (!has_mismatch || is_majority(&parts.router.servers())) {
         return;
     }
     let mut known = known_servers(parts);
@@ -248,19 +268,33 @@ async fn fetch_keys(parts: &Parts, evidence: &Evidence, has_mismatch: bool) {
         .into_iter()
         .take(ASKED_MAX)
         .map(|(addr, to)| async move {
-            if !is_alone {
-                let leader = call::leader().send(pool, to, KEYS_TIMEOUT).await;
-                leader.ok()?.filter(|it| *it == to)?;
-            }
-            let offer = call::gossip_keys().send(pool, to, KEYS_TIMEOUT).await;
-            Some((addr, offer.ok()?))
+            let suffices =
+                is_alone || call::leader().send(pool, to, KEYS_TIMEOUT).await.ok()? == Some(to);
+            let offer = call::gossip_keys().send(pool, to, KEYS_TIMEOUT).await.ok();
+            let offer = offer.filter(|it| gossip_keys::outranks(it, cluster))?;
+            let (alive, keys) = (offer.alive, gossip_keys::of_offer(&offer));
+            Some(Offered {
+                addr,
+                to,
+                suffices,
+                alive,
+                keys,
+            })
         });
-    let offers = join_all(asked).await.into_iter().flatten();
-    let offers = offers.filter(|(_, offer)| gossip_keys::outranks(offer, cluster));
-    let Some((addr, offer)) = offers.max_by_key(|(_, offer)| offer.alive) else {
+    let offers: Vec<Offered> = join_all(asked).await.into_iter().flatten().collect();
+    let is_shared = |offer: &Offered| {
+        let same = offers.iter().filter(|it| it.keys == offer.keys);
+        is_majority(&same.map(|it| it.to).collect::<Vec<_>>())
+    };
+    let is_retired = |offer: &Offered| offer.keys.iter().any(|it| parts.gossip.has_retired(it));
+    let valid = offers
+        .iter()
+        .filter(|it| it.suffices && !is_retired(it) || is_shared(it));
+    let Some(Offered { addr, keys, .. }) =
+        valid.max_by_key(|it| (is_shared(it), it.alive)).cloned()
+    else {
         return;
     };
-    let keys = gossip_keys::of_offer(&offer);
     if keys.is_some() && keys != parts.gossip.keys() {
         parts.gossip.adopt_keys(keys);
         parts.gossip.store_keys().await;

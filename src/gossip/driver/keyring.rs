@@ -207,6 +207,8 @@ pub(super) async fn answer(driver: &Arc<Driver>, request: KeyringRequest) -> Key
                 return Err("the keyring was changed at the same time; try again".to_owned());
             }
             keyring.store(&next)?;
+            let removed = keys.all().filter(|key| next.all().all(|it| it != *key));
+            lock(&driver.removed_keys).extend(removed.map(Key::fingerprint));
             renew(&driver, next);
         }
         Ok((current(&driver)?, (generation, keyring.revision())))
@@ -232,6 +234,12 @@ pub(crate) async fn store_current(driver: &Arc<Driver>) {
     if let Err(error) = storage.work(work).await {
         tracing::warn!(target: "agent", error, "cannot update the keyring file");
     }
+}
+
+/// Whether an operator has removed this key from this agent, and has not installed it again.
+pub(crate) fn was_removed(driver: &Driver, key: &Key) -> bool {
+    let is_listed = lock(&driver.removed_keys).contains(&key.fingerprint());
+    is_listed && current(driver).is_ok_and(|keys| keys.all().all(|it| it != key))
 }
 
 fn current(driver: &Driver) -> Result<Keys, String> {

@@ -13,6 +13,7 @@ mod serve;
 mod slots;
 mod streams;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use tokio::sync::{Notify, mpsc, watch};
@@ -22,6 +23,7 @@ use tracing::debug;
 use super::call::Call;
 use super::config::Tuning;
 use super::conflict_log::SeenConflict;
+use super::key::Fingerprint;
 use super::keyring::Keyring;
 use super::machine::{Effects, Machine};
 use super::table::Table;
@@ -44,6 +46,8 @@ pub(crate) struct Driver {
     /// The gossip encryption keys. The mutex is held while the keys are changed and saved. Code
     /// that also locks `machine` must lock `keyring` first.
     keyring: Mutex<Keyring>,
+    /// The keys that operators have removed from the keyring since this agent started.
+    removed_keys: Mutex<BTreeSet<Fingerprint>>,
     pub(super) tuning: Tuning,
     host: Arc<dyn Host>,
     socket: Arc<dyn Datagrams>,
@@ -72,6 +76,7 @@ impl Driver {
         Self {
             machine: Mutex::new(machine),
             keyring: Mutex::new(keyring),
+            removed_keys: Mutex::default(),
             tuning,
             host,
             socket,

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::join;
+use futures_util::future::join4;
 use serde_json::Value;
 
 use crate::support::{
@@ -145,9 +145,11 @@ async fn revocation_fails_until_every_live_server_has_it() {
     net.drop_port(&SERVERS, &[follower], "tcp", 8300);
     let (revoke, words) = ("secure-join revoke n4", format!("it: n{follower}."));
     let delete = format!("acl token delete -accessor-id={ACCESSOR}");
-    join(
+    join4(
         cluster.refuses(leader, revoke, &words),
         cluster.refuses(leader, &delete, &words),
+        cluster.refuses(leader, "secure-join forget n9", &words),
+        cluster.refuses(leader, "secure-join forget -gone", &words),
     )
     .await;
     for n in SERVERS {
@@ -157,4 +159,70 @@ async fn revocation_fails_until_every_live_server_has_it() {
         (cluster.run(leader, revoke).await.code == Some(0)).then_some(())
     })
     .await;
+}
+
+#[tokio::test]
+#[ignore = "needs root and `ip`: just netns"]
+async fn leader_that_missed_a_key_change_does_not_undo_it() {
+    let name = "leader_that_missed_a_key_change_does_not_undo_it";
+    let Some(net) = Net::enter(module_path!(), name, 4) else {
+        return;
+    };
+    let cluster = Secured::form(&net).await;
+    let (leader, late) = cluster.roles().await;
+    let keys = |at| {
+        let path = format!("/v1/operator/keyring?token={}", cluster.root);
+        let cluster = &cluster;
+        async move {
+            let rings: Value =
+                serde_json::from_str(&cluster.at(at).try_get(&path).await?.1).ok()?;
+            let mut lan = rings.as_array()?.iter().filter(|it| it["WAN"] == false);
+            lan.next()?["Keys"].as_object().cloned()
+        }
+    };
+    let old = eventually("the keys are listed", || keys(leader)).await;
+    let old = old.keys().next().unwrap();
+
+    // The client keeps the late server company, so that it is not simply a server that is alone.
+    let others: Vec<u8> = SERVERS.into_iter().filter(|it| *it != late).collect();
+    for protocol in ["tcp", "udp"] {
+        net.drop_port(&others, &[late, 4], protocol, 8301);
+        net.drop_port(&[late, 4], &others, protocol, 8301);
+    }
+    cluster.at(late).signal("STOP").await;
+    let succeeds = |at, line: String| {
+        let cluster = &cluster;
+        async move {
+            let run = || async { (cluster.run(at, &line).await.code == Some(0)).then_some(()) };
+            eventually(&line, run).await;
+        }
+    };
+    for step in [("install", KEY), ("use", KEY), ("remove", old)] {
+        succeeds(leader, format!("keyring -{}={}", step.0, step.1)).await;
+    }
+    cluster.at(late).signal("CONT").await;
+    let id = std::fs::read_to_string(cluster.world.path(&format!("data-{late}/node-id"))).unwrap();
+    succeeds(
+        leader,
+        format!("operator raft transfer-leader -id={}", id.trim()),
+    )
+    .await;
+    // At first no majority has the new key, and the third server meets only the old one.
+    cluster.at(leader).signal("STOP").await;
+    for n in ALL {
+        net.reset(n);
+    }
+    let third = cluster.at(6 - leader - late);
+    third.logged("key mismatch").await;
+    throughout(Duration::from_secs(8), || async {
+        assert!(!third.log_text().contains("took the gossip keys"));
+    })
+    .await;
+    cluster.at(leader).signal("CONT").await;
+
+    let all = eventually("all members have one key", || async {
+        keys(leader).await.filter(|it| it.values().eq([4].iter()))
+    })
+    .await;
+    assert!(all.contains_key(KEY), "the removed key is in use again");
 }
