@@ -263,23 +263,24 @@ impl State {
 
     /// Decides which ACL objects and enrolled nodes there are after the restore (ADR 51).
     fn settle_access(&mut self, old: &Self, index: u64, step: &RestoreStep) {
-        match *step {
-            RestoreStep::Finish {
-                takes_acls: false, ..
-            } if self.is_past_of(old) => {
-                self.acls = old.acls.clone();
-                self.take_enrolment(index, old);
-            }
-            RestoreStep::Finish { is_secondary, .. } => {
-                self.acls.prepare_to_replace(&old.acls, index, is_secondary);
-                self.keep_enrolment(index, old);
-                self.keep_node_tokens(index, old);
-            }
-            _ => {
-                self.acls.prepare_to_replace(&old.acls, index, false);
-                self.keep_enrolment(index, old);
-            }
+        let RestoreStep::Finish {
+            takes_acls,
+            is_secondary,
+        } = *step
+        else {
+            self.acls.prepare_to_replace(&old.acls, index, false);
+            return self.keep_enrolment(index, old);
+        };
+        let (is_past, saved) = (self.is_past_of(old), self.enrolment.clone());
+        if is_past && !takes_acls {
+            self.acls = old.acls.clone();
+            self.take_enrolment(index, old);
+        } else {
+            self.acls.prepare_to_replace(&old.acls, index, is_secondary);
+            self.keep_enrolment(index, old);
+            self.keep_node_tokens(index, old);
         }
+        self.repeat_revocations(index, &saved, is_past);
     }
 
     /// Whether `current` has developed from this backup, so that it has deleted what it lacks.

@@ -1,7 +1,7 @@
 //! What a restore does to enrolment (ADR 51). `self` is the backup, and `current` the state that it
 //! is about to replace.
 
-use super::{CAS_MAX, Record};
+use super::{CAS_MAX, Change, Enrolment, EnrolmentCommand, Record};
 use crate::acl::Kind;
 use crate::state::catalog::lower;
 use crate::state::{Changes, State};
@@ -65,6 +65,28 @@ impl State {
         self.clean_up_after(index, &revived, &mut Changes::default());
         for old in &revived {
             self.remove_node(index, &lower(old.name.as_str()), &mut Changes::default());
+        }
+    }
+
+    /// Revokes the machines that the backup has revoked, of which the cluster may have an older record.
+    /// If the backup is the cluster's past, a machine with another token was let in again on purpose.
+    pub(in crate::state) fn repeat_revocations(
+        &mut self,
+        index: u64,
+        saved: &Enrolment,
+        is_past: bool,
+    ) {
+        for old in saved.records().filter(|it| it.is_revoked) {
+            let is_unaware = |it: &&Record| {
+                !it.is_revoked && (!is_past || it.accessor.is_some() && it.accessor == old.accessor)
+            };
+            let records = self.enrolment.of_machine(old).filter(is_unaware);
+            for name in records.map(|it| it.name.to_string()).collect::<Vec<_>>() {
+                self.remove_node(index, &lower(&name), &mut Changes::default());
+                let (now_ms, change) = (0, Box::new(Change::Revoke(name)));
+                let command = EnrolmentCommand { now_ms, change };
+                self.apply_enrolment(index, &command, &mut Changes::default());
+            }
         }
     }
 }

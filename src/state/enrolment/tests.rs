@@ -300,6 +300,23 @@ fn restore_of_an_own_backup_leaves_access_as_it_is() {
 }
 
 #[test]
+fn revocation_in_a_backup_reaches_a_cluster_that_has_an_older_record() {
+    let (monday, mut tuesday) = (cluster(), cluster());
+    apply(&mut tuesday, 0, Change::Revoke("web".to_owned())).unwrap();
+    let (successor, mut busy) = (restored(&State::default(), &monday, false), monday.clone());
+    for _ in 0..20 {
+        run(&mut busy, set("later", "", None));
+    }
+    for state in [monday, successor, busy] {
+        for takes_acls in [false, true] {
+            let it = restored(&state, &tuesday, takes_acls);
+            assert!(it.enrolment.record("web").unwrap().is_revoked);
+            assert!(!has_token(&it, 1) && !it.has_node("web"));
+        }
+    }
+}
+
+#[test]
 fn other_cluster_takes_the_acls_of_a_backup_and_keeps_the_tokens_of_its_nodes() {
     let (mut saved, mut new) = (cluster(), State::default());
     for _ in 0..10 {
