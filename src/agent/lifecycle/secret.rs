@@ -237,20 +237,10 @@ struct Offered {
 
 /// Asks the hosts that gossip does not reach for their keys, if this server may lack them: it is new
 /// or alone, or it has just met other keys (`has_mismatch`) and gossips with no majority.
-///
-/// Every change of the keys has reached a majority of the servers, so a majority has the current ones,
-/// whoever leads. Where no side is a majority, the leader's keys count, so that two sides never swap,
-/// unless this server has seen them removed.
 async fn fetch_keys(parts: &Parts, evidence: &Evidence, has_mismatch: bool) {
-    let (cluster, peers) = (
-        parts.membership.cluster(),
-        parts.raft_view.borrow().peers.clone(),
-    );
-    let is_majority = |servers: &[SocketAddr]| {
-        peers.iter().filter(|it| servers.contains(&it.1)).count() * 2 > peers.len()
-    };
+    let cluster = parts.membership.cluster();
     let is_alone = cluster.is_none() || parts.gossip.is_alone();
-    if !is_alone && (!has_mismatch || is_majority(&parts.router.servers())) {
+    if !is_alone && (!has_mismatch || is_majority(parts, &parts.router.servers())) {
         return;
     }
     let mut known = known_servers(parts);
@@ -282,17 +272,7 @@ async fn fetch_keys(parts: &Parts, evidence: &Evidence, has_mismatch: bool) {
             })
         });
     let offers: Vec<Offered> = join_all(asked).await.into_iter().flatten().collect();
-    let is_shared = |offer: &Offered| {
-        let same = offers.iter().filter(|it| it.keys == offer.keys);
-        is_majority(&same.map(|it| it.to).collect::<Vec<_>>())
-    };
-    let is_retired = |offer: &Offered| offer.keys.iter().any(|it| parts.gossip.has_retired(it));
-    let valid = offers
-        .iter()
-        .filter(|it| it.suffices && !is_retired(it) || is_shared(it));
-    let Some(Offered { addr, keys, .. }) =
-        valid.max_by_key(|it| (is_shared(it), it.alive)).cloned()
-    else {
+    let Some(Offered { addr, keys, .. }) = best_offer(parts, &offers).cloned() else {
         return;
     };
     if keys.is_some() && keys != parts.gossip.keys() {
@@ -301,4 +281,25 @@ async fn fetch_keys(parts: &Parts, evidence: &Evidence, has_mismatch: bool) {
         info!(target: "agent", %addr, "took the gossip keys from another server");
     }
     parts.gossip.join(&[addr]).await;
+}
+
+/// Every change of the keys has reached a majority of the servers, so a majority has the current ones,
+/// whoever leads. Where no side is a majority, the leader's keys count, so that two sides never swap,
+/// unless this server has seen them removed.
+fn best_offer<'a>(parts: &Parts, offers: &'a [Offered]) -> Option<&'a Offered> {
+    let is_shared = |offer: &Offered| {
+        let same = offers.iter().filter(|it| it.keys == offer.keys);
+        is_majority(parts, &same.map(|it| it.to).collect::<Vec<_>>())
+    };
+    let is_retired = |offer: &Offered| offer.keys.iter().any(|it| parts.gossip.has_retired(it));
+    let valid = offers
+        .iter()
+        .filter(|it| it.suffices && !is_retired(it) || is_shared(it));
+    valid.max_by_key(|it| (is_shared(it), it.alive))
+}
+
+/// Whether the servers with these server ports are more than half of the raft configuration.
+fn is_majority(parts: &Parts, servers: &[SocketAddr]) -> bool {
+    let peers = &parts.raft_view.borrow().peers;
+    peers.iter().filter(|it| servers.contains(&it.1)).count() * 2 > peers.len()
 }
