@@ -18,7 +18,7 @@ use super::table::Table;
 use super::{CatalogFor, Services};
 use crate::acl::{ApiCaller, TokenSetting};
 use crate::state::{Applied, Command, NodeInfo, NodeItems, SERF_HEALTH};
-use crate::types::{ErrorKind, FleetInterval, Health, NodeId};
+use crate::types::{ErrorKind, FleetInterval, Health, NodeId, short_list};
 
 /// The base interval between anti-entropy runs. Each run compares all local services and checks
 /// with the catalog. Random jitter can make the actual wait up to twice as long.
@@ -327,8 +327,13 @@ impl Services {
                     self.change(|table, _| table.confirm(&batch.marks));
                     continue;
                 }
-                // One service that finds no room must not hold up the health of the others.
+                // A service that finds no room, or a token that has used up its rate, must not hold up
+                // the health of the others. Splitting a batch does not help against a rate.
                 Err(why) if ErrorKind::of_message(&why) == ErrorKind::QuotaExceeded => (why, None),
+                Err(why) if ErrorKind::of_message(&why) == ErrorKind::RateLimited => {
+                    one_at_a_time = true;
+                    (why, None)
+                }
                 Err(why) => {
                     let kind = ErrorKind::of_message(&why);
                     let Some(denied) = self.read(|table| Denied::new(kind, &batch, table)) else {
@@ -391,7 +396,7 @@ fn named(batch: &Batch) -> String {
         Mark::Service(id, _) | Mark::GoneService(id) => format!("service {id}"),
         Mark::Check(id, _) | Mark::GoneCheck(id) => format!("check {id}"),
     });
-    names.collect::<Vec<_>>().join(", ")
+    short_list(names)
 }
 
 fn log(marks: &[Mark]) {

@@ -93,6 +93,8 @@ pub(super) struct FakeCatalog {
     pub(super) failure: Mutex<Option<String>>,
     /// ACLs deny each write that mentions this text.
     pub(super) denied: Mutex<Option<&'static str>>,
+    /// A rate limit refuses each write that mentions this text.
+    pub(super) limited: Mutex<Option<&'static str>>,
     /// Every command that was written.
     pub(super) written: Mutex<Vec<Command>>,
     /// How often a node was read.
@@ -105,6 +107,7 @@ impl Default for FakeCatalog {
             state: watch::Sender::new((1, State::default())),
             failure: Mutex::default(),
             denied: Mutex::default(),
+            limited: Mutex::default(),
             written: Mutex::default(),
             looks: Mutex::default(),
         }
@@ -172,9 +175,18 @@ impl Catalogue for FakeCatalog {
     fn write(&self, command: Command) -> BoxFuture<'_, Result<Applied, String>> {
         async move {
             self.check()?;
-            let denied = *self.denied.lock().unwrap();
-            if denied.is_some_and(|text| format!("{command:?}").contains(text)) {
-                return Err(ErrorKind::Denied.message(""));
+            let refusals = [
+                (&self.denied, ErrorKind::Denied),
+                (&self.limited, ErrorKind::RateLimited),
+            ];
+            for (text, kind) in refusals {
+                if text
+                    .lock()
+                    .unwrap()
+                    .is_some_and(|it| format!("{command:?}").contains(it))
+                {
+                    return Err(kind.message(""));
+                }
             }
             let bytes = postcard::to_stdvec(&command).unwrap().len();
             if bytes > 4 << 20 {

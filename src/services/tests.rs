@@ -534,6 +534,24 @@ async fn rejected_write_is_an_error_until_it_is_repaired() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn write_beyond_its_rate_holds_up_no_other_and_is_repeated() {
+    let world = World::new().await;
+    let services = &world.services;
+    *world.catalog.limited.lock().unwrap() = Some("service:greedy");
+    for name in ["greedy", "web"] {
+        services
+            .register(definition(with_ttl(name)), false)
+            .await
+            .unwrap();
+        services.synced().await.unwrap_err();
+    }
+    assert_eq!(world.service_ids(), ["web"]);
+    *world.catalog.limited.lock().unwrap() = None;
+    sleep(Duration::from_secs(16)).await;
+    assert_eq!(world.service_ids(), ["greedy", "web"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn denial_is_reported_behind_three_other_refusals() {
     let world = World::new().await;
     let names = ["a", "b", "c", "d"];

@@ -109,7 +109,8 @@ fn drain(sink: &AuditSink, queued: &Receiver<Vec<u8>>, backlog: &Backlog) {
 }
 
 fn append(file: &mut Option<LogFile>, sink: &AuditSink, text: &[u8]) -> io::Result<()> {
-    let mut open = if let Some(open) = file.take() {
+    // A file that was deleted or moved away would take the lines with it.
+    let mut open = if let Some(open) = file.take().filter(|_| sink.path.exists()) {
         open
     } else {
         std::fs::create_dir_all(sink.path.parent().unwrap_or_else(|| Path::new("")))?;
@@ -125,6 +126,17 @@ mod tests {
     use std::io::{BufRead as _, BufReader};
 
     use super::*;
+
+    #[test]
+    fn deleted_file_is_created_again() {
+        let (dir, mut file) = (tempfile::tempdir().unwrap(), None);
+        let (path, rotation) = (dir.path().join("audit.json"), Rotation::default());
+        let sink = AuditSink { path, rotation };
+        append(&mut file, &sink, b"first").unwrap();
+        std::fs::remove_file(&sink.path).unwrap();
+        append(&mut file, &sink, b"second").unwrap();
+        assert_eq!(std::fs::read(&sink.path).unwrap(), b"second");
+    }
 
     #[test]
     fn hung_disk_drops_lines_and_the_file_says_how_many() {

@@ -46,7 +46,7 @@ impl Kv {
     }
 
     pub(super) const fn bytes(&self) -> usize {
-        self.row_bytes + self.tombstones.bytes()
+        self.row_bytes
     }
 
     fn put(&mut self, row: &Row) {

@@ -18,6 +18,9 @@ use crate::state::key::Key;
 /// Forgetting deleted keys can raise the index that a prefix query reports, even though its result
 /// has not changed. To make this rare, half of the keys are forgotten at once.
 pub(in crate::state) const TOMBSTONES_MAX: usize = 8_192;
+/// The most memory that they take with very long keys. The quota leaves them out, because no
+/// request can delete them.
+const TOMBSTONE_BYTES_MAX: usize = 16 << 20;
 
 /// Maps each deleted key or prefix to the raft index of its deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,10 +31,6 @@ pub(in crate::state) struct Tombstones {
 }
 
 impl Tombstones {
-    pub(in crate::state) const fn bytes(&self) -> usize {
-        self.by_key.bytes()
-    }
-
     /// Records that a key was deleted.
     pub(in crate::state) fn record_key(&mut self, index: u64, key: &str) {
         self.by_key.insert(Key::from(key), index);
@@ -63,11 +62,12 @@ impl Tombstones {
         self.forgotten
     }
 
-    /// Drops the older half of the tombstones if there are more than `limit`.
+    /// Drops the older half of the tombstones if there are more than `limit`, or they are too large.
     pub(in crate::state) fn prune(&mut self, limit: usize) {
-        if self.by_key.len() <= limit {
+        if self.by_key.len() <= limit && self.by_key.bytes() <= TOMBSTONE_BYTES_MAX {
             return;
         }
+        let limit = limit.min(self.by_key.len());
         let mut indexes: Vec<u64> = self.by_key.values().copied().collect();
         indexes.sort_unstable();
         let oldest = indexes.len().saturating_sub(limit / 2).saturating_sub(1);
@@ -114,6 +114,17 @@ mod tests {
         for (prefix, index) in [("", 7), ("a", 7), ("a/", 7), ("a/b/", 0), ("b", 0)] {
             assert_eq!(tombstones.index_of_prefix(prefix), index, "{prefix}");
         }
+    }
+
+    #[test]
+    fn long_keys_are_forgotten_sooner() {
+        let mut tombstones = Tombstones::default();
+        for index in 1..=1_000 {
+            tombstones.record_key(index, &format!("{index:<60000}"));
+            tombstones.prune(TOMBSTONES_MAX);
+            assert!(tombstones.by_key.bytes() <= TOMBSTONE_BYTES_MAX);
+        }
+        assert_eq!(tombstones.index_of_prefix("1000"), 1_000);
     }
 
     #[test]

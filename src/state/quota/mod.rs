@@ -15,11 +15,13 @@ use super::{Command, KvVerb, State, TxnOp, TxnVerb};
 /// The largest value with which a lock may use the reserve, in bytes.
 const LOCK_VALUE_MAX: usize = 1 << 10;
 
-/// How much the sender of a command has written lately.
+/// How much the sender of a command has written lately, and how urgent the command is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Writer {
     Heavy,
     Modest,
+    /// Any sender of a command that [`State::is_urgent`].
+    Urgent,
 }
 
 impl Writer {
@@ -28,6 +30,7 @@ impl Writer {
         match self {
             Self::Heavy => room / 5 * 4,
             Self::Modest => room / 8 * 7,
+            Self::Urgent => room / 16 * 15,
         }
     }
 }
@@ -124,7 +127,7 @@ impl State {
         Some(Share { bytes, ..full })
     }
 
-    /// Whether a command may use the reserve beyond its part's limit, because the cluster's own work
+    /// Whether a command may go beyond its part's usual limit, because the cluster's own work
     /// depends on it. `after` is the state that it leads to.
     pub(crate) fn is_urgent(&self, command: &Command, after: &Self) -> bool {
         let rows = |it: &Self| it.nodes.len() + it.tables.catalog.len();

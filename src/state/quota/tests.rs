@@ -58,6 +58,13 @@ fn keys_above_the_whole_quota_leave_room_for_nodes_and_sessions() {
 }
 
 #[test]
+fn deleted_keys_take_no_room() {
+    let (key, cas) = ("queue/1".to_owned(), None);
+    let state = after(&[set(&key, "x", None), Command::KvDelete { key, cas }]);
+    assert_eq!(state.bytes_of(Part::Keys), 0);
+}
+
+#[test]
 fn change_of_health_and_existing_lock_are_urgent_but_new_entries_are_not() {
     let health = |id, output: &str| {
         let output = output.to_owned();

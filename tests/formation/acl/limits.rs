@@ -319,19 +319,16 @@ async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
     ] {
         send(&client, secret, method, path, &body).await;
     }
+    let rate = json!({"AccessorID": token.secret, "WriteRate": 1});
+    let refused = send(&client, ROOT, "PUT", "operator/limits", &rate).await;
+    assert!(refused.text.contains("no such token"), "{}", refused.text);
     let text = eventually("the last line is written", || async {
         std::fs::read_to_string(&path)
             .ok()
-            .filter(|it| it.contains("delete-tree") && it.ends_with('\n'))
+            .filter(|it| it.contains("operator.rates") && it.ends_with('\n'))
     })
     .await;
-    for secret in [
-        ROOT,
-        &token.secret,
-        "a-guessed-secret",
-        "private",
-        "dmFsdWU",
-    ] {
+    for secret in [ROOT, &token.secret, "a-guessed", "private", "dmFsdWU"] {
         assert!(!text.contains(secret), "{secret} in {text}");
     }
     let id = accessor(&token);
@@ -344,8 +341,6 @@ async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
         [id, "kv.delete-tree", ["app/"], "ok"],
     ]);
     assert_eq!(lines_about_keys(&text), wanted);
-    assert!(
-        text.contains(&format!(r#""acl.token.create","objects":["{id}"]"#)),
-        "{text}"
-    );
+    let created = format!(r#""acl.token.create","objects":["{id}"]"#);
+    assert!(text.contains(&created), "{text}");
 }

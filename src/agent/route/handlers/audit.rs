@@ -212,6 +212,10 @@ fn describe_write(command: &Command) -> Description {
         Command::SetAutopilot { .. } => ("operator.autopilot", Vec::new()),
         Command::SetLimits(change) => match &*change.0 {
             limits::Change::Quota(_) => ("operator.quota", Vec::new()),
+            // A secret may have been given in place of the accessor.
+            limits::Change::Rates(limits::Subject::Token, id, _) => {
+                ("operator.rates", vec![short(id)])
+            }
             limits::Change::Rates(_, name, _) => one("operator.rates", name),
         },
         Command::RemoveServer(it) => one("operator.remove-peer", &it.raft_id.to_string()),

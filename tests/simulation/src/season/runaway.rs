@@ -12,11 +12,13 @@ use crate::operator::Run as _;
 use crate::process::Running;
 use crate::security::EXPIRING;
 
-const QUOTA: u64 = 4 << 20;
-const VALUE_BYTES: usize = 20 << 10;
+/// Each new leader takes the program for modest until it has written 256 KiB. The room that this
+/// quota keeps for modest callers is four times that.
+const QUOTA: u64 = 16 << 20;
+const VALUE_BYTES: usize = 128 << 10;
 const CONNECTIONS: usize = 4;
 /// The writes per second that the operator finally allows.
-const RATE: u64 = 5;
+const RATE: u64 = 2;
 /// How long each step may take, in milliseconds.
 const STEP_MS: u64 = 20_000;
 const LIMITS: &str = "/v1/operator/limits";
@@ -36,7 +38,7 @@ impl Season {
         let at = *servers.iter().find(|it| **it != leader)?;
         let statuses = self.start_loop(at)?;
         let count = |status| statuses.lock().unwrap().get(&status).copied().unwrap_or(0);
-        self.expect(STEP_MS, "a loop: no refusal", |_| count(507) > 0)?;
+        self.expect(STEP_MS * 2, "a loop: no refusal", |_| count(507) > 0)?;
         self.world.computers[leader].kill();
         self.expect_write(STEP_MS, "the leader of a full cluster was killed")?;
         self.world.start(leader);

@@ -99,12 +99,14 @@ impl Quota {
         pending: usize,
     ) -> Result<(), NodeError> {
         let (quota, command) = (self.of(&state), command.clone());
-        let ceiling = self.ceiling(&state, quota);
+        let ceiling = self.ceiling(&state, quota, writer);
         let work = ROW_BYTES * state.rows_written(&command, Workers::ROWS_MAX);
         let judge = move || {
             let after = state.after(&command);
-            match state.outgrown(&after, quota, writer, pending) {
-                Some(_) if after.bytes() <= ceiling && state.is_urgent(&command, &after) => Ok(()),
+            let outgrown = |writer| state.outgrown(&after, quota, writer, pending);
+            let has_reserve = || after.bytes() <= ceiling || outgrown(Writer::Urgent).is_none();
+            match outgrown(writer) {
+                Some(_) if state.is_urgent(&command, &after) && has_reserve() => Ok(()),
                 Some(full) => Err(exceeded(full, quota)),
                 None => Ok(()),
             }
@@ -112,14 +114,20 @@ impl Quota {
         self.workers.run(work, judge).await
     }
 
-    /// A state that was above its quota from the start has the reserve on top of that size.
-    fn ceiling(&self, state: &State, quota: usize) -> usize {
+    /// A state that was above its quota from the start has the reserve on top of that size. In any
+    /// other, a heavy writer gets none of it, because that would leave the other parts no room.
+    fn ceiling(&self, state: &State, quota: usize, writer: Writer) -> usize {
         let (mut found, basis) = (lock(&self.ceiling), (quota, state.restore_index()));
         if found.basis != basis || state.bytes() < quota {
             let bytes = state.bytes().max(quota) + quota / RESERVE_DIVISOR;
             *found = Ceiling { bytes, basis };
         }
-        found.bytes
+        let was_above = found.bytes > quota + quota / RESERVE_DIVISOR;
+        if was_above || writer == Writer::Modest {
+            found.bytes
+        } else {
+            0
+        }
     }
 }
 
@@ -131,4 +139,34 @@ fn exceeded(full: Share, quota: usize) -> NodeError {
          the heaviest callers",
         full.part.as_str()
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::tests::{after, check, on_node, set};
+    use crate::types::{Check, Health};
+
+    #[tokio::test]
+    async fn loop_of_urgent_writes_leaves_room_for_the_others() {
+        let quota = Quota::new(MEMORY_PER_QUOTA << 20, Workers::default());
+        let health = |n: usize, length| {
+            let mut check: Check = check(&n.to_string(), "", Health::Warning);
+            check.output = "x".repeat(length);
+            on_node("a", None, vec![check])
+        };
+        let admits = async |state: &State, command: &Command, writer| {
+            let admitted = quota.admit(state.clone().into(), command, |_| writer).await;
+            admitted.is_ok()
+        };
+        let mut state = after(&(0..400).map(|n| health(n, 0)).collect::<Vec<_>>());
+        for command in (0..400).map(|n| health(n, 4_000)) {
+            if admits(&state, &command, Writer::Heavy).await {
+                state = state.after(&command);
+            }
+        }
+        assert!(state.bytes() > Writer::Modest.share_of(1 << 20));
+        assert!(admits(&state, &set("a", "b", None), Writer::Heavy).await);
+        assert!(admits(&state, &health(399, 4_000), Writer::Modest).await);
+    }
 }

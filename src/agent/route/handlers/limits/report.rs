@@ -6,14 +6,14 @@ use std::sync::atomic::Ordering;
 use futures_util::future::join_all;
 
 use super::callers::heaviest;
-use crate::acl::Authorizer;
+use crate::acl::{Authorizer, Kind};
 use crate::agent::common::members::other_servers;
 use crate::agent::protocol::{Response, call, upgrade};
 use crate::agent::route::handlers::local::Local;
 use crate::agent::route::handlers::majority;
-use crate::api::limits::{Prefix, Rate, Report, Scope};
+use crate::api::limits::{Caller, Prefix, Rate, Report, Scope};
 use crate::api::{NodeError, ROW_BYTES};
-use crate::state::limits::Change;
+use crate::state::limits::{Change, EACH, Rates, Subject};
 use crate::state::quota::Writer;
 use crate::types::{Announcement, bytes};
 
@@ -91,7 +91,7 @@ impl Local {
         })
     }
 
-    /// Refuses a quota that is certainly a mistake.
+    /// Refuses a change that is certainly a mistake.
     pub(in crate::agent::route) fn check_limits(&self, change: &Change) -> Result<(), NodeError> {
         let memory = self.writes.quota.memory.load(Ordering::Relaxed);
         match change {
@@ -101,8 +101,34 @@ impl Local {
                     bytes::format(memory)
                 )))
             }
+            // The name is not quoted, because it may be the token's secret.
+            Change::Rates(subject, name, rates)
+                if *rates != Rates::default()
+                    && self.is_leader()
+                    && !self.knows(*subject, name) =>
+            {
+                Err(NodeError::Invalid(
+                    "this datacenter knows no such token or node; give an AccessorID or a Node as \
+                     `quorate operator limits show` lists them"
+                        .to_owned(),
+                ))
+            }
             _ => Ok(()),
         }
+    }
+
+    /// The callers include those that no table has, such as the servers of other datacenters.
+    fn knows(&self, subject: Subject, name: &str) -> bool {
+        let (state, callers) = (self.state(), self.writes.callers.all());
+        let is_stored = match subject {
+            Subject::Token => state.acls().get(Kind::Token, name).is_some(),
+            Subject::Node => state.has_node(name),
+        };
+        let has_called = |it: &Caller| match subject {
+            Subject::Token => it.accessor.eq_ignore_ascii_case(name),
+            Subject::Node => it.node.eq_ignore_ascii_case(name),
+        };
+        name == EACH || is_stored || callers.iter().any(has_called)
     }
 
     pub(super) fn other_servers(&self) -> Vec<Arc<Announcement>> {

@@ -18,6 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn watch(local: Local, warnings: Warnings) {
     let (mut tick, mut memories, mut named_at) = (every(POLL_INTERVAL), BTreeMap::new(), 0_usize);
+    let mut writer = None;
     loop {
         tick.tick().await;
         let trouble = local.audit_log.as_ref().and_then(|it| it.trouble());
@@ -34,12 +35,17 @@ pub(crate) async fn watch(local: Local, warnings: Warnings) {
             Some(full) if full.bytes.abs_diff(named_at) > named_at / 16 => {
                 let report = local.limits(Scope::Cluster).await.ok();
                 named_at = report.as_ref().map_or(0, |_| full.bytes);
-                let warning = report.and_then(|it| filled_by(full, &it));
+                // A leader that has ended has taken its counts with it.
+                writer = report
+                    .as_ref()
+                    .and_then(|it| heaviest_writer(full, it))
+                    .or(writer);
+                let warning = report.and_then(|it| filled_by(full, writer.clone(), &it));
                 warnings.set(WarningCode::StateFilledBy, warning);
             }
             Some(_) => {}
             None => {
-                named_at = 0;
+                (named_at, writer) = (0, None);
                 warnings.set(WarningCode::StateFilledBy, None);
             }
         }
@@ -107,10 +113,10 @@ fn nearly_full(full: Share) -> Warning {
     )
 }
 
-fn filled_by(full: Share, report: &Report) -> Option<Warning> {
+fn heaviest_writer(full: Share, report: &Report) -> Option<String> {
     let writer = report.callers.iter().max_by_key(|it| it.bytes_written);
     // A caller that has written less than this cannot have filled the state.
-    let writer = writer
+    writer
         .filter(|it| it.bytes_written >= full.bytes / 256)
         .map(|it| match it.accessor.as_str() {
             "" => format!("the node {} has written the most", it.node),
@@ -118,7 +124,10 @@ fn filled_by(full: Share, report: &Report) -> Option<Warning> {
                 "the token {token} has written the most, through the node {}",
                 it.node
             ),
-        });
+        })
+}
+
+fn filled_by(full: Share, writer: Option<String>, report: &Report) -> Option<Warning> {
     let prefix = report.prefixes.first().filter(|_| full.part == Part::Keys);
     let prefix = prefix.map(|it| {
         format!(
