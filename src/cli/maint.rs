@@ -7,11 +7,7 @@ use serde::Deserialize;
 
 use super::connect::AgentOptions;
 use super::{Failure, World};
-
-/// The agent represents maintenance mode as a health check. For a node, the check's id is
-/// `NODE_CHECK`. For a service, the id starts with `SERVICE_CHECK`.
-const NODE_CHECK: &str = "_node_maintenance";
-const SERVICE_CHECK: &str = "_service_maintenance:";
+use crate::types::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 
 /// Show or change the maintenance mode of the agent's node and services
 #[derive(Debug, clap::Args)]
@@ -104,9 +100,9 @@ impl Maint {
         let checks = checks.map_err(Failure::context("Error getting checks"))?;
         for check in checks.values() {
             let mut lines = Vec::new();
-            if check.id == NODE_CHECK {
+            if check.id == NODE_MAINTENANCE {
                 lines.extend(["Node:".to_owned(), format!("  Name:   {}", check.node)]);
-            } else if check.id.starts_with(SERVICE_CHECK) {
+            } else if check.id.starts_with(SERVICE_MAINTENANCE) {
                 lines.extend([
                     "Service:".to_owned(),
                     format!("  Name:   {}", check.service_name),

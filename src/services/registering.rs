@@ -14,10 +14,10 @@ use crate::definition::{CheckDefinition, Probe, ServiceDefinition};
 use crate::types::{Check, Health};
 
 /// Id of the check that marks a node in maintenance mode.
-pub const NODE_MAINTENANCE: &str = "_node_maintenance";
+pub const NODE_MAINTENANCE: &str = crate::types::NODE_MAINTENANCE;
 /// The id prefix of the check that marks a service as being in maintenance. For service `web`, the
 /// check id is `_service_maintenance:web`.
-pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
+pub const SERVICE_MAINTENANCE: &str = crate::types::SERVICE_MAINTENANCE;
 
 /// Why an operation on a service or check failed. Messages match Consul's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

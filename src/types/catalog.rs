@@ -10,6 +10,10 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+/// The id of the check that marks a node as being in maintenance, and how that of a service begins.
+pub(crate) const NODE_MAINTENANCE: &str = "_node_maintenance";
+pub(crate) const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
+
 /// An instance of a service on a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {

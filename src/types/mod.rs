@@ -31,6 +31,7 @@ mod switch;
 pub use address::{Address, AddressError};
 pub use autopilot::AutopilotConfig;
 pub use catalog::{Check, Health, HealthError, Locality, Service, ServiceAddress, Weights};
+pub(crate) use catalog::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 pub use coordinate::{Coordinate, Real};
 pub(crate) use error_kind::ErrorKind;
 pub(crate) use fleet::FleetInterval;

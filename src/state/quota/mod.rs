@@ -10,7 +10,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::acl::Change;
-use super::{Command, KvVerb, State, TxnOp, TxnVerb};
+use super::{Command, KvVerb, Registration, State, TxnOp, TxnVerb};
+use crate::types::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 
 /// The largest value with which a lock may use the reserve, in bytes.
 const LOCK_VALUE_MAX: usize = 1 << 10;
@@ -138,6 +139,9 @@ impl State {
             Command::KvLock { value, .. } => {
                 value.len() <= LOCK_VALUE_MAX && after.kv.len() == self.kv.len()
             }
+            Command::Register(all) if all.iter().any(begins_maintenance) => {
+                all.iter().all(|it| it.service.is_none())
+            }
             // A change of health may bring a longer output.
             Command::Register(_) | Command::Txn(_) => {
                 let is_same = |bytes: fn(&Self) -> usize| bytes(after) <= bytes(self);
@@ -146,6 +150,11 @@ impl State {
             _ => false,
         }
     }
+}
+
+fn begins_maintenance(registration: &Registration) -> bool {
+    let mut ids = registration.checks.iter().map(|it| &it.id);
+    ids.any(|id| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE))
 }
 
 impl Command {
@@ -163,10 +172,9 @@ impl Command {
             | Self::Enrolment(_)
             | Self::Prepared(_) => true,
             Self::Txn(ops) => ops.iter().any(TxnOp::stores),
-            Self::Acl(change) => matches!(
-                *change.0,
-                Change::Create(_) | Change::Update(_) | Change::Replicate(_)
-            ),
+            // The primary's quota bounds what is replicated. A batch that was refused here would hold
+            // back every later revocation.
+            Self::Acl(change) => matches!(*change.0, Change::Create(_) | Change::Update(_)),
             Self::KvDelete { .. }
             | Self::KvDeleteTree { .. }
             | Self::DeregisterNode { .. }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::state::acl::Batch;
 use crate::state::tests::{after, check, delete_tree, lock, on_node, service, session, set};
 use crate::types::{Check, Health};
 
@@ -58,6 +59,12 @@ fn keys_above_the_whole_quota_leave_room_for_nodes_and_sessions() {
 }
 
 #[test]
+fn no_quota_holds_back_what_the_primary_sends() {
+    let command = Command::from(Change::Replicate(Batch::default()));
+    assert!(!command.counts_towards_quota());
+}
+
+#[test]
 fn deleted_keys_take_no_room() {
     let (key, cas) = ("queue/1".to_owned(), None);
     let state = after(&[set(&key, "x", None), Command::KvDelete { key, cas }]);
@@ -88,6 +95,8 @@ fn change_of_health_and_existing_lock_are_urgent_but_new_entries_are_not() {
     for (command, is_urgent) in [
         (health("c", "the connection was refused"), true),
         (health("new", ""), false),
+        (health(NODE_MAINTENANCE, ""), true),
+        (health("_service_maintenance:1", ""), true),
         (on_node("a", tagged, Vec::new()), false),
         (lock("lock", 1, false), true),
         (lock("new", 1, false), false),
