@@ -104,6 +104,14 @@ impl Callers {
         }
     }
 
+    /// Sets the bytes that each caller has written back to zero.
+    pub(super) fn forget_written(&self) {
+        let periods = &mut *lock(&self.periods);
+        for table in [&mut periods.current, &mut periods.previous] {
+            table.values_mut().for_each(|it| it.bytes_written = 0);
+        }
+    }
+
     /// Both periods. A caller may occur twice.
     pub(super) fn all(&self) -> Vec<Caller> {
         let mut periods = lock(&self.periods);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::agent::common::every;
 use crate::agent::common::warnings::Warnings;
 use crate::agent::route::handlers::local::Local;
-use crate::api::limits::{Report, Scope};
+use crate::api::limits::{Caller, Prefix, Scope};
 use crate::state::quota::{Part, Share, Writer};
 use crate::types::{NodeId, bytes};
 use crate::why::{Warning, WarningCode};
@@ -17,8 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn watch(local: Local, warnings: Warnings) {
-    let (mut tick, mut memories, mut named_at) = (every(POLL_INTERVAL), BTreeMap::new(), 0_usize);
-    let mut writer = None;
+    let (mut tick, mut memories, mut filling) = (every(POLL_INTERVAL), BTreeMap::new(), None);
     loop {
         tick.tick().await;
         let trouble = local.audit_log.as_ref().and_then(|it| it.trouble());
@@ -30,24 +29,46 @@ pub(crate) async fn watch(local: Local, warnings: Warnings) {
 
         let full = fullest_part(&local);
         warnings.set(WarningCode::StateNearlyFull, full.map(nearly_full));
-        // The names stay while the size does, so that they outlast the program that filled it.
-        match full {
-            Some(full) if full.bytes.abs_diff(named_at) > named_at / 16 => {
-                let report = local.limits(Scope::Cluster).await.ok();
-                named_at = report.as_ref().map_or(0, |_| full.bytes);
-                // A leader that has ended has taken its counts with it.
-                writer = report
-                    .as_ref()
-                    .and_then(|it| heaviest_writer(full, it))
-                    .or(writer);
-                let warning = report.and_then(|it| filled_by(full, writer.clone(), &it));
-                warnings.set(WarningCode::StateFilledBy, warning);
-            }
-            Some(_) => {}
-            None => {
-                (named_at, writer) = (0, None);
-                warnings.set(WarningCode::StateFilledBy, None);
-            }
+        if let Some(full) = full {
+            let filling = filling.get_or_insert_with(Filling::default);
+            filling.update(&local, full, &warnings).await;
+        } else if filling.take().is_some() {
+            // Otherwise the same caller would be blamed when another fills the state next.
+            local.writes.callers.forget_written();
+            warnings.set(WarningCode::StateFilledBy, None);
+        }
+    }
+}
+
+/// What is known about a state since it has been nearly full.
+#[derive(Default)]
+struct Filling {
+    polls: usize,
+    /// The size of the fullest part at the last report.
+    reported_bytes: usize,
+    /// The caller that had written the most in any report. It outlasts the servers' counts.
+    writer: Option<Caller>,
+}
+
+impl Filling {
+    /// A report visits all keys, so one is made only if the size has changed, and otherwise ever more
+    /// rarely. A leader that has just ended took its counts with it, and the next has none yet.
+    async fn update(&mut self, local: &Local, full: Share, warnings: &Warnings) {
+        self.polls += 1;
+        let has_changed = full.bytes.abs_diff(self.reported_bytes) > self.reported_bytes / 16;
+        if (has_changed || self.polls.is_power_of_two())
+            && let Ok(report) = local.limits(Scope::Cluster).await
+        {
+            self.reported_bytes = full.bytes;
+            let callers = report.callers.into_iter().chain(self.writer.take());
+            // A caller that has written less than this cannot have filled the state.
+            let heavy = callers.filter(|it| it.bytes_written >= full.bytes / 256);
+            self.writer = heavy.max_by_key(|it| it.bytes_written);
+            let prefix = report.prefixes.first().filter(|_| full.part == Part::Keys);
+            warnings.set(
+                WarningCode::StateFilledBy,
+                filled_by(self.writer.as_ref(), prefix),
+            );
         }
     }
 }
@@ -113,22 +134,14 @@ fn nearly_full(full: Share) -> Warning {
     )
 }
 
-fn heaviest_writer(full: Share, report: &Report) -> Option<String> {
-    let writer = report.callers.iter().max_by_key(|it| it.bytes_written);
-    // A caller that has written less than this cannot have filled the state.
-    writer
-        .filter(|it| it.bytes_written >= full.bytes / 256)
-        .map(|it| match it.accessor.as_str() {
-            "" => format!("the node {} has written the most", it.node),
-            token => format!(
-                "the token {token} has written the most, through the node {}",
-                it.node
-            ),
-        })
-}
-
-fn filled_by(full: Share, writer: Option<String>, report: &Report) -> Option<Warning> {
-    let prefix = report.prefixes.first().filter(|_| full.part == Part::Keys);
+fn filled_by(writer: Option<&Caller>, prefix: Option<&Prefix>) -> Option<Warning> {
+    let writer = writer.map(|it| match it.accessor.as_str() {
+        "" => format!("the node {} has written the most", it.node),
+        token => format!(
+            "the token {token} has written the most, through the node {}",
+            it.node
+        ),
+    });
     let prefix = prefix.map(|it| {
         format!(
             "the largest prefix is {:.200}",
