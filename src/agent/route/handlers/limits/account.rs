@@ -18,8 +18,6 @@ use crate::types::encoded_len;
 
 /// Replicating this many bytes takes about as long as a small write.
 const BYTES_PER_WORK: usize = 4 << 10;
-/// Only four reads of one caller are ready to run at a time.
-const WORK_OF_READ: usize = WORK_MAX / 4;
 
 impl Local {
     pub(in crate::agent::route) fn sender<'a>(
@@ -54,31 +52,22 @@ impl Local {
             .map_err(failed)
     }
 
-    /// Lets other callers go first while this one has much work in progress. Hold the result until
+    /// Lets other callers go first while this one has many writes in progress. Hold the result until
     /// the request is answered.
     pub(in crate::agent::route) async fn turn(
         &self,
         sender: Sender<'_>,
         request: &Request,
     ) -> Result<Option<SemaphorePermit<'_>>, NodeError> {
-        let Some(queue) = Class::of(request).and_then(|_| self.turns.queue_of(sender)) else {
+        // A read never waits, but it shows that the server has another caller.
+        let queue = Class::of(request).and_then(|_| self.turns.queue_of(sender));
+        let (Some(queue), Request::Write(command)) = (queue, request) else {
             return Ok(None);
         };
-        // Boxed, so that a request that does not wait does not pay for the size of these futures.
-        match request {
-            Request::Write(command) => {
-                let rows = self.state().rows_written(command, WORK_MAX);
-                let work = rows + encoded_len(command) / BYTES_PER_WORK;
-                Box::pin(queue.turn(work)).await.map(Some)
-            }
-            // A read may block for minutes, so it holds its turn only while the other tasks run once.
-            Request::Select(_) | Request::Read(_) => {
-                let _turn = Box::pin(queue.turn(WORK_OF_READ)).await?;
-                tokio::task::yield_now().await;
-                Ok(None)
-            }
-            _ => Ok(None),
-        }
+        let rows = self.state().rows_written(command, WORK_MAX);
+        let work = rows + encoded_len(command) / BYTES_PER_WORK;
+        // Boxed, so that a request that does not wait does not pay for the size of this future.
+        Box::pin(queue.turn(work)).await.map(Some)
     }
 
     /// Begins the audit log's line for a request, if there is such a log.

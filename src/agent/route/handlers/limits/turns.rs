@@ -1,7 +1,7 @@
-//! Keeps a greedy caller's requests from queueing up in front of everybody else's.
+//! Keeps a greedy caller's writes from queueing up in front of everybody else's.
 //!
-//! Raft and the runtime serve requests in the order of their arrival. So while several callers use a
-//! server, each may have only a bounded amount of work in those queues, and the rest waits here.
+//! Raft serves writes in the order of their arrival. So while several callers use a server, each may
+//! have only a bounded amount of work in raft's queue, and the rest waits here.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Mutex;
@@ -54,7 +54,7 @@ impl Turns {
     }
 }
 
-/// Where one caller's requests wait.
+/// Where one caller's writes wait.
 pub(super) struct Queue<'a>(&'a Semaphore);
 
 impl<'a> Queue<'a> {
@@ -63,7 +63,7 @@ impl<'a> Queue<'a> {
         let work = u32::try_from(work.clamp(1, WORK_MAX)).unwrap_or(1);
         match timeout(WAIT_MAX, self.0.acquire_many(work)).await {
             Ok(Ok(turn)) => Ok(turn),
-            _ => Err(overloaded("too many requests of this caller are waiting")),
+            _ => Err(overloaded("too many writes of this caller are waiting")),
         }
     }
 }
