@@ -107,8 +107,12 @@ impl Callers {
     /// Sets the bytes that each caller has written back to zero.
     pub(super) fn forget_written(&self) {
         let periods = &mut *lock(&self.periods);
-        for table in [&mut periods.current, &mut periods.previous] {
-            table.values_mut().for_each(|it| it.bytes_written = 0);
+        for caller in periods
+            .current
+            .values_mut()
+            .chain(periods.previous.values_mut())
+        {
+            caller.bytes_written = 0;
         }
     }
 
