@@ -12,10 +12,10 @@ function limitsPanel() {
   return panel("Quota and callers", "operator/limits", trouble(limits),
     Quota > 0 && h("p", { key: "size", class: "summary" }, state(isFull ? "warn" : "good", `The state takes ${size(Bytes)} of ${size(Quota)}.`)),
     Prefixes.length > 0 && table("Largest prefixes", ["Prefix", "Keys", "Size"], Prefixes.map((one, at) =>
-      h("tr", { key: at }, h("th", { scope: "row" }, one.Prefix), numbers(one.Keys, size(one.Bytes))))),
+      h("tr", { key: at }, h("th", { scope: "row" }, one.Prefix), ...numbers(one.Keys, size(one.Bytes))))),
     Callers.length > 0 && table("Heaviest callers", ["Token", "Node", "Requests", "Refused", "Written", "Read"], Callers.map((one, at) =>
       h("tr", { key: at }, h("th", { scope: "row" }, one.AccessorID || "none"), h("td", {}, one.Node),
-        numbers(one.Requests, one.Refused, size(one.BytesWritten), size(one.BytesRead))))));
+        ...numbers(one.Requests, one.Refused, size(one.BytesWritten), size(one.BytesRead))))));
 }
 
 /** The servers of another datacenter, as its leader sees them. */
