@@ -231,9 +231,9 @@ impl Season {
             let start = self.world.rng.random_range(0..=spread);
             self.later.push((start, Later::Start(at)));
             let some = start + self.world.rng.random_range(0..=5_000);
-            // With more than twice the expected number of servers, partial views could create two
+            // With twice the expected number of servers or more, partial views could create two
             // clusters. No rule prevents that, so skip the partial view.
-            if servers <= 2 * expect {
+            if servers < 2 * expect {
                 self.later.push((some, Later::See(at, Sight::Some)));
             }
             let all = some + self.world.rng.random_range(0..=10_000);
