@@ -29,8 +29,9 @@ async fn chosen_datacenter_is_read_and_written() {
     tab.shows("through n1 in dc1").await;
     for page in ["Servers", "Nodes"] {
         tab.click(page).await;
-        let names = "[...document.querySelectorAll('tbody th')].map((one) => one.innerText).join()";
-        assert_eq!(tab.until(names).await, "n2", "{page}");
+        let names = "[...document.querySelector('tbody')?.querySelectorAll('th') ?? []]
+            .map((one) => one.innerText).join()";
+        tab.until(&format!("{names} === 'n2'")).await;
     }
     tab.keep_screenshot("remote-nodes").await;
     for name in ["Keys", "place", "Edit"] {

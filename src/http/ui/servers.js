@@ -10,7 +10,8 @@ function limitsPanel() {
   const isFull = Parts.some((part) => part.Bytes >= part.Limit * 0.75);
   const numbers = (...all) => all.map((one) => h("td", { class: "number" }, one.toLocaleString("en")));
   return panel("Quota and callers", "operator/limits", trouble(limits),
-    Quota > 0 && h("p", { key: "size", class: "summary" }, state(isFull ? "warn" : "good", `The state takes ${size(Bytes)} of ${size(Quota)}.`)),
+    Quota > 0 && h("p", { key: "size", class: "summary" }, isFull ? state("warn", "Nearly full.") : state("good", "There is room."),
+      ` The state takes ${size(Bytes)} of ${size(Quota)}.`),
     Prefixes.length > 0 && table("Largest prefixes", ["Prefix", "Keys", "Size"], Prefixes.map((one, at) =>
       h("tr", { key: at }, h("th", { scope: "row" }, one.Prefix), ...numbers(one.Keys, size(one.Bytes))))),
     Callers.length > 0 && table("Heaviest callers", ["Token", "Node", "Requests", "Refused", "Written", "Read"], Callers.map((one, at) =>
