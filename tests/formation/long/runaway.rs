@@ -1,5 +1,6 @@
 //! Programs that write in a loop, against secured servers with 1.5 GB of memory and no settings for
 //! limits. `QUORATE_RUNAWAY_SECONDS` shortens each loop, and `QUORATE_PROGRAM` names another build.
+//! Name a release build, because a debug build may not reach the quota in time.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -90,7 +91,7 @@ async fn send(at: &Agent, token: &str, request: &str, body: String) -> (u16, Str
     (response.status().as_u16(), response.text().await.unwrap())
 }
 
-/// The n-th request of a loop. The entries are large, so that a debug build fills the state too.
+/// The n-th request of a loop. The entries are large, so that the state fills in time.
 fn request(kind: &str, n: u64, session: &Value) -> (String, String) {
     let text = |kib: usize| "x".repeat(kib << 10);
     let (request, body) = match kind {
