@@ -136,9 +136,9 @@ async fn renew(parts: &Parts, secret: Option<&ClusterSecret>) {
 
 /// The background work of a server that has a secret file or admits nodes.
 ///
-/// It stands between the join sources and the bootstrap, which learns of an address only after that
-/// was asked for its gossip keys. Otherwise new servers with a retired key would take the old ones
-/// for unreachable, and could outvote them. It also tells the bootstrap which addresses are clients
+/// It stands between the join sources and the bootstrap, which counts a source as resolved only after
+/// its addresses were asked for their gossip keys. Otherwise new servers with a retired key would take
+/// the old ones for unreachable, and could outvote them. It also tells the bootstrap which addresses are clients
 /// that wait to enrol.
 pub(super) struct Upkeep {
     secret: Option<ClusterSecret>,
@@ -168,6 +168,18 @@ impl Upkeep {
     /// Runs until the agent stops.
     pub(super) async fn run(self, parts: Arc<Parts>) {
         let (mut found, asked) = (self.found, self.asked);
+        let mut latest = found.clone();
+        // A silent address delays the asking, but has to count as a possible server at once.
+        let count = async {
+            while latest.changed().await.is_ok() {
+                let listed = latest.borrow_and_update().listed.clone();
+                asked.send_if_modified(|it| {
+                    let before = it.listed.len();
+                    it.listed.extend(listed);
+                    it.listed.len() > before
+                });
+            }
+        };
         let relay = async {
             let mut mismatches = 0;
             while !matches!(timeout(POLL_INTERVAL, found.changed()).await, Ok(Err(_))) {
@@ -179,12 +191,13 @@ impl Upkeep {
                 }
                 let clients = waiting_clients(&parts, &evidence);
                 evidence.reached.extend(clients);
+                evidence.listed.extend(&found.borrow().listed);
                 if *asked.borrow() != evidence {
                     asked.send_replace(evidence);
                 }
             }
         };
-        tokio::join!(relay, renew(&parts, self.secret.as_ref()));
+        tokio::join!(count, relay, renew(&parts, self.secret.as_ref()));
     }
 }
 

@@ -374,3 +374,27 @@ fn any_proof(world: &World) -> String {
     let token = world.write("token", "proof").display().to_string();
     format!("-hcl=secure_join {{ platform = \"k8s\" kubernetes_token_file = {token:?} }}")
 }
+
+#[tokio::test]
+#[ignore = "waits ten seconds for a line of the log"]
+async fn silent_servers_count_against_a_bootstrap_while_they_are_asked_for_their_keys() {
+    let world = World::new();
+    let file = world.path("cluster.secret").display().to_string();
+    quorate(&["secure-join", "init", &file], None).await;
+    let _silent = [4, 5, 6, 7].map(|n| std::net::TcpListener::bind((world.addr(n), 8300)).unwrap());
+    let listed: Vec<String> = (1..=7).map(|n| world.addr(n).to_string()).collect();
+    let join = format!("-retry-join=provider=static addrs={}", listed.join(","));
+    let flags = [
+        "-server",
+        "-bootstrap-expect=3",
+        &format!("-secret-file={file}"),
+        &join,
+    ];
+    let servers = [1, 2, 3].map(|n| world.agent(n, &flags));
+    for server in &servers {
+        server
+            .logged(&format!("{}:8301, {}:8301", world.addr(4), world.addr(5)))
+            .await;
+        assert!(!server.log_text().contains("Attempting bootstrap"));
+    }
+}
