@@ -1,5 +1,7 @@
 //! The process on a computer: a service manager that runs the agent, and the programs that use it.
 
+use std::error::Error;
+use std::io;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,7 +16,7 @@ use quorate::http::{Api, Node};
 use quorate::types::{NodeId, RaftId, SessionId};
 use serde_json::Value;
 use tokio::sync::Notify;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::checks::Check;
 use crate::clock::Clock;
@@ -26,6 +28,8 @@ use crate::workload::Users;
 
 /// How long the service manager waits before restarting an agent.
 const RESTART_AFTER: Duration = Duration::from_secs(1);
+/// How long the tasks of a stopped agent may keep its ports open.
+const RELEASED_WITHIN: Duration = Duration::from_secs(5);
 
 /// The externally visible state of a process. Clones share it.
 #[derive(Clone, Default)]
@@ -204,6 +208,7 @@ impl Service {
                 None => sleep(RESTART_AFTER / 4).await,
             }
         }
+        let mut restarted_at = None;
         loop {
             let disk = &self.host.disk;
             let is_excused =
@@ -218,14 +223,19 @@ impl Service {
                     Check::AgentStarts.count();
                     match self.run(agent, &process).await {
                         End::Left => return,
-                        End::Restart => continue,
+                        End::Restart => {
+                            restarted_at = Some(Instant::now());
+                            continue;
+                        }
                         _ => {}
                     }
                 }
+                // As in `quorate agent`, a restart waits until the last run has released its ports.
+                Err(error)
+                    if is_port_in_use(&error)
+                        && restarted_at.is_some_and(|at| at.elapsed() < RELEASED_WITHIN) => {}
                 Err(error) => {
-                    let first: &dyn std::error::Error = &error;
-                    let chain = std::iter::successors(Some(first), |error| error.source());
-                    let chain: Vec<String> = chain.map(ToString::to_string).collect();
+                    let chain: Vec<String> = causes(&error).map(ToString::to_string).collect();
                     let text = format!("{} does not start: {}", self.role.name, chain.join(": "));
                     story::tell(&text);
                     Check::AgentStarts.that(was_excused || is_excused(), || text);
@@ -286,4 +296,13 @@ pub fn configure(role: &Role, ip: IpAddr, proof: &Proof) -> Option<AgentConfig> 
     let (mut config, _warnings) = AgentConfig::load(&matches, |_| Ok(())).unwrap();
     config.reconnect_timeout = role.reconnect;
     Some(config)
+}
+
+fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |&error| error.source())
+}
+
+fn is_port_in_use(error: &(dyn Error + 'static)) -> bool {
+    let mut all = causes(error).filter_map(<dyn Error>::downcast_ref::<io::Error>);
+    all.any(|it| it.kind() == io::ErrorKind::AddrInUse)
 }
