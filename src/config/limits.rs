@@ -90,13 +90,13 @@ pub(crate) struct AuditConfig {
 impl AuditConfig {
     /// Where a server with this data directory writes its audit log, if it does.
     pub(crate) fn sink(&self, data_dir: Option<&Path>) -> Option<AuditSink> {
-        let default = || {
-            Some(AuditSink {
-                path: data_dir?.join("audit/audit.json"),
-                rotation: Self::ROTATION,
-            })
-        };
-        self.sink.clone().or_else(default).filter(|_| self.enabled)
+        let sink = self.sink.as_ref();
+        let path = sink
+            .map(|it| it.path.clone())
+            .filter(|it| it != Path::new(""));
+        let path = path.or_else(|| Some(data_dir?.join("audit/audit.json")))?;
+        let rotation = sink.map_or(Self::ROTATION, |it| it.rotation);
+        self.enabled.then_some(AuditSink { path, rotation })
     }
 
     /// Unless the sink says otherwise, a runaway program cannot fill the disk with its refusals.

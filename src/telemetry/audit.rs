@@ -20,6 +20,10 @@ const BACKLOG_BYTES_MAX: usize = 8 << 20;
 /// How long a dropped line is reported.
 const TROUBLE_KEPT: Duration = Duration::from_mins(1);
 
+/// In this time, refusals may fill a quarter of the files that the rotation keeps. A caller needs no
+/// right to be refused, and could otherwise push the record of all writes out of them.
+const REFUSALS_PERIOD: Duration = Duration::from_hours(24);
+
 /// Where the audit log goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct AuditSink {
@@ -32,6 +36,10 @@ pub(crate) struct AuditSink {
 pub(crate) struct AuditLog {
     lines: Sender<Vec<u8>>,
     backlog: Arc<Backlog>,
+    /// How many bytes refusals may take in a period; `None` if no size deletes a file.
+    refusals_max: Option<usize>,
+    /// When the period began, and how many bytes they have taken since.
+    refusals: Mutex<(Instant, usize)>,
 }
 
 #[derive(Debug, Default)]
@@ -56,18 +64,42 @@ impl AuditLog {
     pub(crate) fn start(sink: AuditSink) -> Self {
         let ((lines, queued), backlog) = (channel(), Arc::<Backlog>::default());
         let shared = Arc::clone(&backlog);
+        let file_bytes = usize::try_from(sink.rotation.max_bytes).unwrap_or(usize::MAX);
+        let kept = sink.rotation.kept.filter(|_| file_bytes > 0);
         let thread = std::thread::Builder::new().name("audit".into());
         // Without the thread, each line is reported as dropped.
         drop(thread.spawn(move || drain(&sink, &queued, &shared)));
-        Self { lines, backlog }
+        Self {
+            lines,
+            backlog,
+            refusals_max: kept.map(|files| file_bytes.saturating_mul(files) / 4),
+            refusals: (Instant::now(), 0).into(),
+        }
     }
 
-    /// Queues one line. JSON escapes control characters, so no text in it can begin another.
+    /// Queues one line.
     pub(crate) fn write(&self, entry: &impl Serialize) {
-        let mut line = serde_json::to_vec(entry).unwrap_or_default();
-        line.push(b'\n');
+        self.queue(line_of(entry), BACKLOG_BYTES_MAX);
+    }
+
+    /// Queues one line, unless it would take the room of writes in the queue or in the files.
+    pub(crate) fn write_refusal(&self, entry: &impl Serialize) {
+        let (line, mut taken) = (line_of(entry), lock(&self.refusals));
+        if taken.0.elapsed() >= REFUSALS_PERIOD {
+            *taken = (Instant::now(), 0);
+        }
+        if self.refusals_max.is_some_and(|most| taken.1 >= most) {
+            let why = "refused requests have used up their room for a day";
+            return self.backlog.drop_lines(1, why.to_owned());
+        }
+        taken.1 = taken.1.saturating_add(line.len());
+        drop(taken);
+        self.queue(line, BACKLOG_BYTES_MAX / 2);
+    }
+
+    fn queue(&self, line: Vec<u8>, backlog_max: usize) {
         let (bytes, length) = (&self.backlog.bytes, line.len());
-        if bytes.fetch_add(length, Ordering::Relaxed) > BACKLOG_BYTES_MAX
+        if bytes.fetch_add(length, Ordering::Relaxed) > backlog_max
             || self.lines.send(line).is_err()
         {
             bytes.fetch_sub(length, Ordering::Relaxed);
@@ -81,6 +113,13 @@ impl AuditLog {
         let (why, at) = lock(&self.backlog.trouble).clone()?;
         (at.elapsed() < TROUBLE_KEPT).then_some(why)
     }
+}
+
+/// JSON escapes control characters, so no text in an entry can begin another line.
+fn line_of(entry: &impl Serialize) -> Vec<u8> {
+    let mut line = serde_json::to_vec(entry).unwrap_or_default();
+    line.push(b'\n');
+    line
 }
 
 fn drain(sink: &AuditSink, queued: &Receiver<Vec<u8>>, backlog: &Backlog) {
@@ -136,6 +175,27 @@ mod tests {
         std::fs::remove_file(&sink.path).unwrap();
         append(&mut file, &sink, b"second").unwrap();
         assert_eq!(std::fs::read(&sink.path).unwrap(), b"second");
+    }
+
+    #[test]
+    fn refusals_take_a_quarter_of_the_kept_files_and_writes_go_on() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("audit.json");
+        rustix::fs::mkfifoat(rustix::fs::CWD, &path, rustix::fs::Mode::RWXU).unwrap();
+        let rotation = Rotation {
+            max_bytes: 400,
+            kept: Some(1),
+            ..Rotation::default()
+        };
+        let sink = AuditSink { path, rotation };
+        let log = AuditLog::start(sink.clone());
+        (0..1_000).for_each(|_| log.write_refusal(&"refused"));
+        log.write(&"written");
+        assert!(log.trouble().unwrap().contains("refused requests"));
+        drop(log);
+        let text = std::fs::read_to_string(sink.path).unwrap();
+        assert_eq!(text.matches("refused").count(), 10, "{text}");
+        assert!(text.contains("written") && text.contains(":990}"), "{text}");
     }
 
     #[test]

@@ -79,7 +79,10 @@ impl LogFile {
         self.bytes = self
             .bytes
             .saturating_add(u64::try_from(line.len()).unwrap_or_default());
-        self.file.write_all(line)
+        let before = self.file.metadata()?.len();
+        let written = self.file.write_all(line);
+        // A full disk takes a part of the line, to which the next one would be joined.
+        written.inspect_err(|_| drop(self.file.set_len(before)))
     }
 
     fn rotate(&mut self) -> io::Result<()> {

@@ -101,8 +101,8 @@ fn parse_sink(named: &Value) -> Result<Option<AuditSink>, Box<dyn std::error::Er
         return Ok(None);
     };
     let (path, default) = (sink.text("path")?, AuditConfig::ROTATION);
-    if !all.is_empty() || path.is_empty() {
-        return Err("give exactly one named sink, with a path".into());
+    if !all.is_empty() {
+        return Err("give exactly one named sink".into());
     }
     for (name, only) in [
         ("type", "file"),

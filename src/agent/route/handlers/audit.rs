@@ -16,6 +16,8 @@ use crate::telemetry::{AuditLog, rfc3339};
 
 /// A longer name is cut, so that one line takes a bounded part of the queue.
 const NAME_CHARS_MAX: usize = 512;
+/// How many objects the line of a request has that was not run.
+const REFUSED_OBJECTS_MAX: usize = 8;
 /// How much of an id is logged if its holder could use it without a token.
 const ID_CHARS: usize = 8;
 
@@ -69,8 +71,15 @@ impl<'a> Entry<'a> {
 
 impl Drop for Entry<'_> {
     fn drop(&mut self) {
-        if let Some(log) = self.log {
-            log.write(self);
+        match (self.log, self.result) {
+            (Some(log), Outcome::Denied | Outcome::OverQuota | Outcome::RateLimited) => {
+                self.objects.truncate(REFUSED_OBJECTS_MAX);
+                log.write_refusal(self);
+            }
+            // Anybody can make a login fail, or a transaction that needs no rights.
+            (Some(log), Outcome::Failed) => log.write_refusal(self),
+            (Some(log), _) => log.write(self),
+            (None, _) => {}
         }
     }
 }
