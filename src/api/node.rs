@@ -59,6 +59,11 @@ impl NodeError {
     pub(crate) fn is_refusal(&self) -> bool {
         self.kind().is_refusal()
     }
+
+    /// Whether a rate or a server's load has held the request back, so that it can be repeated.
+    pub(crate) fn is_limit(&self) -> bool {
+        matches!(self.kind(), ErrorKind::RateLimited | ErrorKind::Overloaded)
+    }
 }
 
 impl ErrorKind {

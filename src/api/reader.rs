@@ -86,12 +86,15 @@ impl Reader {
 
     /// Tries the other datacenters of the prepared query `query`, if `found` has no instances. Their
     /// results are neither shared nor cached. If no server can try them, `found` stands.
+    ///
+    /// # Errors
+    /// A limit has kept the query from a datacenter, and no other has instances.
     pub(crate) async fn fail_over(
         &self,
         query: &str,
         found: &ReadResult<PreparedAnswer>,
         consistency: Consistency,
-    ) -> Option<FailedOver> {
+    ) -> Option<Result<FailedOver, NodeError>> {
         let local = found.value().ok()?.0.as_ref().ok()?;
         if !local.instances.is_empty() || !local.queries.first()?.service.fails_over() {
             return None;
@@ -101,7 +104,8 @@ impl Reader {
             consistency,
             index: found.reading.index,
         };
-        self.wan()?.fail_over(self.caller(), failover).await.ok()
+        let tried = self.wan()?.fail_over(self.caller(), failover).await;
+        Some(tried).filter(|it| it.as_ref().err().is_none_or(NodeError::is_limit))
     }
 
     /// The caller as it sent its request.

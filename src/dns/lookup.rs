@@ -141,6 +141,9 @@ impl Responder {
         let ttl = duration::parse(&query.dns.ttl)
             .unwrap_or_else(|| records::ttl(&self.settings.service_ttl, &query.service.service));
         let elsewhere = reader.fail_over(name, &answer, self.consistency()).await;
+        let elsewhere = elsewhere
+            .transpose()
+            .map_err(|_limited| ResponseCode::ServFail)?;
         let elsewhere = elsewhere.and_then(|it| Some((it.datacenter?, it.instances)));
         let Some((datacenter, mut instances)) = elsewhere else {
             let instances = found.ordered(|all| all.shuffle(&mut rand::rng()));

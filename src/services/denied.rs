@@ -134,6 +134,12 @@ impl Services {
         })
     }
 
+    /// What the servers have kept out of the catalog for another reason than ACLs.
+    pub(crate) fn refused(&self) -> Option<String> {
+        let line = self.read(|table| super::sync::summary(&table.refused_otherwise));
+        (!line.is_empty()).then_some(line)
+    }
+
     /// Whether the last sync needed another `acl.tokens.agent`.
     pub(crate) fn is_agent_token_refused(&self) -> bool {
         self.read(|table| table.denied.iter().any(|(_, denied)| denied.is_for_agent))

@@ -5,6 +5,7 @@
 //! command. The agent also runs a full comparison with the catalog (anti-entropy) at startup,
 //! when the servers change, and every one to two minutes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -292,7 +293,8 @@ impl Services {
             state.is_compared = true;
             state.compare_at = Some(next_comparison(catalog.agents()));
         }
-        let (refused, denied) = self.write_all(catalog_for).await?;
+        let (mut lines, denied) = self.write_all(catalog_for).await?;
+        let refused = (!lines.is_empty()).then(|| summary(&lines));
         if refused != state.refused
             && let Some(error) = &refused
         {
@@ -302,20 +304,22 @@ impl Services {
             state.compare_at = Some(Instant::now() + REJECTED_BACKOFF);
         }
         // Only a comparison tries everything again, so only after one is a denial known to be over.
+        let of_acls: BTreeSet<&String> = denied.iter().map(|(line, _)| line).collect();
+        lines.retain(|it| !of_acls.contains(it));
         if !denied.is_empty() || is_comparing {
             self.change(|table, _| table.denied = denied);
+        }
+        if !lines.is_empty() || is_comparing {
+            self.change(|table, _| table.refused_otherwise = lines);
         }
         state.refused = refused;
         self.0.is_listed.send_replace(true);
         Ok(())
     }
 
-    /// Writes all pending local changes to the catalog. Returns a description of the first few that
-    /// were rejected, and all that ACLs denied.
-    async fn write_all(
-        &self,
-        catalog_for: &CatalogFor,
-    ) -> Result<(Option<String>, Denials), String> {
+    /// Writes all pending local changes to the catalog. Returns a line for each that was rejected,
+    /// and those that ACLs denied.
+    async fn write_all(&self, catalog_for: &CatalogFor) -> Result<(Vec<String>, Denials), String> {
         let mut one_at_a_time = false;
         let (mut refused, mut denials) = (Vec::new(), Denials::new());
         while let Some(batch) = self.read(|table| table.next_batch(one_at_a_time)) {
@@ -353,7 +357,7 @@ impl Services {
             }
             one_at_a_time = !one_at_a_time;
         }
-        Ok(((!refused.is_empty()).then(|| summary(&refused)), denials))
+        Ok((refused, denials))
     }
 }
 

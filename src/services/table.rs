@@ -117,6 +117,8 @@ pub(super) struct Table {
     pub(super) refused: Option<String>,
     /// Like `refused`, for writes that ACLs denied. It stays while they are tried again.
     pub(super) denied: super::denied::Denials,
+    /// Like `denied`, for writes that were rejected for another reason, such as the quota.
+    pub(super) refused_otherwise: Vec<String>,
     pub(super) tokens: AgentTokens,
     /// `None` if ACLs are switched off.
     pub(super) alias_rights: Option<super::alias::AliasRights>,
@@ -140,6 +142,7 @@ impl Table {
             next_deadline: None,
             checks_version: 0,
             refused: None,
+            refused_otherwise: Vec::new(),
             denied: Vec::new(),
             tokens: AgentTokens::default(),
             alias_rights: None,

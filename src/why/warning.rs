@@ -45,6 +45,8 @@ codes! {
     DiskNearlyFull, "disk-nearly-full";
     StateNearlyFull, "state-nearly-full";
     StateFilledBy, "state-filled-by";
+    QuotaAboveMemory, "quota-above-memory";
+    SyncRefused, "sync-refused";
     AuditLinesLost, "audit-lines-lost";
     Unencrypted, "unencrypted-connections";
     CertificateExpiring, "certificate-expiring";

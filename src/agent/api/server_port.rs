@@ -106,8 +106,9 @@ impl ServerPort {
                     self.peers.table(|table, _| table.note_request());
                 }
                 user.origin = Some(match user.origin.take() {
-                    _ if party.datacenter != self.datacenter => {
-                        eco_format!("{}.{}", party.name, party.datacenter)
+                    forwarded if party.datacenter != self.datacenter => {
+                        let node = forwarded.as_deref().unwrap_or(party.name.as_str());
+                        eco_format!("{node}.{}", party.datacenter)
                     }
                     Some(forwarded) if caller.may_be_server => forwarded,
                     _ => party.name.as_str().into(),

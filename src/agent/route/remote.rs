@@ -91,9 +91,10 @@ impl Router {
         // This is the only place where a caller, and so its token, leaves the datacenter.
         let takes_pass =
             || matches!(request, Request::Select(_)) && self.all_run(upgrade::V0_5, name.as_str());
-        let sent = local
+        let mut sent = local
             .guard()
             .for_other_datacenter(caller, name.as_str(), takes_pass);
+        sent.origin.clone_from(&caller.origin);
         let payload = match protocol::encode_request_to(Some(target), false, &sent, request) {
             Ok(payload) => payload,
             Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),
@@ -207,23 +208,31 @@ impl Router {
         };
         let others = wan.table(|table| table.listed());
         let others: Vec<Datacenter> = others.into_iter().map(|it| it.name).collect();
+        let mut limited = None;
         for name in query.service.failover_order(&others) {
             found.count += 1;
             let caller = caller.clone().in_datacenter(name.as_str());
             let read = timeout(FAILOVER_TIMEOUT, self.select_boxed(&caller, &select)).await;
-            let Some(data) = read.ok().and_then(|it| it.ok()?.data) else {
-                continue;
+            let data = match read {
+                Ok(Ok(reading)) => reading.data,
+                Ok(Err(error)) if error.is_limit() => {
+                    limited = Some(error);
+                    None
+                }
+                Ok(Err(_)) | Err(_) => None,
             };
+            let Some(data) = data else { continue };
             if let Some(Answer::Instances(instances)) = data.answer() {
                 found.instances = instances;
                 found.instances.retain(|it| query.service.accepts(it));
                 (found.datacenter, found.is_filtered) = (Some(name.clone()), data.is_filtered());
             }
             if !found.instances.is_empty() {
-                break;
+                return Ok(found);
             }
         }
-        Ok(found)
+        // That datacenter is up, so an empty result would deny instances that it may have.
+        limited.map_or(Ok(found), Err)
     }
 
     /// [`Self::select`] with a named type, because routing a request may lead to this.

@@ -1,4 +1,4 @@
-//! Warns when ACLs keep the agent's own work from succeeding, are not enforced yet, differ
+//! Warns when the servers refuse the agent's own work, and when ACLs are not enforced yet, differ
 //! between servers, or are not copied from the primary datacenter.
 
 use std::sync::{Arc, Mutex};
@@ -57,6 +57,9 @@ pub(crate) async fn run(parts: Arc<Parts>) {
         let sync = parts.services.denied();
         let sync = sync.map(|(line, advice)| Warning::new(line, advice));
         warnings.set(WarningCode::AclSyncDenied, sync);
+        let advice = "Remove that cause on a server. This agent tries again every 15 s.";
+        let refused = parts.services.refused().map(|it| Warning::new(it, advice));
+        warnings.set(WarningCode::SyncRefused, refused);
         warnings.set(WarningCode::AclDnsDenied, dns(&parts).await);
         let is_waiting = parts
             .router

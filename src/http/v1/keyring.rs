@@ -39,6 +39,17 @@ pub(in crate::http) async fn serve(context: Context, request: ApiRequest) -> Han
         Level::Write
     };
     context.confirm(Resource::Keyring, level).await?;
+    let named = ["dc", "datacenter"].map(|it| request.params.non_empty(it));
+    let own = &context.own.datacenter;
+    if named
+        .into_iter()
+        .flatten()
+        .any(|it| !it.eq_ignore_ascii_case(own.as_str()))
+    {
+        return Err(Refusal::bad(format!(
+            "This agent manages only the gossip keys of {own}; use an agent of the other datacenter"
+        )));
+    }
     let change = match request.method {
         Method::POST => KeyChange::Install,
         Method::PUT => KeyChange::Use,

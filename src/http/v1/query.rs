@@ -134,7 +134,7 @@ async fn execute(context: &Context, request: &ApiRequest, name: &str) -> Handler
     let found = read_now(context, request, read).await?;
     let (query, consistency) = (first(&found)?, params.consistency()?);
     let elsewhere = context.reader.fail_over(name, &found, consistency);
-    let mut elsewhere = Box::pin(elsewhere).await.unwrap_or_default();
+    let mut elsewhere = Box::pin(elsewhere).await.transpose()?.unwrap_or_default();
     let datacenter = elsewhere.datacenter.as_ref().map(Datacenter::as_str);
     let fields = [
         ("Service", json!(query.service.service)),

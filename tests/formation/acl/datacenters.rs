@@ -1,9 +1,11 @@
 //! Tokens across datacenters: the primary, its secondaries, and what must never be deleted.
 
+use hickory_proto::op::ResponseCode;
 use serde_json::{Value, json};
 
 use super::commands::{output, run};
 use super::{ROOT, Token, acl, get, put, send};
+use crate::formation::dns;
 use crate::support::{Agent, SOON, World, eventually, quorate, ready};
 
 const PRIMARY: &str = "-hcl=primary_datacenter = \"DC1\"";
@@ -99,6 +101,29 @@ async fn secondaries_follow_the_primary_and_outlast_it() {
     assert_eq!(write(&full, &local, "a").await, 200);
     let global = send(&full, ROOT, "PUT", "acl/token", &json!({})).await;
     assert_eq!(global.status, 500, "{}", global.text);
+}
+
+#[tokio::test]
+async fn secondary_above_its_quota_still_copies_a_revocation() {
+    let world = World::new();
+    let (primary, secondary) = tokio::join!(
+        server(&world, 1, &[PRIMARY]),
+        server(&world, 2, &[PRIMARY, COPIES_ALL]),
+    );
+    let token = Token::create(&primary, "key_prefix * write").await;
+    until_write(&secondary, &token.secret, "a", 200).await;
+    put(&secondary, "operator/limits", json!({"Quota": 1 << 20})).await;
+    for _ in 0..12 {
+        create(&primary, json!({"Description": "x".repeat(200 << 10)})).await;
+    }
+    token.delete(&primary).await;
+    until_write(&secondary, &token.secret, "a", 403).await;
+    warns(&secondary, "state-nearly-full").await;
+    let keys = get(&secondary, ROOT, "operator/keyring?dc=dc1").await;
+    assert!(
+        keys.text.contains("only the gossip keys of dc2"),
+        "{keys:?}"
+    );
 }
 
 /// Checks that changes made on either side count in a secondary.
@@ -458,4 +483,58 @@ async fn one_secret_file_serves_a_primary_and_a_secondary_that_enrols_alone() {
     let listed = get(&secondary, root, "acl/tokens").await.json();
     let mut listed = listed.as_array().unwrap().iter();
     assert!(listed.any(|it| it["Local"] == true), "that of the client");
+}
+
+#[tokio::test]
+async fn rate_of_another_datacenter_limits_each_enrolled_node_and_denies_no_name() {
+    let world = World::new();
+    let file = world.path("secret").display().to_string();
+    quorate(&["secure-join", "init", &file], None).await;
+    let shown = quorate(&["secure-join", "show", "management-token", &file], None).await;
+    let (root, secret) = (shown.stdout.trim(), format!("-secret-file={file}"));
+    let join = format!("-retry-join-wan={}", world.addr(1));
+    let flags = ["-server", "-bootstrap-expect=1", &secret];
+    let near = world.agent(1, &[&flags[..], &[PRIMARY]].concat());
+    let service = "-hcl=services { name = \"web\" }";
+    let more = [
+        "-datacenter=dc2",
+        "-retry-interval-wan=1s",
+        PRIMARY,
+        &join,
+        service,
+    ];
+    let far = world.agent(2, &[&flags[..], &more].concat());
+    status(&far, has_copied).await;
+    let query = json!({"Name": "q", "Service": {"Service": "web", "Failover": {"NearestN": 1}}});
+    send(&near, root, "POST", "query", &query).await.json();
+    let token = output(&near, root, "secure-join|token|create|-uses=2|-dns").await;
+    let token = format!("-join-token={}", token.trim());
+    let [greedy, modest] = [3, 4].map(|n| world.agent(n, &[&token, &world.list([1])[0]]));
+    let code = async |at: &Agent| Some(dns::ask(at.addr(), "q.query.consul.").await?.response_code);
+    for client in [&greedy, &modest] {
+        let resolves = async || code(client).await.filter(|it| *it == ResponseCode::NoError);
+        eventually("the query fails over", resolves).await;
+    }
+
+    output(
+        &far,
+        root,
+        "operator|limits|set|-accessor-id=*|-read-rate=1",
+    )
+    .await;
+    let refused = async || {
+        code(&greedy)
+            .await
+            .filter(|it| *it != ResponseCode::NoError)
+    };
+    assert_eq!(
+        eventually("the rate is used up", refused).await,
+        ResponseCode::ServFail
+    );
+    assert_eq!(code(&modest).await, Some(ResponseCode::NoError));
+    let report = get(&far, root, "operator/limits").await.text;
+    assert!(
+        report.contains(r#""AccessorID":"enrolled","Node":"n3.dc1""#),
+        "{report}"
+    );
 }

@@ -138,7 +138,13 @@ async fn default_quota_follows_the_smallest_server() {
     flags.extend(["-server".to_owned(), acl("deny", "")]);
     flags.extend(world.list([1]));
     let capped = ["prlimit", "--data=1500000000"].map(str::to_owned);
+    put(&first, "operator/limits", json!({"Quota": 1_600_000_000})).await;
     let _second = Agent::start_through(capped.into(), world.addr(2), flags);
+    eventually("the set quota is too large now", || {
+        warning(&first, ROOT, "quota-above-memory")
+    })
+    .await;
+    put(&first, "operator/limits", json!({"Quota": 0})).await;
     eventually("the quota is a quarter of that", || async {
         let report = get(&first, ROOT, "operator/limits").await.json();
         (report["Quota"] == 375_000_000 && report["SmallestServer"] == "n2").then_some(())
@@ -182,6 +188,15 @@ async fn backup_above_the_quota_is_restored_whole_and_the_quota_stays() {
         507
     );
     register(&server, "far", "web", "web").await;
+
+    let large = json!({"Name": "large", "Tags": ["x".repeat(200 << 10)]});
+    put(&server, "agent/service/register", large).await;
+    let refused = || warning(&server, ROOT, "sync-refused");
+    let line = eventually("the agent warns of its service", refused).await;
+    assert!(
+        line.contains("service large: ") && line.contains("quota"),
+        "{line}"
+    );
 }
 
 async fn server_with(world: &World, flag: &str) -> Agent {

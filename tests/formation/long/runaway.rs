@@ -198,7 +198,19 @@ async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
         if kind == "keys" {
             restart_and_replace(&cluster, &mut servers).await;
         }
-        if kind != "tokens" {
+        if kind == "tokens" {
+            // No request deletes many tokens, but one ends the loop, and others have room.
+            let delete = format!("DELETE acl/token/{accessor}");
+            assert_eq!(
+                send(&runner, &cluster.root, &delete, String::new()).await.0,
+                200
+            );
+            assert_eq!(
+                send(&runner, secret, "PUT acl/token", "{}".into()).await.0,
+                403
+            );
+            cluster.put(&runner, "acl/token", &json!({})).await;
+        } else {
             heal(&cluster, &runner, secret, kind).await;
         }
     }

@@ -3,17 +3,16 @@
 
 use tokio::sync::SemaphorePermit;
 
-use super::Sender;
 use super::rates::Class;
 use super::turns::WORK_MAX;
-use crate::acl::{ApiCaller, Authorizer};
+use super::{ENROLLED_ELSEWHERE, Sender};
+use crate::acl::{ApiCaller, Authorizer, Pass};
 use crate::agent::protocol::{Payload, Request, Response};
 use crate::agent::route::handlers::audit::{Entry, Outcome};
 use crate::agent::route::handlers::local::Local;
 use crate::agent::route::handlers::reads::{Rejection, failed};
 use crate::api::limits::Caller;
 use crate::api::{Consistency, NodeError};
-use crate::state::limits::Subject;
 use crate::types::encoded_len;
 
 /// Replicating this many bytes takes about as long as a small write.
@@ -25,7 +24,10 @@ impl Local {
         caller: &'a ApiCaller,
         rights: Option<&'a Authorizer>,
     ) -> Sender<'a> {
-        let accessor = rights.and_then(Authorizer::accessor).unwrap_or_default();
+        let accessor = match rights.and_then(Authorizer::accessor) {
+            Some(_anonymous) if Pass::is_shown_by(caller) => ENROLLED_ELSEWHERE,
+            accessor => accessor.unwrap_or_default(),
+        };
         [
             accessor,
             caller.origin.as_deref().unwrap_or(&self.guard().node),
@@ -35,7 +37,7 @@ impl Local {
     /// A request counts at the server that answers it, not at one that passes it on.
     pub(in crate::agent::route) fn check_rates(
         &self,
-        [token, node]: Sender<'_>,
+        sender: Sender<'_>,
         request: &Request,
     ) -> Result<(), Rejection> {
         let is_stale = match request {
@@ -46,9 +48,8 @@ impl Local {
         let Some(class) = Class::of(request).filter(|_| is_stale || self.is_leader()) else {
             return Ok(());
         };
-        let caller = [(Subject::Token, token), (Subject::Node, node)];
         self.limiter
-            .admit(class, self.state().limits(), caller)
+            .admit(class, self.state().limits(), sender)
             .map_err(failed)
     }
 

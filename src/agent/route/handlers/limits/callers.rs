@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::is_shared;
 use crate::api::limits::Caller;
 use crate::host::lock;
 use crate::state::quota::Writer;
@@ -28,7 +29,8 @@ pub(in crate::agent::route) struct Callers {
     periods: Mutex<Periods>,
 }
 
-/// Both tables are keyed by a hash of the names, so that counting a request allocates nothing.
+/// Both tables are keyed by a hash of the names, so that counting a request allocates nothing. A row
+/// without a node has the writes of a token through all agents.
 #[derive(Debug)]
 struct Periods {
     began: Instant,
@@ -65,6 +67,13 @@ impl Default for Callers {
 impl Callers {
     /// Adds the numbers of `counts` to those of a token at a node.
     pub(in crate::agent::route) fn count(&self, accessor: &str, node: &str, counts: &Caller) {
+        self.add(accessor, node, counts);
+        if !is_shared(accessor) && counts.bytes_written + counts.refused > 0 {
+            self.add(accessor, "", counts);
+        }
+    }
+
+    fn add(&self, accessor: &str, node: &str, counts: &Caller) {
         let key = self.hasher.hash_one((accessor, node));
         let mut periods = lock(&self.periods);
         periods.advance();
@@ -83,14 +92,16 @@ impl Callers {
         periods.current.entry(key).or_insert_with(new).add(counts);
     }
 
-    /// Judges a token at a node by what it has written in both periods. A loop stays heavy while it is
-    /// refused, although it writes nothing then.
+    /// Judges a token, or the node of a shared one, by what it has written in both periods. A loop stays
+    /// heavy while it is refused, although it writes nothing then.
     pub(in crate::agent::route) fn writer(
         &self,
         accessor: &str,
         node: &str,
         quota: usize,
     ) -> Writer {
+        // A program that runs away on one machine of a scaling group does so on all.
+        let node = if is_shared(accessor) { node } else { "" };
         let (key, periods) = (self.hasher.hash_one((accessor, node)), lock(&self.periods));
         let mut sum = Caller::default();
         for period in [&periods.current, &periods.previous] {
@@ -124,6 +135,7 @@ impl Callers {
             .current
             .values()
             .chain(periods.previous.values())
+            .filter(|it| !it.node.is_empty())
             .cloned()
             .collect()
     }
@@ -166,5 +178,17 @@ mod tests {
         assert_eq!((first.accessor.as_str(), first.requests), ("heavy", 7));
         tokio::time::advance(PERIOD * 2).await;
         assert_eq!(callers.all(), []);
+    }
+
+    #[tokio::test]
+    async fn token_is_heavy_by_its_writes_through_all_agents() {
+        let (callers, mut write) = (Callers::default(), Caller::default());
+        write.bytes_written = MODEST_BYTES_MIN / 2;
+        for (accessor, node) in [("a", "web1"), ("a", "web2"), ("", "web1"), ("", "web2")] {
+            callers.count(accessor, node, &write);
+        }
+        let writers = ["a", "b", ""].map(|it| callers.writer(it, "web1", 0));
+        assert_eq!(writers, [Writer::Heavy, Writer::Modest, Writer::Modest]);
+        assert_eq!(callers.all().len(), 4);
     }
 }

@@ -16,3 +16,14 @@ pub(crate) use watch::watch;
 
 /// The accessor of a request's token, and the node whose agent has sent it.
 pub(super) type Sender<'a> = [&'a str; 2];
+
+/// Stands for the accessor of a token that only the enrolled node's own datacenter knows.
+const ENROLLED_ELSEWHERE: &str = "enrolled";
+
+/// Whether unrelated programs have this accessor, so that only their nodes tell them apart.
+fn is_shared(accessor: &str) -> bool {
+    matches!(
+        accessor,
+        "" | "server" | ENROLLED_ELSEWHERE | crate::acl::ANONYMOUS_ID
+    )
+}

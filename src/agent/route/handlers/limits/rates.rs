@@ -8,6 +8,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use tokio::time::Instant;
 
+use super::{Sender, is_shared};
 use crate::agent::protocol::Request;
 use crate::api::{Edit, ErrorKind, NodeError};
 use crate::config::{RateConfig, RateMode};
@@ -105,10 +106,10 @@ impl Limiter {
         &self,
         class: Class,
         limits: &Limits,
-        caller: [(Subject, &str); 2],
+        [token, node]: Sender<'_>,
     ) -> Result<(), NodeError> {
         let what = class.as_str();
-        for (subject, name) in caller
+        for (subject, name) in [(Subject::Token, token), (Subject::Node, node)]
             .into_iter()
             .filter(|it| !limits.rates.is_empty() && !it.1.is_empty())
         {
@@ -120,7 +121,11 @@ impl Limiter {
             }) else {
                 continue;
             };
-            let bucket = Bucket::Caller(subject, name.to_owned(), class);
+            let owner = match subject {
+                Subject::Token if is_shared(name) => format!("{name} {node}"),
+                _ => name.to_owned(),
+            };
+            let bucket = Bucket::Caller(subject, owner, class);
             if !self.take(bucket, Duration::from_secs(1) / rate.get(), CALLER_BURST) {
                 series::RATE_LIMIT_EXCEEDED.count();
                 let who = if subject == Subject::Token {
@@ -182,7 +187,7 @@ mod tests {
     use crate::state::limits::{EACH, Rates};
 
     fn admitted(limiter: &Limiter, limits: &Limits, token: &str, class: Class) -> usize {
-        let caller = [(Subject::Token, token), (Subject::Node, "web1")];
+        let caller = [token, "web1"];
         (0..1_000)
             .filter(|_| limiter.admit(class, limits, caller).is_ok())
             .count()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use super::is_shared;
 use crate::agent::common::every;
 use crate::agent::common::warnings::Warnings;
 use crate::agent::route::handlers::local::Local;
@@ -26,6 +27,7 @@ pub(crate) async fn watch(local: Local, warnings: Warnings) {
             trouble.map(|why| lines_lost(&why)),
         );
         follow_memories(&local, &mut memories).await;
+        warnings.set(WarningCode::QuotaAboveMemory, above_memory(&local));
 
         let full = fullest_part(&local);
         warnings.set(WarningCode::StateNearlyFull, full.map(nearly_full));
@@ -96,6 +98,18 @@ async fn follow_memories(local: &Local, known: &mut BTreeMap<NodeId, (u64, usize
     quota.memory.store(smallest, Ordering::Relaxed);
 }
 
+/// A server that has joined since the quota was set may have less memory than that.
+fn above_memory(local: &Local) -> Option<Warning> {
+    let memory = local.writes.quota.memory.load(Ordering::Relaxed);
+    let quota = local.state().limits().quota.filter(|it| *it > memory)?;
+    let [quota, memory] = [quota, memory].map(bytes::format);
+    Some(Warning::new(
+        format!("the quota of {quota} does not protect the smallest server, which has {memory}"),
+        "`quorate operator limits show` names that server. Give it more memory, or run `quorate \
+         operator limits set -quota=auto`.",
+    ))
+}
+
 /// The largest of the parts that have reached three quarters of their limit.
 fn fullest_part(local: &Local) -> Option<Share> {
     let state = local.state();
@@ -107,7 +121,8 @@ fn fullest_part(local: &Local) -> Option<Share> {
 fn lines_lost(why: &str) -> Warning {
     Warning::new(
         format!("the audit log loses lines: {why}"),
-        "Repair the disk or the path of `audit.sink` on this server.",
+        "Repair the disk or the path of `audit.sink` on this server. If refused requests are the \
+         cause, stop their sender, which `quorate operator limits show` names.",
     )
 }
 
@@ -136,7 +151,7 @@ fn nearly_full(full: Share) -> Warning {
 
 fn filled_by(writer: Option<&Caller>, prefix: Option<&Prefix>) -> Option<Warning> {
     let writer = writer.map(|it| match it.accessor.as_str() {
-        "" => format!("the node {} has written the most", it.node),
+        token if is_shared(token) => format!("the node {} has written the most", it.node),
         token => format!(
             "the token {token} has written the most, through the node {}",
             it.node
