@@ -134,6 +134,10 @@ fn advice(path: &Path) -> &'static str {
             "check that the tokens in `acl.tokens` may be used, remove the file, and set the others \
              again with `quorate acl set-agent-token`"
         }
+        Some("datacenters.record") => {
+            "remove it, and the server learns the other datacenters again from its peers or from \
+             `retry_join_wan`; it may then link one that `force-leave -wan` has removed"
+        }
         Some("generation.record") => {
             "check that the clock is right and remove it, and the agent recreates it"
         }
