@@ -54,6 +54,8 @@ pub(crate) enum Operation {
         challenge: String,
         name: String,
     },
+    /// From a server: an enrolment of a client that cannot reach the leader. Since version 0.5.
+    Relay(crate::acl::Secret),
 }
 
 impl Operation {
@@ -87,6 +89,7 @@ impl Operation {
                 | Self::Stage
                 | Self::Digests
                 | Self::Verify { .. }
+                | Self::Relay(_)
         )
     }
 }

@@ -231,8 +231,7 @@ async fn revoke(client: &Client, name: &str, frees_name: bool) -> Result<String,
     // An older agent only revokes. It responds with `true`, which is an error here.
     let renamed: String = got.json()?;
     Ok(format!(
-        "Revoked {name} and freed the name; the machine is listed as {renamed}. If its agent still \
-         runs, stop it: gossip gives the name to no other until then."
+        "Revoked {name} and freed the name; the machine is listed as {renamed}"
     ))
 }
 

@@ -58,6 +58,7 @@ impl Issuer {
             Operation::Stage => Ok(json!(self.stage())),
             Operation::Digests => Ok(json!(self.digests())),
             Operation::Verify { .. } => Ok(json!(self.verify_here(operation).await)),
+            Operation::Relay(relayed) => Box::pin(self.answer_relayed(server, relayed)).await,
             Operation::ForgetGone => self.forget_gone(server).await,
             Operation::GettingKeys(names) => Ok(self.getting_keys(names)),
             Operation::HasOtherCas(name, cas) => {

@@ -39,6 +39,8 @@ pub(crate) struct JoinFailure {
     pub(crate) server: Option<SocketAddr>,
     /// The addresses that accepted no connection.
     pub(crate) silent: Vec<SocketAddr>,
+    /// Whether the leader has decided against this machine.
+    pub(crate) is_refusal: bool,
     /// Whether this machine could not store its key.
     pub(super) is_disk_fault: bool,
     /// The name under which a rule would admit this machine.
@@ -52,6 +54,7 @@ impl JoinFailure {
             error: error.to_string(),
             server: None,
             silent: Vec::new(),
+            is_refusal: false,
             is_disk_fault: false,
             offered_name: None,
         }
@@ -61,6 +64,13 @@ impl JoinFailure {
     pub(super) fn local(error: impl Display) -> Self {
         Self::new(Reason::Credentials, error)
     }
+}
+
+/// How a request gets to the leader.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Route {
+    Direct,
+    Relayed,
 }
 
 /// The agent's own ACL token.
@@ -117,7 +127,7 @@ impl Client {
                 silent.push(addr);
                 continue;
             };
-            let mut failure = match self.ask_leader(stream, &key, own).await {
+            let mut failure = match self.ask_leader((addr, stream), &key, own).await {
                 Ok(grant) => return Ok(grant),
                 Err(failure) => failure,
             };
@@ -152,19 +162,28 @@ impl Client {
             .ok()
     }
 
+    /// Follows a server's redirect, or else lets that server relay the request.
     async fn ask_leader(
         &self,
-        stream: Stream,
+        (server, stream): (SocketAddr, Stream),
         key: &KeyPair,
         own: &Announcement,
     ) -> Result<Grant, JoinFailure> {
-        let mut response = self.ask(stream, key, own).await?;
+        let mut response = self.ask(stream, key, own, Route::Direct).await?;
         if let Response::Redirect(leader) = response {
             let silent =
                 || JoinFailure::new(Reason::NoLeader, format!("the leader {leader} is silent"));
-            response = self
-                .ask(self.connect(leader).await.ok_or_else(silent)?, key, own)
-                .await?;
+            let (stream, route) = match self.connect(leader).await {
+                Some(stream) => (stream, Route::Direct),
+                None => (
+                    self.connect(server).await.ok_or_else(silent)?,
+                    Route::Relayed,
+                ),
+            };
+            response = self.ask(stream, key, own, route).await?;
+            if route == Route::Relayed && matches!(response, Response::Redirect(_)) {
+                return Err(silent());
+            }
         }
         Err(match response {
             Response::Granted(grant) => return Ok(*grant),
@@ -179,9 +198,10 @@ impl Client {
                     ..JoinFailure::new(Reason::Credentials, error)
                 }
             }
-            Response::Refused(reason) => {
-                JoinFailure::new(Reason::Credentials, format!("refused: {reason}"))
-            }
+            Response::Refused(reason) => JoinFailure {
+                is_refusal: true,
+                ..JoinFailure::new(Reason::Credentials, format!("refused: {reason}"))
+            },
         })
     }
 
@@ -190,6 +210,7 @@ impl Client {
         stream: Stream,
         key: &KeyPair,
         own: &Announcement,
+        route: Route,
     ) -> Result<Response, JoinFailure> {
         let broken =
             |error: &dyn ToString| JoinFailure::new(Reason::PeersUnreachable, error.to_string());
@@ -227,7 +248,12 @@ impl Client {
             proof,
         };
         let exchange = timeout(TIMEOUT, async {
-            let message = (&request, own.generation, own.gossip_addr.ip());
+            let message = (
+                &request,
+                own.generation,
+                own.gossip_addr.ip(),
+                route == Route::Relayed,
+            );
             message::send(&mut channel.stream, &message).await?;
             response::receive(&mut channel.stream, channel.has_heartbeats).await
         });

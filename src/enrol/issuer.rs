@@ -1,4 +1,4 @@
-//! The server's side of an enrolment. Only the leader decides; the others point to it.
+//! The server's side of an enrolment. Only the leader decides; the others point to it, or relay.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -8,6 +8,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use data_encoding::HEXLOWER;
 use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, info, warn};
@@ -16,6 +17,7 @@ use super::decide::{self, Holder, Origin};
 use super::duties::Records;
 use super::majority::{Comparison, Digests};
 use super::message::{self, Proof, Request};
+use super::relay::relay;
 use super::response::{self, Grant, Response};
 use super::rules::{Admitted, Denial, Rules, refused};
 use crate::acl::{self, ApiCaller, Authorizer, Body, Kind, Level, Object, Resource, Secret};
@@ -80,6 +82,13 @@ pub(crate) trait Server: Sync {
 
     /// Lets another live server carry out an operation, and returns its result in JSON.
     fn ask_another(&self, operation: Operation) -> impl Future<Output = Option<Secret>> + Send;
+
+    /// The same at the leader. Gives up when the leader changes.
+    fn ask_leader(
+        &self,
+        leader: SocketAddr,
+        operation: Operation,
+    ) -> impl Future<Output = Option<Secret>> + Send;
 }
 
 /// Admits nodes and signs their certificates.
@@ -109,8 +118,8 @@ pub(super) struct Policy {
 }
 
 /// The connection and the process that a request comes from.
-#[derive(Clone, Copy)]
-struct Caller {
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Caller {
     addr: SocketAddr,
     /// Unknown for clients of version 0.3.
     generation: Option<u64>,
@@ -154,6 +163,11 @@ impl Issuer {
             comparison: Mutex::default(),
         });
         issuer.admit_nodes()?;
+        // Weak, because gossip must not keep raft alive.
+        let weak = Arc::downgrade(&issuer);
+        issuer
+            .gossip
+            .set_name_owners(move |name| weak.upgrade()?.raft.shared_state().enrolled_id(name));
         Ok(issuer)
     }
 
@@ -218,13 +232,21 @@ impl Issuer {
         };
         let exchange = async {
             let received = timeout(REQUEST_TIMEOUT, message::receive_request(&mut stream));
-            let (request, generation, advertised) = received.await??;
-            self.note_joiner(&request, from.ip(), advertised);
+            let (request, additions) = received.await??;
+            self.note_joiner(&request, from.ip(), additions.advertised);
             let caller = Caller {
                 addr: from,
-                generation,
+                generation: additions.generation,
             };
-            let response = Box::pin(self.respond(server, &request, &challenge, caller));
+            let response = Box::pin(async {
+                match self.respond(server, &request, &challenge, caller).await {
+                    Response::Redirect(leader) if additions.needs_relay => {
+                        let relayed = relay(server, leader, (&request, &challenge, caller)).await;
+                        relayed.unwrap_or(Response::Redirect(leader))
+                    }
+                    response => response,
+                }
+            });
             response::send(&mut stream, has_heartbeats, response).await
         };
         if let Err(error) = timeout(TIMEOUT, exchange)
@@ -236,7 +258,7 @@ impl Issuer {
         tls::linger(&mut stream).await;
     }
 
-    async fn respond(
+    pub(super) async fn respond(
         &self,
         server: &impl Server,
         request: &Request,
@@ -336,11 +358,16 @@ impl Issuer {
         let is_new =
             !replaced.is_empty() || state.enrolment().record(request.name.as_str()).is_none();
         let change = if is_upgraded {
-            Change::Replace(Box::new(Replacement {
+            let replacement = Box::new(Replacement {
                 admission,
                 replaced,
                 server_cas: self.server_cas(),
-            }))
+            });
+            if server.is_on_latest_version() {
+                Change::ReplaceWithId(replacement, request.node_id)
+            } else {
+                Change::Replace(replacement)
+            }
         } else {
             state.enrolment().check(&admission).map_err(refused)?;
             Change::Admit(admission)
@@ -467,16 +494,17 @@ impl Issuer {
         };
         let alive = || named.iter().filter(|it| it.status == MemberStatus::Alive);
         // An external node has no agent, and gossip may not know a new or a healthy node yet.
-        let is_unlisted = named.is_empty() && !is_weak && {
+        let is_unlisted = named.iter().all(|it| state.has_lost_name(&it.says)) && !is_weak && {
             let now_ms = self.clock.now_ms();
             let has_failed = state.health(name.as_str(), SERF_HEALTH) == Some(Health::Critical);
             let id = state.node_id(name.as_str()).filter(|_| !has_failed);
             id.is_some_and(|id| id != request.node_id)
                 || record.is_some_and(|it| now_ms.abs_diff(it.renewed_ms) < JOINING_MS)
         };
-        if is_unlisted || alive().any(|it| !is_joiner(&it.says)) {
+        let is_other = |says| !is_joiner(says) && !state.has_lost_name(says);
+        if is_unlisted || alive().any(|it| is_other(&it.says)) {
             Holder::Other
-        } else if alive().next().is_some() {
+        } else if alive().any(|it| is_joiner(&it.says)) {
             Holder::Joiner
         } else {
             Holder::Nobody

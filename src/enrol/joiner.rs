@@ -136,9 +136,8 @@ impl Joiner {
         }
     }
 
-    /// Renews the credentials if they are due or `is_doubtful`. Returns `None` if it did not try,
-    /// and otherwise whether it got new ones.
-    pub(crate) async fn renew(&self, is_doubtful: bool) -> Option<bool> {
+    /// Renews the credentials if they are due or `is_doubtful`. Returns `None` if it did not try.
+    pub(crate) async fn renew(&self, is_doubtful: bool) -> Option<Result<(), JoinFailure>> {
         let _turn = self.turn.lock().await;
         let is_due = self.stored.is_due(self.client.host.now_ms());
         if !self.proves(Occasion::Routine, is_due || is_doubtful) {
@@ -148,7 +147,7 @@ impl Joiner {
         if let Err(JoinFailure { error, .. }) = &renewed {
             warn!(target: "agent", error, "cannot get a certificate");
         }
-        Some(renewed.is_ok())
+        Some(renewed)
     }
 
     fn proves(&self, occasion: Occasion, is_doubtful: bool) -> bool {

@@ -32,16 +32,31 @@ pub(crate) struct Request {
     pub(crate) proof: Proof,
 }
 
-/// Receives a request, the generation of the joiner's process and the address that it advertises.
-/// Those follow the request since versions 0.4 and 0.5, and earlier servers ignore them.
+/// What follows a request, in this order. Earlier servers ignore what they do not know.
+pub(crate) struct Additions {
+    /// The generation of the joiner's process. Since version 0.4.
+    pub(crate) generation: Option<u64>,
+    /// The address that it advertises. Since version 0.5.
+    pub(crate) advertised: Option<IpAddr>,
+    /// Whether it has failed to reach the leader. Since version 0.5.
+    pub(crate) needs_relay: bool,
+}
+
 pub(crate) async fn receive_request(
     from: &mut (impl AsyncRead + Unpin),
-) -> io::Result<(Request, Option<u64>, Option<IpAddr>)> {
+) -> io::Result<(Request, Additions)> {
     let body = receive_body(from).await?;
     let (request, rest) = postcard::take_from_bytes(&body).map_err(io::Error::other)?;
     let (generation, rest) = postcard::take_from_bytes(rest).ok().unzip();
-    let advertised = rest.and_then(|it| postcard::from_bytes(it).ok());
-    Ok((request, generation, advertised))
+    let (advertised, rest) = rest
+        .and_then(|it| postcard::take_from_bytes(it).ok())
+        .unzip();
+    let additions = Additions {
+        generation,
+        advertised,
+        needs_relay: rest.is_some_and(|it| postcard::from_bytes(it) == Ok(true)),
+    };
+    Ok((request, additions))
 }
 
 /// Why a joiner should be admitted.

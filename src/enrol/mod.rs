@@ -20,6 +20,7 @@ mod majority;
 mod message;
 mod platform;
 pub(crate) mod proof;
+mod relay;
 mod response;
 mod rights;
 mod rules;

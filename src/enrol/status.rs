@@ -24,7 +24,7 @@ pub(crate) struct Status {
     pub(crate) lagging: Vec<String>,
     /// The enrolled nodes that do not run.
     pub(crate) absent: Vec<String>,
-    /// The live clients that have no record, or a revoked one. `keyring` gives them new keys too.
+    /// The live clients that have no record, or a revoked or replaced one. `keyring` gives them new keys too.
     pub(crate) unenrolled: Vec<String>,
 }
 
@@ -82,7 +82,7 @@ impl Issuer {
             let record = state.enrolment().record(&name);
             if let Some(role) = member.says.server() {
                 servers.insert(name, role.rpc_addr);
-            } else if record.is_none_or(|it| it.is_revoked) {
+            } else if record.is_none() || state.has_lost_name(&member.says) {
                 status.unenrolled.push(name);
             }
         }
@@ -110,7 +110,8 @@ impl Issuer {
     /// the catalog. So does one that has just enrolled, and that gossip does not know yet.
     pub(super) fn is_running(&self, state: &State, record: &Record) -> bool {
         let name = record.name.as_str();
-        let named = self.gossip.named(name);
+        let mut named = self.gossip.named(name);
+        named.retain(|it| record.is_revoked || !state.has_lost_name(&it.says));
         named.iter().any(|it| it.status == MemberStatus::Alive)
             || state.health(name, SERF_HEALTH) == Some(Health::Passing)
             || named.is_empty() && self.clock.now_ms().abs_diff(record.renewed_ms) < JOINING_MS

@@ -17,7 +17,8 @@ use crate::why::Warning;
 
 /// The name of the record in the data directory.
 const RECORD: &str = "enrolment";
-/// The record with the key for a new name, while [`RECORD`] has credentials for the former one.
+/// The record with the key for the next enrolment, while [`RECORD`] has credentials that are of no
+/// use: they are for a former name, or the servers refuse them.
 const NEXT_RECORD: &str = "enrolment-next";
 
 /// What is stored. The key is stored before it is sent, so that a lost response locks nobody out.
@@ -89,7 +90,7 @@ impl StoredCredentials {
         };
         let [last, next] = dir.work(load).await.map_err(|error| describe(&error))?;
         let name = &config.node_name;
-        let mut own = last.iter().chain(&next).filter(|it| it.name.is_same(name));
+        let mut own = next.iter().chain(&last).filter(|it| it.name.is_same(name));
         let mut stored = match own.next() {
             Some(stored) => stored.clone(),
             None => Stored {
@@ -167,6 +168,15 @@ impl StoredCredentials {
             self.dir.work(move |dir| dir.store(record, &stored)).await?;
         }
         Ok(key)
+    }
+
+    /// Makes the next start enrol before it gossips. The credentials stay until a server issues new ones.
+    pub(crate) async fn set_aside(&self) -> Result<(), DataDirError> {
+        let mut next = lock(&self.now).clone();
+        next.held = None;
+        self.dir
+            .work(move |dir| dir.store(NEXT_RECORD, &next))
+            .await
     }
 
     /// Stores and uses a new grant. `node_id` is stored with it if a new name has brought that id.

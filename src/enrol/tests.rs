@@ -203,18 +203,19 @@ async fn request_is_read_with_what_each_version_adds() {
         proof: Proof::Key,
     };
     let host = std::net::IpAddr::from([10, 0, 0, 9]);
-    let added = [7, 0, 10, 0, 0, 9];
-    assert_eq!(postcard::to_stdvec(&(7_u64, host)).unwrap(), added);
+    let added = [7, 0, 10, 0, 0, 9, 1];
+    assert_eq!(postcard::to_stdvec(&(7_u64, host, true)).unwrap(), added);
     for (length, expected) in [
-        (0, (None, None)),
-        (1, (Some(7), None)),
-        (6, (Some(7), Some(host))),
+        (0, (None, None, false)),
+        (1, (Some(7), None, false)),
+        (6, (Some(7), Some(host), false)),
+        (7, (Some(7), Some(host), true)),
     ] {
         let body = [&*postcard::to_stdvec(&request).unwrap(), &added[..length]].concat();
         let frame = [&u32::try_from(body.len()).unwrap().to_be_bytes(), &*body].concat();
         let received = message::receive_request(&mut frame.as_slice()).await;
-        let (_, generation, advertised) = received.unwrap();
-        assert_eq!((generation, advertised), expected);
+        let (_, it) = received.unwrap();
+        assert_eq!((it.generation, it.advertised, it.needs_relay), expected);
     }
 }
 

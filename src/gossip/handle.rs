@@ -28,7 +28,7 @@ use super::error::GossipError;
 use super::keyring::Keyring;
 use super::keys::{KeyChange, Keys, ShownKeys};
 use super::machine::{LeavePlan, Machine};
-use super::table::{Entry, Roster};
+use super::table::{Entry, NameOwners, Roster};
 use super::wire::{Encryption, Lineage, is_reachable};
 use crate::bootstrap::Predecessors;
 use crate::host::{Host, lock};
@@ -448,6 +448,16 @@ impl Gossip {
     pub(crate) fn set_predecessors(&self, predecessors: Predecessors) {
         self.driver
             .with_table(|it| it.list.predecessors = predecessors);
+    }
+
+    /// Admits the node that `owner_of` returns for a name, even while another client has that name.
+    /// `owner_of` runs under a lock, so it must not call methods of this handle.
+    pub(crate) fn set_name_owners(
+        &self,
+        owner_of: impl Fn(&str) -> Option<NodeId> + Send + 'static,
+    ) {
+        self.driver
+            .with_table(|it| it.list.name_owners = NameOwners(Box::new(owner_of)));
     }
 
     /// Asks the agent at `addr`, which may be in another cluster, which clusters its own replaces.

@@ -86,6 +86,8 @@ pub struct State {
     #[serde(skip)]
     given_cas: enrolment::GivenCas,
     #[serde(skip)]
+    enrolled_ids: enrolment::EnrolledIds,
+    #[serde(skip)]
     granted: enrolment::Granted,
     #[serde(skip)]
     prepared: prepared::Queries,

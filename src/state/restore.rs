@@ -144,6 +144,7 @@ impl State {
             acls,
             enrolment: _,
             given_cas: _,
+            enrolled_ids: _,
             granted: _,
             limits: _,
             prepared,

@@ -55,6 +55,7 @@ pub(crate) const fn request_since(request: &Request) -> Version {
             | Operation::Stage
             | Operation::Digests
             | Operation::Verify { .. }
+            | Operation::Relay(_)
             | Operation::ForgetGone
             | Operation::FreeName(_),
         ) => V0_5,
@@ -94,6 +95,9 @@ const fn command_since(command: &Command) -> Version {
         Command::Acl(change) if matches!(*change.0, Change::DeleteLocalMethod(_)) => V0_5,
         Command::Acl(change) if matches!(*change.0, Change::Replicate(_)) => V0_4,
         Command::Acl(change) if matches!(*change.0, Change::SetPrimary(_)) => V0_5,
+        Command::Enrolment(it) if matches!(*it.change, enrolment::Change::ReplaceWithId(..)) => {
+            V0_5
+        }
         Command::SetLimits(_)
         | Command::Restore {
             step: RestoreStep::Finish { .. },
@@ -298,7 +302,7 @@ fn outdated(
 fn state_since(state: &State) -> Version {
     use Section::{AclSource, Acls, Catalog, Enrolment, GivenCas, Granted, Prepared, Sessions};
     let uses = |sections: &[Section]| sections.iter().any(|section| section.is_used(state));
-    if uses(&[Section::AclLineage, Section::Limits]) {
+    if uses(&[Section::AclLineage, Section::Limits, Section::EnrolledIds]) {
         V0_5
     } else if uses(&[AclSource, GivenCas, Granted]) {
         V0_4

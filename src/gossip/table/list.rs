@@ -2,6 +2,7 @@
 //! a walk over them. Admission checks are in `rules`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::Arc;
 
 use rand::rngs::StdRng;
@@ -15,6 +16,15 @@ use crate::types::{Announcement, ClusterId, MemberStatus, NodeId};
 
 /// Members that are down, and since when; the oldest first.
 type Down = Vec<(Instant, NodeId)>;
+
+/// Tells which node has enrolled with a name. Only servers know that.
+pub(crate) struct NameOwners(pub(crate) Box<dyn Fn(&str) -> Option<NodeId> + Send>);
+
+impl fmt::Debug for NameOwners {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("NameOwners")
+    }
+}
 
 /// All known members, including this agent.
 #[derive(Debug)]
@@ -36,6 +46,7 @@ pub(crate) struct List {
     changed: BTreeSet<String>,
     /// The clusters that this agent's cluster replaces.
     pub(crate) predecessors: Predecessors,
+    pub(crate) name_owners: NameOwners,
 }
 
 impl List {
@@ -53,6 +64,7 @@ impl List {
             roster: Roster::default(),
             changed: BTreeSet::new(),
             predecessors: Predecessors::default(),
+            name_owners: NameOwners(Box::new(|_| None)),
         };
         list.insert(own);
         list

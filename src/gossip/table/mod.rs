@@ -28,7 +28,7 @@ use super::wire::swim::{Member, State};
 use super::wire::{Intent, IntentKind, Record};
 use crate::types::{Announcement, MemberStatus, NodeId};
 pub(crate) use entry::Entry;
-pub(crate) use list::List;
+pub(crate) use list::{List, NameOwners};
 pub(crate) use roster::Roster;
 
 /// How many failed members are kept, and how many that have left: as many as the largest tested
@@ -268,7 +268,7 @@ impl Table {
     fn add_process(&mut self, record: Record) {
         // An agent that restarts with a wiped data directory keeps its name and address, but gets a
         // new node id. Mark its old entry as down now, rather than wait seconds for the failure
-        // detector. Any other kind of name clash has already been refused.
+        // detector. A holder that the enrolment has replaced may still run, and then refutes this.
         //
         // Skip this if the new member is down. Members that are down bypass the name check, so the
         // name may rightfully belong to the live member.

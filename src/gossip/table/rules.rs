@@ -112,12 +112,17 @@ fn admit_cluster(list: &List, says: &Announcement) -> Verdict {
 
 /// Refuses an announcement if another live member already has its node name.
 ///
-/// The exception is a new agent at the same address as that member. Two processes cannot listen on
-/// one address, so the old process must be gone.
+/// One exception is a new agent at the same address as that member. Two processes cannot listen on
+/// one address, so the old process must be gone. The other is a node that has enrolled with the name
+/// of a client: that client was revoked or replaced, but still has the gossip key.
 pub(super) fn admit_name(list: &List, says: &Announcement) -> Verdict {
     let holder = list.same_name(says).find(|entry| {
         let is_own = entry.says.node_id == list.own().node_id;
-        !entry.is_down() && (is_own || entry.says.gossip_addr != says.gossip_addr)
+        let is_replaced = || {
+            entry.says.server().is_none()
+                && (list.name_owners.0)(says.name.as_str()) == Some(says.node_id)
+        };
+        !entry.is_down() && (is_own || entry.says.gossip_addr != says.gossip_addr && !is_replaced())
     });
     holder.map_or(Ok(()), |holder| {
         refuse(list, ConflictKind::NodeName, &holder.says, says)

@@ -76,6 +76,7 @@ sections! {
     Granted = "granted" => granted,
     AclLineage = "acl-lineage" => acls.lineage,
     Limits = "limits" => limits,
+    EnrolledIds = "enrolled-ids" => enrolled_ids,
 }
 
 /// Why a stored state cannot be read.

@@ -7,6 +7,7 @@ use super::{
 use crate::acl::Kind;
 use crate::state::map::changed_keys;
 use crate::state::{Applied, Changes, State, acl};
+use crate::types::{Announcement, NodeId};
 
 /// What the next command deletes.
 #[derive(Debug)]
@@ -31,6 +32,20 @@ impl State {
             .map(Vec::as_slice)
     }
 
+    /// The id of the node that has enrolled with this name, if that is known.
+    pub(crate) fn enrolled_id(&self, name: &str) -> Option<NodeId> {
+        self.enrolled_ids.0.get(&name.to_lowercase()).copied()
+    }
+
+    /// Whether a member is a client whose name was revoked, or has passed to another machine. One that
+    /// is in the catalog may be the enrolled machine with a new id, which only its key could register.
+    pub(crate) fn has_lost_name(&self, says: &Announcement) -> bool {
+        let (name, id) = (says.name.as_str(), says.node_id);
+        let is_taken = || self.enrolled_id(name).is_some_and(|it| it != id);
+        says.server().is_none()
+            && (self.enrolment.is_revoked(name) || is_taken() && self.node_id(name) != Some(id))
+    }
+
     #[cfg(test)]
     pub(crate) fn with_records(records: impl IntoIterator<Item = Record>) -> Self {
         let mut state = Self::default();
@@ -48,7 +63,9 @@ impl State {
     ) -> Applied {
         let former = match &*command.change {
             Change::Admit(admission) => self.enrolment.record(admission.record.name.as_str()),
-            Change::Replace(it) => self.enrolment.record(it.admission.record.name.as_str()),
+            Change::Replace(it) | Change::ReplaceWithId(it, _) => {
+                self.enrolment.record(it.admission.record.name.as_str())
+            }
             Change::Revoke(name) | Change::Forget(name) => self.enrolment.record(name),
             Change::AddCa { .. }
             | Change::AddToken(..)
@@ -59,7 +76,7 @@ impl State {
         let mut former: Vec<Record> = former.cloned().into_iter().collect();
         let decision = match &*command.change {
             Change::Admit(admission) => self.admit(index, admission, changes),
-            Change::Replace(it) => {
+            Change::Replace(it) | Change::ReplaceWithId(it, _) => {
                 former.retain(|old| !it.replaced.contains(old));
                 former.extend_from_slice(&it.replaced);
                 self.replace_records(index, it, changes)
@@ -68,6 +85,12 @@ impl State {
         };
         if decision.is_ok() {
             self.granted.note(&command.change, named.as_ref());
+            if let Some(name) = command.admitted().map(|it| it.as_str().to_lowercase()) {
+                match *command.change {
+                    Change::ReplaceWithId(_, id) => self.enrolled_ids.0.insert(name, id),
+                    _ => self.enrolled_ids.0.remove(&name),
+                };
+            }
         }
         let with_new = self.enrolment.tokens.clone();
         former.extend(self.prune_enrolment(command.now_ms));
@@ -135,6 +158,7 @@ impl State {
         for name in former.iter().map(|it| it.name.as_str().to_lowercase()) {
             if !self.enrolment.records.contains_key(&name) {
                 self.given_cas.0.remove(&name);
+                self.enrolled_ids.0.remove(&name);
                 self.granted.nodes.remove(&name);
             }
         }
@@ -213,7 +237,7 @@ impl Enrolment {
                 self.put(record);
             }
             Change::Forget(name) => drop(self.remove(name).ok_or(UNKNOWN)?),
-            Change::Admit(_) | Change::Replace(_) => {
+            Change::Admit(_) | Change::Replace(_) | Change::ReplaceWithId(..) => {
                 return Err("an admission also changes the ACL tokens");
             }
         }

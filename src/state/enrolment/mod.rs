@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::map::{changed_keys, reindex_on_load};
 use crate::acl::{NodeRights, Object};
 use crate::state::counted::CountedMap;
-use crate::types::NodeName;
+use crate::types::{NodeId, NodeName};
 pub(crate) use index::Class;
 pub(crate) use rights::Granted;
 
@@ -163,6 +163,10 @@ pub(crate) struct Replacement {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GivenCas(#[serde(with = "super::map")] OrdMap<String, Vec<Digest>>);
 
+/// The node id with which each node has last enrolled, by node name in lower case.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EnrolledIds(#[serde(with = "super::map")] OrdMap<String, NodeId>);
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "a command boxes its change")]
 pub(crate) enum Change {
@@ -180,6 +184,8 @@ pub(crate) enum Change {
     Replace(Box<Replacement>),
     /// Like `AddToken`, with rights for the nodes that it admits. Since version 0.4.
     AddGrantingToken(Digest, JoinToken, NodeRights),
+    /// Like `Replace`, with the node's id. Since version 0.5.
+    ReplaceWithId(Box<Replacement>, NodeId),
 }
 
 /// A change to the nodes that are enrolled. Only the leader creates one.
@@ -195,7 +201,7 @@ impl EnrolmentCommand {
     pub(crate) fn admitted(&self) -> Option<&NodeName> {
         match &*self.change {
             Change::Admit(it) => Some(&it.record.name),
-            Change::Replace(it) => Some(&it.admission.record)
+            Change::Replace(it) | Change::ReplaceWithId(it, _) => Some(&it.admission.record)
                 .filter(|it| !it.is_revoked)
                 .map(|it| &it.name),
             _ => None,

@@ -18,6 +18,7 @@ impl State {
     pub(in crate::state) fn take_enrolment(&mut self, index: u64, current: &Self) {
         let saved = std::mem::replace(&mut self.enrolment, current.enrolment.clone());
         (self.given_cas, self.granted) = (current.given_cas.clone(), current.granted.clone());
+        self.enrolled_ids = current.enrolled_ids.clone();
         for old in saved.records() {
             let now = current.enrolment.record(old.name.as_str());
             if now.is_none_or(|now| now.is_revoked || now.public_key != old.public_key) {
@@ -32,6 +33,10 @@ impl State {
     /// Servers of version 0.4 do the same for a log entry, so the result must not change.
     pub(in crate::state) fn keep_enrolment(&mut self, index: u64, current: &Self) {
         self.given_cas.0.extend(current.given_cas.0.clone());
+        for name in current.enrolment.records.keys() {
+            self.enrolled_ids.0.remove(name);
+        }
+        self.enrolled_ids.0.extend(current.enrolled_ids.0.clone());
         self.granted.keep(&current.granted, &current.enrolment);
         let current = &current.enrolment;
         let (restored, it) = (self.enrolment.records.clone(), &mut self.enrolment);

@@ -49,7 +49,7 @@ impl Granted {
     pub(super) fn note(&mut self, change: &Change, former: Option<&Record>) {
         if let Change::AddGrantingToken(digest, _, rights) = change {
             self.tokens.insert(*digest, rights.clone());
-        } else if let Change::Replace(it) = change {
+        } else if let Change::Replace(it) | Change::ReplaceWithId(it, _) = change {
             let (it, name) = (
                 &it.admission,
                 it.admission.record.name.as_str().to_lowercase(),

@@ -424,6 +424,7 @@ fn rights_end_with_their_join_token_and_record() {
 }
 
 #[test]
-fn bytes_of_the_given_cas_are_pinned() {
+fn bytes_of_the_given_cas_and_enrolled_ids_are_pinned() {
+    crate::formats::pin::<EnrolledIds>("enrolled-ids");
     crate::formats::pin::<GivenCas>("given-cas");
 }

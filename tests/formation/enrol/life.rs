@@ -349,3 +349,27 @@ async fn enrolled_clients_follow_a_recovery_from_one_disk() {
         fleet.serves(client).await;
     }
 }
+
+#[tokio::test]
+#[ignore = "waits until a frozen client has failed"]
+async fn replaced_machine_that_returns_leaves_its_name_to_its_successor() {
+    let fleet = Fleet::start(1, "").await;
+    let (cluster, former) = (&fleet.cluster, fleet.admitted_by_token(2).await);
+    former.signal("STOP").await;
+    let flags = [
+        &*fleet.give_token(3).await,
+        "-node=n2",
+        "-retry-interval=1s",
+    ];
+    let mut next = cluster.client(3, &flags, Env::new());
+    cluster.admits(&next, "n2").await;
+    // The former machine finds the name free in gossip.
+    leave(&mut next).await;
+    former.signal("CONT").await;
+    former.logged("leaves the cluster until it can enrol").await;
+    next.restart();
+    cluster.admits(&next, "n2").await;
+    says(&former, "credentials", "refused").await;
+    let node = cluster.get("/v1/catalog/node/n2").await;
+    assert_eq!(node["Node"]["Address"], next.addr().to_string());
+}

@@ -68,7 +68,7 @@ async fn join_token_admits_one_client_until_it_is_revoked() {
 async fn restore_revives_no_node_whose_name_was_freed_and_keeps_the_token_of_a_later_one() {
     let cluster = Secured::start(World::new(), 1, TOKENS).await;
     let token = token(&cluster, &["-uses=5"]).await;
-    let mut revoked = cluster.client(2, &[&token, "-hcl=leave_on_terminate=true"], Env::new());
+    let revoked = cluster.client(2, &[&token], Env::new());
     cluster.admits(&revoked, "n2").await;
     let backup = cluster.world.path("backup.snap");
     let backup = backup.to_str().unwrap();
@@ -82,9 +82,8 @@ async fn restore_revives_no_node_whose_name_was_freed_and_keeps_the_token_of_a_l
     let read = format!("/v1/catalog/nodes?token={ROOT}");
     assert_eq!(revoked.get(&read).await.0, 500);
     revoked.logged("refused: the node is revoked").await;
-    revoked.signal("TERM").await;
-    revoked.ended().await;
 
+    // The revoked agent still runs.
     let next = cluster.client(3, &[&token, "-node=n2"], Env::new());
     cluster.admits(&next, "n2").await;
     let records = cluster.records().await;

@@ -22,39 +22,54 @@ struct Secured {
     world: World,
 }
 
+fn start(net: &Net, world: &World, n: u8, more: &[&str]) -> Agent {
+    let mut flags = world.flags(n);
+    flags.push(format!("-bind={}", Net::addr(n)));
+    flags.push(format!("-client={}", Net::api(n)));
+    flags.extend(SERVERS.map(|it| format!("-retry-join={}", Net::addr(it))));
+    flags.extend(more.iter().map(ToString::to_string));
+    Agent::start_through(net.through(n), Net::api(n), flags)
+}
+
 impl Secured {
     async fn form(net: &Net) -> Self {
         let world = World::new();
         let file = world.path("cluster.secret").display().to_string();
         quorate(&["secure-join", "init", &file], None).await;
         let shown = quorate(&["secure-join", "show", "management-token", &file], None).await;
-        let start = |world: &World, n, more: &[&str]| {
-            let mut flags = world.flags(n);
-            flags.push(format!("-bind={}", Net::addr(n)));
-            flags.push(format!("-client={}", Net::api(n)));
-            flags.extend(SERVERS.map(|it| format!("-retry-join={}", Net::addr(it))));
-            flags.extend(more.iter().map(ToString::to_string));
-            Agent::start_through(net.through(n), Net::api(n), flags)
-        };
         let secret = format!("-secret-file={file}");
         let server = ["-server", "-bootstrap-expect=3", &secret, SOON];
         let mut it = Self {
-            agents: SERVERS.map(|n| start(&world, n, &server)).into(),
+            agents: SERVERS.map(|n| start(net, &world, n, &server)).into(),
             root: shown.stdout.trim().to_owned(),
             world,
         };
         for server in &it.agents {
             ready(server).await;
         }
-        let created = it.run(1, "secure-join token create").await;
+        it.enrol(net, 4, "n4").await;
+        it
+    }
+
+    /// Starts the n-th agent as a client with a new join token.
+    async fn enrol(&mut self, net: &Net, n: u8, name: &str) {
+        let created = self.run(1, "secure-join token create").await;
         let token = format!("-join-token={}", created.stdout.trim());
-        let client = start(&it.world, 4, &[&token]);
-        it.agents.push(client);
-        eventually("the client passes", || async {
-            (it.health(1, 4).await? == "passing").then_some(())
+        let flags = [&token, &format!("-node={name}"), "-retry-interval=1s"];
+        self.agents.push(start(net, &self.world, n, &flags));
+        self.serves(n, name).await;
+    }
+
+    /// Waits until the n-th agent is ready, and passes in the catalog under this name.
+    async fn serves(&self, n: u8, name: &str) {
+        let path = format!("/v1/catalog/node/{name}?token={}", self.root);
+        eventually(&format!("{name} is agent {n}"), || async {
+            let node: Value = serde_json::from_str(&self.at(n).try_get(&path).await?.1).ok()?;
+            let is_it = node["Node"]["Address"] == Net::addr(n).to_string();
+            (is_it && self.health(1, name).await? == "passing").then_some(())
         })
         .await;
-        it
+        ready(self.at(n)).await;
     }
 
     fn at(&self, n: u8) -> &Agent {
@@ -70,8 +85,8 @@ impl Secured {
     }
 
     /// The status of a node's `serfHealth`.
-    async fn health(&self, at: u8, of: u8) -> Option<String> {
-        let path = format!("/v1/health/node/n{of}?stale&token={}", self.root);
+    async fn health(&self, at: u8, name: &str) -> Option<String> {
+        let path = format!("/v1/health/node/{name}?stale&token={}", self.root);
         let checks: Value = serde_json::from_str(&self.at(at).try_get(&path).await?.1).ok()?;
         Some(checks[0]["Status"].as_str()?.to_owned())
     }
@@ -109,7 +124,7 @@ async fn leader_without_gossip_fails_nobody_and_holds_a_key_change_back() {
         net.drop_port(&[leader], &ALL, protocol, 8301);
     }
     let is_running = || async {
-        assert_eq!(cluster.health(follower, 4).await.unwrap(), "passing");
+        assert_eq!(cluster.health(follower, "n4").await.unwrap(), "passing");
         let status = cluster.run(follower, "secure-join status").await;
         // While the leader changes, there is no status.
         assert!(!status.stdout.contains("n4"), "{status:?}");
@@ -117,7 +132,7 @@ async fn leader_without_gossip_fails_nobody_and_holds_a_key_change_back() {
     };
     eventually("the next leader finds the former one failed", || async {
         is_running().await;
-        (cluster.health(follower, leader).await? == "critical").then_some(())
+        (cluster.health(follower, &format!("n{leader}")).await? == "critical").then_some(())
     })
     .await;
     throughout(Duration::from_secs(1), || async {
@@ -143,6 +158,8 @@ async fn revocation_fails_until_every_live_server_has_it() {
     let create = format!("acl token create -node-identity=n9:dc1 -accessor={ACCESSOR}");
     assert_eq!(cluster.run(leader, &create).await.code, Some(0));
     net.drop_port(&SERVERS, &[follower], "tcp", 8300);
+    // `forget -gone` has nothing to write here, and rightly succeeds while no server lacks an entry.
+    assert_eq!(cluster.run(leader, "kv put a b").await.code, Some(0));
     let (revoke, words) = ("secure-join revoke n4", format!("it: n{follower}."));
     let delete = format!("acl token delete -accessor-id={ACCESSOR}");
     join4(
@@ -225,4 +242,42 @@ async fn leader_that_missed_a_key_change_does_not_undo_it() {
     })
     .await;
     assert!(all.contains_key(KEY), "the removed key is in use again");
+}
+
+#[tokio::test]
+#[ignore = "needs root and `ip`: just netns"]
+async fn client_enrols_through_a_follower_and_takes_the_name_of_a_revoked_member() {
+    let name = "client_enrols_through_a_follower_and_takes_the_name_of_a_revoked_member";
+    let Some(net) = Net::enter(module_path!(), name, 6) else {
+        return;
+    };
+    let mut cluster = Secured::form(&net).await;
+    let (leader, _) = cluster.roles().await;
+    net.drop_port(&[5], &[leader], "tcp", 8300);
+    cluster.enrol(&net, 5, "n5").await;
+
+    // Without a server port the revoked client never learns of it, and stays in gossip.
+    net.drop_port(&[4], &SERVERS, "tcp", 8300);
+    let freed = cluster
+        .run(leader, "secure-join revoke -free-name n4")
+        .await;
+    assert_eq!(freed.code, Some(0), "{freed:?}");
+    cluster.enrol(&net, 6, "n4").await;
+    cluster.at(6).signal("INT").await;
+    cluster.agents[5].ended().await;
+    eventually("the name leaves the catalog", || async {
+        cluster.health(leader, "n4").await.is_none().then_some(())
+    })
+    .await;
+    let status = cluster.run(leader, "secure-join status").await;
+    assert!(
+        status.stdout.contains("without a record in dc1: n4"),
+        "{status:?}"
+    );
+    cluster.agents[5].restart();
+    cluster.serves(6, "n4").await;
+    throughout(Duration::from_secs(3), || async {
+        assert_eq!(cluster.at(6).get("/v1/status/ready").await.0, 200);
+    })
+    .await;
 }

@@ -24,6 +24,7 @@ pub const BRANCHES: &[&str] = &[
     "server has a new address or name",
     "session expired",
     "starting as a new server, with a new raft id",
+    "the servers refuse this node, so it leaves",
     "torn end of the raft log dropped",
     "updated the rights of an enrolled node",
 ];

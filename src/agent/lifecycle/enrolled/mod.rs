@@ -16,7 +16,7 @@ use crate::agent::common::{End, chain};
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::running::Parts;
 use crate::agent::running::tokens::Inherited;
-use crate::enrol::{Backoff, Joiner};
+use crate::enrol::{Backoff, JoinFailure, Joiner};
 use crate::tls::Fault;
 use crate::types::{ErrorKind, NodeId, NodeName};
 use crate::why::{Warning, WarningCode};
@@ -193,18 +193,49 @@ impl Keeper {
         }
         let troubles = self.parts.tls.troubles(self.trusted_at.elapsed());
         // If this agent refuses a server, a new join token may have the pin of its CA.
-        let mut faults = troubles.iter().map(|it| &it.fault);
+        let has = |is: fn(&Fault) -> bool| !is_served && troubles.iter().any(|it| is(&it.fault));
+        let is_rejected = has(|it| matches!(it, Fault::Ours(_)));
         let is_doubtful = self.is_outdated
-            || !is_served && faults.any(|it| matches!(it, Fault::Ours(_) | Fault::Theirs(_)))
+            || is_rejected
+            || has(|it| matches!(it, Fault::Theirs(_)))
             || self.inherited.is_some() && self.parts.access.tokens.is_issued_refused();
-        let Some(is_renewed) = self.joiner.renew(is_doubtful).await else {
+        let Some(renewed) = self.joiner.renew(is_doubtful).await else {
             self.renewal = Backoff::default();
             return;
         };
         self.renewal.attempt();
-        if is_renewed {
-            (self.is_outdated, self.trusted_at) = (false, Instant::now());
+        match renewed {
+            Ok(()) => (self.is_outdated, self.trusted_at) = (false, Instant::now()),
+            Err(failure) if is_rejected && self.is_final(&failure) => {
+                Box::pin(self.withdraw()).await
+            }
+            Err(_) => {}
         }
+    }
+
+    /// Whether this client's own cluster has refused it. A successor may only be holding it back.
+    fn is_final(&self, failure: &JoinFailure) -> bool {
+        let (members, own) = (self.parts.gossip.servers(), self.parts.membership.cluster());
+        failure.is_refusal
+            && alive_servers(&members)
+                .any(|(it, role)| failure.server == Some(role.rpc_addr) && it.says.cluster == own)
+    }
+
+    /// Leaves gossip and starts again as a client that has to enrol, because the servers refuse both
+    /// its certificate and a new one. As a member, a revoked or replaced machine would keep its name
+    /// from its successor, and its outdated services in DNS.
+    async fn withdraw(&self) {
+        // With `auto_encrypt` the gossip key makes a member, not the enrolment.
+        if !self.joiner.stored.gets_keys() {
+            return;
+        }
+        if let Err(error) = self.joiner.stored.set_aside().await {
+            warn!(target: "agent", error = %chain(&error), "cannot store that this node has to enrol again");
+            return;
+        }
+        warn!(target: "agent", "the servers refuse this node, so it leaves the cluster until it can enrol again");
+        self.parts.gossip.leave().await;
+        let _already_ending = self.parts.end.try_send(End::Restart);
     }
 
     /// Restarts a client without `node_name` under the name that a server offers.

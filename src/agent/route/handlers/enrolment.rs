@@ -16,8 +16,8 @@ use crate::acl::{ApiCaller, Authorizer, Secret};
 use crate::agent::common::chain;
 use crate::agent::common::members::other_servers;
 use crate::agent::protocol::{Request, Response, call, upgrade};
-use crate::api::NodeError;
 use crate::api::enrolment::Operation;
+use crate::api::{ErrorKind, NodeError};
 use crate::enrol::{Digests, Issuer, Server, Status};
 use crate::rpc::Enrolments;
 use crate::state::{Applied, Command};
@@ -79,12 +79,14 @@ impl Server for Local {
         let others = other_servers(&members, self.gossip.own().node_id);
         let able = others.filter(|it| upgrade::runs(upgrade::V0_5, &it.says));
         let to = able.choose(&mut rand::rng())?.says.server()?.rpc_addr;
-        let caller = ApiCaller {
-            is_server: true,
-            ..ApiCaller::default()
-        };
-        let asked = call::enrolment(operation).send_for(&caller, &self.pool, to, VERIFY_TIMEOUT);
-        asked.await.ok()
+        self.ask_server(to, operation).await
+    }
+
+    async fn ask_leader(&self, leader: SocketAddr, operation: Operation) -> Option<Secret> {
+        tokio::select! {
+            answer = self.ask_server(leader, operation) => answer,
+            () = self.leader_changed(Some(leader)) => None,
+        }
     }
 }
 
@@ -99,7 +101,20 @@ impl Local {
         &self.issuer
     }
 
+    async fn ask_server(&self, to: SocketAddr, operation: Operation) -> Option<Secret> {
+        let caller = ApiCaller {
+            is_server: true,
+            ..ApiCaller::default()
+        };
+        let asked = call::enrolment(operation).send_for(&caller, &self.pool, to, VERIFY_TIMEOUT);
+        asked.await.ok()
+    }
+
     pub(super) async fn enrolment(&self, caller: &ApiCaller, operation: &Operation) -> Response {
+        // The sender states the challenge, and so could replay a proof.
+        if matches!(operation, Operation::Relay(_)) && !caller.is_server {
+            return Response::Failed(ErrorKind::Denied.error(": only a server relays enrolments"));
+        }
         let result = match self.issuer.operate(self, operation).await {
             Ok(status) if *operation == Operation::Status => self.add_stages(caller, status).await,
             result => result,

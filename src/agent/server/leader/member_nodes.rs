@@ -87,7 +87,7 @@ fn missing(
             if holder.is_some_and(|it| it != id && it != NodeId::default()) {
                 return None;
             }
-            if member.says.server().is_none() && state.enrolment().is_revoked(name) {
+            if state.has_lost_name(&member.says) {
                 return None;
             }
             let health = match member.status {

@@ -66,7 +66,12 @@ impl StaleNodes {
         self.observe(nodes.iter().map(|node| node.id), |id| status(id).is_none());
         for node in nodes {
             let id = node.id;
+            // A replaced machine may have returned before its successor joined, and may stay alive.
+            let is_alive = |id| status(id) == Some(MemberStatus::Alive);
+            let successor = state.enrolled_id(node.name.as_str()).filter(|it| *it != id);
+            let has_returned = is_alive(id) && successor.is_some_and(is_alive);
             let reason = match status(id) {
+                _ if has_returned => "replaced",
                 Some(MemberStatus::Left) => "left",
                 Some(MemberStatus::Failed) | None if taken_over.contains(&id) && is_known(id) => {
                     "replaced"
@@ -74,7 +79,7 @@ impl StaleNodes {
                 None if self.is_stale(state, node) => "reaped",
                 _ => continue,
             };
-            if !is_gone(id) {
+            if !has_returned && !is_gone(id) {
                 continue;
             }
             info!(target: "agent.server", member = %node.name, reason,

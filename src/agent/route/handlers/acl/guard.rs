@@ -598,7 +598,7 @@ pub(super) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
         // Only the caller that was admitted knows the random id.
         | Request::Chunk { .. }
         | Request::SnapshotChunk(_) => true,
-        Request::RaftConfiguration { .. } | Request::Resolve(None) | Request::Limits(_) | Request::Enrolment(Operation::Verify { .. }) => caller.is_server,
+        Request::RaftConfiguration { .. } | Request::Resolve(None) | Request::Limits(_) | Request::Enrolment(Operation::Verify { .. } | Operation::Relay(_)) => caller.is_server,
         _ => false,
     }
 }
