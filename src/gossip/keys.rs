@@ -100,6 +100,13 @@ impl Keys {
         std::iter::once(&self.own).chain(&self.accepted)
     }
 
+    /// Whether these are the `other` keys without some that only decrypt.
+    pub(crate) fn is_part_of(&self, other: &Self) -> bool {
+        self.own == other.own
+            && self.accepted.len() < other.accepted.len()
+            && self.accepted.iter().all(|it| other.accepted.contains(it))
+    }
+
     /// Returns the keys with `change` applied, or an error message if the change is invalid.
     pub(crate) fn changed(&self, change: &KeyChange) -> Result<Self, String> {
         let (KeyChange::Install(key) | KeyChange::Use(key) | KeyChange::Remove(key)) = change;

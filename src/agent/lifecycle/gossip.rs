@@ -1,27 +1,38 @@
-//! Starts gossip from the agent's configuration, and keeps an enrolled client's keys current.
+//! Starts gossip from the agent's configuration, and keeps the keys current that come from servers.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::info;
 
 use super::start::Base;
 use crate::agent::common::AgentError;
+use crate::agent::common::members::other_servers;
 use crate::agent::membership::gossip_keys;
-use crate::agent::protocol::{call, upgrade};
+use crate::agent::protocol::{KeyOffer, call, upgrade};
 use crate::agent::running::Parts;
 use crate::config::AgentConfig;
 use crate::enrol::StoredCredentials;
-use crate::gossip::{Gossip, GossipConfig, Options, Spread, Tuning};
+use crate::gossip::{Gossip, GossipConfig, Keys, Options, Spread, Tuning};
 use crate::host::leaving_from;
-use crate::types::{Announcement, Role, ServerRole};
+use crate::types::{Announcement, FleetInterval, Role, ServerRole};
 
 /// The pause after a client has asked for the gossip keys. Chosen: half the time that a probe waits
 /// for its answer, so that a second try comes before any suspicion.
 const KEYS_PAUSE: Duration = Duration::from_millis(250);
+
+/// How often an agent with several keys checks whether it has missed the removal of one. A change of
+/// the keys reaches all members that answer within this time.
+const REMOVAL_CHECK: FleetInterval = FleetInterval {
+    least: Duration::from_secs(5),
+    per_second: 100,
+};
+/// How long a server waits for the gossip keys of another. It allows one lost packet.
+pub(super) const KEYS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts gossip. `role` is set on servers.
 pub(crate) async fn start(
@@ -90,14 +101,62 @@ pub(super) async fn follow_keys(parts: Arc<Parts>) {
     tokio::join!(fetching, storing);
 }
 
+/// Drops the keys that were removed while this agent was away. It still shares the primary key with
+/// the others, so no mismatch would tell it.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(super) async fn drop_removed_keys(parts: Arc<Parts>) {
+    loop {
+        let before = parts.gossip.keys().filter(|it| it.all().count() > 1);
+        let fleet = parts
+            .raft
+            .as_ref()
+            .map_or_else(|| parts.peers.fleet(), |_| 0);
+        sleep(REMOVAL_CHECK.at(fleet)).await;
+        // An operator who changes the keys by reloads does so on one agent after the other.
+        if let Some(own) = before.filter(|_| parts.settings.now().encrypt_accept.is_empty())
+            && let Some(theirs) = Box::pin(keys_of_servers(&parts)).await
+            && theirs.is_part_of(&own)
+            && parts.gossip.keys() == Some(own)
+        {
+            info!(target: "agent", "dropped gossip keys that the servers have removed");
+            parts.gossip.adopt_keys(Some(theirs));
+            parts.gossip.store_keys().await;
+        }
+    }
+}
+
+/// The keys of this client's server, or those that a majority of the servers has without this one.
+async fn keys_of_servers(parts: &Parts) -> Option<Keys> {
+    let members = parts.gossip.servers();
+    if upgrade::has_server_before(upgrade::V0_5, &members) {
+        return None;
+    }
+    let keys_of = |offer: KeyOffer| {
+        gossip_keys::of_offer(&offer)
+            .filter(|_| gossip_keys::outranks(&offer, parts.membership.cluster()))
+    };
+    if parts.raft.is_none() {
+        return keys_of(parts.router.ask(call::gossip_keys()).await.ok()?);
+    }
+    let others = other_servers(&members, parts.gossip.own().node_id);
+    let addresses = others.filter_map(|it| Some(it.says.server()?.rpc_addr));
+    let asked = addresses.map(|to| call::gossip_keys().send(parts.router.pool(), to, KEYS_TIMEOUT));
+    let all: Vec<Keys> = join_all(asked)
+        .await
+        .into_iter()
+        .flatten()
+        .filter_map(keys_of)
+        .collect();
+    let servers = parts.raft_view.borrow().peers.len();
+    let is_shared = |keys: &&Keys| all.iter().filter(|it| it == keys).count() * 2 > servers;
+    all.iter().find(is_shared).cloned()
+}
+
 /// Asks a server for its keys. Returns whether this client has switched to them.
 async fn fetch_keys(parts: &Parts) -> bool {
     // Not the keys after the answer: a keyring operation may have overtaken that.
     let before = parts.gossip.keys();
-    if !upgrade::has_server_before(upgrade::V0_5, &parts.gossip.servers())
-        && let Ok(offer) = parts.router.ask(call::gossip_keys()).await
-        && gossip_keys::outranks(&offer, parts.membership.cluster())
-        && let Some(keys) = gossip_keys::of_offer(&offer)
+    if let Some(keys) = keys_of_servers(parts).await
         && before.as_ref() != Some(&keys)
         && !parts.gossip.has_retired(&keys)
     {

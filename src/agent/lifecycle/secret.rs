@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
+use super::gossip::KEYS_TIMEOUT;
 use crate::agent::common::AgentError;
 use crate::agent::common::members::alive;
 use crate::agent::membership::evidence::Evidence;
@@ -39,8 +40,6 @@ const OUTPUT_GRACE: Duration = Duration::from_millis(500);
 const RENEWAL_MS: u64 = 3_600_000;
 /// How often the clock is compared with the certificate, and the gossip keys with other servers'.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a server waits for the gossip keys of another. It allows one lost packet.
-const KEYS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many addresses are asked at once. A join source may list many clients, too.
 const ASKED_MAX: usize = 16;
 

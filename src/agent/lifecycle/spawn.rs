@@ -100,14 +100,20 @@ fn services(parts: &Arc<Parts>, tasks: &Tasks) {
     });
 }
 
-/// Starts the tasks that keep the credentials of enrolled clients up to date.
+/// Starts the tasks that keep gossip keys and the credentials of enrolled clients up to date.
 pub(super) fn renewal(parts: &Arc<Parts>, tasks: &Tasks) {
-    if parts
+    let gets_keys = parts
         .joiner
         .as_ref()
-        .is_some_and(|it| it.stored.gets_keys())
-    {
+        .is_some_and(|it| it.stored.gets_keys());
+    if gets_keys {
         tasks.spawn("gossip-keys", super::gossip::follow_keys(Arc::clone(parts)));
+    }
+    if gets_keys || parts.config.secret.content.is_some() {
+        tasks.spawn(
+            "removed-keys",
+            super::gossip::drop_removed_keys(Arc::clone(parts)),
+        );
     }
     if let Some(local) = parts.router.local().cloned() {
         tasks.spawn(

@@ -117,3 +117,35 @@ async fn server_and_client_that_missed_a_rotation_together_return() {
     }
     all_have_only(&cluster.servers[0], NEXT, 4).await;
 }
+
+#[tokio::test]
+#[ignore = "waits for a server to fail, and for a check of the keys"]
+async fn server_and_client_that_missed_only_the_removal_drop_the_key() {
+    let world = World::new();
+    let (path, _) = init(&world, "cluster.secret").await;
+    let old = quorate(&["secure-join", "show", "gossip-key", &path], None).await;
+    let root = format!("-hcl=acl {{ tokens {{ initial_management = {ROOT:?} }} }}");
+    let servers = world.servers(3, &[&format!("-secret-file={path}"), &root, STEADY]);
+    let mut cluster = Secured { servers, world };
+    for server in &cluster.servers {
+        says(server, "ready", "").await;
+    }
+    let mut client = cluster.client(4, &[&token(&cluster).await], Env::new());
+    cluster.admits(&client, "n4").await;
+    all_have_only(&client, old.stdout.trim(), 4).await;
+    for step in ["-install", "-use"] {
+        cluster.run(&["keyring", step, NEXT]).await;
+    }
+    cluster.servers[2].kill().await;
+    client.kill().await;
+    eventually("the others remove the old key", || async {
+        let removed = cluster
+            .try_run(&["keyring", "-remove", old.stdout.trim()])
+            .await;
+        (removed.code == Some(0)).then_some(())
+    })
+    .await;
+    cluster.servers[2].restart();
+    client.restart();
+    all_have_only(&cluster.servers[0], NEXT, 4).await;
+}
