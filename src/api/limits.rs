@@ -40,6 +40,8 @@ pub(crate) struct Report {
     pub(crate) rates: Vec<Rate>,
     /// The servers whose callers are missing, because they did not answer.
     pub(crate) silent_servers: Vec<String>,
+    /// Whether the server that reports writes an audit log.
+    pub(crate) is_audited: bool,
 }
 
 /// A folder or a single key.

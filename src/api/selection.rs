@@ -183,6 +183,14 @@ impl Selection {
         )
     }
 
+    /// The query, unless this selection derives its items from one.
+    pub(crate) fn plain_query(&self) -> Option<&Query> {
+        match &self.subject {
+            Subject::Query(query) | Subject::Plain(query) => Some(query),
+            _ => None,
+        }
+    }
+
     /// The query whose result holds the items.
     pub(crate) fn query(&self) -> Query {
         match &self.subject {

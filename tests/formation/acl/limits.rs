@@ -131,9 +131,9 @@ async fn runaway_program_is_refused_and_named_while_others_go_on() {
 }
 
 #[tokio::test]
-async fn default_quota_follows_the_smallest_server() {
+async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
     let world = World::new();
-    let first = server(&world, "deny").await;
+    let first = server_with(&world, "-hcl=audit { enabled = true }").await;
     let mut flags = world.flags(2);
     flags.extend(["-server".to_owned(), acl("deny", "")]);
     flags.extend(world.list([1]));
@@ -144,6 +144,11 @@ async fn default_quota_follows_the_smallest_server() {
         warning(&first, ROOT, "quota-above-memory")
     })
     .await;
+    let unaudited = eventually("a warning", || warning(&first, ROOT, "audit-lines-lost")).await;
+    assert!(
+        unaudited.starts_with("n2 writes no audit log"),
+        "{unaudited}"
+    );
     put(&first, "operator/limits", json!({"Quota": 0})).await;
     eventually("the quota is a quarter of that", || async {
         let report = get(&first, ROOT, "operator/limits").await.json();
@@ -283,7 +288,20 @@ async fn rates_limit_a_token_a_node_a_client_and_a_server_but_no_renewal() {
             .contains("limits.rpc_rate")
     );
     renews().await;
-    run(&client, &[&set[..], &["-node=n2"]].concat()).await;
+    let backup = world.path("backup.snap").display().to_string();
+    let update = format!(
+        "acl token update -accessor-id={} -description=x",
+        accessor(&token)
+    );
+    run(&server, &update.split(' ').collect::<Vec<_>>()).await;
+    for repair in [
+        &format!("snapshot save {backup}"),
+        &format!("snapshot restore {backup}"),
+        "operator autopilot set-config -min-quorum=1",
+        "operator limits set -node=n2",
+    ] {
+        run(&client, &repair.split(' ').collect::<Vec<_>>()).await;
+    }
 }
 
 /// The token, operation, objects and result of the lines about the client's requests for keys.

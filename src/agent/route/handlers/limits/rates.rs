@@ -13,8 +13,9 @@ use crate::agent::protocol::Request;
 use crate::api::{Edit, ErrorKind, NodeError};
 use crate::config::{RateConfig, RateMode};
 use crate::host::lock;
-use crate::state::Command;
+use crate::state::acl::Lookup;
 use crate::state::limits::{Limits, Subject};
+use crate::state::{Command, Query};
 use crate::telemetry::series;
 
 /// A token or node may send the requests of this time at once.
@@ -32,8 +33,10 @@ pub(in crate::agent::route) enum Class {
 impl Class {
     /// `None` for what is never limited: the renewal and the end of a session, the release of a lock,
     /// revocations, the operator's commands, and the agents' own work.
-    pub(in crate::agent::route) const fn of(request: &Request) -> Option<Self> {
+    pub(in crate::agent::route) fn of(request: &Request) -> Option<Self> {
         match request {
+            Request::Select(it) if it.selection.plain_query().is_some_and(is_for_repair) => None,
+            Request::Read(it) if is_for_repair(&it.query) => None,
             Request::Select(_) | Request::Read(_) => Some(Self::Read),
             Request::Write(
                 Command::EndSession(_)
@@ -58,6 +61,14 @@ impl Class {
             Self::Read => "read",
             Self::Write => "write",
         }
+    }
+}
+
+/// Whether an operator's command reads this before it changes it. A restore lists all ACL objects.
+fn is_for_repair(query: &Query) -> bool {
+    match query {
+        Query::Acl(lookup) => !matches!(*lookup.0, Lookup::Secret(_) | Lookup::Rights),
+        query => matches!(query, Query::Autopilot),
     }
 }
 

@@ -45,6 +45,7 @@ impl Local {
             memory: self.writes.quota.own_memory,
             smallest_server: self.gossip.own().name.to_string(),
             callers: heaviest(self.writes.callers.all(), CALLERS_PER_SERVER),
+            is_audited: self.audit_log.is_some(),
             ..Report::default()
         };
         if scope == Scope::Server {

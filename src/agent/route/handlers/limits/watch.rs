@@ -8,7 +8,7 @@ use super::is_shared;
 use crate::agent::common::every;
 use crate::agent::common::warnings::Warnings;
 use crate::agent::route::handlers::local::Local;
-use crate::api::limits::{Caller, Prefix, Scope};
+use crate::api::limits::{Caller, Prefix, Report, Scope};
 use crate::state::quota::{Part, Share, Writer};
 use crate::types::{NodeId, bytes};
 use crate::why::{Warning, WarningCode};
@@ -18,15 +18,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn watch(local: Local, warnings: Warnings) {
-    let (mut tick, mut memories, mut filling) = (every(POLL_INTERVAL), BTreeMap::new(), None);
+    let (mut tick, mut servers, mut filling) = (every(POLL_INTERVAL), BTreeMap::new(), None);
     loop {
         tick.tick().await;
-        let trouble = local.audit_log.as_ref().and_then(|it| it.trouble());
-        warnings.set(
-            WarningCode::AuditLinesLost,
-            trouble.map(|why| lines_lost(&why)),
-        );
-        follow_memories(&local, &mut memories).await;
+        follow_servers(&local, &mut servers).await;
+        warnings.set(WarningCode::AuditLinesLost, audit_trouble(&local, &servers));
         warnings.set(WarningCode::QuotaAboveMemory, above_memory(&local));
 
         let full = fullest_part(&local);
@@ -75,9 +71,12 @@ impl Filling {
     }
 }
 
+/// What each other server has reported, and in which generation of its process.
+type Reports = BTreeMap<NodeId, (u64, Report)>;
+
 /// Finds the memory of the smallest server. A server is asked once per start, and counts for as long
 /// as it is in the raft configuration, because it has to be able to start again.
-async fn follow_memories(local: &Local, known: &mut BTreeMap<NodeId, (u64, usize)>) {
+async fn follow_servers(local: &Local, known: &mut Reports) {
     let peers = local.raft.status().peers;
     let is_peer = |id: &_| peers.iter().any(|it| it.peer.node_id == *id);
     known.retain(|id, _| is_peer(id));
@@ -87,13 +86,13 @@ async fn follow_memories(local: &Local, known: &mut BTreeMap<NodeId, (u64, usize
             && asked != Some(server.generation)
             && let Some(report) = local.report_of(&server).await
         {
-            known.insert(server.node_id, (server.generation, report.memory));
+            known.insert(server.node_id, (server.generation, report));
         }
     }
     let quota = &local.writes.quota;
     let smallest = known
         .values()
-        .map(|it| it.1)
+        .map(|it| it.1.memory)
         .fold(quota.own_memory, usize::min);
     quota.memory.store(smallest, Ordering::Relaxed);
 }
@@ -116,6 +115,22 @@ fn fullest_part(local: &Local) -> Option<Share> {
     let shares = state.shares(local.writes.quota.of(&state), Writer::Heavy);
     let full = shares.into_iter().filter(|it| it.bytes > it.limit / 4 * 3);
     full.max_by_key(|it| it.bytes)
+}
+
+/// Only the leader writes a line for a write, so one server without the log leaves gaps in it.
+fn audit_trouble(local: &Local, others: &Reports) -> Option<Warning> {
+    if let Some(why) = local.audit_log.as_ref()?.trouble() {
+        return Some(lines_lost(&why));
+    }
+    let name = &others
+        .values()
+        .find(|it| !it.1.is_audited)?
+        .1
+        .smallest_server;
+    Some(Warning::new(
+        format!("{name} writes no audit log, so no write is recorded while it leads"),
+        "Give all servers the same `audit` block, and restart them.",
+    ))
 }
 
 fn lines_lost(why: &str) -> Warning {
