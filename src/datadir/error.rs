@@ -138,6 +138,10 @@ fn advice(path: &Path) -> &'static str {
             "remove it, and the server learns the other datacenters again from its peers or from \
              `retry_join_wan`; it may then link one that `force-leave -wan` has removed"
         }
+        Some("removed-keys.record") => {
+            "remove it, and after the start check with `quorate keyring -list` that no removed \
+             gossip key is back"
+        }
         Some("generation.record") => {
             "check that the clock is right and remove it, and the agent recreates it"
         }

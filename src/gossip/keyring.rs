@@ -12,6 +12,9 @@ use tracing::warn;
 use super::key::{Fingerprint, Key};
 use super::keys::{KeyChange, Keys};
 
+/// How many removed keys a server remembers.
+const REMOVED_MAX: usize = 64;
+
 /// The content of the keyring file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredKeyring {
@@ -25,6 +28,11 @@ pub(crate) trait KeyringFile: fmt::Debug + Send {
     /// Durably replaces the file's content, or removes the file if `content` is `None`. Blocks on
     /// disk I/O.
     fn save(&self, content: Option<&StoredKeyring>) -> Result<(), String>;
+
+    /// The same for the keys that have left the keyring.
+    fn save_removed(&self, _keys: &[Fingerprint]) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// Decides which gossip encryption keys to use: the configured keys, or the keys saved in the
@@ -37,6 +45,9 @@ pub(crate) struct Keyring {
     managed: Option<Keys>,
     file: Option<Box<dyn KeyringFile>>,
     revision: u64,
+    /// The keys that have left the keyring, the latest first, if this agent keeps them across restarts.
+    /// They tell a server that another has missed a change, and not it.
+    pub(crate) removed: Option<Vec<Fingerprint>>,
 }
 
 impl Keyring {
@@ -49,6 +60,7 @@ impl Keyring {
             managed,
             file: Some(file),
             revision: 0,
+            removed: None,
         }
     }
 
@@ -118,6 +130,7 @@ impl Keyring {
 
     /// Persists the keys that result from a keyring operation.
     pub(crate) fn store(&mut self, keys: &Keys) -> Result<(), String> {
+        self.note_removed(Some(keys))?;
         self.save(&self.configured, Some(keys))?;
         self.managed = Some(keys.clone());
         self.revision += 1;
@@ -126,9 +139,25 @@ impl Keyring {
 
     /// Like [`Self::store`], for the keys of an enrolment. They count even if they cannot be saved.
     pub(super) fn adopt(&mut self, keys: Option<&Keys>) -> Result<(), String> {
+        let noted = self.note_removed(keys);
         self.managed = keys.cloned();
         self.revision += 1;
-        self.save(&self.configured, keys)
+        self.save(&self.configured, keys).and(noted)
+    }
+
+    /// Remembers the keys that `next` lacks.
+    fn note_removed(&mut self, next: Option<&Keys>) -> Result<(), String> {
+        let is_gone = |key: &&Key| next.into_iter().flat_map(Keys::all).all(|it| it != *key);
+        let gone = self.managed.iter().flat_map(Keys::all).filter(is_gone);
+        let gone: Vec<Fingerprint> = gone.map(Key::fingerprint).collect();
+        let Some(removed) = self.removed.as_mut().filter(|_| !gone.is_empty()) else {
+            return Ok(());
+        };
+        removed.splice(..0, gone);
+        removed.truncate(REMOVED_MAX);
+        self.file
+            .as_ref()
+            .map_or(Ok(()), |it| it.save_removed(removed))
     }
 
     fn save(&self, configured: &[Fingerprint], keys: Option<&Keys>) -> Result<(), String> {

@@ -8,11 +8,15 @@ use crate::agent::common::{AgentError, chain};
 use crate::agent::protocol::KeyOffer;
 use crate::config::{AgentConfig, Config, GossipKey, Mode};
 use crate::datadir::DataDir;
-use crate::gossip::{Gossip, Key, KeyChange, KeyError, Keyring, KeyringFile, Keys, StoredKeyring};
+use crate::gossip::{
+    Fingerprint, Gossip, Key, KeyChange, KeyError, Keyring, KeyringFile, Keys, StoredKeyring,
+};
 use crate::types::ClusterId;
 
 /// The name of the keyring in the data directory.
 const RECORD: &str = "keyring";
+/// The record with the fingerprints of the keys that have left a server's keyring.
+const REMOVED: &str = "removed-keys";
 /// The record that says that Consul's keyring was read. Nothing updates that keyring afterwards.
 const ADOPTED: &str = "consul-keyring-adopted";
 
@@ -43,7 +47,8 @@ pub(crate) async fn open(
     let (configured, has_file) = (of(config)?, !config.disable_keyring_file);
     let is_client = config.mode == Mode::Client;
     let secret = config.secret.content.as_ref();
-    let moves_to_secret = secret.is_some() && configured.is_some();
+    let fetches_keys = secret.is_some();
+    let moves_to_secret = fetches_keys && configured.is_some();
     let first = secret.filter(|_| configured.is_none());
     let first = first.map(|it| Key::new(&it.active.gossip_key_bytes()));
     let first = first.transpose()?;
@@ -77,6 +82,9 @@ pub(crate) async fn open(
             }
             let first = keys.insert(Keys::new(first, Vec::new()));
             keyring.store(first).map_err(AgentError::Keyring)?;
+        }
+        if has_file && fetches_keys {
+            keyring.removed = Some(dir.load(REMOVED)?.unwrap_or_default());
         }
         Ok((keyring, keys))
     });
@@ -142,6 +150,10 @@ impl KeyringFile for DataDir {
             None => self.remove(RECORD),
         };
         saved.map_err(|error| chain(&error))
+    }
+
+    fn save_removed(&self, keys: &[Fingerprint]) -> Result<(), String> {
+        self.store(REMOVED, &keys).map_err(|error| chain(&error))
     }
 }
 

@@ -230,7 +230,12 @@ pub(crate) fn configure(driver: &Driver, keys: Keys) -> Result<(), String> {
 /// Writes the keys that are in use to the keyring file.
 pub(crate) async fn store_current(driver: &Arc<Driver>) {
     let (storage, driver) = (Volume::of(&*driver.host), Arc::clone(driver));
-    let work = move || lock(&driver.keyring).adopt(current(&driver).ok().as_ref());
+    let work = move || {
+        let mut keyring = lock(&driver.keyring);
+        let stored = keyring.adopt(current(&driver).ok().as_ref());
+        lock(&driver.removed_keys).extend(keyring.removed.iter().flatten());
+        stored
+    };
     if let Err(error) = storage.work(work).await {
         tracing::warn!(target: "agent", error, "cannot update the keyring file");
     }

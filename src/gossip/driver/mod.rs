@@ -46,7 +46,8 @@ pub(crate) struct Driver {
     /// The gossip encryption keys. The mutex is held while the keys are changed and saved. Code
     /// that also locks `machine` must lock `keyring` first.
     keyring: Mutex<Keyring>,
-    /// The keys that operators have removed from the keyring since this agent started.
+    /// The keys that operators have removed from the keyring since this agent started, and those of
+    /// [`Keyring::removed`]. A hung disk cannot hold this lock.
     removed_keys: Mutex<BTreeSet<Fingerprint>>,
     pub(super) tuning: Tuning,
     host: Arc<dyn Host>,
@@ -75,8 +76,8 @@ impl Driver {
         let published = Published::new(machine.own().node_id, first);
         Self {
             machine: Mutex::new(machine),
+            removed_keys: Mutex::new(keyring.removed.iter().flatten().copied().collect()),
             keyring: Mutex::new(keyring),
-            removed_keys: Mutex::default(),
             tuning,
             host,
             socket,

@@ -18,7 +18,9 @@ use crate::types::{Announcement, ClusterId, MemberStatus, NodeId};
 type Down = Vec<(Instant, NodeId)>;
 
 /// Tells which node has enrolled with a name. Only servers know that.
-pub(crate) struct NameOwners(pub(crate) Box<dyn Fn(&str) -> Option<NodeId> + Send>);
+pub(crate) struct NameOwners(pub(crate) Box<OwnerOf>);
+
+type OwnerOf = dyn Fn(&str) -> Option<NodeId> + Send;
 
 impl fmt::Debug for NameOwners {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

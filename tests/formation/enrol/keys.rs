@@ -106,15 +106,23 @@ async fn server_and_client_that_missed_a_rotation_together_return() {
     rotate(&cluster, old.stdout.trim(), NEXT).await;
 
     // The two meet before they can reach the others. The server has no join source.
-    for server in &cluster.servers[..2] {
-        server.signal("STOP").await;
-    }
+    cluster.servers[0].signal("STOP").await;
+    cluster.servers[1].kill().await;
     let server = cluster.world.agent(3, &["-server", &secret, &root, STEADY]);
     client.restart();
     server.logged("EventMemberJoin: n4").await;
-    for server in &cluster.servers[..2] {
-        server.signal("CONT").await;
-    }
+    // A server that starts alone meets only those two, and must not go back to their key.
+    cluster.servers[1].restart();
+    cluster.servers[1].logged("key mismatch").await;
+    throughout(Duration::from_secs(3), || async {
+        assert!(
+            !cluster.servers[1]
+                .log_text()
+                .contains("took the gossip keys")
+        );
+    })
+    .await;
+    cluster.servers[0].signal("CONT").await;
     all_have_only(&cluster.servers[0], NEXT, 4).await;
 }
 
