@@ -4,9 +4,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ecow::eco_format;
+use ecow::{EcoString, eco_format};
 use futures_util::FutureExt as _;
 use futures_util::future::ready;
+use tracing::info;
 
 use crate::acl::Pass;
 use crate::agent::common::members::alive_servers;
@@ -30,7 +31,7 @@ use crate::raft::Raft;
 use crate::rpc::{Caller, Certified, Dispatch, Refusal, Reply, Work};
 use crate::state::Command;
 use crate::tls::{Fault, Tls};
-use crate::types::{Datacenter, Member};
+use crate::types::{Datacenter, Member, MemberStatus};
 use crate::why::Said;
 
 /// The server port of one server.
@@ -101,22 +102,45 @@ impl ServerPort {
             })))),
             Request::Time => reply(ready(Ok(self.time()))),
             Request::GossipKeys => reply(ready(self.gossip_keys(caller))),
+            // TCP delivers what a killed process had sent across a cut, possibly long afterwards. That
+            // write would undo those of the agent's next run.
+            Request::Write(_) if self.has_restarted(caller) => {
+                info!(target: "agent.server", member = %party.name, "refused a write of an earlier run");
+                return Err(Refusal::new("a later process has this node's id"));
+            }
             request => {
                 if envelope.is_last_hop {
                     self.peers.table(|table, _| table.note_request());
                 }
-                user.origin = Some(match user.origin.take() {
-                    forwarded if party.datacenter != self.datacenter => {
-                        let node = forwarded.as_deref().unwrap_or(party.name.as_str());
-                        eco_format!("{node}.{}", party.datacenter)
-                    }
-                    Some(forwarded) if caller.may_be_server => forwarded,
-                    _ => party.name.as_str().into(),
-                });
+                user.origin = Some(self.origin(caller, user.origin.take()));
                 let router = Arc::clone(&self.router);
                 reply(serve(router, user, envelope.is_last_hop, request))
             }
         })
+    }
+
+    /// The node whose agent has sent a request. Only a server can pass another node's on.
+    fn origin(&self, caller: &Caller, forwarded: Option<EcoString>) -> EcoString {
+        let party = &caller.remote.party;
+        let is_own = party.datacenter == self.datacenter;
+        let node = forwarded.filter(|_| caller.may_be_server || !is_own);
+        let node = node.unwrap_or_else(|| party.name.as_str().into());
+        if is_own {
+            return node;
+        }
+        eco_format!("{node}.{}", party.datacenter)
+    }
+
+    /// Whether gossip lists a later process of the caller's node as alive. Generation 0 is unknown.
+    fn has_restarted(&self, caller: &Caller) -> bool {
+        let party = &caller.remote.party;
+        let is_later = |it: &Member| {
+            it.status == MemberStatus::Alive && (1..it.says.generation).contains(&party.generation)
+        };
+        self.gossip
+            .roster()
+            .get(party.node_id)
+            .is_some_and(is_later)
     }
 
     fn gossip_keys(&self, caller: &Caller) -> Result<Response, Refusal> {

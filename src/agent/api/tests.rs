@@ -103,6 +103,30 @@ async fn server_of_another_datacenter_is_served_only_as_a_user_of_the_cluster_th
 }
 
 #[tokio::test]
+async fn write_of_an_earlier_run_of_a_live_member_is_refused() {
+    use crate::agent::protocol::{Request, encode_request};
+    use crate::rpc::{Identity, Pool};
+
+    let agent = server().await;
+    let says = agent.node().own().says;
+    let write = Request::Write(set("a", "b", None));
+    let payload = encode_request(true, &ApiCaller::default(), &write).unwrap();
+    for (generation, is_served) in [(says.generation - 1, false), (says.generation, true)] {
+        let (name, none) = (says.name.clone(), tokio::sync::watch::channel(None).1);
+        let identity = Identity::new(says.node_id, name, says.datacenter.clone(), none);
+        let (pool, to) = (
+            Pool::new(identity.in_life(generation)),
+            says.server().unwrap().rpc_addr,
+        );
+        let answer = pool
+            .call(to, payload.clone(), Duration::from_secs(20))
+            .await;
+        assert_eq!(answer.is_ok(), is_served, "{answer:?}");
+    }
+    agent.stop().await;
+}
+
+#[tokio::test]
 async fn blocking_reads_wake_only_for_data_that_they_show() {
     let agent = server().await;
     let (node, source, caller) = (agent.node(), agent.source(), ApiCaller::default());
