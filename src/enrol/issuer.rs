@@ -358,16 +358,7 @@ impl Issuer {
         let is_new =
             !replaced.is_empty() || state.enrolment().record(request.name.as_str()).is_none();
         let change = if is_upgraded {
-            let replacement = Box::new(Replacement {
-                admission,
-                replaced,
-                server_cas: self.server_cas(),
-            });
-            if server.is_on_latest_version() {
-                Change::ReplaceWithId(replacement, request.node_id)
-            } else {
-                Change::Replace(replacement)
-            }
+            self.replacement(server, admission, replaced, request.node_id)
         } else {
             state.enrolment().check(&admission).map_err(refused)?;
             Change::Admit(admission)
@@ -380,6 +371,25 @@ impl Issuer {
             info!(target: "agent.server", member = %request.name, "node enrolled");
         }
         self.grant(request, &ca)
+    }
+
+    /// The change that admits a node, in the latest form that all servers can apply.
+    fn replacement(
+        &self,
+        server: &impl Server,
+        admission: Admission,
+        replaced: Vec<Record>,
+        id: NodeId,
+    ) -> Change {
+        let replacement = Box::new(Replacement {
+            admission,
+            replaced,
+            server_cas: self.server_cas(),
+        });
+        if server.is_on_latest_version() {
+            return Change::ReplaceWithId(replacement, id);
+        }
+        Change::Replace(replacement)
     }
 
     async fn verify(

@@ -91,10 +91,9 @@ impl Router {
         // This is the only place where a caller, and so its token, leaves the datacenter.
         let takes_pass =
             || matches!(request, Request::Select(_)) && self.all_run(upgrade::V0_5, name.as_str());
-        let mut sent = local
+        let sent = local
             .guard()
             .for_other_datacenter(caller, name.as_str(), takes_pass);
-        sent.origin.clone_from(&caller.origin);
         let payload = match protocol::encode_request_to(Some(target), false, &sent, request) {
             Ok(payload) => payload,
             Err(error) => return Attempt::Fatal(NodeError::Failed(error.to_string())),

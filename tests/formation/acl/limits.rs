@@ -288,19 +288,24 @@ async fn rates_limit_a_token_a_node_a_client_and_a_server_but_no_renewal() {
             .contains("limits.rpc_rate")
     );
     renews().await;
+    repairs_succeed(&world, [&server, &client], &token).await;
+}
+
+/// Runs the commands that read something before they change it.
+async fn repairs_succeed(world: &World, [server, client]: [&Agent; 2], token: &Token) {
     let backup = world.path("backup.snap").display().to_string();
     let update = format!(
         "acl token update -accessor-id={} -description=x",
-        accessor(&token)
+        accessor(token)
     );
-    run(&server, &update.split(' ').collect::<Vec<_>>()).await;
+    run(server, &update.split(' ').collect::<Vec<_>>()).await;
     for repair in [
         &format!("snapshot save {backup}"),
         &format!("snapshot restore {backup}"),
         "operator autopilot set-config -min-quorum=1",
         "operator limits set -node=n2",
     ] {
-        run(&client, &repair.split(' ').collect::<Vec<_>>()).await;
+        run(client, &repair.split(' ').collect::<Vec<_>>()).await;
     }
 }
 

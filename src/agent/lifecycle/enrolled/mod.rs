@@ -207,7 +207,7 @@ impl Keeper {
         match renewed {
             Ok(()) => (self.is_outdated, self.trusted_at) = (false, Instant::now()),
             Err(failure) if is_rejected && self.is_final(&failure) => {
-                Box::pin(self.withdraw()).await
+                Box::pin(self.withdraw()).await;
             }
             Err(_) => {}
         }

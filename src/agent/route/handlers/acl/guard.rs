@@ -410,11 +410,15 @@ impl Guard {
     ) -> ApiCaller {
         let state = self.raft.shared_state();
         let stored = state.acls().by_secret(caller.secret());
+        let with_token = |token| ApiCaller {
+            origin: caller.origin.clone(),
+            ..ApiCaller::with_token(token)
+        };
         let Some(local) = stored.filter(|it| !it.is_global()) else {
-            return ApiCaller::with_token(caller.secret());
+            return with_token(caller.secret());
         };
         if !is_of_enrolled_node(local, &state) || !takes_pass() {
-            return ApiCaller::default();
+            return with_token("");
         }
         // Enrolment limits the identities to this datacenter, so that a node writes nowhere else.
         let mut token = local.clone();
@@ -430,7 +434,7 @@ impl Guard {
         ApiCaller {
             token: Some(Pass::new(self.realm(), &grant).to_secret()),
             is_server: true,
-            ..ApiCaller::default()
+            ..with_token("")
         }
     }
 
