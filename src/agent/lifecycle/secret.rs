@@ -137,8 +137,8 @@ async fn renew(parts: &Parts, secret: Option<&ClusterSecret>) {
 ///
 /// It stands between the join sources and the bootstrap, which counts a source as resolved only after
 /// its addresses were asked for their gossip keys. Otherwise new servers with a retired key would take
-/// the old ones for unreachable, and could outvote them. It also tells the bootstrap which addresses are clients
-/// that wait to enrol.
+/// the old ones for unreachable, and could outvote them. It also tells the bootstrap which addresses
+/// are clients that wait to enrol.
 pub(super) struct Upkeep {
     secret: Option<ClusterSecret>,
     found: watch::Receiver<Evidence>,

@@ -1,7 +1,7 @@
 //! What a restore does to enrolment (ADR 51). `self` is the backup, and `current` the state that it
 //! is about to replace.
 
-use super::{CAS_MAX, Change, Enrolment, EnrolmentCommand, Record};
+use super::{CAS_MAX, Change, Class, Enrolment, EnrolmentCommand, Record};
 use crate::acl::Kind;
 use crate::state::catalog::lower;
 use crate::state::{Changes, State};
@@ -52,7 +52,8 @@ impl State {
     }
 
     /// Follows [`Self::keep_enrolment`]. Gives each current record its current token, and deletes the
-    /// records that the backup has of revoked machines, whose names may have been freed.
+    /// records that the backup has of revoked machines, whose names may have been freed. Revoked
+    /// machines leave the catalog.
     pub(in crate::state) fn keep_node_tokens(&mut self, index: u64, current: &Self) {
         for accessor in current.enrolment.records().flat_map(|it| &it.accessor) {
             match current.acls.get(Kind::Token, accessor) {
@@ -68,7 +69,10 @@ impl State {
         let revived: Vec<Record> = revived.cloned().collect();
         self.enrolment = self.enrolment.without(&revived);
         self.clean_up_after(index, &revived, &mut Changes::default());
-        for old in &revived {
+        for old in revived
+            .iter()
+            .chain(current.enrolment.oldest(Class::Revoked))
+        {
             self.remove_node(index, &lower(old.name.as_str()), &mut Changes::default());
         }
     }

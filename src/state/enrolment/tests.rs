@@ -350,6 +350,9 @@ fn acls_come_back_on_request_but_no_revoked_machine_or_spent_join_token() {
     let mut state = saved.clone();
     delete_token(&mut state, 10);
     admit(&mut state, "db", 2, by_token).unwrap();
+    let mut revoked = state.clone();
+    apply(&mut revoked, 0, Change::Revoke("web".to_owned())).unwrap();
+    assert!(!restored(&revoked, &saved, true).has_node("web"));
     free(&mut state, "web");
     let state = restored(&state, &saved, true);
     assert_eq!(
