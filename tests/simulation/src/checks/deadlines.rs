@@ -105,24 +105,25 @@ impl Deadlines {
             let Some(ttl) = session.ttl.map(|ttl| ttl.as_millis() as u64) else {
                 continue;
             };
-            let first_seen = before.remove(&session.id).unwrap_or(now);
+            let renewals = log.renewals.get(&session.id);
+            let is_own = |it: &(usize, &Computer)| it.1.session() == Some(session.id);
+            let seen = before.remove(&session.id).unwrap_or(now);
+            // The application keeps its session across a restore, and renews it until it is stopped.
+            let first_seen = if renewals.is_none() && view.computers.iter().any(is_own) {
+                now + HOLD_MS
+            } else {
+                seen
+            };
             self.sessions.insert(session.id, first_seen);
-            let renewed = match log.renewals.get(&session.id) {
+            let renewed = match renewals {
                 Some(renewals) => last_renewal(renewals, view, conditions),
-                // The application keeps its session across a restore.
-                None if view
-                    .computers
-                    .iter()
-                    .any(|it| it.1.session() == Some(session.id)) =>
-                {
-                    now
-                }
                 // The history has no renewals from before a restore, and one may be on its way.
                 None if log.era > 0 => log.era_began + HOLD_MS,
                 None => 0,
             };
-            let slow = log.renewals.get(&session.id).and_then(|it| it.slow_since);
-            let copied = slow.map_or(0, |began| began + HOLD_MS);
+            let copied =
+                renewals.and_then(|it| Some(last_arrival(it.slow_since?, it, view, conditions)));
+            let copied = copied.unwrap_or(0);
             let since = renewed
                 .max(copied)
                 .max(first_seen)
@@ -152,6 +153,11 @@ fn last_renewal(renewals: &Renewals, view: &View<'_>, conditions: &Conditions) -
     if renewals.unanswered == 0 {
         return renewals.attempted;
     }
+    last_arrival(renewals.attempted, renewals, view, conditions)
+}
+
+/// The same for one that was `sent` at that time, and that TCP may resend until a fault has ended.
+fn last_arrival(sent: u64, renewals: &Renewals, view: &View<'_>, conditions: &Conditions) -> u64 {
     let is_on = view
         .computer(renewals.computer)
         .is_some_and(Computer::is_on);
@@ -160,11 +166,7 @@ fn last_renewal(renewals: &Renewals, view: &View<'_>, conditions: &Conditions) -
     } else {
         0
     };
-    renewals
-        .attempted
-        .max(owner_since)
-        .max(conditions.steady_since)
-        + HOLD_MS
+    sent.max(owner_since).max(conditions.steady_since) + HOLD_MS
 }
 
 /// Whether gossip gets through between a computer and the leader in some way, also by a detour.
