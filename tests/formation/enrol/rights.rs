@@ -235,7 +235,9 @@ async fn client_that_cannot_renew_says_that_its_certificate_has_expired() {
     let cluster = Secured::start(World::new(), 1, &settings).await;
     let client = start(&cluster, &issuer, 2, "n2").await;
     reload_with(&cluster, &[("a@shop", "b@shop")]).await;
-    client.logged("it is expired").await;
+    // A new connection fails in its handshake, and one that is still open at its next request.
+    let refusal = client.logged("it rejected this agent's certificate").await;
+    assert!(refusal.contains("expired"), "{refusal}");
     assert!(
         !client.log_text().contains("does not trust"),
         "{}",
