@@ -17,6 +17,10 @@ use crate::host::lock;
 
 /// How many bytes may wait for the disk: the lines of about 40,000 writes.
 const BACKLOG_BYTES_MAX: usize = 8 << 20;
+/// The most lines that are written at once.
+const BATCH_MAX: usize = 1_024;
+/// The pause after a write. Without it a busy server would wake the thread for nearly every line.
+const BATCH_PAUSE: Duration = Duration::from_millis(10);
 /// How long a dropped line is reported.
 const TROUBLE_KEPT: Duration = Duration::from_mins(1);
 
@@ -131,7 +135,7 @@ fn drain(sink: &AuditSink, queued: &Receiver<Vec<u8>>, backlog: &Backlog) {
     for first in queued {
         let lines: Vec<_> = [first]
             .into_iter()
-            .chain(queued.try_iter().take(255))
+            .chain(queued.try_iter().take(BATCH_MAX - 1))
             .collect();
         let (mut text, dropped) = (lines.concat(), backlog.dropped.swap(0, Ordering::Relaxed));
         backlog.bytes.fetch_sub(text.len(), Ordering::Relaxed);
@@ -143,6 +147,10 @@ fn drain(sink: &AuditSink, queued: &Receiver<Vec<u8>>, backlog: &Backlog) {
         if let Err(error) = append(&mut file, sink, &text) {
             backlog.dropped.fetch_add(dropped, Ordering::Relaxed);
             backlog.drop_lines(lines.len(), failed(error));
+        }
+        if lines.len() < BATCH_MAX {
+            #[expect(clippy::disallowed_methods, reason = "this thread is no worker")]
+            std::thread::sleep(BATCH_PAUSE);
         }
     }
 }
