@@ -102,11 +102,13 @@ use common::{aws_identity, grammar, names, redaction, registry};
 #[cfg(any(test, feature = "conformance"))]
 pub use common::conformance;
 pub use common::watch;
+pub use exec::plugins;
 
 pub use common::answer::{
     Address, AddressKind, Answer, Contact, Fate, Gap, Host, Instance, Notes, Seen,
 };
 pub use common::aws_identity::{AwsCredentials, AwsSource};
+pub use common::cloud::{MachineAnswer, MachineId, MachineState, Machines, Notice, Place};
 pub use common::error::{Kind, ResolveError, Retry};
 pub use common::grammar::{
     Broken, GrammarError, KEYS_MAX, Mistake, Pairs, Picture, TEXT_BYTES_MAX, is_plain,
@@ -120,6 +122,7 @@ pub use common::io::{
 };
 pub use common::keys::{Check, Key, Keys, Need};
 pub use common::options::{HTTP_KEYS, LOGIN_KEYS};
+pub use common::own_cloud::OwnCloud;
 pub use common::policy::{ADDRESS_KEYS, AddressPolicy};
 pub use common::provider::{About, Cost, Limits, Lookup, Pace, Provider};
 pub use common::query::{Query, QueryError};
@@ -168,13 +171,18 @@ pub const PROVIDERS: &[&dyn Provider] = &[
     &vultr::Vultr,
 ];
 
+/// The providers of this build, followed by the [plug-ins](plugins) that this process has loaded.
+pub fn providers() -> Vec<&'static dyn Provider> {
+    PROVIDERS.iter().copied().chain(plugins::loaded()).collect()
+}
+
 impl Query {
     /// Parses a `provider=... key=value` string, and validates it as far as possible without I/O.
     ///
     /// # Errors
     /// [`QueryError`] for the first mistake. It never contains a secret.
     pub fn parse(text: &str) -> Result<Self, QueryError> {
-        Self::parse_among(text, PROVIDERS)
+        Self::parse_among(text, &providers())
     }
 
     pub(crate) fn parse_among(text: &str, providers: &[&dyn Provider]) -> Result<Self, QueryError> {
@@ -206,39 +214,39 @@ impl Query {
 /// # Errors
 /// [`GrammarError`] at the first violation of the grammar. It shows no part of a secret.
 pub fn read_pairs(text: &str) -> Result<Pairs, GrammarError> {
-    redaction::read(text, &tables(PROVIDERS))
+    redaction::read(text, &tables(&providers()))
 }
 
 /// Returns `true` if the value of `key` must be redacted. If `provider` defines the key, that
 /// definition decides. Any other key is secret if some provider marks it as secret, or if the key's
 /// name suggests a secret.
 pub fn is_secret(provider: &str, key: &str) -> bool {
-    redaction::is_secret(provider, key, &tables(PROVIDERS))
+    redaction::is_secret(provider, key, &tables(&providers()))
 }
 
 /// Renders a config string with secrets redacted and a `^` under the error's position. Returns
 /// `None` if there is nothing to point at, as with a missing key.
 pub fn picture(text: &str, error: &QueryError) -> Option<Picture> {
-    redaction::picture(text, error, &tables(PROVIDERS))
+    redaction::picture(text, error, &tables(&providers()))
 }
 
 /// Returns the directories from which the query reads files, if any. Watch them to learn when the
 /// result may have changed. Watching the files themselves is not enough, because they are often
 /// replaced.
 pub fn folders(query: &Query) -> Vec<PathBuf> {
-    find(query.provider(), PROVIDERS).map_or_else(Vec::new, |provider| provider.folders(query))
+    find(query.provider(), &providers()).map_or_else(Vec::new, |provider| provider.folders(query))
 }
 
 /// How much load a lookup of this query puts on other systems. An unknown provider is assumed to
 /// call a remote API.
 pub fn cost(query: &Query) -> Cost {
-    find(query.provider(), PROVIDERS).map_or(Cost::Calls, Provider::cost)
+    find(query.provider(), &providers()).map_or(Cost::Calls, Provider::cost)
 }
 
 /// Returns the minimum delays between repeated lookups of `query`. An unknown provider has no
 /// minimum.
 pub fn pace(query: &Query) -> Pace {
-    find(query.provider(), PROVIDERS).map_or_else(Pace::default, |provider| provider.pace(query))
+    find(query.provider(), &providers()).map_or_else(Pace::default, |provider| provider.pace(query))
 }
 
 /// Prepares any string for logging: replaces possible secrets with `****`, and puts the result on
@@ -253,13 +261,13 @@ pub fn redact(text: &str) -> String {
 
 /// Like [`redact`], with another mask.
 pub fn redact_as(text: &str, mask: &str) -> String {
-    redaction::redacted(text, mask, &tables(PROVIDERS))
+    redaction::redacted(text, mask, &tables(&providers()))
 }
 
 /// Returns one value of a config string for display, redacted if it is secret. For an unknown
 /// provider, the value is redacted only if the key's name suggests a secret.
 pub fn redact_value(provider: &str, key: &str, value: &str) -> String {
-    redaction::value(provider, key, value, &tables(PROVIDERS))
+    redaction::value(provider, key, value, &tables(&providers()))
 }
 
 /// Resolves a query within the default [`Limits`].
@@ -282,7 +290,7 @@ pub async fn resolve_within(
     io: &Io,
     limits: &Limits,
 ) -> Result<Answer, ResolveError> {
-    registry::resolve_among(PROVIDERS, Lookup { query, io, limits }).await
+    registry::resolve_among(&providers(), Lookup { query, io, limits }).await
 }
 
 /// Returns all addresses of a host name, IPv4 and IPv6, within the default time limit. An IP

@@ -63,10 +63,16 @@ async fn page(
     let tag = filter(format!("tag:{}", settings.tag_key), &settings.tag_value);
     let mut call = client
         .describe_instances()
-        .filters(tag)
-        .filters(filter("instance-state-name".to_owned(), "running"))
         .max_results(PAGE_SIZE)
         .set_next_token(token);
+    if settings.ids.is_empty() {
+        let running = filter("instance-state-name".to_owned(), "running");
+        call = call.filters(tag).filters(running);
+    } else {
+        // Unlike the parameter `InstanceId`, a filter does not fail on an unknown id.
+        let ids = Filter::builder().name("instance-id");
+        call = call.filters(ids.set_values(Some(settings.ids.clone())).build());
+    }
     if let Some(id) = &settings.instance_id {
         call = call.filters(filter("instance-id".to_owned(), id));
     }

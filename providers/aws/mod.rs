@@ -28,6 +28,7 @@ mod ecs;
 mod failure;
 mod instances;
 mod keys;
+mod machines;
 pub(crate) mod own;
 mod regions;
 mod role;
@@ -40,9 +41,11 @@ mod tests;
 mod transport;
 mod truncation;
 
+use std::sync::Arc;
+
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, Keys, Lookup, Pace, Provider, Query, QueryError,
-    ResolveError, Seen,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, Keys, Lookup, Machines, Pace, Provider, Query,
+    QueryError, ResolveError, Seen,
 };
 
 use account::Account;
@@ -84,6 +87,10 @@ impl Provider for Aws {
     fn pace(&self, _query: &Query) -> Pace {
         // Three calls a second, of the 20 that EC2 allows an account in one region.
         Pace::every(1)
+    }
+
+    fn machines(&self) -> Option<Arc<dyn Machines>> {
+        Some(Arc::new(machines::Instances))
     }
 
     fn read<'a>(

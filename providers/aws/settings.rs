@@ -49,6 +49,8 @@ pub(super) struct Settings {
     pub(super) family: Option<String>,
     pub(super) ecs_service: Option<String>,
     pub(super) instance_id: Option<String>,
+    /// If there are any, these instances are read in every state, and the tag does not count.
+    pub(super) ids: Vec<String>,
     pub(super) role: Option<Role>,
     /// Whether all IPv6 addresses count as public. Set by `addr_type=public_v6`, as in go-discover.
     is_every_v6_public: bool,
@@ -63,6 +65,29 @@ impl Settings {
         } else {
             Address::of(ip)
         }
+    }
+
+    /// The settings that read these instances of one region, with the query's role and endpoint.
+    pub(super) fn of_instances<'a>(
+        query: &Query,
+        region: &str,
+        ids: impl Iterator<Item = &'a str>,
+    ) -> Result<Self, QueryError> {
+        let endpoint = query.value("endpoint");
+        Ok(Self {
+            service: Service::Ec2,
+            regions: regions(Some(region), endpoint.is_none())?,
+            endpoint: endpoint.map(|url| url.trim_end_matches('/').to_owned()),
+            tag_key: String::new(),
+            tag_value: String::new(),
+            cluster: None,
+            family: None,
+            ecs_service: None,
+            instance_id: None,
+            ids: ids.map(str::to_owned).collect(),
+            role: role(query)?,
+            is_every_v6_public: false,
+        })
     }
 
     /// Parses and validates the query without any I/O.
@@ -82,6 +107,7 @@ impl Settings {
             family: text("ecs_family"),
             ecs_service: text("ecs_service"),
             instance_id: text("instance_id"),
+            ids: Vec::new(),
             role: role(query)?,
             is_every_v6_public: query.value("addr").is_none()
                 && query.value("addr_type") == Some("public_v6"),

@@ -138,7 +138,7 @@ impl Settings {
     }
 }
 
-fn cloud(name: &str) -> Cloud {
+pub(super) fn cloud(name: &str) -> Cloud {
     match name {
         "AzureUSGovernment" | "AzureUSGovernmentCloud" => Cloud {
             manager: "https://management.usgovcloudapi.net",

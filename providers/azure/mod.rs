@@ -20,6 +20,7 @@ mod keys;
 mod login;
 mod machines;
 mod nics;
+mod own;
 mod session;
 mod sets;
 mod subscriptions;
@@ -29,9 +30,10 @@ mod token;
 mod transport;
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, HTTP_KEYS, Keys, Kind, Lookup, Pace, Provider, Query,
+    ADDRESS_KEYS, About, BoxFuture, HTTP_KEYS, Keys, Kind, Lookup, Machines, Pace, Provider, Query,
     QueryError, ResolveError, Seen,
 };
 
@@ -71,6 +73,10 @@ impl Provider for Azure {
     fn pace(&self, _query: &Query) -> Pace {
         // A lookup lists the machines up to twice, which makes 120 of the 300 lists a minute.
         Pace::every(3)
+    }
+
+    fn machines(&self) -> Option<Arc<dyn Machines>> {
+        Some(Arc::new(own::VirtualMachines))
     }
 
     fn read<'a>(

@@ -1,10 +1,11 @@
 //! The code that all providers share: queries, results, input and output, and repeated lookups.
 //!
-//! Only `conformance` and `watch` may use the list of providers.
+//! Only `conformance`, `own_cloud` and `watch` may use the list of providers.
 
 pub(crate) mod answer;
 pub(crate) mod auth;
 pub(crate) mod aws_identity;
+pub(crate) mod cloud;
 #[cfg(any(test, feature = "conformance"))]
 pub mod conformance;
 pub(crate) mod error;
@@ -17,6 +18,7 @@ pub(crate) mod list;
 pub(crate) mod machine;
 pub(crate) mod names;
 pub(crate) mod options;
+pub(crate) mod own_cloud;
 pub(crate) mod policy;
 pub(crate) mod provider;
 pub(crate) mod query;

@@ -8,11 +8,14 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::io::BoxFuture;
 use crate::common::keys::Keys;
-use crate::{AddressKind, Io, Kind, Query, QueryError, ResolveError, Secret, Seen, decode_text};
+use crate::{
+    AddressKind, Io, Kind, Machines, Query, QueryError, ResolveError, Secret, Seen, decode_text,
+};
 
 /// A way to discover addresses, such as a cloud API or DNS. Users select it with `provider=<name>`.
 pub trait Provider: fmt::Debug + Send + Sync {
@@ -61,6 +64,11 @@ pub trait Provider: fmt::Debug + Send + Sync {
     #[expect(unused_variables, reason = "most have one pace for every query")]
     fn pace(&self, query: &Query) -> Pace {
         Pace::default()
+    }
+
+    /// What the provider's cloud knows about its machines, if the provider can ask that.
+    fn machines(&self) -> Option<Arc<dyn Machines>> {
+        None
     }
 
     /// Runs the lookup, and adds every instance that it finds to `seen`.

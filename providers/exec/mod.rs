@@ -13,17 +13,20 @@
 //! the program's standard error, so the program must not print secrets there.
 
 mod argv;
+pub mod plugins;
 mod printed;
+mod run;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::{
-    ADDRESS_KEYS, About, BoxFuture, Command, ExecError, Key, Keys, Kind, Lookup, Output, Provider,
-    Query, ResolveError, Seen,
+    ADDRESS_KEYS, About, BoxFuture, Command, Key, Keys, Kind, Lookup, Provider, Query,
+    ResolveError, Seen,
 };
+
+use run::{kind, with_exit_status};
 
 const NAME: &str = "exec";
 
@@ -59,12 +62,6 @@ const KEYS: &[Key] = &[
 
 /// The operation name shown in errors and diagnostic output.
 const CALL: &str = "run the program";
-
-/// The variables that every program gets.
-const VARIABLES: &[&str] = &["PATH", "HOME", "LANG"];
-
-/// The default `PATH` for the program.
-const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 #[derive(Debug)]
 pub(crate) struct Program;
@@ -121,48 +118,15 @@ fn command(lookup: Lookup<'_>) -> Result<Command, ResolveError> {
         let error = ResolveError::new(Kind::Query, NAME, "check the query");
         error.with("command", &why)
     })?;
-    let environment = lookup.io.environment();
-    let more = lookup.query.value("environment").unwrap_or_default();
-    let names = VARIABLES
-        .iter()
-        .copied()
-        .chain(more.split(',').map(str::trim));
-    let passed = names.filter_map(|name| Some((name.to_owned(), environment.value(name)?)));
-    let mut environment: BTreeMap<String, String> = passed.collect();
-    let path = || PATH.to_owned();
-    environment.entry("PATH".to_owned()).or_insert_with(path);
-    // Limit the program to 90% of the lookup's timeout. If the program hangs, the error then names
-    // the program and is not just a generic lookup timeout.
-    let deadline_share = lookup.limits.deadline.mul_f64(0.9);
-    Ok(Command {
+    let mut command = run::command(
+        lookup.io,
+        lookup.limits,
         argv,
-        environment,
-        deadline: timeout(lookup.query).map_or(deadline_share, |asked| asked.min(deadline_share)),
-        output_bytes_max: lookup.limits.body_bytes,
-    })
-}
-
-const fn kind(error: &ExecError) -> Kind {
-    match error {
-        ExecError::Deadline { .. } => Kind::Timeout,
-        ExecError::TooLarge { .. } => Kind::Answer,
-        ExecError::Unsafe { .. } => Kind::Denied,
-        ExecError::Failed { .. } | ExecError::Absent { .. } => Kind::Unavailable,
-    }
-}
-
-/// Adds the program's exit code and the last line of its stderr to `error`.
-fn with_exit_status(error: ResolveError, output: &Output) -> ResolveError {
-    let end = output.code.map_or_else(
-        || "ended by a signal".to_owned(),
-        |code| format!("exit code {code}"),
+        lookup.query.items("environment"),
     );
-    let error = error.with("end", &end);
-    let text = String::from_utf8_lossy(&output.stderr);
-    match text.lines().map(str::trim).rfind(|line| !line.is_empty()) {
-        Some(line) => error.with("message", line),
-        None => error,
-    }
+    command.deadline =
+        timeout(lookup.query).map_or(command.deadline, |it| it.min(command.deadline));
+    Ok(command)
 }
 
 fn code(query: &Query) -> Option<i32> {

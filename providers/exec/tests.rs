@@ -190,7 +190,7 @@ async fn program_gets_limited_variables_and_deadline() {
         let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         pairs.iter().map(pair).collect()
     };
-    let few = [("HOME", "/home/x"), ("PATH", super::PATH)];
+    let few = [("HOME", "/home/x"), ("PATH", super::run::PATH)];
     assert_eq!(commands[0].environment, environment(&few));
     assert_eq!(
         commands[1].environment,

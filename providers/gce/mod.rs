@@ -24,6 +24,7 @@ mod keys;
 mod lists;
 mod machine;
 mod metadata;
+mod own;
 mod project;
 mod sdk;
 mod session;
@@ -31,9 +32,11 @@ mod session;
 mod tests;
 mod zones;
 
+use std::sync::Arc;
+
 use crate::{
-    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Keys, Lookup, Pace, Provider, Query,
-    QueryError, ResolveError, Seen,
+    ADDRESS_KEYS, About, AddressKind, BoxFuture, HTTP_KEYS, Keys, Lookup, Machines, Pace, Provider,
+    Query, QueryError, ResolveError, Seen,
 };
 
 use keys::Settings;
@@ -75,6 +78,10 @@ impl Provider for Gce {
     fn pace(&self, _query: &Query) -> Pace {
         // The quota differs between projects, so this is the pace of EC2.
         Pace::every(1)
+    }
+
+    fn machines(&self) -> Option<Arc<dyn Machines>> {
+        Some(Arc::new(own::Instances))
     }
 
     fn read<'a>(

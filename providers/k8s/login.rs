@@ -281,7 +281,7 @@ fn read_error(path: &Path, error: FileError) -> ResolveError {
 
 /// Reads a text file and trims surrounding white space. Returns an empty string if the content is
 /// not valid text. For a token file, the API server then rejects the empty token.
-async fn read_text(lookup: Lookup<'_>, path: &Path) -> Result<String, ResolveError> {
+pub(super) async fn read_text(lookup: Lookup<'_>, path: &Path) -> Result<String, ResolveError> {
     let text = crate::decode_text(&read(lookup, path).await?).unwrap_or_default();
     Ok(text.trim().to_owned())
 }

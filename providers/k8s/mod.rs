@@ -14,19 +14,22 @@ mod kubeconfig;
 mod list;
 mod login;
 mod names;
+mod own;
 mod plugin;
 mod pods;
 mod slices;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use list::List;
 
 use crate::common::host_port;
 use crate::common::machine::group;
 use crate::{
-    ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Pace,
-    Provider, Query, QueryError, ResolveError, Seen, escape, judge_status,
+    ADDRESS_KEYS, About, Address, BoxFuture, HTTP_KEYS, Instance, Keys, Kind, Lookup, Machines,
+    Pace, Provider, Query, QueryError, ResolveError, Seen, escape, judge_status,
 };
 
 const NAME: &str = "k8s";
@@ -64,6 +67,10 @@ impl Provider for Kubernetes {
             // There is no quota, but a list may read all pods of the namespace from etcd.
             _ => Pace::every(1),
         }
+    }
+
+    fn machines(&self) -> Option<Arc<dyn Machines>> {
+        Some(Arc::new(own::Pods))
     }
 
     fn read<'a>(

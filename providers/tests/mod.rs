@@ -1,6 +1,7 @@
 //! Test support for all providers, and tests of the crate's functions with a scripted provider.
 
 mod lookups;
+mod machines;
 pub(crate) mod mock;
 mod pages;
 mod queries;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
-use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Child;
 
 use super::BoxFuture;
@@ -86,6 +86,18 @@ pub enum ExecError {
 pub trait Exec: fmt::Debug + Send + Sync {
     /// Runs a program to its end. Dropping the future kills the program and all its children.
     fn run(&self, command: Command) -> BoxFuture<'_, Result<Output, ExecError>>;
+
+    /// Like [`Self::run`], with `input` on the program's standard input. By default, no such
+    /// program exists.
+    #[expect(unused_variables, reason = "the default runs nothing")]
+    fn run_with(
+        &self,
+        command: Command,
+        input: Vec<u8>,
+    ) -> BoxFuture<'_, Result<Output, ExecError>> {
+        let program = command.argv.into_iter().next().unwrap_or_default();
+        Box::pin(std::future::ready(Err(ExecError::Absent { program })))
+    }
 }
 
 /// Runs real programs.
@@ -94,7 +106,15 @@ pub struct SystemExec;
 
 impl Exec for SystemExec {
     fn run(&self, command: Command) -> BoxFuture<'_, Result<Output, ExecError>> {
-        Box::pin(run(command))
+        Box::pin(run(command, None))
+    }
+
+    fn run_with(
+        &self,
+        command: Command,
+        input: Vec<u8>,
+    ) -> BoxFuture<'_, Result<Output, ExecError>> {
+        Box::pin(run(command, Some(input)))
     }
 }
 
@@ -132,13 +152,16 @@ async fn check_permissions(program: &Path) -> Result<(), ExecError> {
     if mode(program).await & WRITABLE != 0 {
         return refused(program);
     }
-    match program.parent() {
-        Some(folder) if mode(folder).await & (WRITABLE | STICKY) == WRITABLE => refused(folder),
-        _ => Ok(()),
+    let target = tokio::fs::canonicalize(program).await.unwrap_or_default();
+    for folder in [program, &target].into_iter().filter_map(Path::parent) {
+        if mode(folder).await & (WRITABLE | STICKY) == WRITABLE {
+            return refused(folder);
+        }
     }
+    Ok(())
 }
 
-async fn run(command: Command) -> Result<Output, ExecError> {
+async fn run(command: Command, input: Option<Vec<u8>>) -> Result<Output, ExecError> {
     let program = command.argv.first().cloned().unwrap_or_default();
     let failed = |source: io::Error| {
         let program = program.clone();
@@ -153,7 +176,7 @@ async fn run(command: Command) -> Result<Output, ExecError> {
         .args(command.argv.iter().skip(1))
         .env_clear()
         .envs(&command.environment)
-        .stdin(Stdio::null())
+        .stdin(input.as_ref().map_or_else(Stdio::null, |_| Stdio::piped()))
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .process_group(0)
@@ -161,11 +184,19 @@ async fn run(command: Command) -> Result<Output, ExecError> {
         .spawn()
         .map_err(failed)?;
     let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    let stdin = child.stdin.take().zip(input);
+    let feed = async move {
+        if let Some((mut pipe, input)) = stdin {
+            // A program need not read its input.
+            let _closed = pipe.write_all(&input).await;
+        }
+        Ok(())
+    };
     let mut group = Group { child };
     let bytes_max = command.output_bytes_max;
     let ends = async {
-        let (stdout, stderr) =
-            tokio::try_join!(bounded(stdout, bytes_max), bounded(stderr, bytes_max))?;
+        let (stdout, stderr, ()) =
+            tokio::try_join!(bounded(stdout, bytes_max), bounded(stderr, bytes_max), feed)?;
         // Read the output before reaping the child. If reading fails or times out, the child's
         // process group must be killed. That is unsafe after reaping, because the pid may have been
         // reused.
@@ -282,9 +313,13 @@ mod tests {
             set(&program, of_program);
             outcomes.push(check_permissions(&program).await);
         }
+        let safe = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink(&program, safe.path().join("link")).unwrap();
+        set(&folder, 0o777);
+        outcomes.push(check_permissions(&safe.path().join("link")).await);
         std::fs::remove_dir_all(&folder).unwrap();
         let refused: Vec<bool> = outcomes.iter().map(Result::is_err).collect();
-        assert_eq!(refused, [true, true, false, false], "{outcomes:?}");
+        assert_eq!(refused, [true, true, false, false, true], "{outcomes:?}");
     }
 
     #[tokio::test]

@@ -30,7 +30,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 
-use crate::{Gap, Notes, ResolveError};
+use crate::{Gap, Machines, Notes, ResolveError};
 
 /// A boxed future, because methods of trait objects cannot return unnamed types.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -52,6 +52,7 @@ pub struct Io {
     /// The cloud that `provider=auto cloud=...` declares this machine to be in.
     pub(crate) assumed_cloud: Option<&'static str>,
     pub(crate) aws_session_name: Option<String>,
+    pub(crate) machines: Option<Arc<dyn Machines>>,
 }
 
 impl Io {
@@ -79,6 +80,7 @@ impl Io {
             skipped: None,
             assumed_cloud: None,
             aws_session_name: None,
+            machines: None,
         }
     }
 
@@ -107,6 +109,13 @@ impl Io {
     #[must_use]
     pub fn with_multicast(mut self, multicast: impl Multicast + 'static) -> Self {
         self.multicast = Arc::new(multicast);
+        self
+    }
+
+    /// Lets `machines` answer for [`crate::OwnCloud`], in place of a built-in provider.
+    #[must_use]
+    pub fn with_machines(mut self, machines: impl Machines + 'static) -> Self {
+        self.machines = Some(Arc::new(machines));
         self
     }
 

@@ -230,6 +230,24 @@ impl<'a> Metadata<'a> {
         serde_json::from_slice(&body).map_err(|_shape| self.malformed(path, "unexpected format"))
     }
 
+    /// Fetches the JSON document at `path`, if it exists, with the present time. That time is the
+    /// service's if it tells, because this machine's clock may be wrong.
+    #[cfg(any(feature = "aws", feature = "azure"))]
+    pub(crate) async fn dated<T: DeserializeOwned>(
+        &self,
+        path: &str,
+    ) -> Result<Option<(T, std::time::SystemTime)>, ResolveError> {
+        let Some(reply) = self.request(path).await? else {
+            return Ok(None);
+        };
+        let date = reply.header("date").map(httpdate::parse_http_date);
+        let now = date.and_then(Result::ok);
+        let now = now.unwrap_or_else(|| self.rest.lookup().io.clock().now());
+        let parsed = serde_json::from_slice(&reply.body);
+        let parsed = parsed.map_err(|_shape| self.malformed(path, "unexpected format"))?;
+        Ok(Some((parsed, now)))
+    }
+
     async fn request(&self, path: &str) -> Result<Option<Reply>, ResolveError> {
         let header = match service(self.cloud).1 {
             Auth::Header(name, value) => Some((name, value)),
@@ -248,7 +266,7 @@ impl<'a> Metadata<'a> {
         self.accept(reply).map(Some)
     }
 
-    fn malformed(&self, path: &str, what: &str) -> ResolveError {
+    pub(crate) fn malformed(&self, path: &str, what: &str) -> ResolveError {
         let error = self.rest.error(Kind::Answer, OPERATION);
         error.with("path", path).with("reply", what)
     }

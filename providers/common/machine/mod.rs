@@ -43,6 +43,20 @@ pub(crate) async fn inside<'a>(
     }
 }
 
+/// Returns a client for the metadata service of `cloud`, in which this machine is known to be.
+#[cfg(any(feature = "aws", feature = "azure", feature = "gce"))]
+pub(crate) async fn own_metadata(
+    lookup: Lookup<'_>,
+    cloud: Cloud,
+) -> Result<Metadata<'_>, ResolveError> {
+    if let Some(variable) = disabled_by(lookup.io, cloud) {
+        let error = lookup.error(Kind::Query, "ask the machine's metadata service");
+        return Err(error.with("cause", &format!("{variable} forbids it")));
+    }
+    let rest = Rest::open(lookup, &metadata_url(lookup.io, cloud)).await?;
+    Metadata::open(&rest, cloud).await
+}
+
 /// Returns the cloud region to search. `key` names the `provider=...` option that sets the region.
 ///
 /// If that option is absent, uses this machine's region. The vendor's environment variable is the

@@ -171,6 +171,25 @@ fn line((place, _, string): Row) -> String {
     format!("| {place} | `{string}` | [{name}](keys.md#{name}) |\n")
 }
 
+/// The lines that make an agent aware of its cloud, if the provider supports that.
+fn cloud_block(name: &str) -> String {
+    let Some(machines) = find(name, PROVIDERS).and_then(Provider::machines) else {
+        return String::new();
+    };
+    let events = "\n  # Polling them makes your own restarts wait for up to 15 minutes.\n  # azure_scheduled_events = true";
+    format!(
+        "
+# Learns the zone, acts on notices, and removes terminated machines. Set it on the clients too.
+# Permission for this: {}.
+cloud {{
+  enabled = true{}
+}}
+",
+        machines.permissions(),
+        if name == "azure" { events } else { "" }
+    )
+}
+
 fn file((place, name, string): Row, about: &About) -> String {
     let string = string.replace('"', "\\\"");
     format!(
@@ -183,9 +202,10 @@ data_dir         = \"/var/lib/quorate\"
 server           = true
 bootstrap_expect = 3
 retry_join       = [\"{string}\"]
-",
+{}",
         or_none(about.permissions),
-        or_none(about.credentials)
+        or_none(about.credentials),
+        cloud_block(name)
     )
 }
 

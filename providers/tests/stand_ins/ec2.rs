@@ -13,7 +13,8 @@ use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName};
 use axum::routing::post;
 use quorate_providers::{
-    Answer, Environment, Io, Kind, Query, RealHttp, ResolveError, SystemDns, resolve,
+    Answer, Environment, Io, Kind, MachineId, MachineState, OwnCloud, Query, RealHttp,
+    ResolveError, SystemDns, resolve,
 };
 use tokio::net::TcpListener;
 
@@ -92,12 +93,16 @@ impl Moto {
     }
 }
 
-async fn ask_at(url: &str, keys: &str) -> Result<Answer, ResolveError> {
+fn io() -> Io {
     let variables = [
         ("AWS_ACCESS_KEY_ID", "AKID"),
         ("AWS_SECRET_ACCESS_KEY", "hush"),
     ];
-    let io = Io::new(Environment::fixed(variables), SystemDns).with_http(RealHttp::default());
+    Io::new(Environment::fixed(variables), SystemDns).with_http(RealHttp::default())
+}
+
+async fn ask_at(url: &str, keys: &str) -> Result<Answer, ResolveError> {
+    let io = io();
     let text = format!("provider=aws endpoint={url} {keys}");
     resolve(&Query::parse(&text).unwrap(), &io).await
 }
@@ -212,4 +217,45 @@ async fn moto_error_is_unavailable() {
         .await;
     let error = error.unwrap_err();
     assert_eq!(error.kind(), Kind::Unavailable, "{error}");
+}
+
+#[tokio::test]
+#[ignore = "needs moto"]
+async fn moto_tells_stopped_terminated_and_unknown_instances_apart() {
+    let (moto, region) = (Moto::start().await, "eu-west-1");
+    let mut ids = Vec::new();
+    for action in ["StopInstances", "TerminateInstances"] {
+        let id = moto.run(region, "web").await.0;
+        moto.call(region, &[("Action", action), ("InstanceId.1", &id)])
+            .await;
+        ids.push(id);
+    }
+    ids.push("i-0123456789abcdef0".to_owned());
+    let scope = format!("123456789012/{region}");
+    let machines: Vec<_> = ids
+        .into_iter()
+        .map(|id| MachineId {
+            scope: scope.clone(),
+            id,
+        })
+        .collect();
+    let query = format!(
+        "provider=aws tag_key=role tag_value=server endpoint=http://{}",
+        moto.at
+    );
+    let cloud = OwnCloud::find(&io(), Some("aws"), &[Query::parse(&query).unwrap()])
+        .await
+        .unwrap();
+    let states = cloud.states(&machines[0], &machines).await.unwrap();
+    assert!(
+        matches!(
+            states[..],
+            [
+                Ok(MachineState::Exists),
+                Ok(MachineState::Terminated),
+                Ok(MachineState::Absent { .. })
+            ]
+        ),
+        "{states:?}"
+    );
 }

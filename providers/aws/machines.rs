@@ -1,0 +1,197 @@
+//! The place of this EC2 instance, the notices for it, and the states of other instances.
+//!
+//! Metadata: <https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/ec2-instance-metadata.html>.
+
+use std::time::{Duration, SystemTime};
+
+use serde::Deserialize;
+use time::format_description::well_known::Rfc3339;
+use time::macros::format_description;
+use time::{PrimitiveDateTime, UtcDateTime};
+
+use crate::common::machine::{Cloud, Metadata, own_metadata};
+use crate::{
+    BoxFuture, Kind, Lookup, MachineAnswer, MachineId, MachineState, Machines, Notice, Place,
+    ResolveError, Seen,
+};
+
+use super::account::Account;
+use super::instances::OPERATION;
+use super::settings::Settings;
+use super::{NAME, regions};
+
+/// A spot instance gets its notice this long before the end. A longer time comes from a wrong clock.
+const SPOT_LEAD: Duration = Duration::from_mins(2);
+/// A scaling group names no time. Chosen: long enough for callers to move to other instances.
+const SCALE_IN_LEAD: Duration = Duration::from_secs(30);
+/// EC2 is eventually consistent, and advises to retry for up to five minutes.
+const LISTING_LAG: Duration = Duration::from_mins(5);
+/// The most values that the filters of one call may have.
+const FILTER_VALUES_MAX: usize = 200;
+
+const SPOT: &str = "latest/meta-data/spot/instance-action";
+const MAINTENANCE: &str = "latest/meta-data/events/maintenance/scheduled";
+
+#[derive(Debug)]
+pub(super) struct Instances;
+
+impl Machines for Instances {
+    fn permissions(&self) -> &'static str {
+        "`ec2:DescribeInstances` on `*`, for servers"
+    }
+
+    fn place<'a>(
+        &'a self,
+        lookup: Lookup<'a>,
+        place: &'a mut Place,
+    ) -> BoxFuture<'a, Result<(), ResolveError>> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Document {
+            account_id: String,
+        }
+        Box::pin(async move {
+            let metadata = own_metadata(lookup, Cloud::Aws).await?;
+            place.region = metadata.region().await?;
+            let zone = "latest/meta-data/placement/availability-zone";
+            place.zone = metadata.needed(zone).await?;
+            let id = metadata.id().await?;
+            let document = "latest/dynamic/instance-identity/document";
+            let document = metadata.dated::<Document>(document).await;
+            let account = document.as_ref().ok().and_then(Option::as_ref);
+            let account = account.map_or("", |it| &it.0.account_id);
+            let scope = format!("{account}/{}", place.region);
+            place.machine = MachineId { scope, id };
+            document.map(drop)
+        })
+    }
+
+    fn notice_interval(&self) -> Option<Duration> {
+        // As AWS recommends.
+        Some(Duration::from_secs(5))
+    }
+
+    fn notices<'a>(
+        &'a self,
+        lookup: Lookup<'a>,
+        _place: &'a Place,
+        found: &'a mut Vec<Notice>,
+    ) -> BoxFuture<'a, Result<(), ResolveError>> {
+        Box::pin(async move {
+            let metadata = &own_metadata(lookup, Cloud::Aws).await?;
+            let (spot, scale_in, events) =
+                tokio::join!(spot(metadata), scale_in(metadata), maintenance(metadata));
+            let all = [spot, scale_in, events].map(|part| part.map(|it| found.extend(it)));
+            all.into_iter().collect()
+        })
+    }
+
+    fn batch_max(&self) -> usize {
+        FILTER_VALUES_MAX
+    }
+
+    fn states<'a>(
+        &'a self,
+        lookup: Lookup<'a>,
+        own: &'a MachineId,
+        machines: &'a [MachineId],
+    ) -> BoxFuture<'a, Result<Vec<MachineAnswer>, ResolveError>> {
+        Box::pin(async move {
+            let (account, region) = own.scope.split_once('/').unwrap_or_default();
+            // A filter takes wildcards, which would list the whole account.
+            let is_id = |id: &&str| {
+                let rest = id.strip_prefix("i-").unwrap_or("*");
+                rest.len() <= 32 && rest.bytes().all(|it| it.is_ascii_alphanumeric())
+            };
+            let ids = machines.iter().map(|it| it.id.as_str()).filter(is_id);
+            let settings = Settings::of_instances(lookup.query, region, ids)
+                .map_err(|error| ResolveError::query(NAME, error))?;
+            let mut seen = Seen::default();
+            if !settings.ids.is_empty() {
+                let account = Account::open(&settings, lookup).await?;
+                regions::read(&account, &settings, &mut seen).await?;
+            }
+            if let Some(gap) = seen.gaps.pop() {
+                return Err(gap.error);
+            }
+            let state = |machine: &MachineId| {
+                let mut listed = seen.instances.iter();
+                match listed.find(|it| it.id.as_ref() == Some(&machine.id)) {
+                    Some(it) if it.state.as_deref() == Some("terminated") => {
+                        Ok(MachineState::Terminated)
+                    }
+                    Some(_) => Ok(MachineState::Exists),
+                    None if machine.scope == own.scope && !account.is_empty() => {
+                        Ok(MachineState::Absent { lag: LISTING_LAG })
+                    }
+                    None => Err(ResolveError::new(Kind::Absent, NAME, OPERATION)
+                        .with("instance", &machine.id)
+                        .with("cause", "it may be in another account or region")),
+                }
+            };
+            Ok(machines.iter().map(state).collect())
+        })
+    }
+}
+
+fn until(time: UtcDateTime, now: SystemTime) -> Duration {
+    SystemTime::from(time)
+        .duration_since(now)
+        .unwrap_or_default()
+}
+
+async fn spot(metadata: &Metadata<'_>) -> Result<Vec<Notice>, ResolveError> {
+    #[derive(Deserialize)]
+    struct Action {
+        action: String,
+        time: String,
+    }
+    let Some((Action { action, time }, now)) = metadata.dated(SPOT).await? else {
+        return Ok(Vec::new());
+    };
+    let time = UtcDateTime::parse(&time, &Rfc3339).ok();
+    let time = time.filter(|_| ["terminate", "stop", "hibernate"].contains(&action.as_str()));
+    let time = time.ok_or_else(|| metadata.malformed(SPOT, "an unknown action or time"))?;
+    let (what, left) = (format!("spot interruption ({action})"), until(time, now));
+    Ok(vec![Notice::new(
+        &what,
+        left.min(SPOT_LEAD),
+        action != "hibernate",
+    )])
+}
+
+async fn scale_in(metadata: &Metadata<'_>) -> Result<Vec<Notice>, ResolveError> {
+    let path = "latest/meta-data/autoscaling/target-lifecycle-state";
+    let state = metadata.text(path).await?.unwrap_or_default();
+    let is_final = match state.as_str() {
+        "Terminated" | "Warmed:Terminated" => true,
+        "Warmed:Stopped" | "Warmed:Hibernated" => false,
+        _ => return Ok(Vec::new()),
+    };
+    let what = format!("scale-in ({state})");
+    Ok(vec![Notice::new(&what, SCALE_IN_LEAD, is_final)])
+}
+
+async fn maintenance(metadata: &Metadata<'_>) -> Result<Vec<Notice>, ResolveError> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Event {
+        code: String,
+        state: String,
+        not_before: String,
+    }
+    let Some((mut events, now)) = metadata.dated::<Vec<Event>>(MAINTENANCE).await? else {
+        return Ok(Vec::new());
+    };
+    events.retain(|it| !["canceled", "completed"].contains(&it.state.to_lowercase().as_str()));
+    let format = format_description!(
+        "[day padding:none] [month repr:short] [year] [hour]:[minute]:[second] GMT"
+    );
+    let notice = |event: Event| {
+        let time = PrimitiveDateTime::parse(&event.not_before, format);
+        let time = time.map_err(|_other| metadata.malformed(MAINTENANCE, "an unknown time"))?;
+        let what = format!("scheduled event ({})", event.code);
+        Ok(Notice::new(&what, until(time.as_utc(), now), false))
+    };
+    events.into_iter().map(notice).collect()
+}

@@ -1,0 +1,135 @@
+//! The cloud that this program runs in, with the credentials for its API.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use crate::common::cloud::{MachineAnswer, MachineId, Machines, Notice, Place};
+use crate::common::machine::{Facts, recognise};
+use crate::{Io, Kind, Limits, Lookup, PROVIDERS, Provider, Query, ResolveError, find, tables};
+
+/// The time limit of each call.
+const DEADLINE: Duration = Duration::from_secs(15);
+
+/// Asks the cloud of this machine where the machine is, whether it is about to end, and whether
+/// other machines still exist.
+#[derive(Debug)]
+pub struct OwnCloud {
+    machines: Arc<dyn Machines>,
+    query: Query,
+    io: Io,
+    limits: Limits,
+}
+
+impl OwnCloud {
+    /// Chooses the cloud that is `named`, such as `aws`, or else the one that this machine's
+    /// firmware and variables show. It sends no request. The first of `queries` for that cloud
+    /// supplies credentials and an endpoint; without one, the machine's own are used.
+    ///
+    /// # Errors
+    /// [`Kind::Query`] if no cloud is recognised, or its provider cannot answer these questions.
+    pub async fn find(
+        io: &Io,
+        named: Option<&str>,
+        queries: &[Query],
+    ) -> Result<Self, ResolveError> {
+        let refused = |cause: &str| {
+            ResolveError::new(Kind::Query, "auto", "recognise the cloud").with("cause", cause)
+        };
+        let facts = Facts::read(io).await;
+        let name = named.or_else(|| recognise(&facts).map(|(cloud, _)| cloud.word()));
+        let name = name.ok_or_else(|| {
+            refused(&format!(
+                "no cloud was detected on this machine ({})",
+                facts.shown()
+            ))
+        })?;
+        let pairs = |name: &str| vec![("provider".to_owned(), name.to_owned())];
+        // A replacement needs no provider, which this build may lack.
+        let (machines, name) = match &io.machines {
+            Some(machines) => (Some(Arc::clone(machines)), "auto"),
+            None => (find(name, PROVIDERS).and_then(Provider::machines), name),
+        };
+        let machines = machines.ok_or_else(|| {
+            refused(&format!(
+                "this build knows nothing about the machines of {name}"
+            ))
+        })?;
+        let query = match queries.iter().find(|it| it.provider() == name) {
+            Some(query) => query.clone(),
+            None => Query::from_pairs(pairs(name), &tables(PROVIDERS))
+                .map_err(|error| ResolveError::query("auto", error))?,
+        };
+        Ok(Self {
+            machines,
+            query,
+            io: io.clone(),
+            limits: Limits {
+                deadline: DEADLINE,
+                ..Limits::default()
+            },
+        })
+    }
+
+    /// The name of its provider.
+    pub const fn name(&self) -> &'static str {
+        self.query.provider()
+    }
+
+    /// The provider's side, for its limits and permissions.
+    pub fn machines(&self) -> &dyn Machines {
+        &*self.machines
+    }
+
+    /// See [`Machines::place`].
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn place(&self, place: &mut Place) -> Result<(), ResolveError> {
+        self.within(self.machines.place(self.lookup(), place)).await
+    }
+
+    /// See [`Machines::notices`].
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn notices(
+        &self,
+        place: &Place,
+        found: &mut Vec<Notice>,
+    ) -> Result<(), ResolveError> {
+        self.within(self.machines.notices(self.lookup(), place, found))
+            .await
+    }
+
+    /// See [`Machines::states`].
+    ///
+    /// # Errors
+    /// The cloud has said nothing about any of the machines.
+    pub async fn states(
+        &self,
+        own: &MachineId,
+        machines: &[MachineId],
+    ) -> Result<Vec<MachineAnswer>, ResolveError> {
+        self.within(self.machines.states(self.lookup(), own, machines))
+            .await
+    }
+
+    const fn lookup(&self) -> Lookup<'_> {
+        Lookup {
+            query: &self.query,
+            io: &self.io,
+            limits: &self.limits,
+        }
+    }
+
+    /// Allows a second more than the requests have, because their own errors say more.
+    async fn within<T>(
+        &self,
+        call: impl Future<Output = Result<T, ResolveError>>,
+    ) -> Result<T, ResolveError> {
+        let done = timeout(DEADLINE + Duration::from_secs(1), call).await;
+        done.map_err(|_elapsed| self.lookup().error(Kind::Timeout, "ask about machines"))?
+    }
+}

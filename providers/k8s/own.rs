@@ -1,0 +1,118 @@
+//! The place of this pod, and the states of other pods. Kubernetes announces the end of a pod only
+//! by SIGTERM.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::login::{self, ACCOUNT};
+use crate::common::cloud::{one_by_one, parts_of};
+use crate::{
+    BoxFuture, Lookup, MachineAnswer, MachineId, MachineState, Machines, Place, ResolveError, Rest,
+    escape,
+};
+
+const GET_POD: &str = "get the pod";
+const ZONE: &str = "topology.kubernetes.io/zone";
+const REGION: &str = "topology.kubernetes.io/region";
+
+/// A pod or a node.
+#[derive(Deserialize)]
+struct Object {
+    metadata: Metadata,
+    #[serde(default)]
+    spec: Value,
+    #[serde(default)]
+    status: Value,
+}
+
+#[derive(Deserialize)]
+struct Metadata {
+    uid: String,
+    #[serde(default)]
+    labels: BTreeMap<String, String>,
+}
+
+#[derive(Debug)]
+pub(super) struct Pods;
+
+impl Machines for Pods {
+    fn permissions(&self) -> &'static str {
+        "`get` on `pods`, and before Kubernetes 1.35 on `nodes`, for all agents"
+    }
+
+    fn place<'a>(
+        &'a self,
+        lookup: Lookup<'a>,
+        place: &'a mut Place,
+    ) -> BoxFuture<'a, Result<(), ResolveError>> {
+        Box::pin(async move {
+            let mut login = login::find(lookup).await?;
+            let (rest, default) = login::open(lookup, &mut login).await?;
+            let variable = |name| lookup.io.environment().value(name);
+            let file = Path::new(ACCOUNT).join("namespace");
+            let stored = login::read_text(lookup, &file).await.ok();
+            let namespace = variable("POD_NAMESPACE").or(stored);
+            let namespace = namespace.as_deref().unwrap_or(default);
+            let name = variable("POD_NAME").or_else(|| variable("HOSTNAME"));
+            let name = name.unwrap_or_default();
+            let hint = "set POD_NAME to the pod's `metadata.name` if that is not its host name";
+            let pod = rest.get(GET_POD, &path(namespace, &name)).json().await;
+            let pod: Object = pod.map_err(|error| error.with("pod", &name).with("hint", hint))?;
+            place.machine = MachineId {
+                scope: format!("{namespace}/{name}"),
+                id: pod.metadata.uid,
+            };
+            let mut labels = pod.metadata.labels;
+            let node = pod.spec.get("nodeName").and_then(Value::as_str);
+            if let Some(node) = node.filter(|_| !labels.contains_key(ZONE)) {
+                let call = rest.get("get the node", &format!("api/v1/nodes/{}", escape(node)));
+                labels = call.json::<Object>().await?.metadata.labels;
+            }
+            place.region = labels.remove(REGION).unwrap_or_default();
+            place.zone = labels.remove(ZONE).unwrap_or_default();
+            Ok(())
+        })
+    }
+
+    fn states<'a>(
+        &'a self,
+        lookup: Lookup<'a>,
+        _own: &'a MachineId,
+        machines: &'a [MachineId],
+    ) -> BoxFuture<'a, Result<Vec<MachineAnswer>, ResolveError>> {
+        Box::pin(async move {
+            let mut login = login::find(lookup).await?;
+            let (rest, _) = login::open(lookup, &mut login).await?;
+            one_by_one(machines.iter().map(|it| state(&rest, it)).collect()).await
+        })
+    }
+}
+
+fn path(namespace: &str, name: &str) -> String {
+    format!(
+        "api/v1/namespaces/{}/pods/{}",
+        escape(namespace),
+        escape(name)
+    )
+}
+
+async fn state(rest: &Rest<'_>, machine: &MachineId) -> MachineAnswer {
+    parts_of(rest.lookup(), machine, |it| it.len() == 2)?;
+    let (namespace, name) = machine.scope.split_once('/').unwrap_or_default();
+    let call = rest.get(GET_POD, &path(namespace, name));
+    let reply = call.exchange().await?;
+    // A proxy in front of the API may answer 404 too, but not with this reason.
+    let status: Value = serde_json::from_slice(&reply.body).unwrap_or_default();
+    if reply.status == 404 && status.get("reason").is_some_and(|it| it == "NotFound") {
+        return Ok(MachineState::by_name(machine, None));
+    }
+    let pod: Object = call.parse(&call.accept(reply)?)?;
+    let phase = pod.status.get("phase").and_then(Value::as_str);
+    if pod.metadata.uid == machine.id && matches!(phase, Some("Succeeded" | "Failed")) {
+        return Ok(MachineState::Terminated);
+    }
+    Ok(MachineState::by_name(machine, Some(&pod.metadata.uid)))
+}
