@@ -59,6 +59,39 @@ bootstrap = false
 bootstrap_safety = "majority"
 
 
+### The cloud and its providers
+
+cloud {
+  # Learn the zone and the instance from the machine, and act on the cloud's notices. On
+  # servers, also spread the voters over the zones, and remove the members whose machines are
+  # terminated.
+  enabled = false
+
+  # The cloud of this machine: aws, azure, gce or k8s. By default it is recognised from the
+  # machine's firmware and variables.
+  #provider = "aws"
+
+  # In Azure, also poll the scheduled events. That switches them on for the whole scale set, and
+  # a restart by a user then waits for up to 15 minutes.
+  azure_scheduled_events = false
+}
+
+locality {
+  # Region of this node. It overrides what the cloud says.
+  #region = "eu-west-1"
+
+  # Zone of this node. It overrides what the cloud says.
+  #zone = "eu-west-1a"
+}
+
+# On a client: remove this node from the member list and the catalog once it has been failed for
+# this long, instead of after reconnect_timeout.
+#advertise_reconnect_timeout = "5m"
+
+# Folder with provider plug-ins. A program quorate-provider-NAME in it makes provider=NAME work.
+#provider_dir = "/usr/local/lib/quorate/providers"
+
+
 ### Joining a cluster
 
 # Agents to join, retrying until successful: addresses, DNS names, or `provider=... key=value`
@@ -607,6 +640,12 @@ dns_config {
   # Exclude instances in the warning state as well as critical ones. Reloadable.
   only_passing = false
 
+  # Answer for a service only with its instances in this agent's zone, if enough are healthy.
+  prefer_zone = false
+
+  # How many healthy instances this agent's zone needs. With fewer, all zones are used.
+  prefer_zone_min = 2
+
   # Maximum number of records in a UDP response to a client without EDNS. Reloadable.
   udp_answer_limit = 3
 
@@ -722,6 +761,10 @@ autopilot {
 
   # How long a new server must be healthy before it becomes a voter.
   server_stabilization_time = "10s"
+
+  # The node_meta entry that holds a server's zone. The voters are spread over the zones, and
+  # further servers are spares. By default, the zone that cloud.enabled has learnt counts.
+  #redundancy_zone_tag = "rack"
 }
 
 

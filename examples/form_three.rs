@@ -5,6 +5,7 @@
 //! an agent noticed. With `--ui`, the agents keep running and serve their web pages until Ctrl-C.
 //! With `--secure`, it follows the manual to a secured cluster from one secret; that needs Linux.
 //! With `--wan`, datacenters in two simulated clouds find each other.
+//! With `--spot`, AWS announces the end of the client's instance, and the client leaves in time.
 
 #![expect(clippy::print_stdout, reason = "an example talks to a person")]
 
@@ -14,10 +15,14 @@
     reason = "the tests use more of the stand-in than this example"
 )]
 mod ec2;
+#[path = "../tests/support/imds.rs"]
+mod imds;
 #[path = "../tests/support/manual.rs"]
 mod manual;
 #[path = "form_three/secure.rs"]
 mod secure;
+#[path = "form_three/spot.rs"]
+mod spot;
 #[path = "form_three/wan.rs"]
 mod wan;
 
@@ -72,6 +77,9 @@ async fn form(dir: &Path) -> Result<(), Failure> {
     let instance = ec2::Instance::running("i-1", IP).tag("role", "server");
     let has_page = std::env::args().any(|word| word == "--ui");
     let cloud = ec2::StandIn::start(vec![instance]).await?;
+    if std::env::args().any(|word| word == "--spot") {
+        return spot::run(port, &cloud.url(), dir).await;
+    }
     if HAS_AWS {
         log(
             None,

@@ -12,6 +12,7 @@ pub mod autopilot;
 #[doc(hidden)]
 pub mod bootstrap;
 pub mod cli;
+mod cloud;
 pub mod config;
 pub mod datadir;
 pub mod definition;

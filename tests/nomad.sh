@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs Nomad against a server that denies by default: `nomad setup consul`, and then a job whose service and template use the
-# tokens of their workload identities.
+# tokens of their workload identities. Then a second Nomad joins through `quorate discover`.
 #
 # tests/nomad.sh PATH-TO-QUORATE. `nomad` has to be on the PATH, from HashiCorp or conda-forge. Everything runs in namespaces of its
 # own: the network has only loopback, the machine's cgroups are hidden, and no process outlives the script.
@@ -96,3 +96,32 @@ passes "its service is gone" lacks '^web$' "$quorate" catalog services
 passes "its tokens are gone" lacks 'nomad-workloads' "$quorate" acl token list
 passes "nomad setup consul -destroy" nomad setup consul -destroy -y
 passes "the auth method is gone" lacks 'nomad-workloads' "$quorate" acl auth-method list
+
+# A second Nomad finds the first through our discovery. The port in the list would fail its lookup.
+cat >client.hcl <<END
+disable_update_check = true
+name = "second"
+data_dir = "$folder/second"
+bind_addr = "127.0.0.2"
+advertise {
+  http = "127.0.0.2"
+}
+consul {
+  auto_advertise   = false
+  client_auto_join = false
+}
+client {
+  enabled           = true
+  network_interface = "lo"
+  cpu_total_compute = 1000
+  options = {
+    "fingerprint.allowlist" = "arch,cpu,host,memory,network,nomad,signal,storage"
+    "driver.allowlist"      = "raw_exec"
+  }
+  server_join {
+    retry_join = ["exec=$quorate discover -no-ports provider=static addrs=127.0.0.1:8301"]
+  }
+}
+END
+env -u CONSUL_HTTP_TOKEN unshare --map-user=1000 --map-group=1000 nomad agent -config=client.hcl >second.log 2>&1 &
+passes "a Nomad client joins through quorate discover" prints 'second .* ready' nomad node status

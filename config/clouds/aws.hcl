@@ -7,3 +7,9 @@ data_dir         = "/var/lib/quorate"
 server           = true
 bootstrap_expect = 3
 retry_join       = ["provider=aws tag_key=role tag_value=server"]
+
+# Learns the zone, acts on notices, and removes terminated machines. Set it on the clients too.
+# Permission for this: `ec2:DescribeInstances` on `*`, for servers.
+cloud {
+  enabled = true
+}

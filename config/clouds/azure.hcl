@@ -7,3 +7,11 @@ data_dir         = "/var/lib/quorate"
 server           = true
 bootstrap_expect = 3
 retry_join       = ["provider=azure subscription_id=00000000-0000-0000-0000-000000000000 tag_name=role tag_value=server"]
+
+# Learns the zone, acts on notices, and removes terminated machines. Set it on the clients too.
+# Permission for this: `Microsoft.Compute/virtualMachines/read` and `Microsoft.Compute/virtualMachineScaleSets/virtualMachines/read`, for servers.
+cloud {
+  enabled = true
+  # Polling them makes your own restarts wait for up to 15 minutes.
+  # azure_scheduled_events = true
+}

@@ -7,3 +7,9 @@ data_dir         = "/var/lib/quorate"
 server           = true
 bootstrap_expect = 3
 retry_join       = ["provider=gce label_key=role label_value=server"]
+
+# Learns the zone, acts on notices, and removes terminated machines. Set it on the clients too.
+# Permission for this: `compute.instances.get`, for servers.
+cloud {
+  enabled = true
+}

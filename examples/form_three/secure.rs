@@ -4,7 +4,7 @@
 //! To run the commands of an operator, the example starts itself as the program `quorate`. A path
 //! after `--secure` names another program, such as that of a release.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -52,7 +52,7 @@ pub(super) async fn run(ip: impl Fn(u8) -> Ipv4Addr, dir: &Path) -> Result<(), F
             }
             Step::Command(line) if line.starts_with("dig ") => {
                 let name = line.rsplit(' ').next().unwrap_or_default();
-                let address = until(async || look_up(ip(4), name).await).await?;
+                let address = until(async || look_up((ip(4), 8600).into(), name).await).await?;
                 log(started, &format!("the client resolves {name} to {address}"));
             }
             Step::Command(line) => {
@@ -82,7 +82,7 @@ fn start(shell: &Shell, n: u8, own: Ipv4Addr, file: &str) -> Result<Child, Failu
 }
 
 /// Repeats an attempt until it succeeds.
-async fn until(
+pub(super) async fn until(
     mut attempt: impl AsyncFnMut() -> Result<String, Failure>,
 ) -> Result<String, Failure> {
     let (started, mut tick) = (Instant::now(), tokio::time::interval(RETRY));
@@ -96,9 +96,9 @@ async fn until(
 }
 
 /// Does what `dig` does, which may not be installed.
-async fn look_up(agent: Ipv4Addr, name: &str) -> Result<String, Failure> {
+pub(super) async fn look_up(agent: SocketAddr, name: &str) -> Result<String, Failure> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-    socket.connect((agent, 8600)).await?;
+    socket.connect(agent).await?;
     let mut question = Message::query();
     question.add_query(Query::query(Name::from_ascii(name)?, RecordType::A));
     socket.send(&question.to_vec()?).await?;

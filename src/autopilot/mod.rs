@@ -16,6 +16,7 @@ mod quorum;
 mod stability;
 #[cfg(test)]
 mod tests;
+mod zones;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -28,6 +29,7 @@ pub use leave::{QuorumBreaks, breaks_quorum};
 pub use majority::{majorities_meet, may_go};
 pub use quorum::{Absence, Missing, QuorumLost, quorum_lost};
 pub use stability::Stability;
+pub(crate) use zones::Zones;
 
 /// A server as gossip sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]

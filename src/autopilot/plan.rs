@@ -4,7 +4,7 @@ use super::{Cause, Duty, Peer, Server, View, holder};
 use crate::types::{MemberStatus, RaftId};
 
 /// The fewest voters that survive a failure.
-const TOLERANT: usize = 3;
+pub(super) const TOLERANT: usize = 3;
 
 impl View {
     fn server(&self, raft_id: RaftId) -> Option<&Server> {
@@ -179,7 +179,7 @@ fn dead_voter(view: &View, has_successor: bool) -> Option<RaftId> {
 
 /// A peer is dead only if it is unreachable through both gossip and raft, because either protocol
 /// alone may be slow or blocked.
-fn is_dead(view: &View, peer: &Peer) -> bool {
+pub(super) fn is_dead(view: &View, peer: &Peer) -> bool {
     let is_seen = view
         .server(peer.raft_id)
         .is_some_and(|server| server.status != MemberStatus::Failed);

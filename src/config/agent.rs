@@ -26,6 +26,42 @@ pub struct AgentConfig {
     pub(crate) secret: super::secret::SecretConfig,
     pub(crate) rates: super::RateConfig,
     pub(crate) audit: super::limits::AuditConfig,
+    pub(crate) cloud: CloudConfig,
+}
+
+/// The settings that concern the machine's place and its cloud.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct CloudConfig {
+    pub(crate) enabled: bool,
+    pub(crate) provider: Option<String>,
+    pub(crate) azure_scheduled_events: bool,
+    /// `locality.region`.
+    pub(crate) region: Option<String>,
+    /// `locality.zone`.
+    pub(crate) zone: Option<String>,
+    /// `advertise_reconnect_timeout`.
+    pub(crate) reconnect_timeout: Option<Duration>,
+    pub(crate) provider_dir: Option<std::path::PathBuf>,
+    /// `dns_config.prefer_zone`.
+    pub(crate) prefers_zone: bool,
+    /// `dns_config.prefer_zone_min`.
+    pub(crate) preferred_min: usize,
+}
+
+impl Default for CloudConfig {
+    fn default() -> Self {
+        Self {
+            enabled: false,
+            provider: None,
+            azure_scheduled_events: false,
+            region: None,
+            zone: None,
+            reconnect_timeout: None,
+            provider_dir: None,
+            prefers_zone: false,
+            preferred_min: 2,
+        }
+    }
 }
 
 /// The cache for DNS lookups.
@@ -101,6 +137,7 @@ impl From<Config> for AgentConfig {
             secret: super::secret::SecretConfig::default(),
             rates: super::RateConfig::default(),
             audit: super::limits::AuditConfig::default(),
+            cloud: CloudConfig::default(),
         }
     }
 }

@@ -47,7 +47,7 @@ pub use crate::types::parse_switch;
 pub(crate) use acl::{AclConfig, DownPolicy};
 pub(crate) use acl_rules::AclRules;
 pub use agent::AgentConfig;
-pub(crate) use agent::DnsCache;
+pub(crate) use agent::{CloudConfig, DnsCache};
 pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
 pub use command::command;
 pub use dns::{DnsConfig, RecursorStrategy, Soa};

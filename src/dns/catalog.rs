@@ -10,7 +10,8 @@ use crate::api::node::{self, Read};
 use crate::api::{
     ApiCaller, Consistency, NodeError, Outcome, Reader, Select, Source, Workers, select_by_queries,
 };
-use crate::state::{Answer, Query};
+use crate::state::{Answer, Instance, Query};
+use crate::types::Locality;
 
 /// The result of a catalog query, with its staleness.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +41,32 @@ pub(crate) struct Backend {
     pub(crate) node: String,
     /// The wall clock, in milliseconds since the Unix epoch.
     pub(crate) now_ms: Arc<dyn Fn() -> u64 + Send + Sync>,
+    pub(crate) preference: Option<ZonePreference>,
+}
+
+/// Makes answers prefer the instances in the agent's own zone.
+#[derive(Clone)]
+pub(crate) struct ZonePreference {
+    /// The agent's place, once it is known.
+    pub(crate) own: Arc<dyn Fn() -> Option<Locality> + Send + Sync>,
+    /// How many instances that zone needs.
+    pub(crate) least: usize,
+}
+
+impl ZonePreference {
+    /// Drops the instances of other zones, if enough remain.
+    pub(super) fn narrow(&self, instances: &mut Vec<&Instance>) {
+        let Some(own) = (self.own)().filter(|it| !it.zone.is_empty()) else {
+            return;
+        };
+        let is_near = |it: &Instance| {
+            let place = it.service.service.locality.as_ref();
+            place.or(it.node.info.locality.as_ref()) == Some(&own)
+        };
+        if instances.iter().filter(|it| is_near(it)).count() >= self.least.max(1) {
+            instances.retain(|it| is_near(it));
+        }
+    }
 }
 
 impl From<Arc<dyn Catalog>> for Backend {
@@ -52,6 +79,7 @@ impl From<Arc<dyn Catalog>> for Backend {
             reader: Reader::new(Arc::new(source)),
             node: String::new(),
             now_ms: Arc::new(move || catalog.now_ms()),
+            preference: None,
         }
     }
 }

@@ -111,7 +111,10 @@ impl Responder {
             },
             Target::Service { name, tag } => {
                 let answer = self.find_in(reader, query::instances(name.clone())).await?;
-                let instances = self.served(&answer, tag.as_deref());
+                let mut instances = self.served(&answer, tag.as_deref());
+                if let Some(preference) = &self.backend.preference {
+                    preference.narrow(&mut instances);
+                }
                 let ttl = records::ttl(&self.settings.service_ttl, &name);
                 self.of_instances(&instances, ttl, question)
             }

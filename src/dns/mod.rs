@@ -24,7 +24,7 @@ mod tests;
 mod udp;
 mod zone;
 
-pub(crate) use catalog::Backend;
+pub(crate) use catalog::{Backend, ZonePreference};
 pub use catalog::{Catalog, Found};
 pub use ports::{DnsError, Ports};
 pub(crate) use responder::answer;

@@ -10,10 +10,10 @@ use tracing::{debug, info};
 use super::rights::Alignment;
 use super::{Issuer, Server};
 use crate::api::NodeError;
-use crate::state::enrolment::{Class, Digest, RECORDS_MAX, Record};
+use crate::state::enrolment::{Change, Class, Digest, RECORDS_MAX, Record};
 use crate::state::{Command, Deregistration, State};
 use crate::tls::{Registry, sha256};
-use crate::types::{MemberStatus, NodeName};
+use crate::types::{MemberStatus, NodeId, NodeName};
 use crate::why::Warning;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -96,6 +96,23 @@ impl Issuer {
                 check_id: None,
             });
             server.commit(command).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the record of a node whose machine is gone, if it is still that node's.
+    pub(crate) async fn forget_terminated(
+        &self,
+        server: &impl Server,
+        name: &str,
+        id: NodeId,
+    ) -> Result<(), NodeError> {
+        // During an upgrade the record stays until it expires.
+        if server.is_on_latest_version()
+            && self.raft.shared_state().enrolment().record(name).is_some()
+        {
+            self.change(server, Change::ForgetWithId(name.to_owned(), id))
+                .await?;
         }
         Ok(())
     }

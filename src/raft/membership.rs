@@ -76,6 +76,16 @@ impl Raft {
         self.append(promote).await
     }
 
+    /// Makes a voter other than the leader a learner. The caller must check that the remaining
+    /// voters can form a quorum.
+    pub(crate) async fn demote(&self, id: RaftId) -> Result<(), MembershipError> {
+        self.leading().map_err(not_leader)?;
+        let demote = |members: &mut Members| {
+            members.voters.remove(&id);
+        };
+        self.append(demote).await
+    }
+
     /// Removes a voter or learner from the configuration; an unknown node is not an error. The
     /// caller must check that the remaining voters can form a quorum. A leader that removes itself
     /// steps down once the change is committed.

@@ -40,6 +40,7 @@ impl Services {
         let maintained = lower.strip_prefix(SERVICE_MAINTENANCE);
         let is_reserved = id.eq_ignore_ascii_case(SERF_HEALTH)
             || lower == NODE_MAINTENANCE
+            || lower == crate::types::CLOUD_NOTICE
             || maintained.is_some_and(|it| !it.eq_ignore_ascii_case(service_id));
         self.read(|table| {
             let node = table.node.name.as_str();

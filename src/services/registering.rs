@@ -9,9 +9,9 @@ use tracing::{info, warn};
 use super::files::FileChange;
 use super::table::{Moment, Origin, Table};
 use super::{Services, run};
-use crate::acl::ApiCaller;
+use crate::acl::{ApiCaller, TokenSetting};
 use crate::definition::{CheckDefinition, Probe, ServiceDefinition};
-use crate::types::{Check, Health};
+use crate::types::{CLOUD_NOTICE, Check, Health};
 
 /// Id of the check that marks a node in maintenance mode.
 pub const NODE_MAINTENANCE: &str = crate::types::NODE_MAINTENANCE;
@@ -195,6 +195,32 @@ impl Services {
         }
         self.change(|table, at| table.remove_check(&id, at));
         self.persist(FileChange::no_check(&id).into()).await
+    }
+
+    /// Takes all services out of DNS because of a notice, or with `None` puts them back. The check
+    /// has its own id, so that an operator's maintenance is left alone. It is not stored, because
+    /// the next start asks the cloud again.
+    pub(crate) fn set_cloud_notice(&self, notice: Option<&str>) {
+        let shown = self.read(|table| Some(table.checks.get(CLOUD_NOTICE)?.check.notes.clone()));
+        if shown.as_deref() == notice {
+            return;
+        }
+        self.change(|table, at| {
+            table.remove_check(CLOUD_NOTICE, at);
+            if let Some(notice) = notice {
+                let check = Check {
+                    id: CLOUD_NOTICE.to_owned(),
+                    name: "Cloud Notice".to_owned(),
+                    ..maintenance(None, notice)
+                };
+                table.set_check(
+                    check,
+                    None,
+                    (Origin::Api, ApiCaller::of(TokenSetting::Agent)),
+                    at,
+                );
+            }
+        });
     }
 
     /// Returns an error if `check` runs a script and scripts are disabled. Scripts are enabled

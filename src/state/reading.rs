@@ -42,6 +42,16 @@ impl State {
         self.nodes.get(name).map(|entry| &entry.record)
     }
 
+    /// An entry of the metadata of the node with this id, unless it is empty.
+    pub(crate) fn node_meta(&self, id: NodeId, name: &str) -> Option<&str> {
+        let record = self.node_record(self.nodes.name_of(id)?.as_str())?;
+        let entry = record
+            .meta
+            .iter()
+            .find(|it| it.0 == name && !it.1.is_empty());
+        entry.map(|it| it.1.as_str())
+    }
+
     /// The lower-case name of the node with this id.
     pub(crate) fn name_of_node(&self, id: NodeId) -> Option<String> {
         self.nodes.name_of(id).map(|name| name.as_str().to_owned())

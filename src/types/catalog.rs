@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 
 /// The id of the check that marks a node as being in maintenance, and how that of a service begins.
 pub(crate) const NODE_MAINTENANCE: &str = "_node_maintenance";
+/// Id of the check that takes a node's services out of DNS before its machine goes down.
+pub(crate) const CLOUD_NOTICE: &str = "_cloud_notice";
 pub(crate) const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// An instance of a service on a node.

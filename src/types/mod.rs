@@ -30,8 +30,8 @@ mod switch;
 
 pub use address::{Address, AddressError};
 pub use autopilot::AutopilotConfig;
+pub(crate) use catalog::{CLOUD_NOTICE, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 pub use catalog::{Check, Health, HealthError, Locality, Service, ServiceAddress, Weights};
-pub(crate) use catalog::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 pub use coordinate::{Coordinate, Real};
 pub(crate) use error_kind::ErrorKind;
 pub(crate) use fleet::FleetInterval;

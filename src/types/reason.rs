@@ -116,7 +116,7 @@ reasons! {
         "See the error of the source: it says what was searched and why nothing matched. Check \
          that the other agents are running and have the tag or name in the query.";
     DiscoveryGaps, Finding, "discovery-gaps",
-        "part of the lookup failed, and the rest returned no address",
+        "part of the lookup failed",
         "See the error of the source for the part that could not be read.";
     OnlySelf, Finding, "only-self",
         "only this agent itself was found",

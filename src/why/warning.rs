@@ -33,6 +33,12 @@ codes! {
     SeveralBootstrap, "several-bootstrap";
     RaftIdConflict, "raft-id-conflict";
     DeadVoters, "dead-voters";
+    VotersInOneZone, "voters-in-one-zone";
+    ServerWithoutZone, "server-without-zone";
+    CloudNotice, "cloud-notice";
+    CloudPlaceUnknown, "cloud-place-unknown";
+    CloudNoticesUnread, "cloud-notices-unread";
+    CloudLookupFailed, "cloud-lookup-failed";
     WrongClock, "wrong-clock";
     DiskWriteFailed, "disk-write-failed";
     ServerPortClosed, "server-port-closed";

@@ -20,10 +20,16 @@ const SILENT_STEPS: [Duration; 4] = [
 /// `reason`, followed by the names of `sources`.
 pub(super) fn of_sources(reason: Reason, sources: &[&Source]) -> Said {
     let missing: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
-    let line = match missing.as_slice() {
+    let mut line = match missing.as_slice() {
         [] => reason.prose().to_owned(),
         names => format!("{}: {}", reason.prose(), short_list(names)),
     };
+    let gap = sources
+        .iter()
+        .find(|it| reason == Reason::DiscoveryGaps && !it.error.is_empty());
+    if let Some(gap) = gap {
+        line = format!("{line}; {}", gap.error);
+    }
     Said {
         reason,
         line,

@@ -43,7 +43,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::DiscoveryGaps,
-        "discovery-gaps: part of the lookup failed, and the rest returned no address: provider=aws tag_key=role tag_value=server",
+        "discovery-gaps: part of the lookup failed: provider=aws tag_key=role tag_value=server",
     ),
     (
         Reason::OnlySelf,

@@ -6,6 +6,7 @@ mod autopilot;
 #[cfg(feature = "aws")]
 mod chaos;
 mod clients;
+mod cloud;
 mod clusters;
 mod commands;
 mod config_files;

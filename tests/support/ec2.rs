@@ -2,8 +2,8 @@
 //!
 //! It uses the Query protocol of Amazon's documentation: a form is posted to `/`, and the answer is
 //! XML (<https://docs.aws.amazon.com/AWSEC2/latest/APIReference/Query-Requests.html>).
-//! `DescribeInstances` supports `Filter.N.Name` and `Filter.N.Value.M` for `instance-state-name`
-//! and `tag:<key>` (exact values, no wildcards), `MaxResults` from 5 to 1,000, and `NextToken`
+//! `DescribeInstances` supports `Filter.N.Name` and `Filter.N.Value.M` for `instance-id`,
+//! `instance-state-name` and `tag:<key>` (exact values, no wildcards), `MaxResults` from 5 to 1,000, and `NextToken`
 //! (<https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html>).
 //! Signatures are not checked. All requests are recorded, and answers can be made to fail.
 //!
@@ -314,6 +314,7 @@ impl Filter {
     fn admits(&self, instance: &Instance) -> bool {
         let found = match self.name.strip_prefix("tag:") {
             Some(key) => instance.tags.get(key),
+            None if self.name == "instance-id" => Some(&instance.id),
             None => Some(&instance.state),
         };
         found.is_some_and(|found| self.values.contains(found))
@@ -327,7 +328,8 @@ fn filters(form: &BTreeMap<String, String>) -> Option<Vec<Filter>> {
         let Some(name) = form.get(&format!("Filter.{number}.Name")) else {
             break;
         };
-        let is_known = name == "instance-state-name" || name.starts_with("tag:");
+        let is_known = ["instance-id", "instance-state-name"].contains(&name.as_str())
+            || name.starts_with("tag:");
         let prefix = format!("Filter.{number}.Value.");
         let of_filter = form.iter().filter(|(key, _)| key.starts_with(&prefix));
         filters.push(Filter {

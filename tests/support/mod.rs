@@ -13,6 +13,8 @@ mod disk;
 pub(crate) mod ec2;
 mod eventually;
 mod gate;
+#[cfg(feature = "aws")]
+pub(crate) mod imds;
 mod listing;
 mod manager;
 pub(crate) mod manual;

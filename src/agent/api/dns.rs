@@ -13,7 +13,7 @@ use crate::agent::common::tasks::Tasks;
 use crate::agent::running::Parts;
 use crate::api::Reader;
 use crate::config::Config;
-use crate::dns::{Backend, DnsError, Ports};
+use crate::dns::{Backend, DnsError, Ports, ZonePreference};
 
 /// Binds the DNS ports. A socket belongs to the runtime that opens it, so this happens on the
 /// threads that will serve it.
@@ -62,8 +62,13 @@ pub(crate) fn serve(
 
 /// What the DNS server reads the catalog with.
 pub(crate) fn backend(parts: &Parts, reader: &Reader) -> Backend {
-    let host = Arc::clone(&parts.host);
+    let (host, machine) = (Arc::clone(&parts.host), Arc::clone(&parts.machine));
+    let cloud = &parts.config.cloud;
     Backend {
+        preference: cloud.prefers_zone.then(|| ZonePreference {
+            own: Arc::new(move || machine.location().locality.clone()),
+            least: cloud.preferred_min,
+        }),
         reader: reader.for_caller(ApiCaller::of(TokenSetting::Dns)),
         node: parts.config.node_name.to_string(),
         now_ms: Arc::new(move || host.now_ms()),

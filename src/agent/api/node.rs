@@ -245,7 +245,7 @@ impl Node for AgentNode {
     fn own(&self) -> Own {
         let settings = self.parts.settings.now();
         Own {
-            meta: register::node_meta(&settings.node_meta),
+            meta: register::own_meta(&self.parts.machine, &settings),
             says: self.parts.gossip.own(),
             settings: settings.describe(),
             stats: stats::collect(&self.parts),

@@ -9,11 +9,11 @@ use crate::agent::common::members::alive_servers;
 use crate::agent::join::lookup::wan::server_port;
 use crate::agent::peers::datacenters::Datacenters;
 use crate::agent::protocol::{call, upgrade};
-use crate::agent::running::Parts;
+use crate::agent::running::{Parts, join_address};
 use crate::api::wan::{FailedOver, Failover, Wan, translate_instance};
 use crate::api::{ApiCaller, NodeError};
 use crate::peers::datacenters::Listed;
-use crate::types::{Address, Member};
+use crate::types::Member;
 
 impl Parts {
     fn table(&self) -> Result<&Datacenters, NodeError> {
@@ -23,8 +23,7 @@ impl Parts {
     }
 
     async fn join_datacenter(&self, text: &str) -> Result<(), NodeError> {
-        let (table, parsed) = (self.table()?, text.parse::<Address>());
-        let address = parsed.map_err(|error| NodeError::Invalid(error.to_string()))?;
+        let (table, address) = (self.table()?, join_address(text)?);
         let found = self.lookup.address(&address).await;
         let found = found.map_err(|why| {
             NodeError::Failed(format!("failed to resolve {text}: {}", why.reason))

@@ -4,14 +4,14 @@
 
 use std::net::SocketAddr;
 
-use quorate_providers::Query;
+use quorate_providers::{Query, QueryError, Secret, plugins};
 
 use super::SourceStatus;
 use super::lookup::Source;
 use super::remember::KEPT_MAX;
 use crate::agent::common::AgentError;
 use crate::agent::membership::evidence::Evidence;
-use crate::config::{AgentConfig, Config, JoinSource};
+use crate::config::{AgentConfig, JoinSource};
 use crate::datadir::Home;
 use crate::join::{self, Cost, Engine, Kind, Manner, SourceId};
 use crate::types::Address;
@@ -36,10 +36,10 @@ impl Sources {
     ///
     /// # Errors
     /// The first entry that cannot be parsed.
-    pub(crate) fn parse(config: &Config) -> Result<Self, AgentError> {
+    pub(crate) fn parse(config: &AgentConfig) -> Result<Self, AgentError> {
         let retry = config.retry_join.iter().map(|text| ("retry_join", text));
         let start = config.start_join.iter().map(|text| ("start_join", text));
-        let entry = |(setting, text): (_, &str)| parse(setting, text).map(Entry::Retry);
+        let entry = |(setting, text): (_, &str)| parse(config, setting, text).map(Entry::Retry);
         let entries = retry.chain(start).map(entry).collect::<Result<_, _>>()?;
         Ok(Self { entries })
     }
@@ -48,7 +48,7 @@ impl Sources {
     pub(super) fn of_wan(config: &AgentConfig) -> Self {
         let texts = config.wan.retry_join.iter();
         let texts = texts.chain(config.wan.start_join.iter());
-        let parsed = texts.filter_map(|text| parse("retry_join_wan", text).ok());
+        let parsed = texts.filter_map(|text| parse(config, "retry_join_wan", text).ok());
         Self {
             entries: parsed.map(Entry::Retry).collect(),
         }
@@ -64,8 +64,11 @@ impl Sources {
         {
             let address = text.parse::<Address>().ok();
             let host = address.as_ref().map_or(text, Address::host);
-            self.entries
-                .push(Entry::Retry(parse("auto_config.server_addresses", host)?));
+            self.entries.push(Entry::Retry(parse(
+                config,
+                "auto_config.server_addresses",
+                host,
+            )?));
         }
         Ok(self)
     }
@@ -117,7 +120,7 @@ impl Sources {
     pub(crate) fn queries(&self) -> impl Iterator<Item = &Query> {
         self.entries.iter().filter_map(|entry| match entry {
             Entry::Retry(Source::Query(query)) => Some(&**query),
-            Entry::Retry(Source::Address(_)) | Entry::Remembered(_) => None,
+            Entry::Retry(_) | Entry::Remembered(_) => None,
         })
     }
 
@@ -196,7 +199,7 @@ impl std::fmt::Display for Entry {
 /// Parses one `retry_join` or `start_join` entry. Entries are validated when the configuration is
 /// loaded. Parsing can still fail, because a program that embeds the agent can modify the `Config`
 /// later.
-fn parse(setting: &'static str, entry: &str) -> Result<Source, AgentError> {
+fn parse(config: &AgentConfig, setting: &'static str, entry: &str) -> Result<Source, AgentError> {
     let fail = |reason: String| AgentError::Source {
         setting,
         entry: quorate_providers::redact(entry),
@@ -204,9 +207,15 @@ fn parse(setting: &'static str, entry: &str) -> Result<Source, AgentError> {
     };
     match JoinSource::parse(entry).map_err(|error| fail(error.to_string()))? {
         JoinSource::Address(address) => Ok(Source::Address(address)),
-        JoinSource::Query(text) => Query::parse(text)
-            .map(|query| Source::Query(Box::new(query)))
-            .map_err(|error| fail(error.to_string())),
+        JoinSource::Query(text) => match (Query::parse(text), &config.cloud.provider_dir) {
+            (Ok(query), _) => Ok(Source::Query(Box::new(query))),
+            (Err(QueryError::UnknownProvider { name, .. }), Some(folder))
+                if plugins::names(folder).is_ok_and(|all| all.contains(&name)) =>
+            {
+                Ok(Source::Undescribed(folder.clone(), Secret::new(text)))
+            }
+            (Err(error), _) => Err(fail(error.to_string())),
+        },
     }
 }
 
@@ -219,7 +228,8 @@ mod tests {
     const API: &str = "provider=digitalocean region=nyc1 tag_name=a api_token=t";
 
     fn source(entry: &str) -> Source {
-        parse("retry_join", entry).unwrap()
+        let config = crate::agent::common::dev_config(&[]).into();
+        parse(&config, "retry_join", entry).unwrap()
     }
 
     fn costs(sources: &Sources) -> Vec<Cost> {

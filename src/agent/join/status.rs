@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::Sources;
 use crate::join::{Activity, Engine, Notice, SourceId};
+use crate::types::Reason;
 use crate::why::{Doing, Listing, Refused, Source};
 
 /// The last known status of a join source, such as a `retry_join` entry. Times are stored as
@@ -70,12 +71,23 @@ impl SourceStatus {
     /// The state of the source now.
     pub(crate) fn now(&self) -> Source {
         let until = |at: Instant| at.saturating_duration_since(Instant::now());
-        Source {
+        let mut source = Source {
             busy_for: self.busy_at.map(|at| at.elapsed()),
             failed_ago: self.failed_at.map(|at| at.elapsed()),
             next_in: self.next_at.map(until),
             ..self.source.clone()
+        };
+        // Whomever the readable part lists, the rest is what a bootstrap waits for.
+        let gap = self.listing.as_ref().and_then(|it| it.0.gaps.first());
+        let is_worst = matches!(
+            source.failure,
+            None | Some(Reason::OnlySelf | Reason::DiscoveryGaps)
+        );
+        if let Some(gap) = gap.filter(|_| is_worst) {
+            source.failure = Some(Reason::DiscoveryGaps);
+            source.error = format!("{}: {}", gap.part, gap.error);
         }
+        source
     }
 }
 

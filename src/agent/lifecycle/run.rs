@@ -128,7 +128,8 @@ async fn supervise(
         () = updating => 1,
         _ = signals.terminate.recv() => {
             manager.stopping("terminated");
-            stop(agent, "terminated", leaves_on_term, signals).await
+            let leaves = leaves_on_term || agent.parts.machine.is_ending();
+            stop(agent, "terminated", leaves, signals).await
         }
         _ = signals.interrupt.recv() => {
             manager.stopping("interrupt");

@@ -25,6 +25,7 @@ use crate::agent::route::handlers::local::Local;
 use crate::agent::running::Parts;
 use crate::agent::running::access::Access;
 use crate::agent::running::acl_warnings::DeniedLookup;
+use crate::agent::running::cloud::{self, OwnMachine};
 use crate::agent::running::register;
 use crate::agent::running::reload::Settings;
 use crate::agent::running::service_store::{self, DirKeeper};
@@ -172,7 +173,8 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         (Arc::new(driver), server.listener)
     });
     let (bootstrap, listener) = server_parts.unzip();
-    let services = services(&config, &base, &gossip).await;
+    let machine = Arc::new(OwnMachine::new(&config.cloud));
+    let services = services(&config, &base, &gossip, &machine).await;
     let inherited = inherit::load(&config, &base.dir, base.former.is_none()).await;
     let tokens = Tokens::load(&config.acl, inherited, base.dir.clone(), services.clone()).await?;
     if base.former.is_some() && stored.as_ref().is_some_and(StoredCredentials::awaits_keys) {
@@ -202,13 +204,14 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         joiner,
         dir: base.dir.clone(),
         membership: base.membership,
-        lookup: Lookup::new(io, gossip.local_addr().port()),
+        lookup: Lookup::new(io.clone(), gossip.local_addr().port()),
         gossip,
         router,
         raft,
         bootstrap,
         registered: services.listed(),
         services,
+        machine,
         end,
         settings: Arc::new(settings),
         why,
@@ -238,8 +241,12 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     spawn::common(&parts, &tasks, evidence.subscribe());
     spawn::prober(&parts, &tasks, prober);
     spawn::why(&parts, &tasks, publisher, evidence.subscribe());
+    let queries = sources.queries().cloned().collect();
     let sources = sources.with_remembered(base.remembered);
     spawn::join(&parts, &tasks, sources, evidence, source_statuses);
+    if parts.raft.is_some() || parts.config.cloud.enabled {
+        tasks.spawn("cloud", cloud::run(Arc::clone(&parts), io, queries));
+    }
     Ok(Agent {
         parts,
         tasks,
@@ -255,12 +262,12 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
 
 /// Loads this agent's services from the configuration files, then restores the services that were
 /// registered before the last restart.
-async fn services(config: &Config, base: &Base, gossip: &Gossip) -> Services {
+async fn services(config: &Config, base: &Base, gossip: &Gossip, machine: &OwnMachine) -> Services {
     let keeper = DirKeeper {
         dir: base.dir.clone(),
         host: Arc::clone(&base.host),
     };
-    let node = register::own_node(gossip, config);
+    let node = register::own_node(gossip, machine, config);
     let services = Services::new(service_store::rules(config), node, Arc::new(keeper));
     services.configure(service_store::rules(config), config.tls_of_checks());
     let definitions = &config.definitions;

@@ -4,6 +4,7 @@
 pub(crate) mod access;
 pub(crate) mod acl_warnings;
 pub(crate) mod clocks;
+pub(crate) mod cloud;
 pub(crate) mod leave;
 pub(crate) mod register;
 pub(crate) mod reload;
@@ -28,7 +29,7 @@ use crate::agent::route::Router;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::api::{ErrorKind, NodeError};
-use crate::config::AgentConfig;
+use crate::config::{AgentConfig, JoinSource};
 use crate::datadir::DataDir;
 use crate::gossip::Gossip;
 use crate::host::{Clock, Host};
@@ -57,6 +58,8 @@ pub(crate) struct Parts {
     pub(crate) joiner: Option<Arc<crate::enrol::Joiner>>,
     /// The services registered with this agent.
     pub(crate) services: Services,
+    /// Where the machine is, and whether it is about to end.
+    pub(crate) machine: Arc<cloud::OwnMachine>,
     /// Whether this node is in the catalog.
     pub(crate) registered: watch::Receiver<bool>,
     pub(crate) end: mpsc::Sender<End>,
@@ -95,9 +98,7 @@ impl Parts {
     /// Joins the agents at an operator-supplied address. Returns how many agents were reached, not
     /// counting this agent itself.
     pub(crate) async fn join_manually(&self, address: &str) -> Result<usize, NodeError> {
-        let parsed: Address = address
-            .parse()
-            .map_err(|error| NodeError::Invalid(format!("{error}")))?;
+        let parsed = join_address(address)?;
         let found = self.lookup.address(&parsed).await;
         let found = found.map_err(|why| {
             NodeError::Failed(format!("failed to resolve {address}: {}", why.reason))
@@ -135,6 +136,19 @@ impl Parts {
             }
         }
     }
+}
+
+/// Parses an address from the API. The parser's error would repeat a provider string with its secrets.
+pub(crate) fn join_address(text: &str) -> Result<Address, NodeError> {
+    let parsed = if JoinSource::is_query(text) {
+        Err(
+            "the agent resolves a provider string only from its settings; give an address"
+                .to_owned(),
+        )
+    } else {
+        text.parse::<Address>().map_err(|error| error.to_string())
+    };
+    parsed.map_err(NodeError::Invalid)
 }
 
 /// Logs a completed leadership transfer. Also logs a warning if `is_settled` is `false`, which

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::Parts;
+use super::cloud::OwnMachine;
 use crate::agent::protocol::{call, upgrade};
 use crate::agent::route::Router;
 use crate::api::{ApiCaller, ErrorKind};
@@ -47,6 +48,7 @@ pub(crate) struct AgentCatalog {
     gossip: Gossip,
     settings: watch::Receiver<Arc<AgentConfig>>,
     raft_view: watch::Receiver<RaftView>,
+    machine: Arc<OwnMachine>,
     /// Whether the leader refused to write services because an older server could not read them.
     was_refused: Arc<AtomicBool>,
 }
@@ -58,6 +60,7 @@ impl AgentCatalog {
             gossip: parts.gossip.clone(),
             settings: parts.settings.watch(),
             raft_view: parts.raft_view.clone(),
+            machine: Arc::clone(&parts.machine),
             was_refused: Arc::default(),
             caller: ApiCaller::default(),
         }
@@ -71,7 +74,8 @@ impl AgentCatalog {
     }
 
     fn record(&self) -> NodeRecord {
-        record(&self.gossip.own(), &self.settings.borrow().node_meta)
+        let meta = own_meta(&self.machine, &self.settings.borrow());
+        record(&self.gossip.own(), meta)
     }
 
     /// Whether this agent is leaving or has left, in which case it must not register itself again.
@@ -116,8 +120,11 @@ impl AgentCatalog {
 
 impl Catalogue for AgentCatalog {
     fn node(&self) -> NodeInfo {
-        let tagged = &self.settings.borrow().tagged_addresses;
-        tagged_node(self.record(), tagged)
+        let record = self.record();
+        NodeInfo {
+            locality: self.machine.location().locality.clone(),
+            ..tagged_node(record, &self.settings.borrow().tagged_addresses)
+        }
     }
 
     fn agents(&self) -> usize {
@@ -237,22 +244,23 @@ pub(crate) async fn sync_on_changes(
     }
 }
 
-/// The configured metadata of the node, with the entries that Consul adds.
-pub(crate) fn node_meta(meta: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let mut all = meta.clone();
+/// The metadata of the node: its place, overridden by `node_meta`, and the entries that Consul adds.
+pub(crate) fn own_meta(machine: &OwnMachine, config: &Config) -> BTreeMap<String, String> {
+    let mut all = machine.location().meta.clone();
+    all.extend(config.node_meta.clone());
     all.insert("consul-network-segment".to_owned(), String::new());
     all.insert("consul-version".to_owned(), CONSUL_VERSION.to_owned());
     all
 }
 
 /// Builds this agent's catalog record in the format that Quorate 0.1 understands.
-fn record(says: &Announcement, meta: &BTreeMap<String, String>) -> NodeRecord {
+fn record(says: &Announcement, meta: BTreeMap<String, String>) -> NodeRecord {
     NodeRecord {
         id: says.node_id,
         name: says.name.clone(),
         address: says.gossip_addr.ip(),
         datacenter: says.datacenter.to_string(),
-        meta: node_meta(meta).into_iter().collect(),
+        meta: meta.into_iter().collect(),
     }
 }
 
@@ -270,7 +278,7 @@ fn tagged_node(record: NodeRecord, tagged: &BTreeMap<String, String>) -> NodeInf
 }
 
 /// This agent's catalog entry at startup.
-pub(crate) fn own_node(gossip: &Gossip, config: &Config) -> NodeInfo {
-    let record = record(&gossip.own(), &config.node_meta);
+pub(crate) fn own_node(gossip: &Gossip, machine: &OwnMachine, config: &Config) -> NodeInfo {
+    let record = record(&gossip.own(), own_meta(machine, config));
     tagged_node(record, &config.tagged_addresses)
 }

@@ -280,6 +280,7 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
         wan: before.wan.clone(),
         rates,
         audit: before.audit.clone(),
+        cloud: before.cloud.clone(),
         enrolment,
     }
 }

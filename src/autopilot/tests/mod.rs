@@ -4,6 +4,7 @@ mod arriving;
 mod dead;
 mod health;
 mod leaving;
+mod zones;
 
 use std::time::Duration;
 

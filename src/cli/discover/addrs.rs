@@ -6,28 +6,25 @@
 //! Unlike go-discover, this command always prints errors. It also exits with code 3 if the result
 //! is incomplete, for example because one region could not be read.
 
-use quorate_providers::{Io, Limits, PROVIDERS};
+use quorate_providers::providers;
 
 use super::lookups::{Lookups, Outcome, problems};
 use super::{Count, Failure, World};
 
 /// Resolves a `provider=...` string and prints its addresses on one line. Returns the exit code.
 pub(super) async fn run(
-    text: &str,
+    lookups: Lookups<'_>,
     is_quiet: bool,
-    limits: &Limits,
     at_least: usize,
     world: &mut World,
 ) -> Result<u8, Failure> {
     if !is_quiet {
-        let names: Vec<&str> = PROVIDERS.iter().map(|provider| provider.name()).collect();
+        let names: Vec<&str> = providers().iter().map(|provider| provider.name()).collect();
         let names = names.join(" ");
         world.out.problem(format!("Registered providers: {names}"));
     }
-    let texts = [text.to_owned()];
     let mut count = Count::default();
     let mut failure = None;
-    let lookups = Lookups::new(&texts, Io::real(), *limits);
     lookups
         .run(|finished| {
             count.add(&finished.outcome);

@@ -1,6 +1,6 @@
 //! Help for each provider, generated from the same tables that validate `provider=...` strings.
 
-use quorate_providers::{Key, Need, PROVIDERS, Provider, Query};
+use quorate_providers::{Key, Need, Provider, Query, providers};
 
 use super::{Failure, World};
 use crate::cli::table::columns;
@@ -13,7 +13,7 @@ pub(super) fn list(world: &mut World) {
             provider.about().finds.to_owned(),
         ]
     };
-    let rows: Vec<Vec<String>> = PROVIDERS.iter().map(row).collect();
+    let rows: Vec<Vec<String>> = providers().iter().map(row).collect();
     world.out.lines(columns(&rows));
 }
 
@@ -22,7 +22,10 @@ pub(super) fn list(world: &mut World) {
 /// # Errors
 /// If the provider does not exist. The error suggests similar names.
 pub(super) fn one(name: &str, world: &mut World) -> Result<(), Failure> {
-    let Some(provider) = PROVIDERS.iter().find(|provider| provider.name() == name) else {
+    let Some(provider) = providers()
+        .into_iter()
+        .find(|provider| provider.name() == name)
+    else {
         // The parser already has an error message for an unknown provider. Get that message by
         // parsing `provider=<name>`.
         let quoted = name.replace(['"', '\\'], "");

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use quorate_providers::{
-    Answer, Io, Limits, Notes, Query, QueryError, ResolveError, resolve_within,
+    Answer, Contact, Gap, Io, Limits, Notes, Query, QueryError, ResolveError, lookup,
+    resolve_within,
 };
 
 use super::{Count, World, chain, explain, query_error};
@@ -50,11 +51,22 @@ pub(super) struct Lookups<'a> {
     texts: &'a [String],
     io: Io,
     limits: Limits,
+    omits_ports: bool,
 }
 
 impl<'a> Lookups<'a> {
     pub(super) const fn new(texts: &'a [String], io: Io, limits: Limits) -> Self {
-        Self { texts, io, limits }
+        Self {
+            texts,
+            io,
+            limits,
+            omits_ports: false,
+        }
+    }
+
+    pub(super) const fn without_ports(mut self, omits_ports: bool) -> Self {
+        self.omits_ports = omits_ports;
+        self
     }
 
     /// Starts all lookups. `on_result` gets each result as soon as it is available.
@@ -73,6 +85,9 @@ impl<'a> Lookups<'a> {
             Err(error) => Outcome::Refused(error),
             Ok(query) => match resolve_within(&query, &io, &self.limits).await {
                 Err(error) => Outcome::Failed(error),
+                Ok(answer) if self.omits_ports => {
+                    Outcome::Answered(bare_addresses(answer, &io).await)
+                }
                 Ok(answer) => Outcome::Answered(answer),
             },
         };
@@ -128,6 +143,20 @@ impl<'a> Lookups<'a> {
     }
 }
 
+/// Drops the ports and resolves the names, because go-netaddrs takes only IP addresses.
+async fn bare_addresses(mut answer: Answer, io: &Io) -> Answer {
+    let mut hosts = BTreeSet::new();
+    for contact in answer.contacts {
+        let part = contact.host.to_string();
+        match lookup(&part, io).await {
+            Ok(found) => hosts.extend(found.contacts.into_iter().map(|it| it.host)),
+            Err(error) => answer.gaps.push(Gap { part, error }),
+        }
+    }
+    answer.contacts = hosts.into_iter().map(Contact::new).collect();
+    answer
+}
+
 /// Returns the error messages for an address lookup. Even a lookup that did not fail can have
 /// messages: a cloud region may have been unreadable, or the result may be empty.
 pub(super) fn problems(finished: &Finished<'_>) -> Vec<String> {
@@ -135,8 +164,7 @@ pub(super) fn problems(finished: &Finished<'_>) -> Vec<String> {
         Outcome::Refused(error) => vec![query_error(finished.text, error)],
         Outcome::Failed(error) => vec![chain("Error resolving", error)],
         Outcome::Answered(answer) => {
-            let of =
-                |gap: &quorate_providers::Gap| chain(&format!("missing: {}", gap.part), &gap.error);
+            let of = |gap: &Gap| chain(&format!("missing: {}", gap.part), &gap.error);
             let empty = answer
                 .why_empty(&finished.notes)
                 .map(|why| format!("no address: {why}"));

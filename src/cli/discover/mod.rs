@@ -13,9 +13,11 @@ mod help;
 mod json;
 mod lookups;
 mod offline;
+mod plugins;
 mod strings;
 
 use std::error::Error;
+use std::path::PathBuf;
 
 use quorate_providers::{Io, Limits, QueryError};
 
@@ -70,6 +72,14 @@ pub(super) struct Discover {
     /// Explain a provider: keys, credentials and permissions
     #[arg(long = "help-provider", id = "provider", value_name = "NAME")]
     help_provider: Option<String>,
+
+    /// Folder with provider plug-ins
+    #[arg(long = "provider-dir", value_name = "FOLDER")]
+    provider_dir: Option<PathBuf>,
+
+    /// Run the conformance checks against the plug-in that the string names
+    #[arg(long, requires = "provider_dir")]
+    conformance: bool,
 }
 
 /// Options that inspect a `provider=...` string without contacting the provider.
@@ -90,6 +100,7 @@ struct Offline {
 
 /// Options that control what is printed.
 #[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 struct Output {
     /// Print one JSON object with everything that is known about each address
     #[arg(long)]
@@ -102,6 +113,10 @@ struct Output {
     /// With `addrs`: print only errors, no log
     #[arg(short)]
     quiet: bool,
+
+    /// Print only IP addresses, without ports, as Nomad's `exec=` needs them
+    #[arg(long = "no-ports", conflicts_with = "json")]
+    no_ports: bool,
 }
 
 /// Totals over all lookups. These totals determine the exit code.
@@ -147,6 +162,9 @@ impl Count {
 impl Discover {
     /// Runs the command and returns the exit code.
     pub(super) async fn run(self, world: &mut World) -> Result<u8, Failure> {
+        if let Some(folder) = &self.provider_dir {
+            plugins::load(folder, &self, world)?;
+        }
         if self.providers {
             help::list(world);
             return Ok(DONE);
@@ -157,8 +175,10 @@ impl Discover {
         let limits = self.limits()?;
         if let Some(("addrs", words)) = self.words.split_first().map(|(w, ws)| (w.as_str(), ws)) {
             self.check_addrs_options()?;
-            let text = words.join(" ");
-            return addrs::run(&text, self.output.quiet, &limits, self.at_least, world).await;
+            let texts = [words.join(" ")];
+            let lookups =
+                Lookups::new(&texts, Io::real(), limits).without_ports(self.output.no_ports);
+            return addrs::run(lookups, self.output.quiet, self.at_least, world).await;
         }
         self.refuse_late_options()?;
         let texts = strings::of_words(&self.words);
@@ -168,7 +188,10 @@ impl Discover {
         if self.offline.check {
             return Ok(offline::check(&texts, world));
         }
-        let lookups = Lookups::new(&texts, Io::real(), limits);
+        if self.conformance {
+            return plugins::check(&texts, &limits, world).await;
+        }
+        let lookups = Lookups::new(&texts, Io::real(), limits).without_ports(self.output.no_ports);
         let count = if self.output.json {
             json::print(lookups, self.output.explain, world).await
         } else {
@@ -215,6 +238,7 @@ impl Discover {
             (self.offline.parse, "-parse"),
             (self.offline.show_secrets, "-show-secrets"),
             (self.offline.check, "-check"),
+            (self.conformance, "-conformance"),
             (self.output.json, "-json"),
             (self.output.explain, "-explain"),
         ];

@@ -64,8 +64,8 @@ pub(in crate::cli) struct SetConfig {
     #[arg(long, value_name = "DURATION")]
     server_stabilization_time: Option<GoDuration>,
 
-    /// Consul Enterprise feature: stored but ignored
-    #[arg(long, hide = true)]
+    /// Name of the node metadata that holds a server's zone. The voters are spread over the zones
+    #[arg(long, value_name = "NAME")]
     redundancy_zone_tag: Option<String>,
 
     /// Consul Enterprise feature: stored but ignored

@@ -36,4 +36,8 @@ settings! {
 
     /// How long a new server must be healthy before it becomes a voter.
     "autopilot.server_stabilization_time" => autopilot.server_stabilization_time, default("10s");
+
+    /// The node_meta entry that holds a server's zone. The voters are spread over the zones, and
+    /// further servers are spares. By default, the zone that cloud.enabled has learnt counts.
+    "autopilot.redundancy_zone_tag" => autopilot.redundancy_zone_tag;
 }

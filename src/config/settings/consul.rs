@@ -35,7 +35,6 @@ pub(super) const ROWS: &[Setting] = &[
     any("gossip_wan", Idle(NO_WAN)),
     // Identity.
     row("server_name", Text, Idle("certificates of servers are checked for server.<datacenter>.<domain>")),
-    any("locality", Idle(ENTERPRISE)),
     row("partition", Text, Idle(ENTERPRISE)),
     row("segment", Text, Refused("is not supported: network segments are a Consul Enterprise feature; remove it")).flag("segment"),
     any("segments", Refused("is not supported: network segments are a Consul Enterprise feature; remove it")),
@@ -49,7 +48,6 @@ pub(super) const ROWS: &[Setting] = &[
     any("reporting", Idle(ENTERPRISE)),
     row("audit.rpc_enabled", Switch, Idle("the audit log always covers the requests of other agents")),
     // Gossip and requests between agents.
-    row("advertise_reconnect_timeout", Duration, Missing("reconnect_timeout applies to all failed members")),
     row("protocol", Integer, Idle("agents negotiate the version")).flag("protocol"),
     row("limits.rpc_handshake_timeout", Duration, Idle(OWN_RATES)),
     row("limits.rpc_client_timeout", Duration, Idle(OWN_RATES)),
@@ -64,7 +62,6 @@ pub(super) const ROWS: &[Setting] = &[
     any("raft_logstore", Idle(OWN_LOG)),
     any("raft_boltdb", Idle(OWN_LOG)),
     row("autopilot.disable_upgrade_migration", Switch, Idle(ENTERPRISE)),
-    row("autopilot.redundancy_zone_tag", Text, Idle(ENTERPRISE)),
     row("autopilot.upgrade_version_tag", Text, Idle(ENTERPRISE)),
     // HTTP, DNS and the web page.
     row("http_config.max_header_bytes", Integer, Idle("the size of request headers has a fixed \
@@ -83,7 +80,12 @@ pub(super) const ROWS: &[Setting] = &[
     row("disable_remote_exec", Switch, Missing("there is no `exec`")).harmless(&["true"]),
     any("snapshot_agent", Idle("Consul's agent does not read it either")),
     row("experiments", List, Idle("there are none")),
-    any("cloud", Missing(NO_CLOUD)).secret(),
+    row("cloud.auth_url", Text, Missing(NO_CLOUD)),
+    row("cloud.client_id", Text, Missing(NO_CLOUD)),
+    row("cloud.client_secret", Text, Missing(NO_CLOUD)).secret(),
+    row("cloud.hostname", Text, Missing(NO_CLOUD)),
+    row("cloud.resource_id", Text, Missing(NO_CLOUD)),
+    row("cloud.scada_address", Text, Missing(NO_CLOUD)),
     row("log_sublevels", Map, Missing("log_level applies to all subsystems")),
     // Metrics.
     row("telemetry.disable_per_tenancy_usage_metrics", Switch, Idle(METRICS_AS_THEY_ARE)),

@@ -44,6 +44,12 @@ settings! {
     /// Exclude instances in the warning state as well as critical ones.
     "dns_config.only_passing" => dns.only_passing, default("false"), reloaded;
 
+    /// Answer for a service only with its instances in this agent's zone, if enough are healthy.
+    "dns_config.prefer_zone" => cloud.prefers_zone, default("false");
+
+    /// How many healthy instances this agent's zone needs. With fewer, all zones are used.
+    "dns_config.prefer_zone_min" => cloud.preferred_min, default("2");
+
     /// Maximum number of records in a UDP response to a client without EDNS.
     "dns_config.udp_answer_limit" => dns.udp_answer_limit, default("3"), reloaded;
 

@@ -85,7 +85,7 @@ pub(super) fn sources(it: &mut Reader<'_>) -> Option<Texts> {
         };
         for source in given {
             let checked = match JoinSource::parse(source) {
-                Ok(JoinSource::Query(query)) => (it.check_query)(query),
+                Ok(JoinSource::Query(query)) => super::cloud::check_query(it, query),
                 Ok(address @ JoinSource::Address(_)) => {
                     // The ports of `auto_config` are server ports.
                     let is_gossip = !it.setting.key.starts_with("auto_config.");

@@ -49,6 +49,7 @@ macro_rules! settings {
 mod acl;
 mod addresses;
 mod bootstrap;
+mod cloud;
 mod consensus;
 mod consul;
 mod consul_access;
@@ -90,6 +91,11 @@ type Part = (&'static [Setting], Group, Option<&'static str>);
 const PARTS: &[Part] = &[
     (identity::ROWS, Group::Identity, None),
     (bootstrap::ROWS, Group::Founding, None),
+    (
+        cloud::ROWS,
+        Group::Joining,
+        Some("The cloud and its providers"),
+    ),
     (joining::ROWS, Group::Joining, None),
     (gossip::ROWS, Group::Joining, Some("Timing of gossip")),
     (wan::ROWS, Group::Joining, Some("Other datacenters")),

@@ -74,10 +74,10 @@ fn sources(it: &mut Reader<'_>) -> Option<Texts> {
     Some(Texts::new(sources))
 }
 
-fn expand(it: &Reader<'_>, text: &str) -> Result<Vec<String>, String> {
+fn expand(it: &mut Reader<'_>, text: &str) -> Result<Vec<String>, String> {
     if JoinSource::is_query(text) {
         JoinSource::parse(text).map_err(|error| format!("it {}", error.why))?;
-        return (it.check_query)(text).map(|()| vec![text.to_owned()]);
+        return super::cloud::check_query(it, text).map(|()| vec![text.to_owned()]);
     }
     let expanded = it.machine.expand(text).map_err(|why| format!("it {why}"))?;
     let checked = |address: &str| match JoinSource::parse(address) {

@@ -127,7 +127,9 @@ fn invalid_value_is_rejected_by_every_validated_setting() {
             || matches!(key, "secure_join.audience" | "auto_config.intro_token")
             || key.ends_with("token_file")
             // Earlier versions ignored these, so no value of theirs stops the agent.
-            || key == "primary_datacenter"
+            || matches!(key, "primary_datacenter" | "advertise_reconnect_timeout")
+            || key.starts_with("locality.")
+            || matches!(key, "autopilot.redundancy_zone_tag" | "provider_dir")
             || (key.ends_with("_wan") && key != "advertise_addr_wan")
             || key.starts_with("secure_join.secret_")
             // As in Consul, an invalid address is only a warning. The servers check the names.
@@ -449,7 +451,9 @@ fn consequential_errors_are_suppressed() {
 
 #[test]
 fn empty_duration_is_refused() {
-    let checked = SETTINGS.iter().filter(|it| !it.key.ends_with("_wan"));
+    let checked = SETTINGS
+        .iter()
+        .filter(|it| !it.key.ends_with("_wan") && it.key != "advertise_reconnect_timeout");
     for setting in checked.filter(|it| it.kind == Kind::Duration) {
         let told = mistakes(&[DATA, &format!("--hcl={} = \"\"", setting.key)]);
         assert!(told[0].contains("invalid duration: is empty"), "{told:?}");

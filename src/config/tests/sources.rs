@@ -19,6 +19,9 @@ fn empty_command_line_gives_defaults() {
         "disable_keyring_file": false, "disable_coordinates": false,
         "retry_join_wan": [], "start_join_wan": [], "retry_interval_wan": "30s",
         "reconnect_timeout_wan": "72h", "translate_wan_addrs": false,
+        "cloud": { "enabled": false, "provider": null, "azure_scheduled_events": false },
+        "locality": { "region": null, "zone": null },
+        "advertise_reconnect_timeout": null, "provider_dir": null,
         "gossip_lan": {
             "probe_interval": "1s", "probe_timeout": "500ms", "suspicion_mult": 4,
             "gossip_interval": "200ms", "gossip_nodes": 3, "retransmit_mult": 4
@@ -84,7 +87,7 @@ fn empty_command_line_gives_defaults() {
         "domain": "consul.", "alt_domain": null, "recursors": [],
         "dns_config": {
             "allow_stale": true, "max_stale": "87600h", "node_ttl": "0s", "service_ttl": {},
-            "use_cache": false, "cache_max_age": "0s",
+            "prefer_zone": false, "prefer_zone_min": 2, "use_cache": false, "cache_max_age": "0s",
             "only_passing": false, "udp_answer_limit": 3, "a_record_limit": 0,
             "enable_truncate": false, "disable_compression": false, "recursor_timeout": "2s",
             "recursor_strategy": "sequential", "enable_additional_node_meta_txt": true,
@@ -100,7 +103,7 @@ fn empty_command_line_gives_defaults() {
         "raft_snapshot_threshold": 16384, "raft_trailing_logs": 10240,
         "autopilot": {
             "cleanup_dead_servers": true, "last_contact_threshold": "200ms",
-            "max_trailing_logs": 250, "min_quorum": 0, "server_stabilization_time": "10s"
+            "max_trailing_logs": 250, "min_quorum": 0, "redundancy_zone_tag": "", "server_stabilization_time": "10s"
         },
         "server_rejoin_age_max": "168h",
         "leave_on_terminate": true, "skip_leave_on_interrupt": false,

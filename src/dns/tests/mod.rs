@@ -125,6 +125,7 @@ impl Fake {
             reader: agent.reader(),
             node: "server".to_owned(),
             now_ms: Arc::new(|| NOW_MS),
+            preference: None,
         };
         responder(hcl, backend)
     }

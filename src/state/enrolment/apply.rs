@@ -66,7 +66,9 @@ impl State {
             Change::Replace(it) | Change::ReplaceWithId(it, _) => {
                 self.enrolment.record(it.admission.record.name.as_str())
             }
-            Change::Revoke(name) | Change::Forget(name) => self.enrolment.record(name),
+            Change::Revoke(name) | Change::Forget(name) | Change::ForgetWithId(name, _) => {
+                self.enrolment.record(name)
+            }
             Change::AddCa { .. }
             | Change::AddToken(..)
             | Change::AddGrantingToken(..)
@@ -80,6 +82,12 @@ impl State {
                 former.retain(|old| !it.replaced.contains(old));
                 former.extend_from_slice(&it.replaced);
                 self.replace_records(index, it, changes)
+            }
+            Change::ForgetWithId(name, id)
+                if named.as_ref().is_some_and(|it| it.is_revoked)
+                    || self.enrolled_id(name).is_some_and(|it| it != *id) =>
+            {
+                Err("the record is revoked, or belongs to another node")
             }
             change => self.enrolment.change(change),
         };
@@ -236,7 +244,9 @@ impl Enrolment {
                 record.is_revoked = true;
                 self.put(record);
             }
-            Change::Forget(name) => drop(self.remove(name).ok_or(UNKNOWN)?),
+            Change::Forget(name) | Change::ForgetWithId(name, _) => {
+                self.remove(name).ok_or(UNKNOWN)?;
+            }
             Change::Admit(_) | Change::Replace(_) | Change::ReplaceWithId(..) => {
                 return Err("an admission also changes the ACL tokens");
             }

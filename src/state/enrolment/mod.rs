@@ -186,6 +186,9 @@ pub(crate) enum Change {
     AddGrantingToken(Digest, JoinToken, NodeRights),
     /// Like `Replace`, with the node's id. Since version 0.5.
     ReplaceWithId(Box<Replacement>, NodeId),
+    /// Like `Forget`, unless the record is revoked, or has passed to a node with another id. Since
+    /// version 0.5.
+    ForgetWithId(String, NodeId),
 }
 
 /// A change to the nodes that are enrolled. Only the leader creates one.

@@ -431,3 +431,27 @@ fn bytes_of_the_given_cas_and_enrolled_ids_are_pinned() {
     crate::formats::pin::<EnrolledIds>("enrolled-ids");
     crate::formats::pin::<GivenCas>("given-cas");
 }
+
+#[test]
+fn record_of_a_terminated_machine_goes_unless_it_is_revoked_or_a_successors() {
+    let (mut state, id) = (State::default(), NodeId::new);
+    let replacement = Replacement {
+        admission: admission("web", 1),
+        replaced: Vec::new(),
+        server_cas: Vec::new(),
+    };
+    apply(
+        &mut state,
+        0,
+        Change::ReplaceWithId(replacement.into(), id(2)),
+    )
+    .unwrap();
+    let forget =
+        |state: &mut State, n| apply(state, 0, Change::ForgetWithId("web".to_owned(), id(n)));
+    assert!(forget(&mut state, 1).is_err() && has_token(&state, 1));
+    let mut revoked = state.clone();
+    apply(&mut revoked, 0, Change::Revoke("web".to_owned())).unwrap();
+    assert!(forget(&mut revoked, 2).is_err());
+    forget(&mut state, 2).unwrap();
+    assert!(state.enrolment().record("web").is_none() && !has_token(&state, 1));
+}

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::acl::Change;
 use super::{Command, KvVerb, Registration, State, TxnOp, TxnVerb};
-use crate::types::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use crate::types::{CLOUD_NOTICE, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 
 /// The largest value with which a lock may use the reserve, in bytes.
 const LOCK_VALUE_MAX: usize = 1 << 10;
@@ -154,7 +154,9 @@ impl State {
 
 fn begins_maintenance(registration: &Registration) -> bool {
     let mut ids = registration.checks.iter().map(|it| &it.id);
-    ids.any(|id| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE))
+    ids.any(|id| {
+        id == NODE_MAINTENANCE || id == CLOUD_NOTICE || id.starts_with(SERVICE_MAINTENANCE)
+    })
 }
 
 impl Command {

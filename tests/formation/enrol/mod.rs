@@ -13,6 +13,8 @@ mod rights;
 mod rotation;
 pub(super) mod secret;
 mod stand_ins;
+#[cfg(feature = "aws")]
+mod terminated;
 mod tokens;
 
 use std::path::PathBuf;

@@ -8,12 +8,14 @@ pub(crate) mod wan;
 use std::collections::BTreeSet;
 use std::error::Error as _;
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use quorate_providers::{
-    Answer, Contact, DnsError, Host, Io, Kind, Notes, Query, ResolveError, Retry,
+    Answer, Contact, DnsError, Host, Io, Kind, Notes, Query, ResolveError, Retry, Secret, plugins,
+    redact,
 };
 use tokio::time::timeout;
 
@@ -54,6 +56,8 @@ pub(crate) enum Source {
     Address(Address),
     /// A `provider=...` string.
     Query(Box<Query>),
+    /// A `provider=...` string whose plug-in, in this folder, has not described itself in time.
+    Undescribed(PathBuf, Secret),
 }
 
 /// The addresses found by resolving one source, such as a `retry_join` entry.
@@ -96,6 +100,14 @@ impl std::fmt::Display for Source {
         match self {
             Self::Address(address) => address.fmt(f),
             Self::Query(query) => query.fmt(f),
+            // Its keys are unknown, so any of them may be a secret.
+            Self::Undescribed(_, text) => {
+                let mut words = text
+                    .reveal()
+                    .split(' ')
+                    .filter(|it| it.starts_with("provider="));
+                f.write_str(&redact(words.next().unwrap_or("provider=")))
+            }
         }
     }
 }
@@ -105,6 +117,7 @@ impl Source {
     pub(crate) fn cost(&self) -> Cost {
         match self {
             Self::Address(_) => Cost::Light,
+            Self::Undescribed(..) => Cost::Call,
             Self::Query(query) => match quorate_providers::cost(query) {
                 quorate_providers::Cost::Nothing | quorate_providers::Cost::Names => Cost::Light,
                 _ => Cost::Call,
@@ -116,7 +129,7 @@ impl Source {
     pub(crate) fn of_files(&self) -> Option<&Query> {
         match self {
             Self::Query(query) if !quorate_providers::folders(query).is_empty() => Some(query),
-            Self::Query(_) | Self::Address(_) => None,
+            Self::Query(_) | Self::Address(_) | Self::Undescribed(..) => None,
         }
     }
 }
@@ -155,6 +168,10 @@ impl Lookup {
     ) -> Result<Listed, Unresolved> {
         match source {
             Source::Address(address) => self.address(address).await,
+            Source::Undescribed(folder, text) => {
+                let query = describe(folder.clone(), text.clone()).await?;
+                Box::pin(self.source(&Source::Query(query.into()), agents)).await
+            }
             Source::Query(query) => {
                 let notes = Notes::default();
                 let outcome = if let Some(outcome) = self.rate_limiter.cached(query) {
@@ -280,6 +297,21 @@ impl Lookup {
                 .find_map(|step| Some(step.strip_prefix("asks ")?.to_owned())),
         }
     }
+}
+
+/// Loads the plug-in that `text` names, and parses `text`.
+async fn describe(folder: PathBuf, text: Secret) -> Result<Query, Unresolved> {
+    let invalid = |reason| Unresolved {
+        reason,
+        kind: Kind::Query,
+        retry: Retry::Backoff,
+        is_absent: false,
+    };
+    let loading = tokio::task::spawn_blocking(move || {
+        plugins::load(&folder, text.reveal()).map_err(|error| explain(&error))?;
+        Query::parse(text.reveal()).map_err(|error| invalid(chain(&error)))
+    });
+    loading.await.map_err(|error| invalid(error.to_string()))?
 }
 
 fn missing(part: &str, error: &ResolveError) -> Gap {

@@ -20,14 +20,17 @@ use tracing::{info, warn};
 use crate::agent::common::members::{alive_servers, holder};
 use crate::agent::peers::Peers;
 use crate::agent::route::handlers::acl::AclAdmin;
-use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View};
+use crate::autopilot::{Cause, Duty, Peer as AutopilotPeer, Server, Stability, View, Zones};
+use crate::cloud::META_ZONE;
 use crate::gossip::Gossip;
 use crate::peers::{Probe, Question};
 use crate::raft::view::{RaftView, until};
 use crate::raft::{MembershipError, Peer, Raft, Status};
 use crate::state::Command;
 use crate::tls::Tls;
-use crate::types::{AutopilotConfig, ClusterId, Member, MemberStatus, NodeId, RaftId};
+use crate::types::{
+    AutopilotConfig, CLOUD_NOTICE, ClusterId, Member, MemberStatus, NodeId, RaftId,
+};
 
 use crate::agent::protocol::upgrade;
 use catalog::Catalog;
@@ -158,7 +161,10 @@ impl Reconciler {
             let Some(view) = self.view(cluster, &config, stability) else {
                 return;
             };
-            let Some(duty) = view.duty() else { break };
+            let zones = zones(&self.raft);
+            let Some(duty) = zones.duty(&view) else {
+                return self.demote(zones.surplus(&view)).await;
+            };
             if self.absent(&duty).is_some_and(|node| !checks.is_gone(node)) {
                 break;
             }
@@ -171,6 +177,15 @@ impl Reconciler {
                     "cannot change the raft configuration, will retry");
                 return;
             }
+        }
+    }
+
+    async fn demote(&self, surplus: Option<RaftId>) {
+        let Some(id) = surplus else { return };
+        info!(target: "agent.server.autopilot", %id, name = self.name_of(id), "making server a spare");
+        if let Err(error) = self.raft.demote(id).await {
+            warn!(target: "agent.server.autopilot", %id, name = self.name_of(id), error = %error,
+                "cannot change the raft configuration, will retry");
         }
     }
 
@@ -337,6 +352,28 @@ const fn reason(cause: Cause) -> &'static str {
         Cause::Replaced => "replaced",
         Cause::Dead => "dead",
         Cause::Removed => "operator",
+    }
+}
+
+/// The zones of the servers in the raft configuration, from their nodes' metadata. So every leader
+/// decides alike, whatever its own settings.
+pub(crate) fn zones(raft: &Raft) -> Zones {
+    let state = raft.shared_state();
+    let tag = state
+        .autopilot()
+        .entry()
+        .map(|it| it.config.redundancy_zone_tag.as_str());
+    let tag = tag.filter(|it| !it.is_empty()).unwrap_or(META_ZONE);
+    let zone = |it: &crate::raft::PeerStatus| {
+        Some((it.id, state.node_meta(it.peer.node_id, tag)?.to_owned()))
+    };
+    let peers = raft.status().peers;
+    let ending = peers
+        .iter()
+        .filter(|it| state.health(&it.peer.name, CLOUD_NOTICE).is_some());
+    Zones {
+        of: peers.iter().filter_map(zone).collect(),
+        ending: ending.map(|it| it.id).collect(),
     }
 }
 

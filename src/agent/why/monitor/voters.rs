@@ -7,6 +7,8 @@ use tokio::time::Instant;
 
 use super::{Inputs, every};
 use crate::agent::common::members::{alive_servers, holder};
+use crate::agent::server::leader::zones;
+use crate::autopilot::Zones;
 use crate::raft::{PeerStatus, Status};
 use crate::types::{Member, MemberStatus, RaftId, short_list};
 use crate::why::{Warning, WarningCode};
@@ -19,6 +21,7 @@ const DEAD_FOR: Duration = Duration::from_secs(10);
 pub(super) async fn run(inputs: &Inputs) {
     let mut tick = every(POLL_INTERVAL);
     let mut since: BTreeMap<RaftId, Instant> = BTreeMap::new();
+    let mut all_placed_at = Instant::now();
     while let Some(raft) = &inputs.raft {
         tick.tick().await;
         let (status, members) = (raft.status(), inputs.gossip.servers());
@@ -34,7 +37,58 @@ pub(super) async fn run(inputs: &Inputs) {
         let warnings = &inputs.why.warnings;
         warnings.set(WarningCode::DeadVoters, dead_voters(&dead, &status));
         warnings.set(WarningCode::RaftIdConflict, conflict(&members, &status));
+        let (zones, state) = (zones(raft), raft.shared_state());
+        warnings.set(WarningCode::VotersInOneZone, one_zone(&zones, &status));
+        let tag = state
+            .autopilot()
+            .entry()
+            .map_or("", |it| &it.config.redundancy_zone_tag);
+        let unplaced = without_zone(&zones, tag, &status);
+        if unplaced.is_none() {
+            all_placed_at = Instant::now();
+        }
+        let is_lasting = all_placed_at.elapsed() >= DEAD_FOR;
+        warnings.set(
+            WarningCode::ServerWithoutZone,
+            unplaced.filter(|_| is_lasting),
+        );
     }
+}
+
+/// Describes the servers that lack a zone, in a cluster that is meant to have zones.
+fn without_zone(zones: &Zones, tag: &str, status: &Status) -> Option<Warning> {
+    if zones.of.is_empty() && tag.is_empty() {
+        return None;
+    }
+    let lacking = status
+        .peers
+        .iter()
+        .filter(|it| !zones.of.contains_key(&it.id));
+    let names = Some(short_list(lacking.map(|it| &it.peer.name))).filter(|it| !it.is_empty())?;
+    let advice = match tag {
+        "" => {
+            format!("Set `cloud.enabled` on {names}. If it is set, run `quorate info -why` there.")
+        }
+        _ => format!(
+            "Add {tag:?} to `node_meta` on {names}, or correct autopilot's `redundancy_zone_tag`."
+        ),
+    };
+    Some(Warning::new(
+        format!("autopilot does not know the zone of {names}"),
+        advice,
+    ))
+}
+
+fn one_zone(zones: &Zones, status: &Status) -> Option<Warning> {
+    let voters: Vec<_> = status.voters().map(|it| it.id).collect();
+    let (zone, count) = zones.holding_majority(&voters)?;
+    Some(Warning::new(
+        format!(
+            "the zone {zone:?} holds {count} of the {} voters, so its loss would stop the cluster",
+            voters.len()
+        ),
+        "Start a server in a zone that has none. Autopilot then moves a vote there.",
+    ))
 }
 
 fn dead_voters(dead: &[&PeerStatus], status: &Status) -> Option<Warning> {

@@ -3,6 +3,8 @@
 
 mod aws;
 mod kubernetes;
+#[cfg(feature = "aws")]
+mod spot;
 
 use std::process::Stdio;
 use std::time::Duration;

@@ -1,0 +1,257 @@
+//! On the leader, removes the failed clients whose machines are gone, and those whose
+//! `advertise_reconnect_timeout` has passed. Servers are left to autopilot.
+//!
+//! What a member says about itself is read from its own catalog entry, and affects only that member.
+
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use quorate_providers::{MachineAnswer, MachineId, MachineState, OwnCloud};
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use super::{Parts, asked_pause, trouble};
+use crate::agent::common::every;
+use crate::cloud::{Inquiry, META_CLOUD, META_INSTANCE, META_RECONNECT, META_SCOPE, Report};
+use crate::gossip::Roster;
+use crate::raft::{Freshness, Raft};
+use crate::state::{Command, SERF_HEALTH, State};
+use crate::types::{Health, MemberStatus, NodeId, duration};
+use crate::why::{Warning, WarningCode};
+
+const TICK: Duration = Duration::from_secs(1);
+/// How many members are pinged and removed at the same time.
+const AT_ONCE: usize = 64;
+
+const EFFECT: &str = "The leader keeps trying, and removes no member on a doubt. If a machine is \
+                      gone, remove its member with `quorate force-leave -prune NAME`.";
+
+/// Why a member is removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Terminated,
+    Timeout,
+}
+
+struct Sweeper<'a> {
+    parts: &'a Parts,
+    raft: &'a Raft,
+    began: Instant,
+    inquiry: Inquiry,
+    /// The member that the present warning is about. A round without it does not clear that.
+    doubted: Option<NodeId>,
+}
+
+/// Runs on every server, so that a new leader knows since when a member is failed.
+#[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
+pub(super) async fn run(parts: &Parts, cloud: Option<&OwnCloud>) {
+    let Some(raft) = &parts.raft else { return };
+    let mut sweeper = Sweeper {
+        parts,
+        raft,
+        began: Instant::now(),
+        inquiry: Inquiry::default(),
+        doubted: None,
+    };
+    let (mut tick, mut seen) = (every(TICK), Roster::default());
+    loop {
+        tick.tick().await;
+        let (roster, now) = (parts.gossip.roster(), sweeper.began.elapsed());
+        for (old, new) in roster.changes_since(&seen) {
+            let failed =
+                new.filter(|it| it.status == MemberStatus::Failed && it.says.server().is_none());
+            if let Some(member) = new.or(old) {
+                sweeper.inquiry.note(
+                    now,
+                    member.says.node_id,
+                    failed.map(|it| it.says.generation),
+                );
+            }
+        }
+        seen = roster;
+        if sweeper.inquiry.failed(now).next().is_some() && parts.raft_view.borrow().is_leader {
+            Box::pin(sweeper.sweep(cloud)).await;
+        } else {
+            parts.why.warnings.set(WarningCode::CloudLookupFailed, None);
+        }
+    }
+}
+
+impl Sweeper<'_> {
+    async fn sweep(&mut self, cloud: Option<&OwnCloud>) {
+        let state = self.raft.shared_state();
+        let is_overdue = |(node, failed_for): &(NodeId, Duration)| {
+            let timeout = state
+                .node_meta(*node, META_RECONNECT)
+                .and_then(duration::parse);
+            timeout.is_some_and(|it| *failed_for >= it) && is_critical(&state, *node)
+        };
+        let overdue = self.inquiry.failed(self.began.elapsed()).filter(is_overdue);
+        let overdue: Vec<_> = overdue.map(|(node, _)| node).collect();
+        self.remove_all(overdue, Cause::Timeout).await;
+        if let Some(cloud) = cloud {
+            let gone = self.ask(cloud).await;
+            self.remove_all(gone, Cause::Terminated).await;
+        }
+    }
+
+    /// Runs a round if one is due, and returns the members whose machines are gone.
+    async fn ask(&mut self, cloud: &OwnCloud) -> Vec<NodeId> {
+        let (state, own) = (
+            self.raft.shared_state(),
+            self.parts.machine.location().place.machine.clone(),
+        );
+        let due = self.inquiry.due(self.began.elapsed()).into_iter();
+        let claims = due.filter_map(|node| Some((node, claim(&state, node, cloud.name())?)));
+        let (nodes, mut machines): (Vec<_>, Vec<_>) = claims
+            .take(cloud.machines().batch_max().saturating_sub(1))
+            .unzip();
+        if nodes.is_empty() || own.id.is_empty() {
+            return Vec::new();
+        }
+        // The answer about this running machine shows whether the cloud's answers can be trusted.
+        machines.insert(0, own.clone());
+        let answers = cloud.states(&own, &machines).await;
+        let (now, warnings) = (self.began.elapsed(), &self.parts.why.warnings);
+        self.inquiry
+            .end_round(now, answers.as_ref().err().map(asked_pause));
+        match answers.as_deref() {
+            Ok([own, answers @ ..]) => self.judge(cloud, own, nodes.into_iter().zip(answers)),
+            Ok([]) => Vec::new(),
+            Err(error) => {
+                let what = "the cloud cannot be asked about failed members";
+                warnings.set(
+                    WarningCode::CloudLookupFailed,
+                    Some(trouble(what, error, cloud, EFFECT)),
+                );
+                self.doubted = None;
+                Vec::new()
+            }
+        }
+    }
+
+    /// Takes the answers of a round, and returns the members whose machines are gone.
+    fn judge<'a>(
+        &mut self,
+        cloud: &OwnCloud,
+        own: &MachineAnswer,
+        answers: impl Iterator<Item = (NodeId, &'a MachineAnswer)>,
+    ) -> Vec<NodeId> {
+        let (now, mut gone, mut unknown) = (self.began.elapsed(), Vec::new(), None);
+        for (node, answer) in answers {
+            let report = report(answer, own);
+            gone.extend(
+                self.inquiry
+                    .is_gone_after(now, node, report)
+                    .then_some(node),
+            );
+            self.doubted.take_if(|it| *it == node);
+            unknown = unknown.or_else(|| (report == Report::Unknown).then_some((node, answer)));
+        }
+        if self
+            .inquiry
+            .failed(now)
+            .any(|it| Some(it.0) == self.doubted)
+        {
+            return gone;
+        }
+        self.doubted = unknown.map(|it| it.0);
+        let warning = unknown.map(|(node, answer)| {
+            let name = self
+                .raft
+                .shared_state()
+                .name_of_node(node)
+                .unwrap_or_default();
+            let what = format!("it is unknown whether the machine of {name} still exists");
+            match answer.as_ref().and(own.as_ref()) {
+                Err(error) => trouble(&what, error, cloud, EFFECT),
+                Ok(_) => Warning::new(
+                    format!("{what}: the cloud also denies this server's own machine"),
+                    format!(
+                        "Check that this server's credentials are for its own account. {EFFECT}"
+                    ),
+                ),
+            }
+        });
+        self.parts
+            .why
+            .warnings
+            .set(WarningCode::CloudLookupFailed, warning);
+        gone
+    }
+
+    async fn remove_all(&self, nodes: Vec<NodeId>, cause: Cause) {
+        let remove = |node| async move {
+            if let Err(error) = self.remove(node, cause).await {
+                warn!(target: "agent.cloud", %node, error, "cannot remove a failed member, will retry");
+            }
+        };
+        stream::iter(nodes)
+            .for_each_concurrent(AT_ONCE, remove)
+            .await;
+    }
+
+    /// The enrolment goes first, because a next leader finishes only the later steps by itself.
+    async fn remove(&self, node: NodeId, cause: Cause) -> Result<(), String> {
+        let (gossip, raft) = (&self.parts.gossip, self.raft);
+        // The member may have returned while the cloud was asked, and this server may be the one that is cut off.
+        let is_down =
+            gossip.is_unreachable(node).await && raft.read_barrier(Freshness::Quorum).await.is_ok();
+        let state = raft.shared_state();
+        let Some(member) = state
+            .name_of_node(node)
+            .filter(|_| is_down && is_critical(&state, node))
+        else {
+            return Ok(());
+        };
+        if let Some(local) = self
+            .parts
+            .router
+            .local()
+            .filter(|_| cause == Cause::Terminated)
+        {
+            let forgotten = local.issuer().forget_terminated(local, &member, node).await;
+            forgotten.map_err(|error| error.to_string())?;
+        }
+        let reason = match cause {
+            Cause::Terminated => "terminated",
+            Cause::Timeout => "advertise_reconnect_timeout",
+        };
+        let instance = state.node_meta(node, META_INSTANCE);
+        info!(target: "agent.server", member, reason, instance, "deregistering member");
+        gossip.prune(node);
+        let written = raft.write(Command::DeregisterNode { id: node }).await;
+        written.map(drop).map_err(|error| error.to_string())
+    }
+}
+
+/// Whether the leader's own checks have found the member down (ADR 36).
+fn is_critical(state: &State, node: NodeId) -> bool {
+    let name = state.name_of_node(node);
+    name.is_some_and(|it| state.health(&it, SERF_HEALTH) == Some(Health::Critical))
+}
+
+/// The machine in `cloud` that a failed member has reported as its own.
+fn claim(state: &State, node: NodeId, cloud: &str) -> Option<MachineId> {
+    let meta = |name| state.node_meta(node, name);
+    if meta(META_CLOUD)? != cloud || !is_critical(state, node) {
+        return None;
+    }
+    Some(MachineId {
+        scope: meta(META_SCOPE).unwrap_or_default().to_owned(),
+        id: meta(META_INSTANCE)?.to_owned(),
+    })
+}
+
+/// What an answer means, given the answer about this server's `own` machine in the same round.
+fn report(answer: &MachineAnswer, own: &MachineAnswer) -> Report {
+    match (answer, own) {
+        (Ok(MachineState::Exists), _) => Report::Exists,
+        (_, Ok(MachineState::Terminated)) => Report::Unknown,
+        (Ok(MachineState::Terminated), _) => Report::Gone {
+            lag: Duration::ZERO,
+        },
+        (Ok(MachineState::Absent { lag }), Ok(MachineState::Exists)) => Report::Gone { lag: *lag },
+        _ => Report::Unknown,
+    }
+}

@@ -1,0 +1,183 @@
+//! Carries out what follows from the agent's cloud: publishes the machine's place, acts on its
+//! notices, and on the leader removes members whose machines are gone. [`crate::cloud`] decides.
+//!
+//! All of it runs beside the agent, so a slow or wrong cloud delays nothing else.
+
+mod failed;
+mod notices;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use quorate_providers::{Io, Kind, OwnCloud, Place, Query, ResolveError, Retry};
+use tokio::time::sleep;
+use tracing::info;
+
+use super::Parts;
+use crate::agent::common::chain;
+use crate::cloud::{META_CLOUD, META_INSTANCE, META_RECONNECT, META_REGION, META_SCOPE, META_ZONE};
+use crate::config::CloudConfig;
+use crate::types::{FleetInterval, Locality};
+use crate::why::{Warning, WarningCode};
+
+/// The pause before the place is read again after a failure. In Kubernetes the whole fleet asks one API.
+const PLACE_RETRY: FleetInterval = FleetInterval {
+    least: Duration::from_secs(16),
+    per_second: 2,
+};
+
+/// Where this agent runs, from its cloud and its settings.
+#[derive(Debug)]
+pub(crate) struct Location {
+    place: Place,
+    pub(crate) locality: Option<Locality>,
+    /// The entries for the node's metadata.
+    pub(crate) meta: BTreeMap<String, String>,
+}
+
+impl Location {
+    fn new(config: &CloudConfig, cloud: &str, place: Place) -> Self {
+        let region = config
+            .region
+            .clone()
+            .unwrap_or_else(|| place.region.clone());
+        let zone = config.zone.clone().unwrap_or_else(|| place.zone.clone());
+        let timeout = config
+            .reconnect_timeout
+            .map(|it| format!("{}ms", it.as_millis()));
+        let of_cloud = [
+            (META_CLOUD, cloud),
+            (META_REGION, &region),
+            (META_ZONE, &zone),
+            (META_INSTANCE, &place.machine.id),
+            (META_SCOPE, &place.machine.scope),
+        ];
+        let of_cloud = of_cloud
+            .into_iter()
+            .filter(|it| config.enabled && !it.1.is_empty());
+        let meta = of_cloud.chain(timeout.as_deref().map(|it| (META_RECONNECT, it)));
+        Self {
+            meta: meta
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .collect(),
+            locality: Some(Locality { region, zone }).filter(|it| *it != Locality::default()),
+            place,
+        }
+    }
+}
+
+/// What the agent knows about its own machine.
+#[derive(Debug)]
+pub(crate) struct OwnMachine {
+    location: ArcSwap<Location>,
+    is_ending: AtomicBool,
+}
+
+impl OwnMachine {
+    pub(crate) fn new(config: &CloudConfig) -> Self {
+        Self {
+            location: ArcSwap::from_pointee(Location::new(config, "", Place::default())),
+            is_ending: AtomicBool::new(false),
+        }
+    }
+
+    pub(crate) fn location(&self) -> Arc<Location> {
+        self.location.load_full()
+    }
+
+    /// Whether the machine ends soon, so that the agent should leave even if it is told to stop.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.is_ending.load(Ordering::Relaxed)
+    }
+}
+
+/// Runs until the agent stops. `queries` are those of `retry_join`, which may have credentials.
+pub(crate) async fn run(parts: Arc<Parts>, io: Io, queries: Vec<Query>) {
+    let config = &parts.config.cloud;
+    let mut cloud = None;
+    // A machine that has its zone from the settings need not be in a cloud.
+    if config.enabled {
+        match OwnCloud::find(&io, config.provider.as_deref(), &queries).await {
+            Ok(found) => cloud = Some(found),
+            Err(_) if config.zone.is_some() && config.provider.is_none() => {}
+            Err(error) => {
+                let advice = "Set `cloud.provider` if this machine is in AWS, Azure, Google Cloud or \
+                              Kubernetes. Elsewhere, set `locality.zone`, or remove `cloud.enabled`.";
+                let warning = Warning::new(chain(&error), advice);
+                parts
+                    .why
+                    .warnings
+                    .set(WarningCode::CloudPlaceUnknown, Some(warning));
+            }
+        }
+    }
+    let own_machine = async {
+        if let Some(cloud) = &cloud {
+            tokio::join!(learn_place(&parts, cloud), notices::run(&parts, cloud));
+        }
+    };
+    tokio::join!(
+        Box::pin(own_machine),
+        Box::pin(failed::run(&parts, cloud.as_ref()))
+    );
+}
+
+async fn learn_place(parts: &Parts, cloud: &OwnCloud) {
+    let mut place = Place::default();
+    for failures in 0.. {
+        let read = cloud.place(&mut place).await;
+        if place != parts.machine.location().place {
+            info!(target: "agent.cloud", cloud = cloud.name(), region = place.region, zone = place.zone,
+                instance = place.machine.id, "learnt the place of this machine");
+            let location = Location::new(&parts.config.cloud, cloud.name(), place.clone());
+            parts.machine.location.store(location.into());
+            parts.services.look_again();
+        }
+        let warning = read.as_ref().err().map(|error| {
+            let effect = "The agent keeps trying. Until then its zone or its instance is unknown.";
+            trouble(
+                "the place of this machine cannot be read",
+                error,
+                cloud,
+                effect,
+            )
+        });
+        parts
+            .why
+            .warnings
+            .set(WarningCode::CloudPlaceUnknown, warning);
+        let Err(error) = read else { return };
+        let pause = PLACE_RETRY.backoff(parts.peers.fleet(), failures);
+        sleep(
+            pause
+                .mul_f64(rand::random_range(0.5..=1.0))
+                .max(asked_pause(&error)),
+        )
+        .await;
+    }
+}
+
+/// The pause that the cloud has asked for.
+const fn asked_pause(error: &ResolveError) -> Duration {
+    match error.retry() {
+        Retry::After(pause) => pause,
+        Retry::Backoff | Retry::Never => Duration::ZERO,
+    }
+}
+
+/// A warning with the cloud's own error, and with the permissions if one may be missing.
+fn trouble(what: &str, error: &ResolveError, cloud: &OwnCloud, effect: &str) -> Warning {
+    let advice = match error.kind() {
+        Kind::Denied | Kind::Credentials => {
+            format!(
+                "Check this machine's credentials. They need {}. {effect}",
+                cloud.machines().permissions()
+            )
+        }
+        _ => effect.to_owned(),
+    };
+    Warning::new(format!("{what}: {}", chain(error)), advice)
+}

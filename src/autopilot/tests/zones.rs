@@ -1,0 +1,102 @@
+//! Which servers vote when they have zones.
+
+use super::*;
+
+/// Carries out all changes. Each letter is a server's zone, in upper case for a voter; `-` and `_`
+/// are a voter and a learner without one. A server that was removed is shown as `.`.
+fn settled(servers: &str, [dead, ending]: [&[u8]; 2], expected: usize) -> String {
+    let numbered = || (1_u8..).zip(servers.chars());
+    let id = |n: u8| RaftId::new(n.into());
+    let placed = numbered().filter(|it| it.1.is_alphabetic());
+    let zones = Zones {
+        of: placed
+            .map(|(n, zone)| (id(n), zone.to_lowercase().to_string()))
+            .collect(),
+        ending: ending.iter().copied().map(id).collect(),
+    };
+    let mut view = calm();
+    view.expected = Some(expected);
+    view.servers = numbered().map(|it| server(it.0)).collect();
+    view.peers = numbered()
+        .map(|(n, it)| peer(n, it.is_uppercase() || it == '-'))
+        .collect();
+    view.stable = numbered()
+        .filter(|it| !dead.contains(&it.0))
+        .map(|it| id(it.0))
+        .collect();
+    for at in dead.iter().map(|n| usize::from(n - 1)) {
+        (view.servers[at].status, view.peers[at].is_answering) = (MemberStatus::Failed, false);
+    }
+    for step in 0.. {
+        assert!(step < 20, "{servers} does not settle");
+        let (changed, votes) = match (zones.duty(&view), zones.surplus(&view)) {
+            (Some(Duty::Remove { raft_id, .. }), _) => {
+                view.peers.retain(|it| it.raft_id != raft_id);
+                continue;
+            }
+            (Some(Duty::Promote(raft_id)), _) => (raft_id, true),
+            (None, Some(raft_id)) => (raft_id, false),
+            _ => break,
+        };
+        view.peers
+            .iter_mut()
+            .find(|it| it.raft_id == changed)
+            .unwrap()
+            .is_voter = votes;
+    }
+    let shown = |(n, zone): (u8, char)| match view.peers.iter().find(|it| it.raft_id == id(n)) {
+        None => '.',
+        Some(it) if it.is_voter && zone == '_' => '-',
+        Some(it) if it.is_voter => zone.to_ascii_uppercase(),
+        Some(_) => zone.to_ascii_lowercase(),
+    };
+    numbered().map(shown).collect()
+}
+
+#[test]
+fn voters_are_spread_over_the_zones_and_spares_replace_them() {
+    type Row = (&'static str, &'static [u8], usize, &'static str);
+    let rows: [Row; 14] = [
+        ("ABCabc", &[], 3, "ABCabc"),
+        ("AAAbbc", &[], 3, "AaaBbC"),
+        ("ABCABC", &[], 3, "ABCabc"),
+        ("ABCabc", &[], 5, "ABCABc"),
+        ("ABCde", &[], 3, "ABCDE"),
+        ("ABCd", &[], 3, "ABCd"),
+        ("AABb", &[], 3, "AABb"),
+        ("ABCabc", &[3], 3, "AB.abC"),
+        ("ABCabc", &[3, 6], 3, "AB.Ab."),
+        ("ABC", &[3], 3, "ABC"),
+        ("---__", &[], 3, "-----"),
+        ("ABC_", &[], 3, "ABC_"),
+        ("ABC_", &[3], 3, "AB.-"),
+        ("AB-Ac", &[], 3, "AB-Ac"),
+    ];
+    for (before, dead, expected, after) in rows {
+        assert_eq!(
+            settled(before, [dead, &[]], expected),
+            after,
+            "{before} {dead:?}"
+        );
+    }
+}
+
+#[test]
+fn every_placement_of_six_servers_settles_without_a_zone_that_could_be_relieved() {
+    for number in 0..3_usize.pow(6) {
+        let zone =
+            |at: u32| ["abc", "ABC"][usize::from(at < 3)].as_bytes()[number / 3_usize.pow(at) % 3];
+        let before: String = (0..6).map(|at| char::from(zone(at))).collect();
+        let after = settled(&before, [&[], &[]], 3);
+        let zones = |text: String| text.to_lowercase().chars().collect::<BTreeSet<_>>().len();
+        let voters: String = after.chars().filter(char::is_ascii_uppercase).collect();
+        assert_eq!((voters.len(), zones(voters)), (3, zones(before)), "{after}");
+    }
+}
+
+#[test]
+fn spare_whose_machine_is_ending_is_the_last_choice() {
+    assert_eq!(settled("ABCca", [&[3], &[4]], 3), "AB.cA");
+    assert_eq!(settled("ABCc", [&[3], &[4]], 3), "AB.C");
+    assert_eq!(settled("AABc", [&[], &[4]], 3), "AABc");
+}

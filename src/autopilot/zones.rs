@@ -1,0 +1,100 @@
+//! Keeps the voters in different zones, and the other servers as spares that do not vote.
+//!
+//! While no voter has a zone, every server votes. A zone may be unknown only because a metadata
+//! service is down, so no vote is moved while a voter lacks one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::plan::{TOLERANT, is_dead};
+use super::{Duty, Peer, View};
+use crate::types::RaftId;
+
+/// Where the servers are.
+#[derive(Debug, Default)]
+pub(crate) struct Zones {
+    /// The zone of each server that has one.
+    pub(crate) of: BTreeMap<RaftId, String>,
+    /// The servers whose machines are about to go down.
+    pub(crate) ending: BTreeSet<RaftId>,
+}
+
+impl Zones {
+    /// Chooses the next duty, and promotes only the spare that is needed, if any.
+    pub(crate) fn duty(&self, view: &View) -> Option<Duty> {
+        let counts: Vec<_> = live_voters(view)
+            .map(|it| self.voters_beside(view, it))
+            .collect();
+        let Some(most) = counts.iter().flatten().max() else {
+            return view.duty();
+        };
+        let is_ready = |it: &&Peer| !it.is_voter && view.stable.contains(&it.raft_id);
+        let rank = |it: &Peer| {
+            let beside = self.voters_beside(view, it).unwrap_or(usize::MAX);
+            (self.ending.contains(&it.raft_id), beside, it.raft_id)
+        };
+        let best = view.peers.iter().filter(is_ready).map(rank).min();
+        let needed = best.filter(|&(is_ending, beside, _)| {
+            let improves = !is_ending && !counts.contains(&None) && beside < most - 1;
+            // The promotion comes first in an exchange, and one exchange ends before the next.
+            counts.len() < self.wanted(view) + usize::from(improves)
+        });
+        let stable = Vec::from_iter(needed.map(|(.., raft_id)| raft_id));
+        View {
+            stable,
+            ..view.clone()
+        }
+        .duty()
+    }
+
+    /// The voter to make a spare, if there are too many: one of the fullest zone, but not the
+    /// leader. All voters must have been healthy for a while, so that the rest keeps a quorum.
+    pub(crate) fn surplus(&self, view: &View) -> Option<RaftId> {
+        let voters = || view.peers.iter().filter(|it| it.is_voter);
+        let is_settled =
+            |it: &Peer| view.stable.contains(&it.raft_id) && self.of.contains_key(&it.raft_id);
+        if voters().count() <= self.wanted(view) || !voters().all(is_settled) {
+            return None;
+        }
+        let others = voters().filter(|it| it.raft_id != view.own);
+        let rank = |it: &&Peer| {
+            (
+                self.voters_beside(view, it),
+                self.ending.contains(&it.raft_id),
+            )
+        };
+        others.max_by_key(rank).map(|it| it.raft_id)
+    }
+
+    /// The zone that holds a majority of the `voters`, and how many it holds.
+    pub(crate) fn holding_majority(&self, voters: &[RaftId]) -> Option<(&str, usize)> {
+        let zones = || voters.iter().filter_map(|it| self.of.get(it));
+        let mut counted =
+            zones().map(|zone| (zone.as_str(), zones().filter(|it| *it == zone).count()));
+        counted.find(|(_, count)| voters.len() >= TOLERANT && count * 2 > voters.len())
+    }
+
+    /// How many servers should vote: one for each zone, rounded down to an odd number, and never
+    /// fewer than the operator has asked for.
+    fn wanted(&self, view: &View) -> usize {
+        let zones = self.of.values().collect::<BTreeSet<_>>().len();
+        let least = usize::try_from(view.config.min_quorum).unwrap_or(usize::MAX);
+        let odd = zones.saturating_sub(1) | 1;
+        odd.max(least).max(view.expected.unwrap_or(0)).max(TOLERANT)
+    }
+
+    /// How many live voters the server's zone has; `None` if it has no zone.
+    fn voters_beside(&self, view: &View, server: &Peer) -> Option<usize> {
+        let zone = self.of.get(&server.raft_id)?;
+        Some(
+            live_voters(view)
+                .filter(|it| self.of.get(&it.raft_id) == Some(zone))
+                .count(),
+        )
+    }
+}
+
+fn live_voters(view: &View) -> impl Iterator<Item = &Peer> {
+    view.peers
+        .iter()
+        .filter(|it| it.is_voter && !is_dead(view, it))
+}

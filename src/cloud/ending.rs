@@ -1,0 +1,119 @@
+//! What an agent does about the notices for its machine, and when.
+
+use std::time::Duration;
+
+/// Services leave DNS this long before the end. A spot instance's two minutes fit in, and a reboot
+/// that is announced days ahead costs no capacity until then.
+const DRAIN_LEAD: Duration = Duration::from_secs(150);
+/// The agent leaves this long before the end, which is what a leave may take. Until then, the
+/// machine's programs keep DNS and their sessions.
+const LEAVE_LEAD: Duration = Duration::from_secs(15);
+/// A notice without a time has the same lead at every reading. So a smaller delay is not believed.
+const POSTPONEMENT_MIN: Duration = Duration::from_mins(3);
+/// Clouds give times in whole seconds, so two readings of one time differ by up to this much.
+const PRECISION: Duration = Duration::from_secs(2);
+
+/// One notice.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Announced {
+    pub(crate) what: String,
+    pub(crate) at: Duration,
+    /// Whether the agent's process ends for certain. An agent that has left does not come back by
+    /// itself, so it leaves only then.
+    pub(crate) is_final: bool,
+}
+
+/// How far an agent has to withdraw.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stage {
+    Serve,
+    /// Its services are out of DNS, and it does not lead.
+    Drain,
+    Leave,
+}
+
+impl Announced {
+    pub(crate) fn stage(&self, now: Duration) -> Stage {
+        match self.at.saturating_sub(now) {
+            left if left <= LEAVE_LEAD && self.is_final => Stage::Leave,
+            left if left <= DRAIN_LEAD => Stage::Drain,
+            _ => Stage::Serve,
+        }
+    }
+}
+
+/// The notices that are in force.
+#[derive(Debug, Default)]
+pub(crate) struct Ending(Vec<Announced>);
+
+impl Ending {
+    /// Takes a reading. Only a complete one withdraws the notices that it lacks.
+    pub(crate) fn observe(&mut self, mut found: Vec<Announced>, is_complete: bool) {
+        for new in &mut found {
+            let is_same = |old: &&Announced| {
+                let near =
+                    old.at.saturating_sub(PRECISION)..old.at.saturating_add(POSTPONEMENT_MIN);
+                old.what == new.what && near.contains(&new.at)
+            };
+            new.at = self.0.iter().find(is_same).map_or(new.at, |old| old.at);
+        }
+        self.0
+            .retain(|old| !is_complete && found.iter().all(|new| new.what != old.what));
+        self.0.extend(found);
+    }
+
+    /// The notice that asks for the most, and of those a final and then the earliest one.
+    pub(crate) fn urgent(&self, now: Duration) -> Option<&Announced> {
+        self.0
+            .iter()
+            .max_by_key(|it| (it.stage(now), it.is_final, std::cmp::Reverse(it.at)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn notice(what: &str, at: u64, is_final: bool) -> Announced {
+        let (what, at) = (what.to_owned(), Duration::from_secs(at));
+        Announced { what, at, is_final }
+    }
+
+    fn stage(ending: &Ending, now: u64) -> Option<Stage> {
+        let now = Duration::from_secs(now);
+        ending.urgent(now).map(|it| it.stage(now))
+    }
+
+    #[test]
+    fn agent_drains_near_the_end_and_leaves_only_if_that_is_final() {
+        use Stage::{Drain, Leave, Serve};
+        for (is_final, last) in [(true, Leave), (false, Drain)] {
+            let ending = Ending(vec![
+                notice("far", 90_000, true),
+                notice("near", 1_000, is_final),
+            ]);
+            let stages = [849, 850, 984, 985, 2_000].map(|now| stage(&ending, now).unwrap());
+            assert_eq!(stages, [Serve, Drain, Drain, last, last]);
+        }
+    }
+
+    #[test]
+    fn time_that_moves_with_each_reading_stays_and_a_real_postponement_counts() {
+        let mut ending = Ending::default();
+        for now in (0..=105).step_by(5) {
+            ending.observe(vec![notice("spot", now + 120, true)], true);
+        }
+        assert_eq!(stage(&ending, 105), Some(Stage::Leave));
+        ending.observe(vec![notice("spot", 900, true)], true);
+        assert_eq!(stage(&ending, 105), Some(Stage::Serve));
+    }
+
+    #[test]
+    fn only_a_complete_reading_withdraws_a_notice() {
+        let mut ending = Ending(vec![notice("spot", 120, true)]);
+        ending.observe(vec![notice("reboot", 9_000, false)], false);
+        assert_eq!(stage(&ending, 0), Some(Stage::Drain));
+        ending.observe(Vec::new(), true);
+        assert_eq!(stage(&ending, 0), None);
+    }
+}

@@ -1,0 +1,19 @@
+//! Decides what follows from a cloud's answers: when an agent whose machine is about to end drains
+//! and leaves, and when a failed member counts as gone for good (ADR 55).
+//!
+//! This module does no I/O. Times are readings of one monotonic clock.
+
+mod ending;
+mod inquiry;
+
+pub(crate) use ending::{Announced, Ending, Stage};
+pub(crate) use inquiry::{Inquiry, Report};
+
+/// The node metadata in which an agent publishes its place.
+pub(crate) const META_CLOUD: &str = "quorate-cloud";
+pub(crate) const META_REGION: &str = "quorate-region";
+pub(crate) const META_ZONE: &str = "quorate-zone";
+pub(crate) const META_INSTANCE: &str = "quorate-instance";
+pub(crate) const META_SCOPE: &str = "quorate-instance-scope";
+/// The node metadata that carries `advertise_reconnect_timeout`.
+pub(crate) const META_RECONNECT: &str = "quorate-reconnect-timeout";
