@@ -98,6 +98,10 @@ simulate-cold SEED:
 simulate-succession SEED:
     cargo run --release -p quorate-simulation -- --succession {{SEED}}
 
+# Run one simulated cluster whose agents know their cloud, and print it line by line: just simulate-cloud 7
+simulate-cloud SEED:
+    cargo run --release -p quorate-simulation -- --cloud {{SEED}}
+
 # Count the lookups of a simulated fleet, and replace all its servers; an odd seed names a successor: just simulate-fleet 500 1
 simulate-fleet CLIENTS SEED:
     cargo run --release -p quorate-simulation -- --quiet --fleet {{CLIENTS}} {{SEED}}

@@ -98,6 +98,14 @@ counted! {
         GlobalTokenFollowsThePrimary,
         NewPrimaryRevivesNoToken,
         RemoteDnsStaysTrue,
+        // The cloud.
+        NoticeDrains,
+        NoticeEndsInALeave,
+        WithdrawnNoticeIsUndone,
+        TerminatedMachineGoes,
+        LiveMemberStays,
+        CloudBudgetHolds,
+        VotersAreInDifferentZones,
     }
 }
 

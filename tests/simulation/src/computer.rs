@@ -20,6 +20,7 @@ use crate::security::{Proof, Security};
 use crate::story;
 use crate::threads::SerialRuntime;
 use crate::workload::{History, Load, Users};
+use crate::zones::Vendor;
 
 /// An agent's configuration.
 #[derive(Debug, Clone)]
@@ -63,6 +64,8 @@ pub struct Computer {
     pub has_service: bool,
     /// What it enrols with, if it is a secured client.
     pub proof: Proof,
+    /// Its cloud, if its agent knows that.
+    pub vendor: Option<Vendor>,
     life: Option<Life>,
     pause: Option<Pause>,
 }
@@ -98,6 +101,7 @@ impl Computer {
             load: Load::Keys,
             has_service: true,
             proof: Proof::default(),
+            vendor: None,
             life: None,
             pause: None,
         }
@@ -230,6 +234,7 @@ impl Computer {
             proof: self.proof.clone(),
             clock: self.clock.clone(),
             is_copy: self.is_copy,
+            vendor: self.vendor.clone(),
             users: Users {
                 computer: number,
                 ip: self.ip,

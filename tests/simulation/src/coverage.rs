@@ -19,6 +19,7 @@ pub const BRANCHES: &[&str] = &[
     "following the successor",
     "handing leadership over: this server's disk",
     "leadership handed over",
+    "making server a spare",
     "member failed, marking health critical",
     "removing server from the raft configuration",
     "server has a new address or name",

@@ -4,6 +4,7 @@
 //! has reached.
 //! `simulate --fleet CLIENTS SEED` counts the lookups of many clients.
 //! `--wan SEED` puts faults between three datacenters, and `--datacenters SEED` measures twenty.
+//! `--cloud SEED` runs agents that know their cloud, which announces, lies, lags and throttles.
 //! `simulate --many N [FIRST]` runs all but the fleet for many seeds. It also fails if a
 //! fault, a check or a rare branch was never reached, which takes about 120 seeds.
 //!
@@ -34,6 +35,7 @@ mod threads;
 mod wan;
 mod workload;
 mod world;
+mod zones;
 
 use std::process::ExitCode;
 
@@ -71,6 +73,7 @@ fn main() -> ExitCode {
         }),
         ("--succession", &[seed]) => checked(seed, output, || succession::run(seed)),
         ("--wan", &[seed]) => checked(seed, output, || wan::run(seed)),
+        ("--cloud", &[seed]) => checked(seed, output, || zones::run(seed)),
         ("--datacenters", &[seed]) => checked(seed, output, wan::run_many),
         ("--fleet", &[clients, seed]) => {
             checked(seed, output, || fleet::run(clients as usize, seed))
@@ -83,7 +86,7 @@ fn main() -> ExitCode {
 fn usage() -> ExitCode {
     println!(
         "usage: simulate [--quiet | --counts] \
-         [--cold | --succession | --wan | --datacenters | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
+         [--cloud | --cold | --succession | --wan | --datacenters | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
     );
     ExitCode::from(2)
 }

@@ -11,7 +11,7 @@ use std::time::Instant;
 use crate::checks::Check;
 use crate::coverage::{BRANCHES, Event};
 use crate::disk::DiskEvent;
-use crate::{season, wan};
+use crate::{season, wan, zones};
 
 /// The flag that makes a run print its counts.
 pub const COUNTS_FLAG: &str = "--counts";
@@ -21,10 +21,11 @@ pub const COUNT: &str = "count: ";
 pub const TIME: &str = "ms: ";
 
 /// Each kind of run: its name, its flag, and how many seeds it takes to get one such run.
-const KINDS: [(&str, &str, u64); 5] = [
+const KINDS: [(&str, &str, u64); 6] = [
     ("seasons", "--season", 1),
     ("cold starts", "--cold", 1),
     ("successions", "--succession", 10),
+    ("runs in a cloud", "--cloud", 20),
     ("runs with three datacenters", "--wan", 24),
     ("runs with twenty datacenters", "--datacenters", 200),
 ];
@@ -126,7 +127,9 @@ impl Totals {
         let all = all
             .chain(DiskEvent::names())
             .chain(season::counted())
-            .chain(wan::counted());
+            .chain(wan::counted())
+            .chain(zones::Fate::names())
+            .chain(zones::Trouble::names());
         let all = all.chain(BRANCHES.iter().copied());
         all.filter(|name| !self.counts.contains_key(*name))
             .collect()

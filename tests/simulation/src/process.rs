@@ -14,6 +14,7 @@ use quorate::agent::{Agent, End, Internals};
 use quorate::config::{self, AgentConfig};
 use quorate::http::{Api, Node};
 use quorate::types::{NodeId, RaftId, SessionId};
+use quorate_providers::Io;
 use serde_json::Value;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -25,6 +26,7 @@ use crate::host::SimHost;
 use crate::security::Proof;
 use crate::story;
 use crate::workload::Users;
+use crate::zones::Vendor;
 
 /// How long the service manager waits before restarting an agent.
 const RESTART_AFTER: Duration = Duration::from_secs(1);
@@ -195,6 +197,8 @@ pub struct Service {
     pub clock: Clock,
     /// Whether the disk is a copy, with which the agent may refuse to start.
     pub is_copy: bool,
+    /// Its cloud, if the agent knows that.
+    pub vendor: Option<Vendor>,
     /// The programs that use the agent.
     pub users: Users,
 }
@@ -217,6 +221,7 @@ impl Service {
             let host = Arc::new(self.host.clone());
             let platform = self.role.security.as_ref().map(|it| it.platform());
             let io = self.host.discovery(platform.zip(self.proof.instance));
+            let io = self.vendor.iter().cloned().fold(io, Io::with_machines);
             let config = process.0.config.lock().unwrap().clone().unwrap();
             match Agent::start_with(host, io, config).await {
                 Ok(agent) => {

@@ -201,6 +201,23 @@ fn is_exposed(computer: &Computer, view: &View<'_>) -> bool {
         || computer.clock.is_wrong()
         || !view.net.weather_at(computer.ip).is_tolerable()
         || is_cut_off
+        || has_missed_a_move(computer, view)
+}
+
+/// Whether all servers have moved away from the addresses that an agent knows. It then waits for its
+/// share of the fleet's lookups (ADR 43).
+fn has_missed_a_move(computer: &Computer, view: &View<'_>) -> bool {
+    let members = computer.with(|it| (!it.why().is_ready()).then(|| it.members()));
+    let members = members.flatten().unwrap_or_default();
+    let mut known = members
+        .iter()
+        .filter(|it| it.says.server().is_some())
+        .peekable();
+    known.peek().is_some()
+        && known.all(|it| {
+            view.servers()
+                .all(|(_, server)| server.ip != it.says.gossip_addr.ip())
+        })
 }
 
 fn is_cut_off_server(computer: &Computer, view: &View<'_>) -> bool {

@@ -121,9 +121,9 @@ impl Deadlines {
                 None if log.era > 0 => log.era_began + HOLD_MS,
                 None => 0,
             };
-            let copied =
-                renewals.and_then(|it| Some(last_arrival(it.slow_since?, it, view, conditions)));
-            let copied = copied.unwrap_or(0);
+            let copied = renewals
+                .and_then(|it| it.slow_since)
+                .map_or(0, |it| it + HOLD_MS);
             let since = renewed
                 .max(copied)
                 .max(first_seen)
@@ -131,7 +131,7 @@ impl Deadlines {
             if now > renewed.max(first_seen) + ttl {
                 self.awaits_expiry |= 2 * ttl < HOLD_MS;
                 Check::AbandonedSessionEnds.that(now < since + 2 * ttl + EXPIRY_MS, || {
-                    format!("no renewal and one leader since {since} ms: {session:?}")
+                    format!("no renewal and one leader since {since} ms: {session:?}, {renewals:?}")
                 });
             }
         }
@@ -153,11 +153,7 @@ fn last_renewal(renewals: &Renewals, view: &View<'_>, conditions: &Conditions) -
     if renewals.unanswered == 0 {
         return renewals.attempted;
     }
-    last_arrival(renewals.attempted, renewals, view, conditions)
-}
-
-/// The same for one that was `sent` at that time, and that TCP may resend until a fault has ended.
-fn last_arrival(sent: u64, renewals: &Renewals, view: &View<'_>, conditions: &Conditions) -> u64 {
+    // TCP may resend it until a fault has ended.
     let is_on = view
         .computer(renewals.computer)
         .is_some_and(Computer::is_on);
@@ -166,7 +162,11 @@ fn last_arrival(sent: u64, renewals: &Renewals, view: &View<'_>, conditions: &Co
     } else {
         0
     };
-    sent.max(owner_since).max(conditions.steady_since) + HOLD_MS
+    renewals
+        .attempted
+        .max(owner_since)
+        .max(conditions.steady_since)
+        + HOLD_MS
 }
 
 /// Whether gossip gets through between a computer and the leader in some way, also by a detour.

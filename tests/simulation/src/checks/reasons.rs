@@ -117,6 +117,10 @@ impl Reasons {
         });
         let members = || view.computers.iter().filter(|(_, it)| it.is_member());
         for (at, computer) in members() {
+            // A machine that is launched during a recovery meets a successor that holds its clients.
+            if conditions.is_recovering && self.is_mixed() {
+                self.mixed.insert(*at);
+            }
             let present = self.faults(*at, computer, view).into_iter();
             let present = present.filter(|(_, is_present)| *is_present);
             self.last

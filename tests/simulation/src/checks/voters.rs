@@ -57,7 +57,10 @@ impl Voters {
                 .voters()
                 .filter(|it| after.peer(it.id).is_none_or(|it| !it.is_voter))
             {
-                let reason = self.reason_to_remove(peer, &before, expected, view, conditions);
+                let is_spare = after.peer(peer.id).is_some() && after.voters().count() >= expected;
+                // Only a server with a zone becomes a spare.
+                let reason = is_spare && view.servers().all(|(_, it)| it.vendor.is_some())
+                    || self.reason_to_remove(peer, &before, expected, view, conditions);
                 Check::VoterIsRemovedForAReason.that(reason, || {
                     format!("{} was removed from {:?}", peer.peer.name, before.peers)
                 });
