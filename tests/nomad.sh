@@ -105,6 +105,8 @@ data_dir = "$folder/second"
 bind_addr = "127.0.0.2"
 advertise {
   http = "127.0.0.2"
+  rpc  = "127.0.0.2"
+  serf = "127.0.0.2"
 }
 consul {
   auto_advertise   = false
