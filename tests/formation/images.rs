@@ -109,7 +109,7 @@ async fn servers_that_all_lost_their_data_wait_for_the_operator() {
     for server in &servers {
         says(server, &command).await;
     }
-    change_all(&mut servers, "rm -r raft; mv former-*/* .").await;
+    change_all(&mut servers, "mv raft raft.new && mv former-*/* .").await;
     cluster.holds(&servers[0]).await;
 
     change_all(&mut servers, "rm -r raft").await;
