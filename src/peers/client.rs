@@ -43,16 +43,21 @@ impl Table {
     /// Compares the readiness statuses of the servers in `probed`, and returns the best status for
     /// this client agent to report. Returns `None` if `probed` is empty.
     ///
-    /// A status is preferred if its server knows of a leader, because a partitioned server cannot
-    /// speak for the cluster. Servers that gave a worse status, or no response, move to the end of
-    /// the client's server list.
+    /// A status is preferred if its server knows of a leader, because a server that is
+    /// partitioned, joins or leaves cannot speak for the cluster. Servers that gave a worse status,
+    /// or no response, move to the end of the client's server list.
     pub fn choose(&mut self, probed: &[Probe]) -> Option<Result<Told, String>> {
         let told = |table: &Self, probe: &Probe| {
             let by = probe.addr.to_string();
             table.reason(probe.to).map(|said| Told { by, said })
         };
         let badness = |told: &Result<Told, String>| {
-            (told.is_err(), told.as_ref().is_ok_and(Told::is_leaderless))
+            let is = |test: fn(&Told) -> bool| told.as_ref().is_ok_and(test);
+            (
+                told.is_err(),
+                is(Told::is_in_transit),
+                is(Told::is_leaderless),
+            )
         };
         let best = probed
             .iter()

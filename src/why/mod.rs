@@ -175,6 +175,15 @@ impl Told {
         self.said.reason == Reason::Ready
     }
 
+    /// Whether the server is on its way into or out of the cluster. Its status then says nothing about
+    /// the other servers.
+    pub(crate) const fn is_in_transit(&self) -> bool {
+        matches!(
+            self.said.reason,
+            Reason::Joining | Reason::Leaving | Reason::Removed
+        )
+    }
+
     /// Returns whether the reporting server lacks a leader. Merely waiting to bootstrap does not
     /// count.
     pub fn is_leaderless(&self) -> bool {

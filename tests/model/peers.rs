@@ -240,6 +240,22 @@ fn client_uses_the_best_server_and_shows_its_reason() {
 }
 
 #[test]
+fn client_does_not_quote_a_server_that_joins_or_leaves_while_another_answers() {
+    for own in [Reason::Joining, Reason::Leaving, Reason::Removed] {
+        for other in [Reason::Ready, Reason::QuorumLost] {
+            let mut table = table_of(9, CLUSTER);
+            let asked: Vec<Probe> = table.servers().take(2).collect();
+            for (probe, reason) in asked.iter().zip([own, other]) {
+                let answer = Answer::Reason(Said::plain(reason));
+                table.record(*probe, outcome(Some(answer)), at(0), at(0));
+            }
+            assert_eq!(table.choose(&asked).unwrap().unwrap().said.reason, other);
+            assert_eq!(table.servers().next(), Some(asked[1]));
+        }
+    }
+}
+
+#[test]
 fn equal_servers_are_ranked_randomly() {
     let firsts = [[0, 1, 2], [1, 0, 2], [2, 1, 0]].map(|draws| {
         let (mut table, mut draws) = (table_of(9, CLUSTER), draws.into_iter());

@@ -232,8 +232,8 @@ async fn client_rounds(peers: &Peers, pool: &Pool, mut registered: watch::Receiv
 }
 
 /// Asks the client's preferred server whether the cluster is ready, and returns `true` if so. If
-/// that server is unresponsive or has no leader, a few other servers are asked too. The best answer
-/// is published to `peers.reason`.
+/// that server is unresponsive, has no leader, joins or leaves, a few other servers are asked too. The
+/// best answer is published to `peers.reason`.
 async fn ask_reason(peers: &Peers, servers: &[Probe]) -> bool {
     let turn = servers.get(..CLIENT_TRIES).unwrap_or(servers);
     let Some((first, others)) = turn.split_first() else {
@@ -241,7 +241,7 @@ async fn ask_reason(peers: &Peers, servers: &[Probe]) -> bool {
     };
     peers.probe(vec![*first]).await;
     let mut best = peers.table(|table, _| table.choose(&[*first]));
-    if !matches!(&best, Some(Ok(told)) if !told.is_leaderless()) {
+    if !matches!(&best, Some(Ok(told)) if !told.is_leaderless() && !told.is_in_transit()) {
         peers.probe(others.to_vec()).await;
         best = peers.table(|table, _| table.choose(turn));
     }
