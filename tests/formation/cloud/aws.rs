@@ -73,7 +73,19 @@ async fn notice_drains_and_is_undone_beside_maintenance_and_a_final_one_ends_in_
     let mut client = world.agent_in(2, &[&join, IN_AWS, WEB], env(&imds));
     web_is(server, &[server, &client]).await;
 
+    let backup = world.path("backup.snap").display().to_string();
+    let snapshot = async |verb| {
+        let at = Some(format!("{}:8500", server.addr()));
+        assert_eq!(
+            quorate(&["snapshot", verb, &backup], at).await.code,
+            Some(0)
+        );
+    };
+    snapshot("save").await;
     imds.set_spot_notice(Some(Duration::from_mins(2)));
+    web_is(server, &[server]).await;
+    // The backup has no drain, and the next usual sync is a minute away.
+    snapshot("restore").await;
     web_is(server, &[server]).await;
     let why = quorate(&["info", "-why"], Some(format!("{}:8500", client.addr()))).await;
     assert!(

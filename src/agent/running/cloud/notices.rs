@@ -17,13 +17,19 @@ use crate::cloud::{Announced, Ending, Stage};
 use crate::host::lock;
 use crate::raft::Raft;
 use crate::telemetry::rfc3339;
-use crate::types::{CLOUD_NOTICE, Health, MemberStatus, RaftId};
+use crate::types::{CLOUD_NOTICE, FleetInterval, Health, MemberStatus, RaftId};
 use crate::why::{Warning, WarningCode};
 
 /// How often the time of a notice is compared with the clock.
 const TICK: Duration = Duration::from_secs(1);
 /// The pause after a hand-over or a leave has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
+/// How often a draining agent compares its entries with the catalog. A restore or a late write can
+/// undo the drain, and the usual comparison would come only after the machine's end.
+const COMPARE_EVERY: FleetInterval = FleetInterval {
+    least: Duration::from_secs(5),
+    per_second: 1_000,
+};
 
 struct Notices<'a> {
     parts: &'a Parts,
@@ -87,6 +93,7 @@ impl Notices<'_> {
     #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
     async fn act(&self) {
         let (parts, mut shown, mut line) = (self.parts, None, String::new());
+        let mut compare_at = Duration::ZERO;
         loop {
             let _read_or_ticked = timeout(TICK, self.read.notified()).await;
             let now = self.began.elapsed();
@@ -100,6 +107,10 @@ impl Notices<'_> {
             parts
                 .services
                 .set_cloud_notice((stage > Stage::Serve).then_some(&line));
+            if stage > Stage::Serve && now >= compare_at {
+                compare_at = now + COMPARE_EVERY.at(parts.peers.fleet());
+                parts.services.look_again();
+            }
             let may_leave = is_ending
                 && parts
                     .raft
@@ -171,7 +182,7 @@ impl Notices<'_> {
         {
             return true;
         }
-        info!(target: "agent.cloud", "this machine is about to end, leaving");
+        info!(target: "agent.cloud", "this machine is about to end, trying to leave");
         // `leave` has logged why it refused, and has ended the agent otherwise.
         let _left_or_refused = Box::pin(parts.leave(false)).await;
         false
