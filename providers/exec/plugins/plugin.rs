@@ -109,6 +109,12 @@ impl Plugin {
             ExecError::Absent { .. } | ExecError::Failed { .. } => error(Kind::Unavailable)
                 .with("hint", START_HINT)
                 .with_source(cause),
+            ExecError::Deadline { .. } => error(Kind::Timeout)
+                .with(
+                    "hint",
+                    "make `describe` answer at once, without the network",
+                )
+                .with_source(cause),
             _ => error(run::kind(&cause)).with_source(cause),
         })?;
         if output.code != Some(0) {

@@ -72,7 +72,8 @@ pub(super) fn check_query(it: &mut Reader<'_>, text: &str) -> Result<(), String>
         // A slow disk must not keep an agent from starting.
         Some(Err(error)) if error.kind() == Kind::Timeout => {
             it.report.warn(format!(
-                "{error}; the agent asks it again before each lookup"
+                "{error}; the string's keys were not checked, and the agent asks the plug-in again \
+                 before each lookup"
             ));
             Ok(())
         }
