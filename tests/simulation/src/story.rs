@@ -16,9 +16,13 @@ use crate::coverage::{self, BRANCHES};
 pub const JOINED: &str = "Join cluster completed";
 /// The start of the message with which a server proposes a new cluster.
 pub const PROPOSED: &str = "Attempting bootstrap";
+/// The start of the message with which an agent says that a write of its services has failed, and
+/// the words that tell that the write may still arrive.
+pub const UNSYNCED: &str = "failed to sync changes";
+const UNKNOWN_OUTCOME: &str = "may or may not";
 
 static IS_TOLD: AtomicBool = AtomicBool::new(false);
-/// The agents that have logged each of the two messages above.
+/// The agents that have logged each of the three messages above.
 static SPEAKERS: Mutex<BTreeMap<&str, Vec<String>>> = Mutex::new(BTreeMap::new());
 static FAILURES: Mutex<Vec<String>> = Mutex::new(Vec::new());
 static SPEAKER: Mutex<String> = Mutex::new(String::new());
@@ -59,6 +63,12 @@ pub fn tell(text: &str) {
     }
 }
 
+/// Whether the agent that runs now has logged one of the messages of [`speakers`].
+pub fn has_logged(message: &str) -> bool {
+    let name = SPEAKER.lock().unwrap().clone();
+    speakers(message).contains(&name)
+}
+
 /// Records a violated invariant.
 pub fn fail(text: &str) {
     tell(&format!("BROKEN: {text}"));
@@ -69,7 +79,7 @@ pub fn fail(text: &str) {
         .push(format!("at {}.{:03} s: {text}", now / 1000, now % 1000));
 }
 
-/// The names of the agents that have logged [`JOINED`] or [`PROPOSED`], the earliest first.
+/// The names of the agents that have logged [`JOINED`], [`PROPOSED`] or [`UNSYNCED`], the earliest first.
 pub fn speakers(message: &str) -> Vec<String> {
     let all = SPEAKERS.lock().unwrap();
     all.get(message).cloned().unwrap_or_default()
@@ -99,7 +109,12 @@ impl<S: Subscriber> Layer<S> for Lines {
         let mut line = Line::default();
         event.record(&mut line);
         let is_logged = |start: &&str| line.message.starts_with(start);
-        if let Some(message) = [JOINED, PROPOSED].into_iter().find(is_logged) {
+        let unsynced = line.fields.contains(UNKNOWN_OUTCOME).then_some(UNSYNCED);
+        if let Some(message) = [JOINED, PROPOSED]
+            .into_iter()
+            .chain(unsynced)
+            .find(is_logged)
+        {
             let (mut all, name) = (SPEAKERS.lock().unwrap(), SPEAKER.lock().unwrap().clone());
             all.entry(message).or_default().push(name);
         }

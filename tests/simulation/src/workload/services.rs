@@ -128,6 +128,9 @@ async fn expect_in_dns(round: &Round, name: &str, is_healthy: bool, why: &str) {
     let (name, own) = (format!("{name}.service.consul."), round.users.ip);
     let found = round.agent.resolve(&name).await;
     let fits = found.as_ref().map(|it| it.contains(&own)) == Some(is_healthy);
+    if !fits && has_late_write(round).await == Some(true) {
+        return;
+    }
     let check = if is_healthy {
         Check::HealthyJobIsInDns
     } else {
@@ -136,6 +139,21 @@ async fn expect_in_dns(round: &Round, name: &str, is_healthy: bool, why: &str) {
     round.expect(When::Quiet, check, fits, || {
         format!("the job at {own} {why}, but {name} gave {found:?}")
     });
+}
+
+/// Whether the agent has given up on a write, and the catalog now has a check for its node that the
+/// agent has removed. The manual allows such a write to arrive late, and to stay until the next sync.
+async fn has_late_write(round: &Round) -> Option<bool> {
+    story::has_logged(story::UNSYNCED).then_some(())?;
+    let get = async |path: &str| round.agent.get(APPLICATION, path).await.ok();
+    let own = get("/v1/agent/checks").await?;
+    let node = own.as_object()?.values().next()?["Node"].as_str()?;
+    let listed = get(&format!("/v1/health/node/{node}")).await?;
+    let mut ids = listed
+        .as_array()?
+        .iter()
+        .filter_map(|it| it["CheckID"].as_str());
+    Some(ids.any(|id| id != "serfHealth" && own.get(id).is_none()))
 }
 
 /// Asks for the healthy instances of the service by one of the ways that there are, and compares

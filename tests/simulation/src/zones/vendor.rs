@@ -9,7 +9,7 @@ use quorate_providers::{
     BoxFuture, Kind, Lookup, MachineAnswer, MachineId, MachineState, Machines, Notice, Place,
     ResolveError,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::checks::Check;
 use crate::coverage::counted;
@@ -19,6 +19,8 @@ use crate::story;
 /// milliseconds. Both are the manual's figures.
 const BATCH_MAX: usize = 40;
 const PAUSE_MS: u64 = 5_000;
+/// How long the real providers wait for a metadata service.
+const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 
 counted! {
     /// How the cloud misbehaves.
@@ -131,7 +133,9 @@ impl Machines for Vendor {
         found: &'a mut Vec<Notice>,
     ) -> BoxFuture<'a, Result<(), ResolveError>> {
         Box::pin(async move {
-            self.request().await?;
+            let silent = ResolveError::new(Kind::Timeout, "simulated", "read the notices");
+            let answer = timeout(METADATA_TIMEOUT, self.request()).await;
+            answer.map_err(|_elapsed| silent)??;
             found.extend(
                 self.records().machines[&self.1]
                     .notice
