@@ -131,8 +131,11 @@ impl Season {
         }
         for second in 0..8 {
             let since = self.world.now;
-            // The last fault may have begun an election, which the slow disks now hold up.
-            let within = if second == 0 {
+            // The last fault may have begun an election, which the slow disks now hold up. It lasts
+            // until the winner has committed an entry, and so knows all that is committed.
+            let commit = |at: usize| self.world.computers[at].raft_status()?.commit;
+            let highest = servers.iter().filter_map(|at| commit(*at)).max();
+            let within = if second == 0 || self.world.leader(FAMILY).and_then(commit) < highest {
                 WRITE_MS + 10 * ms
             } else {
                 2_000
