@@ -24,7 +24,7 @@ async fn services_sync_with_their_tokens_despite_one_bad_token() {
         Token::create(&server, "service api write").await,
     );
     let files = format!(
-        "-hcl=services {{ name = \"bad\" token = \"unknown\" }} services {{ name = \"web\" token = \"{}\" }} \
+        "-hcl=services {{ name = \"refused\" token = \"unknown\" }} services {{ name = \"web\" token = \"{}\" }} \
          checks {{ name = \"tokenless\" service_id = \"web\" ttl = \"1h\" }}",
         web.secret
     );
@@ -52,7 +52,7 @@ async fn services_sync_with_their_tokens_despite_one_bad_token() {
     .await;
     let synced = get(&server, ROOT, "internal/ui/node/n2").await.text;
     assert!(
-        !synced.contains("bad") && !synced.contains("tokenless"),
+        !synced.contains("refused") && !synced.contains("tokenless"),
         "{synced}"
     );
 

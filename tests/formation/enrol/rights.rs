@@ -219,7 +219,9 @@ async fn another_server_verifies_a_proof_that_the_leader_cannot() {
     issuer.fail(1);
     let client = start(&cluster, &issuer, 4, "n4").await;
     assert_eq!(granted(&cluster, 4).await, ["web"]);
-    assert!(!client.log_text().contains("503"), "{}", client.log_text());
+    // With the space, because times, ports and ids can contain these digits.
+    let log = client.log_text();
+    assert!(!log.contains(" 503"), "{log}");
     let mut logs = cluster.servers.iter().map(Agent::log_text);
     assert!(logs.any(|it| it.contains("another server verifies proofs")));
 }
