@@ -339,6 +339,41 @@ pub async fn aws_credentials(
     Box::pin(aws_identity::credentials(io, source)).await
 }
 
+/// Fetches a token for the object storage of `provider`, which is `azure` or `gce`. It finds the
+/// credentials as a lookup without keys does.
+///
+/// # Errors
+/// There are no credentials, they are refused, or this build lacks the provider.
+pub async fn storage_token(io: &Io, provider: &str) -> Result<Secret, ResolveError> {
+    let pairs = vec![("provider".to_owned(), provider.to_owned())];
+    let query = Query::from_pairs(pairs, &tables(PROVIDERS));
+    let lookup = Lookup {
+        query: &query.map_err(|error| ResolveError::query("auto", error))?,
+        io,
+        limits: &Limits::default(),
+    };
+    match provider {
+        #[cfg(feature = "azure")]
+        "azure" => Box::pin(azure::storage_token(lookup)).await,
+        #[cfg(feature = "gce")]
+        "gce" => Box::pin(gce::storage_token(lookup)).await,
+        _ => std::future::ready(Err(lookup.error(Kind::Query, "get a token for storage"))).await,
+    }
+}
+
+/// The proxies and root certificates that a lookup without keys uses.
+///
+/// # Errors
+/// A file of certificates that a variable names cannot be read.
+pub async fn default_route(io: &Io) -> Result<Route, ResolveError> {
+    let lookup = Lookup {
+        query: &common::instance::own_query()?,
+        io,
+        limits: &Limits::default(),
+    };
+    common::options::route(lookup).await
+}
+
 fn tables(providers: &[&dyn Provider]) -> Vec<(&'static str, Keys)> {
     let table = |provider: &&dyn Provider| (provider.name(), provider.keys());
     providers.iter().map(table).collect()

@@ -66,8 +66,11 @@ async fn page(
         .max_results(PAGE_SIZE)
         .set_next_token(token);
     if settings.ids.is_empty() {
-        let running = filter("instance-state-name".to_owned(), "running");
-        call = call.filters(tag).filters(running);
+        let states = settings.states.iter().copied().map(str::to_owned).collect();
+        let states = Filter::builder().set_values(Some(states));
+        call = call
+            .filters(tag)
+            .filters(states.name("instance-state-name").build());
     } else {
         // Unlike the parameter `InstanceId`, a filter does not fail on an unknown id.
         let ids = Filter::builder().name("instance-id");

@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 
 use aws_sdk_ec2::operation::describe_instances::DescribeInstancesOutput;
-use aws_sdk_ec2::types::{Instance as Machine, InstanceStateName, Tag};
+use aws_sdk_ec2::types::{Instance as Machine, Tag};
 
 use crate::{Address, Instance, ResolveError, Seen};
 
@@ -65,7 +65,7 @@ fn instance(machine: &Machine, settings: &Settings) -> Result<Instance, ResolveE
         .map(str::to_owned);
     instance.state = Some(state.as_str().to_owned());
     instance.addresses = addresses(machine, id, settings)?;
-    if *state == InstanceStateName::Running {
+    if settings.states.contains(&state.as_str()) {
         return Ok(instance);
     }
     let reason = format!("is {}", state.as_str());

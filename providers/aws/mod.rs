@@ -103,8 +103,11 @@ impl Provider for Aws {
 }
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let settings =
+    let mut settings =
         Settings::from_query(lookup.query).map_err(|error| ResolveError::query(NAME, error))?;
+    if lookup.io.keeps_stopped {
+        settings.states = &["pending", "running", "stopping", "stopped"];
+    }
     let account = Account::open(&settings, lookup).await?;
     if let Some(origin) = account.origin {
         let place = format!("region {} (from {origin})", account.regions.join(", "));

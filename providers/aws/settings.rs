@@ -51,6 +51,8 @@ pub(super) struct Settings {
     pub(super) instance_id: Option<String>,
     /// If there are any, these instances are read in every state, and the tag does not count.
     pub(super) ids: Vec<String>,
+    /// The states of the instances that are wanted.
+    pub(super) states: &'static [&'static str],
     pub(super) role: Option<Role>,
     /// Whether all IPv6 addresses count as public. Set by `addr_type=public_v6`, as in go-discover.
     is_every_v6_public: bool,
@@ -85,6 +87,7 @@ impl Settings {
             ecs_service: None,
             instance_id: None,
             ids: ids.map(str::to_owned).collect(),
+            states: &["running"],
             role: role(query)?,
             is_every_v6_public: false,
         })
@@ -108,6 +111,7 @@ impl Settings {
             ecs_service: text("ecs_service"),
             instance_id: text("instance_id"),
             ids: Vec::new(),
+            states: &["running"],
             role: role(query)?,
             is_every_v6_public: query.value("addr").is_none()
                 && query.value("addr_type") == Some("public_v6"),

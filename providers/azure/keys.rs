@@ -98,7 +98,7 @@ pub(super) struct Settings {
     pub(super) group: Option<String>,
     pub(super) wants_public: bool,
     /// The allowed power states; empty for any.
-    states: Vec<String>,
+    pub(super) states: Vec<String>,
 }
 
 impl Settings {

@@ -89,8 +89,11 @@ impl Provider for Azure {
 }
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let settings =
+    let mut settings =
         Settings::from_query(lookup.query).map_err(|error| ResolveError::query(NAME, error))?;
+    if lookup.io.keeps_stopped {
+        settings.states.clear();
+    }
     let session = Session::open(lookup, settings.cloud);
     let Subscriptions { ids, origin } = subscriptions::find(&session.rest().await?).await?;
     if let Some(origin) = origin {
@@ -229,4 +232,13 @@ async fn tagged(
         machines::record_error(part, error, resources.has_tagged_nic(wanted), seen);
     }
     Ok(resources)
+}
+
+/// Fetches a token for Azure Storage, whose resource has the same name in all of Azure's clouds.
+pub(crate) async fn storage_token(lookup: Lookup<'_>) -> Result<crate::Secret, ResolveError> {
+    let cloud = keys::Cloud {
+        manager: "https://storage.azure.com",
+        ..keys::cloud("")
+    };
+    login::token(&crate::Rest::open(lookup, cloud.manager).await?, cloud).await
 }

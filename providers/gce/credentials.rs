@@ -87,13 +87,17 @@ impl Source {
         }
     }
 
-    /// Fetches a new access token.
-    pub(super) async fn token(&self, rest: &Rest<'_>) -> Result<Secret, ResolveError> {
+    /// Fetches a new access token. Only that of a credentials file can be limited to `scope`.
+    pub(super) async fn token(
+        &self,
+        rest: &Rest<'_>,
+        scope: &'static str,
+    ) -> Result<Secret, ResolveError> {
         match self {
             Self::Machine => metadata::token(rest).await,
             Self::User(user) => refresh(user, rest).await,
             Self::Library { json, .. } => {
-                sdk::token(json.clone(), rest.lookup().limits.deadline).await
+                sdk::token(json.clone(), scope, rest.lookup().limits.deadline).await
             }
         }
     }

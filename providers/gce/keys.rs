@@ -81,7 +81,7 @@ pub(super) struct Settings {
     tag: Option<String>,
     zones: Option<Regex>,
     /// The allowed states; empty for any.
-    states: Vec<String>,
+    pub(super) states: Vec<String>,
 }
 
 impl Settings {

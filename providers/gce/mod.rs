@@ -94,8 +94,11 @@ impl Provider for Gce {
 }
 
 async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
-    let settings =
+    let mut settings =
         Settings::from_query(lookup.query).map_err(|error| ResolveError::query(NAME, error))?;
+    if lookup.io.keeps_stopped {
+        settings.states.clear();
+    }
     let session = Session::open(lookup).await?;
     let project = session.project();
     if let Some(origin) = project.origin {
@@ -111,4 +114,11 @@ async fn read(lookup: Lookup<'_>, seen: &mut Seen) -> Result<(), ResolveError> {
         return Ok(());
     }
     instances::read(&session, &settings, members.as_ref(), seen).await
+}
+
+/// Fetches a token that may write to Cloud Storage. A machine's token has the machine's scopes.
+pub(crate) async fn storage_token(lookup: Lookup<'_>) -> Result<crate::Secret, ResolveError> {
+    let rest = crate::Rest::open(lookup, "https://storage.googleapis.com").await?;
+    let source = credentials::Source::find(lookup).await?;
+    source.token(&rest, sdk::STORAGE_SCOPE).await
 }

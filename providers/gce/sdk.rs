@@ -19,17 +19,22 @@ use crate::{Kind, ResolveError, Secret};
 
 use super::NAME;
 
-/// The OAuth scope. It is read-only, because a lookup changes nothing.
-const SCOPE: &str = "https://www.googleapis.com/auth/compute.readonly";
+/// The OAuth scope of a lookup. It is read-only, because a lookup changes nothing.
+pub(super) const LOOKUP_SCOPE: &str = "https://www.googleapis.com/auth/compute.readonly";
+pub(super) const STORAGE_SCOPE: &str = "https://www.googleapis.com/auth/devstorage.read_write";
 
 const OPERATION: &str = "get an access token";
 
 /// Fetches an access token. `json` is the content of a credentials file.
-pub(super) async fn token(json: Value, deadline: Duration) -> Result<Secret, ResolveError> {
+pub(super) async fn token(
+    json: Value,
+    scope: &'static str,
+    deadline: Duration,
+) -> Result<Secret, ResolveError> {
     // Install the process-wide crypto provider that Google's auth library needs. An error only
     // means that a crypto provider is already installed.
     drop(rustls::crypto::ring::default_provider().install_default());
-    let work = tokio::task::spawn_blocking(move || fetch_blocking(json, deadline));
+    let work = tokio::task::spawn_blocking(move || fetch_blocking(json, scope, deadline));
     work.await.unwrap_or_else(|_panicked| {
         Err(error(Kind::Internal).with("cause", "Google's library panicked"))
     })
@@ -39,20 +44,24 @@ const fn error(kind: Kind) -> ResolveError {
     ResolveError::new(kind, NAME, OPERATION)
 }
 
-fn fetch_blocking(json: Value, deadline: Duration) -> Result<Secret, ResolveError> {
+fn fetch_blocking(
+    json: Value,
+    scope: &'static str,
+    deadline: Duration,
+) -> Result<Secret, ResolveError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|failed| error(Kind::Internal).with_source(failed))?;
     runtime.block_on(async {
-        let outcome = tokio::time::timeout(deadline, fetch(json)).await;
+        let outcome = tokio::time::timeout(deadline, fetch(json, scope)).await;
         outcome.unwrap_or_else(|_elapsed| Err(error(Kind::Timeout)))
     })
 }
 
-async fn fetch(json: Value) -> Result<Secret, ResolveError> {
-    let credentials =
-        build(json).map_err(|failed| error(Kind::Credentials).with("cause", &causes(&failed)))?;
+async fn fetch(json: Value, scope: &str) -> Result<Secret, ResolveError> {
+    let credentials = build(json, scope)
+        .map_err(|failed| error(Kind::Credentials).with("cause", &causes(&failed)))?;
     let token = credentials.access_token().await.map_err(|failed| {
         let kind = if failed.is_transient() {
             Kind::Unavailable
@@ -64,16 +73,16 @@ async fn fetch(json: Value) -> Result<Secret, ResolveError> {
     Ok(Secret::new(token.token))
 }
 
-fn build(json: Value) -> Result<AccessTokenCredentials, BuildError> {
+fn build(json: Value, scope: &str) -> Result<AccessTokenCredentials, BuildError> {
     match json.get("type").and_then(Value::as_str) {
         Some("external_account") => external_account::Builder::new(json)
-            .with_scopes([SCOPE])
+            .with_scopes([scope])
             .build_access_token_credentials(),
         Some("impersonated_service_account") => impersonated::Builder::new(json)
-            .with_scopes([SCOPE])
+            .with_scopes([scope])
             .build_access_token_credentials(),
         _ => service_account::Builder::new(json)
-            .with_access_specifier(service_account::AccessSpecifier::from_scopes([SCOPE]))
+            .with_access_specifier(service_account::AccessSpecifier::from_scopes([scope]))
             .build_access_token_credentials(),
     }
 }

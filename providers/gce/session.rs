@@ -11,6 +11,7 @@ use crate::{Call, Kind, Lookup, Reply, ResolveError, Rest, Secret, judge_status}
 
 use super::credentials::Source;
 use super::project::{self, Project};
+use super::sdk::LOOKUP_SCOPE;
 
 /// The default URL of the API.
 const ENDPOINT: &str = "https://compute.googleapis.com";
@@ -40,7 +41,7 @@ impl<'a> Session<'a> {
         let source = Source::find(lookup).await?;
         let project = project::find(&rest, &source).await?;
         let token = Token {
-            text: source.token(&rest).await?,
+            text: source.token(&rest, LOOKUP_SCOPE).await?,
             is_refreshed: false,
         };
         Ok(Self {
@@ -107,7 +108,7 @@ impl<'a> Session<'a> {
             return Ok(None);
         }
         token.is_refreshed = true;
-        token.text = self.source.token(&self.rest).await?;
+        token.text = self.source.token(&self.rest, LOOKUP_SCOPE).await?;
         Ok(Some(token.text.clone()))
     }
 }

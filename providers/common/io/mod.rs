@@ -53,6 +53,8 @@ pub struct Io {
     pub(crate) assumed_cloud: Option<&'static str>,
     pub(crate) aws_session_name: Option<String>,
     pub(crate) machines: Option<Arc<dyn Machines>>,
+    /// See [`Io::with_stopped_machines`].
+    pub(crate) keeps_stopped: bool,
 }
 
 impl Io {
@@ -81,7 +83,16 @@ impl Io {
             assumed_cloud: None,
             aws_session_name: None,
             machines: None,
+            keeps_stopped: false,
         }
+    }
+
+    /// Lets lookups in AWS, Azure and Google Cloud also find the machines that are stopped or
+    /// starting: all that could still run an agent.
+    #[must_use]
+    pub const fn with_stopped_machines(mut self) -> Self {
+        self.keeps_stopped = true;
+        self
     }
 
     /// Adds HTTP.
