@@ -27,6 +27,8 @@ const START_MS: u64 = 20_000;
 const LATE_MS: u64 = 15_000;
 /// How soon there must be a leader once there are enough servers, in milliseconds.
 const LED_MS: u64 = 5_000;
+/// How long an attempt waits for a listed address that does not answer, in milliseconds.
+const ATTEMPT_MS: u64 = 10_000;
 /// How soon all servers must have joined once all are running and listed, in milliseconds.
 const JOINED_MS: u64 = 30_000;
 /// The interval between checks, in milliseconds.
@@ -42,6 +44,8 @@ pub struct Cold {
     is_early: bool,
     /// Since when there have been enough servers.
     enough_since: Option<u64>,
+    /// For how long after that a server was still in an attempt with an earlier list.
+    held_up_ms: u64,
     /// The time from enough servers until the first server knew a leader.
     led_ms: Option<u64>,
 }
@@ -106,6 +110,7 @@ impl Cold {
             expect,
             is_early,
             enough_since: None,
+            held_up_ms: 0,
             led_ms: None,
         }
     }
@@ -140,9 +145,16 @@ impl Cold {
             return;
         }
         let waits = self.enough_since.map_or(0, |since| self.world.now - since);
+        let is_held_up = |it: &Computer| {
+            let sources = it.with(|node| node.why().sources).unwrap_or_default();
+            let mut attempts = sources.iter().filter_map(|it| it.busy_for);
+            attempts.any(|it| it > Duration::from_millis(waits))
+        };
         if self.world.computers.iter().any(knows_leader) {
             self.led_ms = Some(waits);
-        } else if waits > LED_MS {
+        } else if waits <= ATTEMPT_MS && self.world.computers.iter().any(is_held_up) {
+            self.held_up_ms = waits;
+        } else if waits > self.held_up_ms + LED_MS {
             let failure =
                 format!("no leader {LED_MS} ms after enough servers could know each other");
             self.world.explain(&failure);

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::{Run, VOTERS_MS};
 use crate::checks::Check;
+use crate::world::{LARGE_CLUSTER, NEXT_EXCHANGE_MS};
 
 /// How soon all clients must have a new CA, in milliseconds. It covers the longest backoff.
 const LEARN_MS: u64 = 90_000;
@@ -96,7 +97,9 @@ pub fn restart_server(run: &mut impl Run, at: usize) -> Option<()> {
 
 /// Waits until no client that exists lacks the new CA.
 fn await_clients(run: &mut impl Run, family: char) -> Option<()> {
-    let until = run.world().now + LEARN_MS;
+    // A client that was cut off has missed the servers' announcements.
+    let is_large = run.world().members(family).count() >= LARGE_CLUSTER;
+    let until = run.world().now + LEARN_MS + u64::from(is_large) * NEXT_EXCHANGE_MS;
     for is_calm in [false, true] {
         loop {
             let records = run.request(family, "GET /v1/secure-join/nodes", "")?.json();

@@ -131,6 +131,9 @@ async fn expect_in_dns(round: &Round, name: &str, is_healthy: bool, why: &str) {
     if !fits && has_late_write(round).await == Some(true) {
         return;
     }
+    if !fits && !is_healthy && shares_address(round).await == Some(true) {
+        return;
+    }
     let check = if is_healthy {
         Check::HealthyJobIsInDns
     } else {
@@ -139,6 +142,27 @@ async fn expect_in_dns(round: &Round, name: &str, is_healthy: bool, why: &str) {
     round.expect(When::Quiet, check, fits, || {
         format!("the job at {own} {why}, but {name} gave {found:?}")
     });
+}
+
+/// Whether another node has a healthy job at this address, so that an answer may mean that one.
+/// After a restart of all agents, that of a vanished machine stays until the leader removes it.
+async fn shares_address(round: &Round) -> Option<bool> {
+    let path = format!("/v1/health/service/{}?passing", job(round));
+    let (instances, own) = (
+        round.agent.get(APPLICATION, &path).await.ok()?,
+        round.users.ip.to_string(),
+    );
+    let here = instances
+        .as_array()?
+        .iter()
+        .filter(|it| it["Node"]["Address"] == own);
+    let checks = round
+        .agent
+        .get(APPLICATION, "/v1/agent/checks")
+        .await
+        .ok()?;
+    let name = &checks.as_object()?.values().next()?["Node"];
+    Some(here.filter(|it| it["Node"]["Node"] != *name).count() > 0)
 }
 
 /// Whether the agent has given up on a write, and the catalog now has a check for its node that the
