@@ -1,0 +1,189 @@
+# Three servers that come back with their data after all of them are lost, and a group of clients.
+# src/docs/aws.md has the steps.
+
+terraform {
+  required_version = ">= 1.8"
+
+  required_providers {
+    aws = {
+      source  = "hashicorp/aws"
+      version = "~> 6.0"
+    }
+  }
+}
+
+data "aws_caller_identity" "current" {}
+data "aws_partition" "current" {}
+data "aws_region" "current" {}
+
+data "aws_ami" "given" {
+  include_deprecated = true
+
+  filter {
+    name   = "image-id"
+    values = [var.image_id]
+  }
+}
+
+data "aws_subnet" "given" {
+  count = length(var.subnet_ids)
+  id    = var.subnet_ids[count.index]
+}
+
+locals {
+  region = data.aws_region.current.region
+
+  common_settings = <<-HCL
+    data_dir   = "/opt/consul"
+    datacenter = ${jsonencode(var.datacenter)}
+    retry_join = ["provider=aws region=${local.region} tag_key=quorate-server tag_value=${var.name}"]
+
+    cloud {
+      enabled  = true
+      provider = "aws"
+    }
+  HCL
+
+  server_settings = <<-HCL
+    server           = true
+    bootstrap_expect = 3
+
+    secure_join {
+      secret_command = [
+        "aws", "secretsmanager", "get-secret-value", "--region=${local.region}",
+        "--secret-id=${aws_secretsmanager_secret.cluster.arn}", "--query=SecretString", "--output=text",
+      ]
+
+      rules {
+        platform  = "aws"
+        partition = "${data.aws_partition.current.partition}"
+        account   = "${data.aws_caller_identity.current.account_id}"
+        role      = "${aws_iam_role.agent["client"].name}"
+        name      = "$${instance_name}"
+        services  = ${jsonencode(var.client_services)}
+        dns       = true
+      }
+    }
+
+    backup {
+      url                  = "${local.backup_url}"
+      interval             = ${jsonencode(var.backup_interval)}
+      retain               = ${var.backup_retain}
+      restore_at_bootstrap = true
+    }
+
+    ${var.server_settings}
+  HCL
+
+  client_settings = <<-HCL
+    secure_join {
+      ca_digest = "${var.ca_digest}"
+      platform  = "aws"
+    }
+
+    ${var.client_settings}
+  HCL
+
+  backup_url = "s3://${aws_s3_bucket.backups.bucket}?region=${local.region}"
+
+  groups = {
+    server = { size = 3, type = var.server_instance_type, settings = local.server_settings, tags = { quorate-server = var.name } }
+    client = { size = var.client_count, type = var.client_instance_type, settings = local.client_settings, tags = {} }
+  }
+}
+
+# The operator stores the secret file here, so that it never enters OpenTofu's state. Until then the
+# servers restart and try again.
+resource "aws_secretsmanager_secret" "cluster" {
+  name_prefix = "${var.name}-"
+  description = "Quorate's secret file. The backups cannot be opened without it."
+}
+
+resource "aws_launch_template" "agent" {
+  for_each = local.groups
+
+  name_prefix            = "${var.name}-${each.key}-"
+  image_id               = var.image_id
+  instance_type          = each.value.type
+  vpc_security_group_ids = [aws_security_group.agent[each.key].id]
+
+  user_data = base64encode(<<-SCRIPT
+    #!/bin/sh
+    set -eu
+    cat >/etc/consul.d/consul.hcl <<'END_OF_SETTINGS'
+    ${local.common_settings}
+    ${each.value.settings}
+    END_OF_SETTINGS
+    systemctl enable --now --no-block quorate
+  SCRIPT
+  )
+
+  # The data directory holds tokens and keys.
+  block_device_mappings {
+    device_name = data.aws_ami.given.root_device_name
+
+    ebs {
+      encrypted   = true
+      volume_size = var.disk_gib
+      volume_type = "gp3"
+    }
+  }
+
+  iam_instance_profile {
+    name = aws_iam_instance_profile.agent[each.key].name
+  }
+
+  metadata_options {
+    http_endpoint = "enabled"
+    http_tokens   = "required"
+  }
+}
+
+resource "aws_autoscaling_group" "agent" {
+  for_each = local.groups
+
+  name                = "${var.name}-${each.key}"
+  min_size            = each.value.size
+  max_size            = each.value.size
+  vpc_zone_identifier = var.subnet_ids
+
+  launch_template {
+    id      = aws_launch_template.agent[each.key].id
+    version = aws_launch_template.agent[each.key].latest_version
+  }
+
+  # Gives an agent the time to leave before its machine ends.
+  initial_lifecycle_hook {
+    name                 = "leave"
+    lifecycle_transition = "autoscaling:EC2_INSTANCE_TERMINATING"
+    heartbeat_timeout    = 60
+    default_result       = "CONTINUE"
+  }
+
+  # A replacement starts before the old machine ends, and has two minutes to become a voter.
+  default_instance_warmup = 120
+
+  instance_maintenance_policy {
+    min_healthy_percentage = 100
+    max_healthy_percentage = 110
+  }
+
+  dynamic "tag" {
+    for_each = merge({ Name = "${var.name}-${each.key}" }, each.value.tags)
+
+    content {
+      key                 = tag.key
+      value               = tag.value
+      propagate_at_launch = true
+    }
+  }
+
+  lifecycle {
+    precondition {
+      condition     = length(distinct(data.aws_subnet.given[*].availability_zone)) >= 3
+      error_message = "subnet_ids must cover three zones, or the loss of one zone can stop the cluster."
+    }
+  }
+
+  depends_on = [aws_iam_role_policy.agent]
+}

@@ -1,0 +1,90 @@
+variable "name" {
+  description = "Names the cluster's resources, and tags its servers. Unique in the account."
+  type        = string
+  default     = "quorate"
+
+  validation {
+    condition     = can(regex("^[a-z][a-z0-9-]{0,23}$", var.name))
+    error_message = "Use up to 24 lower-case letters, digits and hyphens."
+  }
+}
+
+variable "datacenter" {
+  description = "The agents' datacenter. Clusters that are linked need different ones."
+  type        = string
+  default     = "dc1"
+}
+
+variable "subnet_ids" {
+  description = "Subnets of one VPC, in three zones. They need a route to EC2, S3, STS and Secrets Manager."
+  type        = list(string)
+}
+
+variable "image_id" {
+  description = "An AMI with cloud-init, Quorate's Debian package and the AWS command line."
+  type        = string
+}
+
+variable "ca_digest" {
+  description = "What `quorate secure-join init` has printed. It is public."
+  type        = string
+
+  validation {
+    condition     = can(regex("^sha256:[0-9a-f]{64}(,sha256:[0-9a-f]{64})*$", var.ca_digest))
+    error_message = "Give the output of `quorate secure-join show ca-digest FILE`, never the file itself."
+  }
+}
+
+variable "server_instance_type" {
+  description = "The servers' instance type."
+  type        = string
+  default     = "m7i.large"
+}
+
+variable "server_settings" {
+  description = "Further settings of the servers in HCL, such as retry_join_wan. User data is no place for secrets."
+  type        = string
+  default     = ""
+}
+
+variable "disk_gib" {
+  description = "The size of each machine's encrypted root volume, at least that of the image."
+  type        = number
+  default     = 20
+}
+
+variable "backup_interval" {
+  description = "Time between two backups. If all servers are lost, so is what was written since the last one."
+  type        = string
+  default     = "15m"
+}
+
+variable "backup_retain" {
+  description = "How many backups the cluster keeps."
+  type        = number
+  default     = 96
+}
+
+variable "client_instance_type" {
+  description = "The clients' instance type."
+  type        = string
+  default     = "t3.small"
+}
+
+variable "client_count" {
+  description = "How many clients run."
+  type        = number
+  default     = 1
+}
+
+variable "client_services" {
+  description = "The services that a client may register."
+  type        = list(string)
+  default     = []
+}
+
+variable "client_settings" {
+  description = "Further settings of the clients in HCL, such as their services. User data is no place for secrets."
+  type        = string
+  default     = ""
+}
