@@ -768,6 +768,36 @@ autopilot {
 }
 
 
+### Backups
+
+backup {
+  # On servers: where the leader stores encrypted backups. One of s3://BUCKET/PREFIX,
+  # gs://BUCKET/PREFIX, azure://CONTAINER/PREFIX?account=NAME and file:///FOLDER. Flag:
+  # -backup-url.
+  #url = "s3://example-backups/quorate"
+
+  # Time between two backups. An unchanged state is not uploaded again.
+  interval = "1h"
+
+  # How many of its own backups a cluster keeps. 0 keeps all.
+  retain = 30
+
+  # Key that encrypts the backups, from `quorate keygen`. With a secret file none is needed.
+  #key = "..."
+
+  # Former keys, which only open backups.
+  #old_keys = ["..."]
+
+  # New servers restore the newest backup before they serve, once the servers of its cluster are
+  # known to be gone. They create no cluster while the store cannot be read.
+  restore_at_bootstrap = false
+}
+
+# Consul's settings for its snapshot agent. The leader also stores its backups in these
+# destinations, and takes snapshot.interval and snapshot.retain from here.
+#snapshot_agent = { backup_destinations = { local_storage = [{ path = "/var/backups" }] } }
+
+
 ### Leaving
 
 performance {

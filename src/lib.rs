@@ -9,8 +9,10 @@ pub mod agent;
 mod api;
 #[doc(hidden)]
 pub mod autopilot;
+mod backup;
 #[doc(hidden)]
 pub mod bootstrap;
+mod bucket;
 pub mod cli;
 mod cloud;
 pub mod config;

@@ -18,3 +18,6 @@ mod nasty;
 mod readme;
 mod released;
 mod support;
+
+/// For the product's code that `model::restore` includes.
+use quorate::types;

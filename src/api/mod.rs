@@ -10,6 +10,7 @@
 //! large for an async task runs on [`Workers`].
 
 mod access;
+pub(crate) mod backups;
 mod cache;
 pub(crate) mod enrolment;
 pub(crate) mod filter;

@@ -18,8 +18,10 @@ use super::{
     AccessControl, ApiCaller, Consistency, NodeError, Reading, Resolution, Slots, Source, Workers,
 };
 use crate::acl::Authorizer;
+use crate::backup::Name;
 use crate::gossip::{KeyChange, KeyringReport};
 use crate::state::PreparedAnswer;
+use crate::types::ClusterId;
 
 /// How to read.
 #[derive(Debug, Clone, Copy, Default)]
@@ -143,6 +145,23 @@ impl Reader {
     /// Reports the quota and the heaviest callers.
     pub(crate) async fn limits(&self) -> Result<super::limits::Report, NodeError> {
         self.source.limits(&self.caller).await
+    }
+
+    /// Reports the leader's scheduled backups.
+    pub(crate) async fn backups(&self) -> Result<super::backups::Report, NodeError> {
+        self.source.backups(&self.caller).await
+    }
+
+    /// See [`Source::replace_from_backup`].
+    pub(crate) async fn replace_from_backup(
+        &self,
+        old: ClusterId,
+        backup: Option<Name>,
+        clients_follow: bool,
+    ) -> Result<Option<String>, NodeError> {
+        self.source
+            .replace_from_backup(old, backup, clients_follow)
+            .await
     }
 
     /// Lists or changes the gossip keys of the members.

@@ -15,9 +15,11 @@ use super::{
     AccessControl, ApiCaller, Consistency, NodeError, ROW_BYTES, Selected, Selection, Workers,
     filter,
 };
+use crate::backup::Name;
 use crate::gossip::{KeyChange, KeyringReport};
 use crate::state::acl::View;
 use crate::state::{Answer, Query};
+use crate::types::ClusterId;
 use crate::types::encoded_len;
 
 /// A read, as a server gets it.
@@ -81,6 +83,25 @@ pub(crate) trait Source: Send + Sync + 'static {
             "this agent has no limits".to_owned(),
         )))
         .boxed()
+    }
+
+    /// Reports the leader's scheduled backups.
+    fn backups<'a>(
+        &'a self,
+        _caller: &'a ApiCaller,
+    ) -> BoxFuture<'a, Result<super::backups::Report, NodeError>> {
+        std::future::ready(Ok(super::backups::Report::default())).boxed()
+    }
+
+    /// Lets a server that waits to restore a backup of `old` go on, and returns that backup's URL.
+    /// Returns `None`, and does nothing, on any other agent.
+    fn replace_from_backup(
+        &self,
+        _old: ClusterId,
+        _backup: Option<Name>,
+        _clients_follow: bool,
+    ) -> BoxFuture<'_, Result<Option<String>, NodeError>> {
+        std::future::ready(Ok(None)).boxed()
     }
 
     /// Lists or changes the gossip keys of the members. A backend without gossip has none.

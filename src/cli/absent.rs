@@ -30,14 +30,12 @@ pub(super) const ABSENT: &[(&[&str], &str)] = &[
         "there is no cluster peering; query the other cluster's DNS or API directly",
     ),
     (
-        &[
-            "license",
-            "namespace",
-            "partition",
-            "operator area",
-            "snapshot agent",
-        ],
+        &["license", "namespace", "partition", "operator area"],
         "it is a Consul Enterprise feature",
+    ),
+    (
+        &["snapshot agent"],
+        "the leader takes the backups itself; set backup.url, or keep the block snapshot_agent",
     ),
     (
         &["snapshot decode"],

@@ -12,7 +12,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// After failed rounds, the pause doubles up to this.
 const PAUSE_MAX: Duration = Duration::from_secs(40);
 /// A machine is gone once two answers say so that are this far apart, with no other between them.
-const CONFIRMATION: Duration = Duration::from_secs(10);
+pub(crate) const CONFIRMATION: Duration = Duration::from_secs(10);
 /// A member that has been failed for this long is probably stopped, and is asked about less often.
 const RECENT: Duration = Duration::from_mins(5);
 const LATER_INTERVAL: Duration = Duration::from_secs(30);

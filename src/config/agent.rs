@@ -27,6 +27,7 @@ pub struct AgentConfig {
     pub(crate) rates: super::RateConfig,
     pub(crate) audit: super::limits::AuditConfig,
     pub(crate) cloud: CloudConfig,
+    pub(crate) backup: super::BackupConfig,
 }
 
 /// The settings that concern the machine's place and its cloud.
@@ -138,6 +139,7 @@ impl From<Config> for AgentConfig {
             rates: super::RateConfig::default(),
             audit: super::limits::AuditConfig::default(),
             cloud: CloudConfig::default(),
+            backup: super::BackupConfig::default(),
         }
     }
 }

@@ -11,6 +11,7 @@
 mod acl;
 mod acl_rules;
 mod agent;
+mod backup;
 mod checked;
 mod command;
 mod decode;
@@ -48,6 +49,7 @@ pub(crate) use acl::{AclConfig, DownPolicy};
 pub(crate) use acl_rules::AclRules;
 pub use agent::AgentConfig;
 pub(crate) use agent::{CloudConfig, DnsCache};
+pub(crate) use backup::{BackupConfig, Destinations};
 pub use checked::{BootstrapSafety, Config, LogLevel, Mode, Ports, Texts};
 pub use command::command;
 pub use dns::{DnsConfig, RecursorStrategy, Soa};

@@ -112,6 +112,24 @@ impl State {
         layout.write(&state, to)
     }
 
+    /// The state without coordinates and events, which change even while nobody uses the cluster, and
+    /// which nobody misses after a restore.
+    pub(crate) fn without_passing_data(mut self) -> Self {
+        let unused = Tables::default();
+        (self.tables.coordinates, self.tables.events) = (unused.coordinates, unused.events);
+        self
+    }
+
+    /// Raises all indexes that a restore of this backup will show to at least `index`. Callers may have
+    /// seen later versions of any key, so each key counts as changed.
+    pub(crate) fn advance_to(&mut self, index: u64) {
+        let index = index.max(self.last_index());
+        for key in self.kv.keys("", None, &super::View::default()) {
+            self.kv.touch(index, &key);
+        }
+        self.tables.restores.index = index;
+    }
+
     /// Reads what [`Self::export`] wrote, and nothing after it.
     pub(crate) fn import(from: &mut impl BufRead) -> Result<Self, DecodeError> {
         let layout = match read_value::<([u8; 7], u8)>(from) {

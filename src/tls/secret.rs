@@ -305,6 +305,17 @@ impl ClusterSecret {
         tokens.collect()
     }
 
+    /// What the keys of backups are derived from, the newest first. The file remembers former
+    /// management tokens anyway, and whoever has one could have taken a snapshot.
+    ///
+    /// During a rotation the newest is the next one. A server that has not switched yet may have that
+    /// token in its state, which the old file must not open.
+    pub(crate) fn backup_secrets(&self) -> impl Iterator<Item = &Secret> {
+        let all = self.next.iter().chain([&self.active]).chain(&self.previous);
+        all.map(|it| &it.management_token)
+            .chain(&self.retired_tokens)
+    }
+
     /// The value of `secure_join.ca_digest` for new clients. It is public.
     pub(crate) fn ca_digest(&self) -> String {
         let trusted = std::iter::once(&self.active).chain(&self.next);

@@ -195,8 +195,9 @@ reasons! {
         "Start the cluster's servers, or set `bootstrap_expect` on every server of a new one.";
     FoundingBlocked, Founding, "founding-blocked",
         "a bootstrap can be neither completed nor abandoned, because some of its servers do not \
-         answer or cannot write",
-        "Bring them back or repair their disks; if they are lost for good, run `quorate operator bootstrap abandon`.";
+         answer or cannot write; or it must restore a backup first, and cannot",
+        "Bring the servers back or repair their disks; if they are lost for good, run `quorate operator bootstrap abandon`. \
+         For a restore, `quorate info -why` names what it waits for.";
     LedgerLost, Founding, "ledger-lost",
         "the data directory holds raft data but no record of its cluster",
         "Restore the complete directory; or, if other servers have the data, move it aside.";

@@ -70,10 +70,11 @@ type Rule = fn(&Said, &Facts, &Signs) -> Explained;
 
 /// Returns the status to report instead of `said`, and its cause if one was observed.
 pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
-    let rules: [Rule; 15] = [
+    let rules: [Rule; 16] = [
         address_gone,
         disk,
         copied,
+        restore,
         slow_disks,
         stalled,
         lost_writes,
@@ -176,6 +177,32 @@ fn address_gone(said: &Said, _: &Facts, signs: &Signs) -> Explained {
         };
         (said, code, warning.advice.clone())
     })
+}
+
+/// A restore is the cause once nothing else keeps the server from its cluster, or from serving.
+fn restore(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
+    let code = WarningCode::RestoreWaiting;
+    let warning = signs.warnings.get(&code)?;
+    let reason = match said.reason {
+        // The clients of the lost cluster are refused until the restore is done.
+        Reason::Ready | Reason::Formed | Reason::ClusterConflict if facts.cluster.is_some() => {
+            Reason::Formed
+        }
+        Reason::Joining
+        | Reason::WaitingForProposer
+        | Reason::WaitingUnknownPeers
+        | Reason::FoundingInProgress
+            if facts.cluster.is_none() =>
+        {
+            Reason::FoundingBlocked
+        }
+        _ => return None,
+    };
+    let said = Said {
+        line: warning.line.clone(),
+        ..Said::plain(reason)
+    };
+    Some((said, code, warning.advice.clone()))
 }
 
 /// A server that cannot write names itself as missing, and the others repeat its status.

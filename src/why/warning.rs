@@ -69,6 +69,10 @@ codes! {
     ManyEnrolled, "many-enrolled-nodes";
     SecureJoinDiffers, "secure-join-differs";
     ClientsHeld, "clients-held";
+    BackupFailed, "backup-failed";
+    RestoreWaiting, "restore-waiting";
+    RestoreNeedsOperator, "restore-needs-operator";
+    ClusterReplaced, "cluster-replaced";
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";
     AclNotEnforced, "acl-not-enforced";
@@ -104,8 +108,12 @@ mod tests {
     fn every_code_is_in_the_manual() {
         let page = include_str!("../docs/codes.md");
         for code in WarningCode::ALL {
-            let row = format!("| `{}` |", code.as_str());
-            assert!(page.contains(&row), "add {row} to tests/codes/after.md");
+            let code = code.as_str();
+            let is_cause = page.contains(&format!("| `{code}` |"));
+            let mut sections = page.split("\n### ");
+            let section = sections.find(|it| it.starts_with(&format!("`{code}`")));
+            let has_remedy = section.is_some_and(|it| it.contains("**To do:**"));
+            assert!(is_cause || has_remedy, "add {code} to tests/codes/after.md");
         }
     }
 }

@@ -26,6 +26,7 @@ const MODULES: &[(&str, u8)] = &[
     ("types", 0),
     ("acl", 1),
     ("autopilot", 2),
+    ("backup", 2),
     ("bootstrap", 2),
     ("cloud", 2),
     ("definition", 2),
@@ -34,6 +35,7 @@ const MODULES: &[(&str, u8)] = &[
     ("telemetry", 2),
     ("tls", 2),
     ("why", 2),
+    ("bucket", 3),
     ("config", 3),
     ("datadir", 3),
     ("gossip", 3),
@@ -98,6 +100,7 @@ const PROVIDER: u8 = 9;
 const PURE: &[&str] = &[
     "acl",
     "autopilot",
+    "backup",
     "bootstrap",
     "cloud",
     "definition",
@@ -126,7 +129,7 @@ const IMPURE: &[&str] = &[
 ];
 
 /// The only modules that know the providers crate.
-const KNOW_PROVIDERS: &[&str] = &["agent", "cli", "config", "enrol"];
+const KNOW_PROVIDERS: &[&str] = &["agent", "bucket", "cli", "config", "enrol"];
 
 /// One source file.
 struct Source {

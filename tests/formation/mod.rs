@@ -4,6 +4,7 @@ mod acl;
 mod auto;
 mod autopilot;
 #[cfg(feature = "aws")]
+mod backups;
 mod chaos;
 mod clients;
 mod cloud;

@@ -3,3 +3,4 @@
 mod bootstrap;
 mod join;
 mod peers;
+mod restore;

@@ -181,6 +181,25 @@ impl Source for AgentNode {
         async move { node.ask(call::limits(limits::Scope::Cluster)).await }.boxed()
     }
 
+    fn backups<'a>(
+        &'a self,
+        caller: &'a ApiCaller,
+    ) -> BoxFuture<'a, Result<crate::api::backups::Report, NodeError>> {
+        let node = self.for_caller(caller.clone());
+        async move { node.ask(call::backups()).await }.boxed()
+    }
+
+    fn replace_from_backup(
+        &self,
+        old: crate::types::ClusterId,
+        backup: Option<crate::backup::Name>,
+        clients_follow: bool,
+    ) -> BoxFuture<'_, Result<Option<String>, NodeError>> {
+        self.parts
+            .replace_from_backup(old, backup, clients_follow)
+            .boxed()
+    }
+
     fn enrolment<'a>(
         &'a self,
         caller: &'a ApiCaller,

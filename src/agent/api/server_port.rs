@@ -101,6 +101,10 @@ impl ServerPort {
                 predecessors: self.membership.predecessors(),
             })))),
             Request::Time => reply(ready(Ok(self.time()))),
+            Request::Machine => {
+                self.admit_server(caller)?;
+                reply(ready(Ok(self.machine())))
+            }
             Request::GossipKeys => reply(ready(self.gossip_keys(caller))),
             // TCP delivers what a killed process had sent across a cut, possibly long afterwards. That
             // write would undo those of the agent's next run.
@@ -230,6 +234,22 @@ impl ServerPort {
                 | Request::AskPrimary(_)
         );
         needs_leader && self.raft.contact().leader.is_none()
+    }
+
+    fn machine(&self) -> Response {
+        let local = self.router.local();
+        let machine = local.and_then(|it| crate::host::lock(&it.backups.machine).clone());
+        Response::Machine(Box::new(crate::api::backups::Identity {
+            raft_id: self.raft.status().id,
+            machine,
+            backup_url: local.and_then(|it| it.backups.first_url()),
+            restores: local.is_some_and(|it| it.backups.restores),
+            is_stuck: local.is_some_and(|it| {
+                it.backups
+                    .is_stuck
+                    .load(std::sync::atomic::Ordering::Relaxed)
+            }),
+        }))
     }
 
     fn time(&self) -> Response {

@@ -39,6 +39,7 @@ pub(crate) fn collect(parts: &Parts) -> Stats {
             if let Some(report) = parts.router.local().and_then(Local::health) {
                 stats.insert("autopilot".to_owned(), autopilot(&report));
             }
+            stats.extend(backup(&parts.backups.report()).map(|it| ("backup".to_owned(), it)));
         }
         None => {
             stats.insert("consul".to_owned(), client(parts));
@@ -231,6 +232,17 @@ fn autopilot(report: &AutopilotReport) -> Group {
         ("healthy_voters", healthy.to_string()),
         ("voters", voters().count().to_string()),
     ])
+}
+
+/// The last verified backup. With several destinations, that of the one that is furthest behind.
+fn backup(report: &crate::api::backups::Report) -> Option<Group> {
+    let verified = report.destinations.iter().flat_map(|it| &it.verified);
+    let oldest = verified.max_by_key(|it| it.age_seconds)?;
+    Some(group([
+        ("age_seconds", oldest.age_seconds.to_string()),
+        ("bytes", oldest.bytes.to_string()),
+        ("interval_seconds", report.interval_seconds.to_string()),
+    ]))
 }
 
 fn consensus(status: &Status) -> Group {

@@ -1,5 +1,6 @@
 //! Errors and helpers shared by all modules of the agent.
 
+pub(crate) mod backups;
 pub(crate) mod error;
 pub(crate) mod members;
 pub(crate) mod runtime;

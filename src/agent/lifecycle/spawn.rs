@@ -21,6 +21,8 @@ use crate::agent::route::handlers::{limits, session_timers};
 use crate::agent::route::secondaries;
 use crate::agent::running::register::AgentCatalog;
 use crate::agent::running::{Parts, access, acl_warnings, clocks, register, removal, succession};
+use crate::agent::server::backups::Backups;
+use crate::agent::server::bootstrap::Gate;
 use crate::agent::server::leader::Reconciler;
 use crate::agent::server::leader::health::Health;
 use crate::agent::server::{addresses, rejoin_age};
@@ -189,6 +191,34 @@ pub(super) fn server(
     tasks.spawn_to_end("rpc", listener.dispatch(port, stopping.cancelled_owned()));
 }
 
+/// Starts a server's scheduled backups, and its restore at bootstrap.
+pub(super) fn backups(
+    parts: &Arc<Parts>,
+    tasks: &Tasks,
+    gate: watch::Sender<Gate>,
+    queries: &[quorate_providers::Query],
+    evidence: watch::Receiver<Evidence>,
+) {
+    let (Some(stores), Some(raft)) = (parts.stores.clone(), parts.raft.clone()) else {
+        return;
+    };
+    let restore = succession::restore::run(Arc::clone(parts), gate, queries.to_vec(), evidence);
+    tasks.spawn("restore", Box::pin(restore));
+    let backups = Backups {
+        stores,
+        raft,
+        status: Arc::clone(&parts.backups),
+        raft_view: parts.raft_view.clone(),
+        membership: Arc::clone(&parts.membership),
+        gossip: parts.gossip.clone(),
+        pool: parts.router.pool().clone(),
+        clock: Arc::clone(&parts.clock),
+        warnings: parts.why.warnings.clone(),
+        errors: std::sync::Mutex::default(),
+    };
+    tasks.spawn("backups", backups.run());
+}
+
 /// Starts the tasks that find, probe and store the other datacenters.
 pub(super) fn datacenters(parts: &Parts, tasks: &Tasks, table: Arc<Datacenters>) {
     let lookup = WanLookup::new(&parts.config, &parts.lookup, Arc::clone(&table));
@@ -244,6 +274,7 @@ pub(super) fn why(
         registered: parts.registered.clone(),
         host: Arc::clone(&parts.host),
         bootstrap_expect: parts.config.bootstrap_expect,
+        backups: Arc::clone(&parts.backups),
         joiner: parts.joiner.clone(),
         issuer: parts.router.local().map(|it| Arc::clone(it.issuer())),
     };

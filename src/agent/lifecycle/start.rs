@@ -13,6 +13,7 @@ use super::enrolled::{Keeper, inherit};
 use super::{Agent, gossip, secret, server, spawn, write_pid};
 use crate::agent::api::node::AgentNode;
 use crate::agent::api::{dns, http};
+use crate::agent::common::backups::BackupStatus;
 use crate::agent::common::tasks::Tasks;
 use crate::agent::common::{AgentError, chain};
 use crate::agent::join::Sources;
@@ -30,7 +31,8 @@ use crate::agent::running::register;
 use crate::agent::running::reload::Settings;
 use crate::agent::running::service_store::{self, DirKeeper};
 use crate::agent::running::tokens::Tokens;
-use crate::agent::server::bootstrap::{BootstrapDriver, Dependencies};
+use crate::agent::server::backups::Stores;
+use crate::agent::server::bootstrap::{BootstrapDriver, Dependencies, Gate};
 use crate::agent::why::Why;
 use crate::api::Reader;
 use crate::bootstrap::Predecessors;
@@ -158,6 +160,13 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     let router = Router::new(gossip.clone(), pool, Arc::clone(&peers), local, hold);
     let router = router.with_datacenters(datacenters.clone());
     let router = Arc::new(router.with_default_policy(config.acl.default_policy()));
+    let (gate, seen_gate) = watch::channel(Gate::Open);
+    let backups = router.local().map(|it| Arc::clone(&it.backups));
+    let backups = backups.unwrap_or_else(|| Arc::new(BackupStatus::new(&config.backup)));
+    if config.backup.restores {
+        gate.send_replace(Gate::Closed);
+        backups.set_successor(base.membership.predecessors().held().is_some());
+    }
     let server_parts = server.map(|server| {
         let deps = Dependencies {
             raft: server.raft.clone(),
@@ -167,6 +176,7 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
             raft_view: raft_view.clone(),
             membership: Arc::clone(&base.membership),
             evidence: seen,
+            gate: seen_gate,
             end: end.clone(),
         };
         let driver = BootstrapDriver::new(server.bootstrap_settings, deps, server.ledger_store);
@@ -212,6 +222,8 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
         registered: services.listed(),
         services,
         machine,
+        stores: Stores::new(&config, &io),
+        backups,
         end,
         settings: Arc::new(settings),
         why,
@@ -241,7 +253,8 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     spawn::common(&parts, &tasks, evidence.subscribe());
     spawn::prober(&parts, &tasks, prober);
     spawn::why(&parts, &tasks, publisher, evidence.subscribe());
-    let queries = sources.queries().cloned().collect();
+    let queries: Vec<_> = sources.queries().cloned().collect();
+    spawn::backups(&parts, &tasks, gate, &queries, evidence.subscribe());
     let sources = sources.with_remembered(base.remembered);
     spawn::join(&parts, &tasks, sources, evidence, source_statuses);
     if parts.raft.is_some() || parts.config.cloud.enabled {

@@ -192,6 +192,12 @@ calls! {
     limits(scope: crate::api::limits::Scope) -> crate::api::limits::Report {
         Request::Limits(scope), Response::Limits(report) => *report
     }
+    backups() -> crate::api::backups::Report {
+        Request::Backups, Response::Backups(report) => report
+    }
+    machine() -> crate::api::backups::Identity {
+        Request::Machine, Response::Machine(it) => *it
+    }
     hello(hello: Hello) -> Greeting {
         Request::Wan(WanRequest::Hello(Box::new(hello))), Response::Greeting(it) => *it
     }

@@ -124,6 +124,10 @@ pub(crate) enum Request {
     AskPrimary(Box<Question>),
     /// Asks for the quota, the memory and the heaviest callers. Any server answers.
     Limits(crate::api::limits::Scope),
+    /// Asks about the scheduled backups. Handled only by the leader.
+    Backups,
+    /// Asks another server for its machine and its settings for backups.
+    Machine,
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -232,6 +236,8 @@ impl Request {
             | Self::PullAcls(_)
             | Self::AskPrimary(_)
             | Self::Limits(_)
+            | Self::Backups
+            | Self::Machine
             | Self::Replication(Replication::Status | Replication::Setting)
             | Self::Enrolment(_)
             | Self::Predecessors
@@ -283,6 +289,21 @@ impl Request {
         is_pull || self.is_relay() || matches!(self, Self::AskPrimary(_))
     }
 
+    /// Whether the response depends on what users have stored.
+    pub(crate) const fn needs_data(&self) -> bool {
+        matches!(
+            self,
+            Self::Write(_)
+                | Self::Read(_)
+                | Self::Select(_)
+                | Self::RenewSession(_)
+                | Self::SaveSnapshot(_)
+                | Self::Acl(_)
+                | Self::PullAcls(_)
+                | Self::AskPrimary(_)
+        )
+    }
+
     /// Whether only the agents of the receiver's own cluster may send this.
     pub(crate) const fn is_internal(&self) -> bool {
         match self {
@@ -296,6 +317,7 @@ impl Request {
             | Self::Removal(_)
             | Self::Why
             | Self::Predecessors
+            | Self::Machine
             | Self::Time => true,
             Self::Write(_)
             | Self::Read(_)
@@ -317,6 +339,7 @@ impl Request {
             | Self::PullAcls(_)
             | Self::AskPrimary(_)
             | Self::Limits(_)
+            | Self::Backups
             | Self::Replication(_)
             | Self::To(_)
             | Self::Wan(_) => false,
@@ -408,6 +431,10 @@ pub(crate) enum Response {
     AclPrimary(Box<Primary>),
     /// The response to `Limits`.
     Limits(Box<crate::api::limits::Report>),
+    /// The response to `Backups`.
+    Backups(crate::api::backups::Report),
+    /// The response to `Machine`.
+    Machine(Box<crate::api::backups::Identity>),
 }
 
 /// The result of a `Select`.

@@ -47,6 +47,8 @@ pub(crate) const fn request_since(request: &Request) -> Version {
     match request {
         Request::AskPrimary(_)
         | Request::Limits(_)
+        | Request::Backups
+        | Request::Machine
         | Request::Write(Command::SetLimits(_))
         | Request::Replication(Replication::Setting)
         | Request::Enrolment(

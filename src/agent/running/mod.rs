@@ -18,6 +18,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 
+use crate::agent::common::backups::BackupStatus;
 use crate::agent::common::members::alive_servers;
 use crate::agent::common::{End, join_with};
 use crate::agent::join::lookup::Lookup;
@@ -26,6 +27,7 @@ use crate::agent::membership::cluster_id::Membership;
 use crate::agent::membership::conflicts;
 use crate::agent::peers::Peers;
 use crate::agent::route::Router;
+use crate::agent::server::backups::Stores;
 use crate::agent::server::bootstrap::BootstrapDriver;
 use crate::agent::why::Why;
 use crate::api::{ErrorKind, NodeError};
@@ -60,6 +62,9 @@ pub(crate) struct Parts {
     pub(crate) services: Services,
     /// Where the machine is, and whether it is about to end.
     pub(crate) machine: Arc<cloud::OwnMachine>,
+    /// Set on a server that takes backups.
+    pub(crate) stores: Option<Stores>,
+    pub(crate) backups: Arc<BackupStatus>,
     /// Whether this node is in the catalog.
     pub(crate) registered: watch::Receiver<bool>,
     pub(crate) end: mpsc::Sender<End>,

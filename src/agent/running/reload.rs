@@ -281,6 +281,7 @@ fn reloaded(before: &AgentConfig, next: AgentConfig, has_new_keys: bool) -> Agen
         rates,
         audit: before.audit.clone(),
         cloud: before.cloud.clone(),
+        backup: before.backup.clone(),
         enrolment,
     }
 }

@@ -9,11 +9,11 @@ use crate::cli::{Failure, World};
 ///
 /// Run this on one new server. The new servers stop waiting for the lost cluster, and its clients
 /// follow with their services. No data is deleted. If a server's data has survived, use `recover`.
+/// Servers with `backup.restore_at_bootstrap` first restore that cluster's newest backup.
 #[derive(Debug, clap::Args)]
-#[command(
-    after_help = "Example:\n  quorate operator raft replace-cluster -hold-clients \
-    a8dafaeb-17ed-4e05-8678-ebd1aaf06481"
-)]
+#[command(after_help = "Examples:\n  \
+    quorate operator raft replace-cluster a8dafaeb-17ed-4e05-8678-ebd1aaf06481\n  \
+    quorate operator raft replace-cluster -hold-clients a8dafaeb-17ed-4e05-8678-ebd1aaf06481")]
 pub(in crate::cli) struct ReplaceCluster {
     /// ID of the lost cluster, as `info -why` shows it
     #[arg(value_name = "CLUSTER_ID")]
@@ -22,6 +22,10 @@ pub(in crate::cli) struct ReplaceCluster {
     /// Keep the clients out until this command is run without the flag, to restore a backup first
     #[arg(long)]
     hold_clients: bool,
+
+    /// With `backup.restore_at_bootstrap`: restore this backup instead of the newest
+    #[arg(long, value_name = "URL")]
+    backup: Option<String>,
 
     #[command(flatten)]
     agent: AgentOptions,
@@ -32,10 +36,18 @@ impl ReplaceCluster {
         let client = self.agent.client(&world.env)?;
         let mut params = vec![("id", self.old.as_str())];
         params.extend(self.hold_clients.then_some(("hold-clients", "")));
+        let backup = self.backup.as_deref().map(name_in).transpose()?;
+        params.extend(backup.as_deref().map(|it| ("backup", it)));
         let path = "/v1/operator/raft/replace-cluster";
         let response = client.put(path, "", &params, Bytes::new()).await;
-        response.map_err(Failure::context("Error replacing the cluster"))?;
-        let clients = if self.hold_clients {
+        let response = response.map_err(Failure::context("Error replacing the cluster"))?;
+        let response: serde_json::Value = response.json().unwrap_or_default();
+        let restoring = response.get("Backup").and_then(|it| it.as_str()).map(|url| {
+            format!("The servers restore {url}, and then let its clients in. `quorate info -why` shows how far they are")
+        });
+        let clients = if let Some(restoring) = &restoring {
+            restoring
+        } else if self.hold_clients {
             "Unless they were let in before, its clients wait until you run this command without \
              -hold-clients"
         } else {
@@ -46,4 +58,13 @@ impl ReplaceCluster {
             .line(format!("Cluster {} is replaced. {clients}", self.old));
         Ok(())
     }
+}
+
+/// The name of the backup that a URL, or the end of one, points to.
+fn name_in(url: &str) -> Result<String, Failure> {
+    let mut parts = url.split('?').next().unwrap_or_default().rsplit('/');
+    let name = parts.next().zip(parts.next());
+    let name = name.map(|(file, cluster)| format!("{cluster}/{file}"));
+    name.filter(|it| it.parse::<crate::backup::Name>().is_ok())
+        .ok_or_else(|| Failure::new("-backup needs a URL that `quorate snapshot list` shows"))
 }

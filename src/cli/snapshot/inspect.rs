@@ -19,8 +19,12 @@ use crate::state::{Answer, ChecksOf, PreparedRead, Query, SessionsOf, State};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate snapshot inspect -kvdetails backup.snap")]
 pub(in crate::cli) struct Inspect {
+    /// A file, the URL of a backup, or a `backup.url` for its newest backup
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
+
+    #[command(flatten)]
+    keys: super::stored::KeyOptions,
 
     #[command(flatten)]
     format: Format,
@@ -44,8 +48,8 @@ pub(in crate::cli) struct Inspect {
 struct Tally(BTreeMap<String, (usize, usize)>);
 
 impl Inspect {
-    pub(super) fn run(self, world: &mut World) -> Result<(), Failure> {
-        let compressed = super::open(super::only(&self.files)?)?;
+    pub(super) async fn run(self, world: &mut World) -> Result<(), Failure> {
+        let compressed = super::fetch(super::only(&self.files)?, None, &self.keys, world).await?;
         let invalid = |error| Failure::new(format!("Error reading snapshot: {error}"));
         let Archive { meta, state } = Archive::load(compressed).map_err(invalid)?;
         let (state, report) = state;

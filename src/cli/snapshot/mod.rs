@@ -1,7 +1,9 @@
-//! `snapshot`: saves the state of a cluster to a file, restores it, and shows what a file holds.
+//! `snapshot`: saves the state of a cluster to a file or a store, restores it, and shows what a
+//! snapshot holds.
 
 mod inspect;
 mod save;
+mod stored;
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Seek as _};
@@ -25,6 +27,7 @@ pub(super) enum Snapshot {
     Save(save::Save),
     Restore(Restore),
     Inspect(inspect::Inspect),
+    List(stored::List),
 }
 
 impl Snapshot {
@@ -32,7 +35,8 @@ impl Snapshot {
         match self {
             Self::Save(save) => save.run(world).await,
             Self::Restore(restore) => restore.run(world).await,
-            Self::Inspect(inspect) => inspect.run(world),
+            Self::Inspect(inspect) => inspect.run(world).await,
+            Self::List(list) => list.run(world).await,
         }
     }
 }
@@ -45,8 +49,12 @@ impl Snapshot {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate snapshot restore backup.snap")]
 pub(super) struct Restore {
+    /// A file, the URL of a backup, or a `backup.url` for its newest backup
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
+
+    #[command(flatten)]
+    keys: stored::KeyOptions,
 
     /// Also set the ACL objects back, which revives every token that was deleted since
     #[arg(long)]
@@ -61,8 +69,13 @@ pub(super) struct Restore {
 
 impl Restore {
     async fn run(self, world: &mut World) -> Result<(), Failure> {
-        let compressed = open(only(&self.files)?)?;
+        let given = only(&self.files)?;
         let (client, mut params) = (self.agent.client(&world.env)?, self.server.params());
+        let mut datacenter = params.first().map(|(_, name)| (*name).to_owned());
+        if datacenter.is_none() && stored::location(given)?.is_some() {
+            datacenter = Some(own_datacenter(&client).await?);
+        }
+        let compressed = fetch(given, datacenter.as_deref(), &self.keys, world).await?;
         params.extend(self.acls.then_some(("acls", "")));
         // A duplicate shares the position in the file, and so shows how much was uploaded.
         let file = compressed.get_ref().try_clone().ok();
@@ -90,6 +103,15 @@ impl Restore {
     }
 }
 
+/// The agent's datacenter. A URL may have the backups of others too.
+async fn own_datacenter(client: &crate::http::Client) -> Result<String, Failure> {
+    let own = client.get("/v1/agent/self", "", &[]).await;
+    let own = own.and_then(|it| it.json::<serde_json::Value>());
+    let own = own.map_err(Failure::context("Error restoring snapshot"))?;
+    let name = own.pointer("/Config/Datacenter").and_then(|it| it.as_str());
+    Ok(name.unwrap_or_default().to_owned())
+}
+
 /// Says how far a restore has come. The position in a pipe is unknown.
 fn progress(file: Option<&File>, elapsed: Duration) -> String {
     let position = |mut file: &File| Some((file.stream_position().ok()?, file.metadata().ok()?));
@@ -113,6 +135,27 @@ fn only(files: &[PathBuf]) -> Result<&Path, Failure> {
             files.len()
         ))),
     }
+}
+
+/// Opens a snapshot file, or downloads the backup at a URL.
+async fn fetch(
+    argument: &Path,
+    datacenter: Option<&str>,
+    keys: &stored::KeyOptions,
+    world: &mut World,
+) -> Result<BufReader<File>, Failure> {
+    let Some(location) = stored::location(argument)? else {
+        return open(argument);
+    };
+    let keys = keys.read(world)?;
+    let file = Box::pin(stored::download(
+        location,
+        datacenter,
+        &keys,
+        &mut world.out,
+    ))
+    .await?;
+    Ok(BufReader::with_capacity(BUFFER_BYTES, file))
 }
 
 /// Opens a snapshot file, and checks that it can be read.

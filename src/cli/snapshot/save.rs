@@ -1,22 +1,28 @@
 //! `snapshot save`. An existing file is replaced only by a complete and verified snapshot.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io::{self, Seek as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use super::stored;
+use crate::backup::Location;
 use crate::cli::connect::{AgentOptions, ReadOptions};
 use crate::cli::{Failure, World};
 use crate::http::{Archive, Client, ClientError};
 
-/// Save keys, nodes, services, checks and sessions to a file
+/// Save keys, nodes, services, checks and sessions to a file, or as a backup at a URL
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate snapshot save backup.snap")]
 pub(in crate::cli) struct Save {
+    /// A file, or a `backup.url` at which the snapshot is stored encrypted
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
+
+    #[command(flatten)]
+    keys: stored::KeyOptions,
 
     /// Comma-separated values to append to the file name: version, dc, node, status
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
@@ -39,6 +45,9 @@ impl Save {
             ));
         }
         let client = self.agent.client(&world.env)?;
+        if let Some(location) = stored::location(given)? {
+            return Box::pin(self.store(&client, &location, world)).await;
+        }
         let path = self.path(&client, given).await;
         let path = path.map_err(Failure::context("Error saving snapshot"))?;
         let unverified = path.with_added_extension(format!("{}.unverified", std::process::id()));
@@ -59,6 +68,58 @@ impl Save {
         Ok(())
     }
 
+    /// Adds a backup to those of the agent's cluster.
+    async fn store(
+        &self,
+        client: &Client,
+        to: &Location,
+        world: &mut World,
+    ) -> Result<(), Failure> {
+        let (keys, failed) = (self.keys.read(world)?, "Error saving snapshot");
+        let own = client.get("/v1/agent/self", "", &[]).await;
+        let own: Value = own
+            .and_then(|it| it.json())
+            .map_err(Failure::context(failed))?;
+        let text = |at| own.pointer(at).and_then(Value::as_str).unwrap_or_default();
+        let datacenter = text("/Config/Datacenter");
+        let is_elsewhere =
+            |it: &(&str, &str)| it.0 == "dc" && it.1 != datacenter || it.0 == "stale";
+        if self.read.params().iter().any(is_elsewhere) {
+            return Err(Failure::new(
+                "Error: a backup at a URL counts as the newest of the agent's own cluster, so it \
+                 takes neither -stale nor another datacenter",
+            ));
+        }
+        let cluster = text("/Stats/quorate/cluster_id").parse();
+        let cluster = cluster.map_err(|_none| Failure::new("Error: the agent is in no cluster"))?;
+        let snapshot = async {
+            let mut file = tempfile::tempfile()?;
+            let index = self.receive(client, &mut file).await?;
+            file.rewind().map(|()| (file, index))
+        };
+        let (file, index) = snapshot.await.map_err(Failure::context(failed))?;
+        let (whose, out) = ((datacenter, cluster), &mut world.out);
+        let url = stored::upload((to, &keys), whose, (file, index), out).await?;
+        out.line(format!(
+            "Saved and verified snapshot to index {index} as {url}"
+        ));
+        Ok(())
+    }
+
+    /// Downloads a snapshot into `file`, verifies it, and returns its raft index.
+    async fn receive(&self, client: &Client, file: &mut File) -> io::Result<u64> {
+        let body = client
+            .stream("/v1/snapshot", &self.read.params(), None)
+            .await;
+        let mut body = body.map_err(io::Error::other)?;
+        while let Some(chunk) = body.next().await.map_err(io::Error::other)? {
+            file.write_all(&chunk)?;
+        }
+        file.sync_all()?;
+        file.rewind()?;
+        Ok(Archive::unpack(file, |_state| Ok(()))?.meta.index)
+    }
+
     /// Downloads a snapshot to the path `unverified`, verifies the file, and renames it to `path`.
     /// Returns the snapshot's raft index.
     async fn download(&self, client: &Client, unverified: &Path, path: &Path) -> io::Result<u64> {
@@ -70,22 +131,15 @@ impl Save {
         // Make the file readable only by its owner, because a snapshot may contain secrets.
         let mut options = File::options();
         let mut file = options
+            .read(true)
             .write(true)
             .create_new(true)
             .mode(0o600)
             .open(unverified)?;
-        let body = client
-            .stream("/v1/snapshot", &self.read.params(), None)
-            .await;
-        let mut body = body.map_err(io::Error::other)?;
-        while let Some(chunk) = body.next().await.map_err(io::Error::other)? {
-            file.write_all(&chunk)?;
-        }
-        file.sync_all()?;
-        let archive = Archive::unpack(File::open(unverified)?, |_state| Ok(()))?;
+        let index = self.receive(client, &mut file).await?;
         fs::rename(unverified, path)?;
         File::open(path.with_file_name("."))?.sync_all()?;
-        Ok(archive.meta.index)
+        Ok(index)
     }
 
     /// The path to save to. Values selected by `-append-filename` go before the extension, as in

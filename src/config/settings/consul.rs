@@ -78,7 +78,6 @@ pub(super) const ROWS: &[Setting] = &[
     row("disable_update_check", Switch, Idle("agents never check for updates")),
     row("disable_anonymous_signature", Switch, Idle("agents never check for updates")),
     row("disable_remote_exec", Switch, Missing("there is no `exec`")).harmless(&["true"]),
-    any("snapshot_agent", Idle("Consul's agent does not read it either")),
     row("experiments", List, Idle("there are none")),
     row("cloud.auth_url", Text, Missing(NO_CLOUD)),
     row("cloud.client_id", Text, Missing(NO_CLOUD)),

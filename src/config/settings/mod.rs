@@ -48,6 +48,7 @@ macro_rules! settings {
 
 mod acl;
 mod addresses;
+mod backup;
 mod bootstrap;
 mod cloud;
 mod consensus;
@@ -112,6 +113,7 @@ const PARTS: &[Part] = &[
         Some("Services, checks and sessions"),
     ),
     (consensus::ROWS, Group::Consensus, None),
+    (backup::ROWS, Group::Consensus, Some("Backups")),
     (leaving::ROWS, Group::Leaving, None),
     (logging::ROWS, Group::Logging, None),
     (
@@ -194,6 +196,7 @@ pub(super) fn read(
     }
     tls::check(&mut reader);
     secret::check(&mut reader);
+    backup::check(&mut reader);
     enrolment::check(&mut reader);
     acl::check(&mut reader);
     acl::check_empty_secrets(&mut reader);

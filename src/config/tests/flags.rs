@@ -248,6 +248,21 @@ pub(super) const SAMPLES: &[(&str, &str, &str)] = &[
     ("autopilot.min_quorum", "3", ""),
     ("autopilot.server_stabilization_time", "\"0s\"", ""),
     ("autopilot.redundancy_zone_tag", "\"rack\"", ""),
+    (
+        "backup.url",
+        "\"s3://example-backups/quorate\"",
+        "s3://example-backups/quorate",
+    ),
+    ("backup.interval", "\"15m\"", ""),
+    ("backup.retain", "5", ""),
+    ("backup.key", "\"MDEyMzQ1Njc4OWFiY2RlZg==\"", ""),
+    ("backup.old_keys", "[\"MDEyMzQ1Njc4OWFiY2RlZg==\"]", ""),
+    ("backup.restore_at_bootstrap", "true", ""),
+    (
+        "snapshot_agent",
+        "{ backup_destinations = { local_storage = [{ path = \"/var/backups\" }] } }",
+        "",
+    ),
     ("performance.leave_drain_time", "\"1s\"", ""),
     ("leave_on_terminate", "false", ""),
     ("skip_leave_on_interrupt", "true", ""),
@@ -292,11 +307,15 @@ pub(super) fn sample(key: &str, in_file: &str) -> String {
     }
 }
 
+pub(super) const BACKUP_KEY: &str = "--hcl=backup { key = \"MDEyMzQ1Njc4OWFiY2RlZg==\" }";
+
 /// Other flags that a sample needs to be valid.
 pub(super) fn company(key: &str) -> &'static [&'static str] {
     match key {
         "bootstrap" | "bootstrap_expect" | "retry_join_wan" | "start_join_wan" => &["--server"],
         _ if key.starts_with("secure_join.secret") => &["--server"],
+        "backup.url" | "snapshot_agent" => &["--server", BACKUP_KEY],
+        "backup.restore_at_bootstrap" => &["--server", BACKUP_KEY, "--backup-url=gs://b"],
         "audit.enabled" => &["--server"],
         "audit.sink" => &["--server", "--hcl=audit { enabled = true }"],
         "encrypt_accept" => &["--encrypt=MDEyMzQ1Njc4OWFiY2RlZg=="],

@@ -1,6 +1,7 @@
 //! Complete configurations: from a command line and files to a checked configuration or its errors.
 
 mod addresses;
+mod backups;
 mod elsewhere;
 mod empty;
 mod examples;

@@ -76,6 +76,11 @@ fn empty_command_line_gives_defaults() {
         "http_config": {
             "response_headers": {}, "block_endpoints": [], "allow_write_http_from": [], "use_cache": true
         },
+        "backup": {
+            "url": null, "interval": "1h", "retain": 30, "key": null, "old_keys": [],
+            "restore_at_bootstrap": false
+        },
+        "snapshot_agent": null,
         "audit": {"enabled": false, "sink": null},
         "limits": {
             "rpc_rate": null, "rpc_max_burst": 1000,

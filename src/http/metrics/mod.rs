@@ -13,7 +13,7 @@ use crate::types::Reason;
 use crate::why::{Details, Report, WarningCode};
 
 /// The numeric values in these sections of the `quorate info` output are exported as gauges.
-const GROUPS: [&str; 3] = ["autopilot", "raft", "serf_lan"];
+const GROUPS: [&str; 4] = ["autopilot", "backup", "raft", "serf_lan"];
 
 /// A snapshot of the agent's metrics, without those that the configuration filters out.
 #[derive(Debug)]

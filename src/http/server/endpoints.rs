@@ -340,6 +340,7 @@ pub(in crate::http) const ENDPOINTS: &[Endpoint] = &[
         Servers,
         &limits::limits,
     ),
+    cluster("/v1/operator/backups", GET, Servers, &operator::backups),
     local("/v1/operator/why", GET, HANDLER, &why::servers),
     local(
         "/v1/operator/bootstrap/abandon",

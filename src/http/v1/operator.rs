@@ -75,6 +75,21 @@ pub(in crate::http) async fn replace_cluster(
         .and_then(|id| id.parse().ok());
     let old = old.ok_or_else(|| Refusal::bad("Must specify ?id with the lost cluster's ID"))?;
     let clients_follow = !request.params.has("hold-clients");
+    let backup = request.params.value("backup").map(str::parse).transpose();
+    let backup = backup.map_err(|why| Refusal::bad(format!("?backup {why}")))?;
+    if let Some(url) = context
+        .reader
+        .replace_from_backup(old, backup, clients_follow)
+        .await?
+    {
+        let restoring = serde_json::json!({"Success": true, "Backup": url});
+        return Reply::json(&request.params, &restoring);
+    }
     context.node.replace_cluster(old, clients_follow).await?;
     Reply::json(&request.params, &SuccessJson { success: true })
+}
+
+/// Reports the leader's scheduled backups.
+pub(in crate::http) async fn backups(context: Context, request: ApiRequest) -> HandlerResult {
+    Reply::json(&request.params, &context.reader.backups().await?)
 }

@@ -5,6 +5,8 @@ mod azure;
 mod client;
 mod consul;
 mod damage;
+#[cfg(feature = "aws")]
+mod disaster;
 mod keys;
 mod life;
 mod mistakes;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::acl::{AclAdmin, Guard, Logins, Replica};
+use super::acl::{AclAdmin, Guard, Logins, Replica, is_open};
 use super::audit::Outcome;
 use super::limits::{Limiter, Sender, Turns};
 use super::reads::{Reads, Rejection, barrier};
@@ -16,8 +16,9 @@ use super::snapshots::Snapshots;
 use super::voters;
 use super::writes::Writes;
 use crate::acl::{ApiCaller, Authorizer};
+use crate::agent::common::backups::BackupStatus;
 use crate::agent::common::millis;
-use crate::agent::protocol::{Payload, Request, Response};
+use crate::agent::protocol::{Payload, Request, Response, call};
 use crate::agent::route::transfers::Transfers;
 use crate::api::{Workers, overloaded, rehearse};
 use crate::config::AgentConfig;
@@ -62,6 +63,7 @@ pub(crate) struct Local {
     pub(in crate::agent::route) limiter: Arc<Limiter>,
     pub(super) turns: Arc<Turns>,
     pub(super) audit_log: Option<Arc<AuditLog>>,
+    pub(crate) backups: Arc<BackupStatus>,
 }
 
 impl Local {
@@ -125,6 +127,7 @@ impl Local {
             session_ttl_min: config.session_ttl_min,
             limiter: Arc::default(),
             turns: Arc::default(),
+            backups: Arc::new(BackupStatus::new(&config.backup)),
             audit_log: config
                 .audit
                 .sink(data_dir)
@@ -283,6 +286,8 @@ impl Local {
             Request::Removal(raft_id) => self.removal(*raft_id),
             Request::Limits(scope) => Box::pin(self.limits_for(*scope, &authorizer)).await,
             Request::Autopilot => self.autopilot(),
+            Request::Backups if self.is_leader() => Response::Backups(self.backups.report()),
+            Request::Backups => Response::NotLeader,
             Request::SaveSnapshot(consistency) => Box::pin(self.save_snapshot(*consistency)).await,
             Request::SnapshotChunk(id) => Box::pin(self.snapshots.next(*id))
                 .await
@@ -296,6 +301,7 @@ impl Local {
             | Request::Why
             | Request::Predecessors
             | Request::Time
+            | Request::Machine
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)
@@ -311,6 +317,13 @@ impl Local {
         caller: &ApiCaller,
         request: &Request,
     ) -> Result<Arc<Authorizer>, Rejection> {
+        if self.backups.awaits_restore(&self.raft) {
+            // The caller waits as for an election. The backup may have a token that is unknown now.
+            let is_unknown = !is_open(caller, request) && self.guard.authorizer(caller).is_err();
+            if request.needs_data() || is_unknown {
+                return Err(Response::NotLeader);
+            }
+        }
         if let Some(fetching) = self.replica().fetch(caller, request) {
             fetching.await;
             // A server that stops no longer asks the primary, so it cannot tell that a token is unknown.
@@ -422,6 +435,14 @@ impl Local {
             self.timers.renew(session);
         }
         response
+    }
+
+    /// Ends a restore that this leader has uploaded itself, and takes the backup's ACL objects.
+    pub(crate) async fn finish_restore(&self, id: u64) -> Result<Applied, NodeError> {
+        let response = self.replica().restore(id, true).await;
+        self.acls.maintain(true).await;
+        let step = RestoreStep::Commit;
+        (call::write(Command::Restore { id, step }).answer)(response)
     }
 
     /// This server's advertised RPC address.

@@ -97,10 +97,7 @@ impl Sweeper<'_> {
 
     /// Runs a round if one is due, and returns the members whose machines are gone.
     async fn ask(&mut self, cloud: &OwnCloud) -> Vec<NodeId> {
-        let (state, own) = (
-            self.raft.shared_state(),
-            self.parts.machine.location().place.machine.clone(),
-        );
+        let (state, own) = (self.raft.shared_state(), self.parts.machine.id());
         let due = self.inquiry.due(self.began.elapsed()).into_iter();
         let claims = due.filter_map(|node| Some((node, claim(&state, node, cloud.name())?)));
         let (nodes, mut machines): (Vec<_>, Vec<_>) = claims
@@ -244,7 +241,7 @@ fn claim(state: &State, node: NodeId, cloud: &str) -> Option<MachineId> {
 }
 
 /// What an answer means, given the answer about this server's `own` machine in the same round.
-fn report(answer: &MachineAnswer, own: &MachineAnswer) -> Report {
+pub(in crate::agent::running) fn report(answer: &MachineAnswer, own: &MachineAnswer) -> Report {
     match (answer, own) {
         (Ok(MachineState::Exists), _) => Report::Exists,
         (_, Ok(MachineState::Terminated)) => Report::Unknown,

@@ -6,20 +6,24 @@
 mod failed;
 mod notices;
 
+pub(super) use failed::report;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use quorate_providers::{Io, Kind, OwnCloud, Place, Query, ResolveError, Retry};
+use quorate_providers::{Io, Kind, MachineId, OwnCloud, Place, Query, ResolveError, Retry};
 use tokio::time::sleep;
 use tracing::info;
 
 use super::Parts;
 use crate::agent::common::chain;
+use crate::backup::Machine;
 use crate::cloud::{META_CLOUD, META_INSTANCE, META_RECONNECT, META_REGION, META_SCOPE, META_ZONE};
 use crate::config::CloudConfig;
+use crate::host::lock;
 use crate::types::{FleetInterval, Locality};
 use crate::why::{Warning, WarningCode};
 
@@ -88,6 +92,11 @@ impl OwnMachine {
         self.location.load_full()
     }
 
+    /// Its id is empty while it is unknown.
+    pub(crate) fn id(&self) -> MachineId {
+        self.location().place.machine.clone()
+    }
+
     /// Whether the machine ends soon, so that the agent should leave even if it is told to stop.
     pub(crate) fn is_ending(&self) -> bool {
         self.is_ending.load(Ordering::Relaxed)
@@ -135,6 +144,9 @@ async fn learn_place(parts: &Parts, cloud: &OwnCloud) {
             let location = Location::new(&parts.config.cloud, cloud.name(), place.clone());
             parts.machine.location.store(location.into());
             parts.services.look_again();
+            let (cloud, MachineId { scope, id }) = (cloud.name().to_owned(), place.machine.clone());
+            let machine = Some(Machine { cloud, scope, id }).filter(|it| !it.id.is_empty());
+            *lock(&parts.backups.machine) = machine;
         }
         let warning = read.as_ref().err().map(|error| {
             let effect = "The agent keeps trying. Until then its zone or its instance is unknown.";

@@ -4,6 +4,10 @@
 //! An agent that drops a cluster restarts itself, so that no member list, cache or blocking query
 //! of that cluster remains. Its services are on disk.
 
+mod blank;
+mod lost;
+pub(crate) mod restore;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -78,10 +82,16 @@ impl Parts {
         old: ClusterId,
         clients_follow: bool,
     ) -> Result<(), NodeError> {
+        self.check_replacement(old)?;
+        let recorded = self.record(Predecessors::of(old, clients_follow)).await;
+        recorded.map_err(|error| NodeError::Failed(chain(&error)))
+    }
+
+    fn check_replacement(&self, old: ClusterId) -> Result<(), NodeError> {
         let members = self.gossip.servers();
         let of_old = alive_servers(&members).filter(|(it, _)| it.says.cluster == Some(old));
         let alive = short_list(of_old.map(|(member, _)| &member.says.name));
-        let more = Predecessors::of(old, clients_follow);
+        let more = Predecessors::of(old, false);
         let refusal = if self.raft.is_none() {
             "this agent is a client; run this command against a server".to_owned()
         } else if self.membership.cluster() == Some(old) {
@@ -94,8 +104,7 @@ impl Parts {
         } else if !self.membership.predecessors().merged(&more).contains(old) {
             "this cluster has reached its limit of predecessors".to_owned()
         } else {
-            let recorded = self.record(more).await;
-            return recorded.map_err(|error| NodeError::Failed(chain(&error)));
+            return Ok(());
         };
         Err(NodeError::Invalid(refusal))
     }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{BootstrapDriver, LedgerStore};
 use crate::bootstrap::{
-    Answer, Expectation, Fate, Ledger, Own, Peer, Raft, Says, Server, Standing, View,
+    Answer, Expectation, Fate, Ledger, Own, Peer, Raft, Safety, Says, Server, Standing, View,
 };
 use crate::host::{SyncTimes, lock};
 use crate::peers::FRESH;
@@ -76,9 +76,15 @@ impl BootstrapDriver {
         // time. If `members()` were read first, both reads could miss that cluster.
         let called = self.deps.gossip.heard_of();
         let members = self.deps.gossip.members();
+        let (bound, gate) = (ledger.bound(), self.gate());
+        let is_needed = |peer: &Peer| {
+            !gate.ignores(peer)
+                || self.settings.safety == Safety::Strict
+                || bound.is_some_and(|it| it.has(peer.server.raft_id))
+        };
         let others = members.iter().filter_map(|member| self.peer(member));
+        let others = others.filter(is_needed).map(|peer| gate.adjusted(peer));
         let evidence = self.deps.evidence.borrow();
-        let bound = ledger.bound();
         let is_fresh = |raft_id: &RaftId, at: &Instant| {
             bound.is_some_and(|bound| bound.has(*raft_id)) && at.elapsed() < FRESH
         };

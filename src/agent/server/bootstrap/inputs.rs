@@ -36,6 +36,7 @@ pub(crate) struct Dependencies {
     pub(crate) raft_view: watch::Receiver<RaftView>,
     pub(crate) membership: Arc<Membership>,
     pub(crate) evidence: watch::Receiver<Evidence>,
+    pub(crate) gate: watch::Receiver<super::Gate>,
     pub(crate) end: mpsc::Sender<End>,
 }
 
@@ -49,4 +50,7 @@ pub(crate) enum BootstrapError {
     /// Raft did not accept its first entry.
     #[error("initialize raft")]
     Raft(#[from] RaftError),
+    /// This server does not agree to a cluster yet.
+    #[error("this server has not settled whether a backup is to be restored")]
+    RestoreUndecided,
 }

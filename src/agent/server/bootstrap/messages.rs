@@ -22,10 +22,23 @@ pub(super) fn aborted(why: &Aborted) -> Said {
         Aborted::TooFew { .. } => Reason::WaitingUnknownPeers,
         _ => Reason::FoundingInProgress,
     };
+    repeated(reason, why)
+}
+
+/// Like [`aborted`], for any cause.
+pub(super) fn repeated(reason: Reason, why: &dyn std::fmt::Display) -> Said {
     Said {
         reason,
         line: format!("the last bootstrap attempt was aborted, and will be repeated: {why}"),
         missing: Vec::new(),
+    }
+}
+
+/// Builds the status message of a proposer whose gate is closed.
+pub(super) fn looking_for_backup() -> Said {
+    Said {
+        line: "looking for a backup to restore".to_owned(),
+        ..Said::plain(Reason::FoundingInProgress)
     }
 }
 

@@ -9,6 +9,7 @@ mod abandon;
 mod admission;
 mod events;
 mod facts;
+mod gate;
 mod inputs;
 mod ledger;
 mod messages;
@@ -26,7 +27,7 @@ use tracing::{debug, info, warn};
 use crate::agent::common::{End, chain, publish};
 use crate::agent::membership::conflicts;
 use crate::bootstrap::{
-    self, Answer, Change, Decision, Ledger, Message, Proposal, Question, Seat, Speech,
+    self, Answer, Change, Decision, Ledger, Message, Proposal, Question, Says, Seat, Speech,
 };
 use crate::host::{SyncTimes, propagate_panic};
 use crate::peers::{self, Probe};
@@ -36,6 +37,7 @@ use crate::why::{self, Said};
 use events::Events;
 use facts::Fates;
 pub(crate) use facts::expectation;
+pub(crate) use gate::{Gate, Partners, Plan};
 pub(crate) use inputs::{BootstrapError, BootstrapSettings, Dependencies};
 pub(crate) use ledger::{EMPTY_LOG_MARKER, LedgerStore, RECORD};
 
@@ -127,6 +129,11 @@ impl BootstrapDriver {
         }
         let ledger_store = Arc::clone(&self.ledger_store).lock_owned().await;
         let step = bootstrap::answer(&self.view(&ledger_store), message);
+        if let (Message::Prepare(proposal), Says::Yes { .. }) = (message, &step.answer.says)
+            && !self.gate().admits(&proposal.members)
+        {
+            return Err(BootstrapError::RestoreUndecided);
+        }
         if let Some(next) = step.write {
             self.log_acceptance(from, &next);
             let written = self.write_for_peer(ledger_store, next).await;
@@ -226,6 +233,9 @@ impl BootstrapDriver {
             Decision::Write { ledger, change } => self.record(ledger, change).await?,
             Decision::Initialize(proposal) => self.initialize(&proposal).await?,
             Decision::Ask(questions) => self.ask(questions).await,
+            Decision::Propose(draft) if !self.gate().may_propose(&draft.members) => {
+                self.wait(messages::looking_for_backup(), events).await;
+            }
             Decision::Propose(draft) => match failures.backoff(&draft) {
                 // The loop keeps running, so that the other servers keep hearing from this one.
                 Some((until, said)) => {

@@ -9,13 +9,13 @@ use rand::RngExt as _;
 use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
-use super::{ASK_DEADLINE, BootstrapDriver, BootstrapError, messages};
+use super::{ASK_DEADLINE, BootstrapDriver, BootstrapError, Gate, Plan, messages};
 use crate::agent::common::join_with;
 use crate::agent::protocol::call;
 use crate::bootstrap::{Answer, Draft, Message, Proposal, Server, Tally, Verdict};
 use crate::raft::Peer;
 use crate::rpc::Pool;
-use crate::types::{ClusterId, RaftId};
+use crate::types::{ClusterId, RaftId, Reason};
 use crate::why::Said;
 
 /// Timeout for one attempt to bootstrap a cluster on fast disks. It allows for a hundred round trips.
@@ -62,6 +62,12 @@ impl BootstrapDriver {
         failures: &mut Failures,
     ) -> Result<(), BootstrapError> {
         let cluster = ClusterId::random(rand::random());
+        // Taken before any server agrees, so that each agreement is newer than what the plan has read.
+        let plan = match self.gate() {
+            Gate::Open => None,
+            Gate::Restores(plan) => Some(plan),
+            Gate::Closed | Gate::Agrees(_) => return Ok(()),
+        };
         let mut tally = {
             let mut ledger_store = self.ledger_store.lock().await;
             let Some((ledger, tally)) = Tally::begin(&self.view(&ledger_store), draft, cluster)
@@ -77,7 +83,7 @@ impl BootstrapDriver {
         // The others have to write a record too, probably to the same kind of disk.
         let limit = ROUND_LIMIT * 2_u32.pow(failures.timeouts) + self.sync_times.slowest() * 2;
         let until = Instant::now() + limit;
-        if self.count(&mut tally, until).await? {
+        if self.count(&mut tally, until, plan.as_deref()).await? {
             *failures = Failures::default();
             return Ok(());
         }
@@ -95,7 +101,12 @@ impl BootstrapDriver {
 
     /// Collects responses until the bootstrap attempt succeeds or fails. Returns true if the
     /// cluster was created.
-    async fn count(&self, tally: &mut Tally, until: Instant) -> Result<bool, BootstrapError> {
+    async fn count(
+        &self,
+        tally: &mut Tally,
+        until: Instant,
+        plan: Option<&Plan>,
+    ) -> Result<bool, BootstrapError> {
         let limit = until.saturating_duration_since(Instant::now());
         let message = Message::Prepare(tally.proposal().clone());
         let asked = tally.asked().to_vec();
@@ -104,7 +115,7 @@ impl BootstrapDriver {
             .map(|server| send(&self.deps.pool, server, message.clone(), limit))
             .collect();
         loop {
-            if let Some(is_created) = self.close(tally, false).await? {
+            if let Some(is_created) = self.close(tally, false, plan).await? {
                 return Ok(is_created);
             }
             match timeout_at(until, answers.next()).await {
@@ -113,16 +124,36 @@ impl BootstrapDriver {
                     tally.hear(&answer);
                 }
                 Ok(Some(None)) => {}
-                Ok(None) | Err(_) => return Ok(self.close(tally, true).await?.unwrap_or(false)),
+                Ok(None) | Err(_) => {
+                    return Ok(self.close(tally, true, plan).await?.unwrap_or(false));
+                }
             }
         }
     }
 
     /// Finishes the bootstrap attempt if its outcome is known. Returns whether the cluster was
     /// created, or `None` while the outcome is pending.
-    async fn close(&self, tally: &Tally, is_over: bool) -> Result<Option<bool>, BootstrapError> {
+    async fn close(
+        &self,
+        tally: &Tally,
+        is_over: bool,
+        plan: Option<&Plan>,
+    ) -> Result<Option<bool>, BootstrapError> {
         let mut ledger_store = self.ledger_store.lock().await;
         let view = self.view(&ledger_store);
+        if let Some(plan) = plan
+            && let Verdict::Found(_) = tally.verdict(&view)
+        {
+            if !is_over && !plan.is_agreed(tally) {
+                return Ok(None);
+            }
+            // The other servers' questions must not wait for the store.
+            drop(ledger_store);
+            if let Err(why) = Box::pin(self.claim(plan, tally)).await {
+                return self.give_up(tally, &why).await.map(|()| Some(false));
+            }
+            return Box::pin(self.close(tally, true, None)).await;
+        }
         let verdict = if is_over {
             tally.time_out(&view)
         } else {
@@ -144,6 +175,19 @@ impl BootstrapDriver {
                 Ok(Some(false))
             }
         }
+    }
+
+    /// Aborts a proposal that all have agreed to, because it cannot become the successor.
+    async fn give_up(&self, tally: &Tally, why: &str) -> Result<(), BootstrapError> {
+        let mut ledger_store = self.ledger_store.lock().await;
+        if let Some(ledger) = tally.given_up(&self.view(&ledger_store)) {
+            self.write(&mut ledger_store, ledger).await?;
+        }
+        drop(ledger_store);
+        warn!(target: "agent.server", reason = why, "bootstrap attempt aborted");
+        self.publish_status(messages::repeated(Reason::FoundingInProgress, &why));
+        self.broadcast_abort(tally).await;
+        Ok(())
     }
 
     /// Tells the other servers that this server aborted its bootstrap proposal. They may then

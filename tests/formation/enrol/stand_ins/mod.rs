@@ -1,10 +1,13 @@
-//! Login and enrolment against moto and a real Kubernetes API server. `just stand-ins` installs
+//! Login, enrolment and backups against moto, real stores and a real Kubernetes API server. `just stand-ins` installs
 //! them and runs these tests.
 
 mod aws;
 mod kubernetes;
 #[cfg(feature = "aws")]
+mod opentofu;
+#[cfg(feature = "aws")]
 mod spot;
+mod stores;
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -34,14 +37,18 @@ fn spawn(name: &str, words: &str, env: Env) -> Child {
         .unwrap()
 }
 
-/// Waits until a program answers at `url`, and returns a client for it.
-async fn reach(url: &str) -> reqwest::Client {
+fn client() -> reqwest::Client {
     let tls = quorate::tls::Caller {
         skips_verify: true,
         ..Default::default()
     };
     let client = reqwest::Client::builder().tls_backend_preconfigured(tls.config().unwrap());
-    let client = client.no_proxy().build().unwrap();
+    client.no_proxy().build().unwrap()
+}
+
+/// Waits until a program answers at `url`, and returns a client for it.
+async fn reach(url: &str) -> reqwest::Client {
+    let client = client();
     let mut tick = tokio::time::interval(Duration::from_millis(200));
     let ready = async {
         while !client

@@ -523,7 +523,7 @@ impl Guard {
             Request::Select(select) => self.permit_read(&select.selection, authorizer),
             Request::Read(read) => read.query.permit(authorizer, self.config.guards_key_lists),
             Request::RenewSession(id) => state().permit_session(*id, authorizer),
-            Request::RaftConfiguration { .. } | Request::Autopilot | Request::Limits(_) => {
+            Request::RaftConfiguration { .. } | Request::Autopilot | Request::Limits(_) | Request::Backups => {
                 authorizer.require(Operator, Read, "")
             }
             Request::RemovePeer(_) | Request::RemoveServer { .. } | Request::TransferLeader(_) => {
@@ -554,6 +554,7 @@ impl Guard {
             | Request::Founding(_)
             | Request::Predecessors
             | Request::Time
+            | Request::Machine
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)
@@ -588,7 +589,7 @@ impl Guard {
 }
 
 /// Whether a request needs no token.
-pub(super) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
+pub(in crate::agent::route) const fn is_open(caller: &ApiCaller, request: &Request) -> bool {
     match request {
         Request::Leader
         | Request::Peers

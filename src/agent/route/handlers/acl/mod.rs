@@ -15,5 +15,6 @@ mod tests;
 
 pub(crate) use admin::AclAdmin;
 pub(crate) use guard::Guard;
+pub(super) use guard::is_open;
 pub(super) use logins::Logins;
 pub(crate) use replica::{Link, Replica};

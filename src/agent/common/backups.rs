@@ -1,0 +1,87 @@
+//! What a server's tasks for backups share with the handlers of its requests.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::time::Instant;
+
+use crate::api::backups::{Destination, Report, Verified};
+use crate::backup::Machine;
+use crate::config::BackupConfig;
+use crate::host::lock;
+use crate::raft::Raft;
+
+/// The state of a server's backups.
+#[derive(Debug)]
+pub(crate) struct BackupStatus {
+    /// Whether this server's cluster may have begun as the successor that restores a backup.
+    is_successor: AtomicBool,
+    /// This server's machine, once its cloud has named it.
+    pub(crate) machine: Mutex<Option<Machine>>,
+    pub(crate) restores: bool,
+    /// Whether this blank server cannot read the backup that is to be restored.
+    pub(crate) is_stuck: AtomicBool,
+    interval_seconds: u64,
+    /// Each destination, and when its age was right.
+    destinations: Mutex<Vec<(Destination, Instant)>>,
+}
+
+impl BackupStatus {
+    pub(crate) fn new(config: &BackupConfig) -> Self {
+        let destinations = config.locations().map(|it| Destination {
+            url: it.to_string(),
+            ..Destination::default()
+        });
+        Self {
+            is_successor: AtomicBool::new(false),
+            machine: Mutex::default(),
+            is_stuck: AtomicBool::new(false),
+            restores: config.restores,
+            interval_seconds: config.interval.as_secs(),
+            destinations: Mutex::new(destinations.map(|it| (it, Instant::now())).collect()),
+        }
+    }
+
+    pub(crate) fn first_url(&self) -> Option<String> {
+        Some(lock(&self.destinations).first()?.0.url.clone())
+    }
+
+    pub(crate) fn is_successor(&self) -> bool {
+        self.is_successor.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_successor(&self, is_successor: bool) {
+        self.is_successor.store(is_successor, Ordering::Relaxed);
+    }
+
+    /// Whether the state is still the empty one that a backup is about to replace.
+    pub(crate) fn awaits_restore(&self, raft: &Raft) -> bool {
+        self.is_successor() && raft.shared_state().restore_index() == 0
+    }
+
+    /// Notes a verified backup at a destination; `None` when this server stops leading.
+    pub(crate) fn set_verified(&self, at: usize, verified: Option<Verified>) {
+        if let Some((destination, since)) = lock(&self.destinations).get_mut(at) {
+            (destination.verified, *since) = (verified, Instant::now());
+        }
+    }
+
+    pub(crate) fn set_error(&self, at: usize, error: Option<String>) {
+        if let Some((destination, _)) = lock(&self.destinations).get_mut(at) {
+            destination.error = error;
+        }
+    }
+
+    pub(crate) fn report(&self) -> Report {
+        let mut all = lock(&self.destinations).clone();
+        for (destination, since) in &mut all {
+            if let Some(verified) = &mut destination.verified {
+                verified.age_seconds += since.elapsed().as_secs();
+            }
+        }
+        Report {
+            interval_seconds: self.interval_seconds,
+            destinations: all.into_iter().map(|it| it.0).collect(),
+        }
+    }
+}

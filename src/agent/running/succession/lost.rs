@@ -1,0 +1,143 @@
+//! Decides whether the cluster that a backup belongs to is lost, so that blank servers may replace it.
+//!
+//! Silence proves nothing. The cloud has to report every listed server as gone, twice. The list may be
+//! out of date, so neither gossip nor the join sources may know of another server.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use quorate_providers::{Fate, Host, Instance, MachineId, OwnCloud, Query};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::agent::common::chain;
+use crate::agent::common::members::alive;
+use crate::agent::membership::evidence::Evidence;
+use crate::agent::running::Parts;
+use crate::agent::running::cloud::report;
+use crate::backup::Server;
+use crate::cloud::{CONFIRMATION, Report};
+use crate::types::{ClusterId, MemberStatus, short_list};
+
+/// Asks the cloud about the servers of a cluster.
+pub(super) struct Witness<'a> {
+    pub(super) parts: &'a Parts,
+    pub(super) io: quorate_providers::Io,
+    pub(super) queries: Vec<Query>,
+    pub(super) evidence: watch::Receiver<Evidence>,
+    /// The servers that were all gone in each round since that time.
+    pub(super) gone: Option<(Vec<Server>, Instant)>,
+}
+
+impl Witness<'_> {
+    /// Returns how much longer the cloud has to say that all `servers` of `old` are gone.
+    ///
+    /// # Errors
+    /// Says why the cluster may still exist.
+    pub(super) async fn time_left(
+        &mut self,
+        old: ClusterId,
+        servers: Vec<Server>,
+    ) -> Result<Duration, String> {
+        let before = self.gone.take().filter(|it| it.0 == servers);
+        let (asked_at, known) = (Instant::now(), self.parts.gossip.servers());
+        let unlisted = known.iter().filter(|it| {
+            let is_listed = |id| servers.iter().any(|it| it.raft_id == id);
+            it.says.cluster == Some(old)
+                && it.status == MemberStatus::Failed
+                && it.says.server().is_some_and(|it| !is_listed(it.raft_id))
+        });
+        let unlisted = short_list(unlisted.map(|it| &it.says.name));
+        if !unlisted.is_empty() {
+            return Err(format!(
+                "its clients know servers that its list lacks: {unlisted}"
+            ));
+        }
+        let lag = Box::pin(self.ask_cloud(&servers)).await?;
+        Box::pin(self.find_others()).await?;
+        let since = before.map_or(asked_at, |it| it.1);
+        self.gone = Some((servers, since));
+        Ok(lag.max(CONFIRMATION).saturating_sub(asked_at - since))
+    }
+
+    /// Fails unless all are gone. Returns for how long the cloud may say that of one that exists.
+    async fn ask_cloud(&self, servers: &[Server]) -> Result<Duration, String> {
+        let config = &self.parts.config.cloud;
+        if !config.enabled {
+            return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
+        }
+        let unasked = |error| format!("the cloud cannot be asked: {}", chain(&error));
+        let cloud = OwnCloud::find(&self.io, config.provider.as_deref(), &self.queries).await;
+        let (cloud, own) = (cloud.map_err(unasked)?, self.parts.machine.id());
+        if own.id.is_empty() {
+            return Err("this server has not learnt its own machine yet".to_owned());
+        }
+        // The answer about this running machine shows whether the cloud's answers can be trusted.
+        let mut machines = vec![own.clone()];
+        for Server { name, machine, .. } in servers {
+            let machine = machine.clone().filter(|it| it.cloud == cloud.name());
+            let it = machine.ok_or_else(|| format!("the machine of {name} is not recorded"))?;
+            let (scope, id) = (it.scope, it.id);
+            machines.push(MachineId { scope, id });
+        }
+        let answers = cloud.states(&own, &machines).await.map_err(unasked)?;
+        let parts = answers
+            .split_first()
+            .filter(|it| it.1.len() == servers.len());
+        let (own, answers) = parts.ok_or("the cloud's answer is incomplete")?;
+        let (mut longest, mut existing) = (Duration::ZERO, Vec::new());
+        for ((server, answer), machine) in servers.iter().zip(answers).zip(machines.iter().skip(1))
+        {
+            match (report(answer, own), answer.as_ref().and(own.as_ref())) {
+                (Report::Gone { lag }, _) => longest = longest.max(lag),
+                (Report::Exists, _) => existing.push(format!("{} ({})", server.name, machine.id)),
+                (Report::Unknown, Err(error)) => {
+                    let (name, error) = (&server.name, chain(error));
+                    return Err(format!("the cloud cannot tell for {name}: {error}"));
+                }
+                (Report::Unknown, Ok(_)) => {
+                    return Err("the cloud also denies this server's own machine".to_owned());
+                }
+            }
+        }
+        if existing.is_empty() {
+            return Ok(longest);
+        }
+        let existing = short_list(existing);
+        Err(format!(
+            "these machines still exist, running or stopped: {existing}"
+        ))
+    }
+
+    /// Fails if a join source has a machine, even a stopped one, at which no agent has answered.
+    async fn find_others(&self) -> Result<(), String> {
+        let (io, mut others) = (self.io.clone().with_stopped_machines(), Vec::new());
+        for query in &self.queries {
+            let unread = |error: String| format!("retry_join cannot list all machines: {error}");
+            let answer = quorate_providers::resolve(query, &io).await;
+            let answer = answer.map_err(|it| unread(chain(&it)))?;
+            if let Some(gap) = answer.gaps.first() {
+                return Err(unread(chain(&gap.error)));
+            }
+            let (members, evidence) = (self.parts.gossip.members(), self.evidence.borrow());
+            let known = alive(&members).map(|it| &it.says.gossip_addr);
+            let known: BTreeSet<_> = known
+                .chain(&evidence.reached)
+                .map(std::net::SocketAddr::ip)
+                .collect();
+            let is_other = |(machine, _): &&(Instance, Fate)| {
+                let mut hosts = machine.addresses.iter().map(|it| &it.host);
+                machine.dropped.is_none()
+                    && !hosts.any(|it| matches!(it, Host::Ip(ip) if known.contains(ip)))
+            };
+            others.extend(answer.seen.iter().filter(is_other).map(|it| it.0.label()));
+        }
+        if others.is_empty() {
+            return Ok(());
+        }
+        let others = short_list(others);
+        Err(format!(
+            "retry_join also finds machines that do not answer, running or stopped: {others}"
+        ))
+    }
+}

@@ -1,0 +1,51 @@
+//! What the leader reports about its scheduled backups. A [`Report`] is sent between agents, and is
+//! also the body of `/v1/operator/backups`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::backup::Machine;
+use crate::types::RaftId;
+
+/// What one server tells another about itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Identity {
+    pub(crate) raft_id: RaftId,
+    pub(crate) machine: Option<Machine>,
+    /// Its first place for backups.
+    pub(crate) backup_url: Option<String>,
+    /// Its `backup.restore_at_bootstrap`.
+    pub(crate) restores: bool,
+    /// Whether it is blank, and cannot read the backup that is to be restored.
+    pub(crate) is_stuck: bool,
+}
+
+/// The scheduled backups. It has no destinations if the leader takes none.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Report {
+    pub(crate) interval_seconds: u64,
+    pub(crate) destinations: Vec<Destination>,
+}
+
+/// One place for backups.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Destination {
+    #[serde(rename = "URL")]
+    pub(crate) url: String,
+    /// `None` until this leader has verified a backup there.
+    pub(crate) verified: Option<Verified>,
+    /// Why the last attempt has failed.
+    pub(crate) error: Option<String>,
+}
+
+/// The last backup that was read back.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Verified {
+    #[serde(rename = "URL")]
+    pub(crate) url: String,
+    pub(crate) bytes: u64,
+    /// How long ago the state was last known to equal this backup.
+    pub(crate) age_seconds: u64,
+}

@@ -1,0 +1,208 @@
+//! The URL of a place for backups.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use percent_encoding::percent_decode_str;
+use reqwest::Url;
+
+use crate::acl::Secret;
+
+const FORMS: &str = "use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, \
+                     azure://CONTAINER/PREFIX?account=NAME or file:///FOLDER";
+
+/// A kind of store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Service {
+    Folder,
+    S3,
+    Azure,
+    Google,
+}
+
+/// Credentials from Consul's `snapshot_agent`. A URL never has any, so it can be shown.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Credentials {
+    /// The id of an AWS access key.
+    pub(crate) id: String,
+    pub(crate) key: Secret,
+    pub(crate) session_token: Option<Secret>,
+}
+
+/// A folder, or a prefix in a bucket.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Location {
+    pub(crate) service: Service,
+    /// Empty for a folder.
+    pub(crate) bucket: String,
+    /// The parts of the prefix, or of the folder's path.
+    pub(crate) path: Vec<String>,
+    pub(crate) account: Option<String>,
+    pub(crate) region: Option<String>,
+    pub(crate) endpoint: Option<String>,
+    pub(crate) credentials: Option<Credentials>,
+}
+
+impl Service {
+    const ALL: [Self; 4] = [Self::Folder, Self::S3, Self::Azure, Self::Google];
+
+    const fn scheme(self) -> &'static str {
+        match self {
+            Self::Folder => "file",
+            Self::S3 => "s3",
+            Self::Azure => "azure",
+            Self::Google => "gs",
+        }
+    }
+}
+
+impl Location {
+    /// The place with this name below this one.
+    pub(crate) fn below(&self, name: &str) -> Self {
+        let mut below = self.clone();
+        below.path.extend(name.split('/').map(str::to_owned));
+        below
+    }
+
+    /// The path of a folder.
+    pub(crate) fn folder(&self) -> PathBuf {
+        format!("/{}", self.path.join("/")).into()
+    }
+
+    fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+        let is_word = |c: char| c.is_ascii_alphanumeric() || c == '-';
+        let is_name = !value.is_empty() && value.chars().all(is_word);
+        let is_server = Url::parse(value).is_ok_and(|it| {
+            ["http", "https"].contains(&it.scheme()) && !has_login(&it) && it.query().is_none()
+        });
+        let (slot, is_valid) = match (name, self.service) {
+            ("endpoint", Service::S3 | Service::Azure | Service::Google) => {
+                (&mut self.endpoint, is_server)
+            }
+            ("region", Service::S3) => (&mut self.region, is_name),
+            ("account", Service::Azure) => (&mut self.account, is_name),
+            _ => {
+                return Err(
+                    "has an unknown parameter; s3 takes region and endpoint, azure takes \
+                            account and endpoint, and gs takes endpoint"
+                        .to_owned(),
+                );
+            }
+        };
+        *slot = Some(value.trim_end_matches('/').to_owned());
+        match (is_valid, name) {
+            (true, _) => Ok(()),
+            (false, "endpoint") => Err("has an endpoint that is no http or https URL".to_owned()),
+            (false, _) => Err(format!("has an invalid {name}")),
+        }
+    }
+}
+
+fn has_login(url: &Url) -> bool {
+    !url.username().is_empty() || url.password().is_some()
+}
+
+/// The error completes a sentence that begins with the URL, and quotes no part of it.
+impl FromStr for Location {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let unknown = || format!("is no place for backups; {FORMS}");
+        let url = Url::parse(text).map_err(|_no_url| unknown())?;
+        let mut services = Service::ALL.into_iter();
+        let service = services.find(|it| it.scheme() == url.scheme());
+        let service = service.filter(|_| text.contains("://") && url.fragment().is_none());
+        let (service, bucket) = (service.ok_or_else(unknown)?, url.host_str().unwrap_or(""));
+        if has_login(&url) {
+            return Err("has a user or a password; credentials come from the machine".to_owned());
+        }
+        let is_letter = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
+        let has_bucket = !bucket.is_empty() && bucket.chars().all(is_letter);
+        if url.port().is_some() {
+            return Err("has a port; name the server with ?endpoint=URL".to_owned());
+        } else if (service == Service::Folder) != bucket.is_empty()
+            || service != Service::Folder && !has_bucket
+        {
+            return Err(unknown());
+        }
+        let path = percent_decode_str(url.path()).decode_utf8_lossy();
+        if path.contains(char::is_control) {
+            return Err("has a control character".to_owned());
+        }
+        let path = path.split('/').filter(|it| !it.is_empty());
+        let mut location = Self {
+            service,
+            bucket: bucket.to_owned(),
+            path: path.map(str::to_owned).collect(),
+            account: None,
+            region: None,
+            endpoint: None,
+            credentials: None,
+        };
+        for (name, value) in url.query_pairs() {
+            location.set(&name, &value)?;
+        }
+        if service == Service::Azure && location.account.is_none() {
+            return Err("lacks the storage account; add ?account=NAME".to_owned());
+        }
+        Ok(location)
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}://{}", self.service.scheme(), self.bucket)?;
+        for part in &self.path {
+            let part = part.replace('%', "%25").replace('?', "%3F");
+            write!(f, "/{}", part.replace('#', "%23"))?;
+        }
+        let given = [
+            ("account", &self.account),
+            ("region", &self.region),
+            ("endpoint", &self.endpoint),
+        ];
+        let given = given.map(|(name, value)| Some((name, value.as_ref()?)));
+        for (at, (name, value)) in given.into_iter().flatten().enumerate() {
+            write!(f, "{}{name}={value}", if at == 0 { '?' } else { '&' })?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn url_is_shown_so_that_it_parses_again() {
+        for text in [
+            "s3://b",
+            "s3://b/a/c?region=eu-west-1&endpoint=http://127.0.0.1:9000",
+            "gs://b/100%25 ü%3F",
+            "azure://c/p?account=a",
+            "file:///var/backups",
+        ] {
+            assert_eq!(text.parse::<Location>().unwrap().to_string(), text);
+        }
+    }
+
+    #[test]
+    fn mistake_is_named_without_quoting_the_url() {
+        for (text, words) in [
+            ("/var/hush", "use s3://"),
+            ("file://var/hush", "use s3://"),
+            ("https://hush.example/b", "use s3://"),
+            ("s3:///hush", "use s3://"),
+            ("s3://id:hush@b", "a password"),
+            ("s3://minio:9000/hush", "?endpoint="),
+            ("s3://b?secret=hush", "unknown parameter"),
+            ("s3://b?endpoint=http://a:hush@h", "no http or https URL"),
+            ("s3://b?region=a/hush", "invalid region"),
+            ("azure://c/hush", "?account="),
+        ] {
+            let error = text.parse::<Location>().unwrap_err();
+            assert!(error.contains(words) && !error.contains("hush"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Sets up `object_store` for a location, with the credentials that discovery would find.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::{BoxFuture, FutureExt as _};
+use object_store::aws::{AmazonS3Builder, AwsCredential};
+use object_store::azure::{AzureCredential, MicrosoftAzureBuilder};
+use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder};
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{CredentialProvider, ObjectStore, RetryConfig, StaticCredentialProvider};
+use quorate_providers::{AwsSource, Io, ResolveError};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use super::innermost;
+use super::transport::Transport;
+use crate::backup::{Location, Service};
+use crate::host::propagate_panic;
+
+/// The clouds hand out credentials that last at least five minutes.
+const CREDENTIALS_TTL: Duration = Duration::from_mins(4);
+
+type Store = Arc<dyn ObjectStore>;
+type Credentials<T> = Arc<dyn CredentialProvider<Credential = T>>;
+
+/// Returns the store, and the location's path in it.
+pub(super) async fn open(location: &Location, io: &Io) -> Result<(Store, Path), String> {
+    let transport = async || {
+        let route = quorate_providers::default_route(io).await.map_err(words)?;
+        let (io, route) = (io.clone(), Arc::new(route));
+        Ok::<_, String>(Transport { io, route })
+    };
+    let store = match location.service {
+        Service::Folder => return Ok((folder(location).await?, Path::default())),
+        Service::S3 => s3(location, transport().await?).await?,
+        Service::Azure => azure(location, transport().await?),
+        Service::Google => google(location, transport().await?),
+    };
+    let root = Path::parse(location.path.join("/")).map_err(|it| it.to_string())?;
+    Ok((store.map_err(|it| innermost(&it))?, root))
+}
+
+/// The folder has to exist, because a missing one may be a disk that is not mounted.
+async fn folder(location: &Location) -> Result<Store, String> {
+    let path = location.folder();
+    let opening = tokio::task::spawn_blocking(move || {
+        std::fs::read_dir(&path).map_err(|it| it.to_string())?;
+        LocalFileSystem::new_with_prefix(path).map_err(|it| innermost(&it))
+    });
+    let opened = propagate_panic(opening.await).ok_or("the agent is stopping")?;
+    Ok(Arc::new(opened?.with_fsync(true)))
+}
+
+/// The callers try again by themselves, and show the error meanwhile.
+fn retries() -> RetryConfig {
+    RetryConfig {
+        max_retries: 2,
+        ..RetryConfig::default()
+    }
+}
+
+async fn s3(location: &Location, http: Transport) -> Result<object_store::Result<Store>, String> {
+    let (io, variable) = (http.io.clone(), |name| http.io.environment().value(name));
+    let endpoint = location.endpoint.clone();
+    let endpoint = endpoint
+        .or_else(|| variable("AWS_ENDPOINT_URL_S3"))
+        .or_else(|| variable("AWS_ENDPOINT_URL"));
+    let region = match location.region.clone().or_else(|| variable("AWS_REGION")) {
+        Some(region) => region,
+        // Other stores mostly ignore the region, and their machines have no metadata service.
+        None if endpoint.is_some() => "us-east-1".to_owned(),
+        None => {
+            let found = quorate_providers::aws_region(&io, AwsSource::Chain).await;
+            found.map_err(|it| format!("add ?region=NAME to the URL: {}", words(it)))?
+        }
+    };
+    let mut builder = AmazonS3Builder::new()
+        .with_bucket_name(&location.bucket)
+        .with_region(&region)
+        .with_retry(retries())
+        .with_disable_bulk_delete(true)
+        // Hashing a part would hold up a thread of the agent, and each upload is read back anyway.
+        .with_unsigned_payload(true)
+        .with_http_connector(http);
+    if let Some(endpoint) = endpoint {
+        builder = builder.with_endpoint(endpoint);
+    }
+    let credentials: Credentials<AwsCredential> = match &location.credentials {
+        Some(given) => Arc::new(StaticCredentialProvider::new(AwsCredential {
+            key_id: given.id.clone(),
+            secret_key: given.key.expose().to_owned(),
+            token: (given.session_token.as_ref()).map(|it| it.expose().to_owned()),
+        })),
+        None => renewed(move || aws_credential(io.clone(), region.clone()).boxed()),
+    };
+    Ok(builder.with_credentials(credentials).build().map(shared))
+}
+
+async fn aws_credential(io: Io, region: String) -> Result<AwsCredential, ResolveError> {
+    let found = quorate_providers::aws_credentials(&io, AwsSource::Chain, &region).await?;
+    Ok(AwsCredential {
+        key_id: found.access_key_id,
+        secret_key: found.secret_access_key.reveal().to_owned(),
+        token: found.session_token.map(|it| it.reveal().to_owned()),
+    })
+}
+
+fn azure(location: &Location, http: Transport) -> object_store::Result<Store> {
+    let io = http.io.clone();
+    let mut builder = MicrosoftAzureBuilder::new()
+        .with_account(location.account.clone().unwrap_or_default())
+        .with_container_name(&location.bucket)
+        .with_retry(retries())
+        .with_http_connector(http);
+    if let Some(endpoint) = &location.endpoint {
+        builder = builder.with_endpoint(endpoint.clone());
+    }
+    let given = location.credentials.as_ref();
+    let given = given.map(|it| it.key.expose().to_owned());
+    builder = match given.or_else(|| io.environment().value("AZURE_STORAGE_KEY")) {
+        Some(key) => builder.with_access_key(key),
+        None => builder.with_credentials(bearer(io, "azure", AzureCredential::BearerToken)),
+    };
+    builder.build().map(shared)
+}
+
+fn google(location: &Location, http: Transport) -> object_store::Result<Store> {
+    let mut builder = GoogleCloudStorageBuilder::new()
+        .with_bucket_name(&location.bucket)
+        .with_credentials(bearer(http.io.clone(), "gce", |bearer| GcpCredential {
+            bearer,
+        }))
+        .with_retry(retries())
+        .with_disable_bulk_delete(true)
+        .with_http_connector(http);
+    if let Some(endpoint) = &location.endpoint {
+        builder = builder.with_base_url(endpoint);
+    }
+    builder.build().map(shared)
+}
+
+fn shared(store: impl ObjectStore) -> Store {
+    Arc::new(store)
+}
+
+fn bearer<T: Send + Sync + 'static>(
+    io: Io,
+    provider: &'static str,
+    wrap: fn(String) -> T,
+) -> Credentials<T> {
+    renewed(move || {
+        let io = io.clone();
+        Box::pin(async move {
+            let token = quorate_providers::storage_token(&io, provider).await?;
+            Ok(wrap(token.reveal().to_owned()))
+        })
+    })
+}
+
+type Dated<T> = (Arc<T>, Instant);
+type Fetched<T> = BoxFuture<'static, Result<T, ResolveError>>;
+
+/// Credentials that are fetched again during a long transfer.
+struct Renewed<T> {
+    fetch: Box<dyn Fn() -> Fetched<T> + Send + Sync>,
+    last: Mutex<Option<Dated<T>>>,
+}
+
+fn renewed<T: Send + Sync + 'static>(
+    fetch: impl Fn() -> Fetched<T> + Send + Sync + 'static,
+) -> Credentials<T> {
+    let (fetch, last) = (Box::new(fetch), Mutex::default());
+    Arc::new(Renewed { fetch, last })
+}
+
+#[async_trait]
+impl<T: Send + Sync> CredentialProvider for Renewed<T> {
+    type Credential = T;
+
+    async fn get_credential(&self) -> object_store::Result<Arc<T>> {
+        let mut last = self.last.lock().await;
+        if let Some((fresh, _)) = last.as_ref().filter(|it| it.1.elapsed() < CREDENTIALS_TTL) {
+            return Ok(Arc::clone(fresh));
+        }
+        let failed = |error| object_store::Error::Generic {
+            store: "credentials",
+            source: words(error).into(),
+        };
+        let fetched = Arc::new((self.fetch)().await.map_err(failed)?);
+        *last = Some((Arc::clone(&fetched), Instant::now()));
+        Ok(fetched)
+    }
+}
+
+impl<T> fmt::Debug for Renewed<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Credentials(hidden)")
+    }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
+fn words(error: ResolveError) -> String {
+    let cause = std::error::Error::source(&error).map(innermost);
+    cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+}

@@ -1,0 +1,304 @@
+//! Stores backups and their records in a folder or a bucket (ADR 56).
+//!
+//! ```text
+//! DATACENTER/CLUSTER/INDEX-RANDOM.backup   an encrypted snapshot
+//! DATACENTER/CLUSTER/servers.json          the cluster's servers and their machines
+//! DATACENTER/CLUSTER/successor.json        the cluster that has replaced it
+//! DATACENTER/CLUSTER/choice.json           the backup that an operator prefers to the newest
+//! DATACENTER/probe                         shows whether the store refuses a second create
+//! ```
+
+mod connect;
+mod encryption;
+#[cfg(test)]
+mod tests;
+mod transfer;
+mod transport;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt as _, PutMode};
+use quorate_providers::Io;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+
+use crate::backup::{Choice, Claim, History, Location, Name, Server};
+use crate::types::ClusterId;
+
+pub(crate) use encryption::{Header, Keys};
+
+const SERVERS: &str = "servers.json";
+const SUCCESSOR: &str = "successor.json";
+const CHOICE: &str = "choice.json";
+const PROBE: &str = "probe";
+
+/// The time limit for a record, including its retries.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit for a list, or for one part of a backup. That allows a link of 70 kB/s.
+const BULK_TIMEOUT: Duration = Duration::from_mins(2);
+/// Eleven years of hourly backups that are all kept.
+const OBJECTS_MAX: usize = 100_000;
+/// A record of a thousand servers is smaller.
+const RECORD_BYTES_MAX: u64 = 1 << 20;
+
+/// Why the store, or something in it, cannot be used.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum BucketError {
+    /// The store has failed or refused. The text has its own words.
+    #[error("{0}")]
+    Store(String),
+    /// An object is changed, cut, or not what its name says.
+    #[error("{0}")]
+    Damaged(String),
+    /// None of the keys has encrypted this backup.
+    #[error("{0} is encrypted with another key")]
+    OtherKey(String),
+}
+
+/// An object, as a list shows it.
+#[derive(Debug, Clone)]
+pub(crate) struct Object {
+    /// Below the [`Bucket`] that was listed.
+    pub(crate) path: String,
+    pub(crate) bytes: u64,
+    /// By the store's clock.
+    pub(crate) stored_ms: u64,
+}
+
+/// A place in a store. Opening one makes no request for an object.
+#[derive(Debug, Clone)]
+pub(crate) struct Bucket {
+    store: Arc<dyn ObjectStore>,
+    root: Path,
+    pub(crate) location: Location,
+}
+
+impl Bucket {
+    pub(crate) async fn open(location: &Location, io: &Io) -> Result<Self, BucketError> {
+        let opened = timeout(RECORD_TIMEOUT, Box::pin(connect::open(location, io))).await;
+        let opened = opened.unwrap_or_else(|_| Err(silence(RECORD_TIMEOUT)));
+        let (store, root) =
+            opened.map_err(|why| BucketError::Store(format!("cannot open {location}: {why}")))?;
+        let location = location.clone();
+        Ok(Self {
+            store,
+            root,
+            location,
+        })
+    }
+
+    /// The place below this one, such as that of a datacenter.
+    pub(crate) fn below(&self, name: &str) -> Self {
+        Self {
+            store: Arc::clone(&self.store),
+            root: self.path(name),
+            location: self.location.below(name),
+        }
+    }
+
+    fn path(&self, name: &str) -> Path {
+        name.split('/').fold(self.root.clone(), Path::join)
+    }
+
+    fn url(&self, name: &str) -> String {
+        self.location.below(name).to_string()
+    }
+
+    /// Runs a call within a time limit, and words its error.
+    async fn call<T>(
+        &self,
+        (verb, name, limit): (&str, &str, Duration),
+        call: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T, BucketError> {
+        let why = match timeout(limit, call).await {
+            Ok(Ok(value)) => return Ok(value),
+            Ok(Err(error)) => innermost(&error),
+            Err(_elapsed) => silence(limit),
+        };
+        let url = match name {
+            "" => self.location.to_string(),
+            name => self.url(name),
+        };
+        Err(BucketError::Store(format!("cannot {verb} {url}: {why}")))
+    }
+
+    /// All objects below this place. Only an empty result here shows that there are none.
+    pub(crate) async fn objects(&self) -> Result<Vec<Object>, BucketError> {
+        let listed = self.store.list(Some(&self.root)).take(OBJECTS_MAX + 1);
+        let listed = listed.try_collect::<Vec<_>>();
+        let listed = self.call(("list", "", BULK_TIMEOUT), listed).await?;
+        if listed.len() > OBJECTS_MAX {
+            return Err(BucketError::Store(format!(
+                "{} has more than {OBJECTS_MAX} objects; give the backups a prefix of their own",
+                self.location
+            )));
+        }
+        let object = |it: object_store::ObjectMeta| {
+            let parts: Vec<_> = it.location.prefix_match(&self.root)?.collect();
+            let parts: Vec<&str> = parts.iter().map(AsRef::as_ref).collect();
+            Some(Object {
+                path: parts.join("/"),
+                bytes: it.size,
+                stored_ms: it.last_modified.timestamp_millis().try_into().unwrap_or(0),
+            })
+        };
+        Ok(listed.into_iter().filter_map(object).collect())
+    }
+
+    /// The backups and successions of the datacenter at this place.
+    pub(crate) async fn history(&self) -> Result<History, BucketError> {
+        let (mut backups, mut history) = (Vec::new(), History::default());
+        for object in self.objects().await? {
+            if let Ok(name) = object.path.parse::<Name>() {
+                backups.push((name.index, object.stored_ms, name));
+            } else if let Some((cluster, SUCCESSOR)) = object.path.split_once('/')
+                && let Ok(cluster) = cluster.parse()
+                && let Some(claim) = self.read(cluster, SUCCESSOR).await?
+            {
+                history.claims.insert(cluster, claim);
+            }
+        }
+        backups.sort_unstable();
+        history.backups = backups.into_iter().map(|it| it.2).collect();
+        Ok(history)
+    }
+
+    /// The backup that continues a cluster: its [latest](History::source), unless an operator has
+    /// chosen another.
+    pub(crate) async fn source(
+        &self,
+        history: &History,
+        cluster: ClusterId,
+    ) -> Result<Option<Name>, BucketError> {
+        let choice: Option<Choice> = self.read(cluster, CHOICE).await?;
+        let choice = choice.filter(|it| Some(it.instead_of) == history.source(cluster));
+        Ok(choice.map_or_else(|| history.source(cluster), |it| Some(it.backup)))
+    }
+
+    pub(crate) async fn choose(
+        &self,
+        cluster: ClusterId,
+        choice: Choice,
+    ) -> Result<(), BucketError> {
+        let name = format!("{cluster}/{CHOICE}");
+        self.write(&name, &choice, PutMode::Overwrite)
+            .await
+            .map(drop)
+    }
+
+    pub(crate) async fn servers(
+        &self,
+        cluster: ClusterId,
+    ) -> Result<Option<Vec<Server>>, BucketError> {
+        self.read(cluster, SERVERS).await
+    }
+
+    pub(crate) async fn set_servers(
+        &self,
+        cluster: ClusterId,
+        all: &[Server],
+    ) -> Result<(), BucketError> {
+        let name = format!("{cluster}/{SERVERS}");
+        self.write(&name, &all, PutMode::Overwrite).await.map(drop)
+    }
+
+    /// Stores the claim unless `old` has a successor already, and returns the successor. A create
+    /// that was retried can meet its own object, so only reading it back tells who has won.
+    pub(crate) async fn claim(
+        &self,
+        old: ClusterId,
+        claim: &Claim,
+    ) -> Result<ClusterId, BucketError> {
+        let name = format!("{old}/{SUCCESSOR}");
+        // A store that ignores the condition should at least not overwrite an earlier claim.
+        if let Some(Claim { successor, .. }) = self.read(old, SUCCESSOR).await? {
+            return Ok(successor);
+        }
+        self.write(&name, claim, PutMode::Create).await?;
+        let stored: Option<Claim> = self.read(old, SUCCESSOR).await?;
+        let lost =
+            || BucketError::Store(format!("{} is missing after its upload", self.url(&name)));
+        Ok(stored.ok_or_else(lost)?.successor)
+    }
+
+    /// Whether the store refuses to create an object that exists. Fails unless the store then lists
+    /// that object, because some other server may answer every request with success.
+    pub(crate) async fn refuses_second_create(&self) -> Result<bool, BucketError> {
+        let create = || self.write(PROBE, &"This object may be deleted.", PutMode::Create);
+        let refuses = !create().await? || !create().await?;
+        if self.objects().await?.iter().any(|it| it.path == PROBE) {
+            return Ok(refuses);
+        }
+        let url = self.url(PROBE);
+        Err(BucketError::Store(format!(
+            "{url} was stored, but is not listed"
+        )))
+    }
+
+    pub(crate) async fn delete(&self, name: Name) -> Result<(), BucketError> {
+        let name = name.to_string();
+        let path = self.path(&name);
+        let deleting = async { if_present(self.store.delete(&path).await).map(drop) };
+        self.call(("delete", &name, RECORD_TIMEOUT), deleting).await
+    }
+
+    async fn read<T: DeserializeOwned>(
+        &self,
+        cluster: ClusterId,
+        record: &str,
+    ) -> Result<Option<T>, BucketError> {
+        let name = format!("{cluster}/{record}");
+        let reading = async {
+            match if_present(self.store.get(&self.path(&name)).await)? {
+                Some(found) if found.meta.size <= RECORD_BYTES_MAX => found.bytes().await.map(Some),
+                found => Ok(found.map(|_too_large| bytes::Bytes::new())),
+            }
+        };
+        let bytes = self.call(("read", &name, RECORD_TIMEOUT), reading).await?;
+        let parsed = bytes.map(|it| serde_json::from_slice(&it)).transpose();
+        parsed.map_err(|error| {
+            BucketError::Damaged(format!("{} is damaged: {error}", self.url(&name)))
+        })
+    }
+
+    /// Returns `false` if the store has refused because the object exists.
+    async fn write(
+        &self,
+        name: &str,
+        it: &impl Serialize,
+        mode: PutMode,
+    ) -> Result<bool, BucketError> {
+        let json = serde_json::to_vec_pretty(it).unwrap_or_default();
+        let writing = async {
+            let path = self.path(name);
+            match self.store.put_opts(&path, json.into(), mode.into()).await {
+                Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
+                written => written.map(|_| true),
+            }
+        };
+        self.call(("write", name, RECORD_TIMEOUT), writing).await
+    }
+}
+
+fn if_present<T>(result: object_store::Result<T>) -> object_store::Result<Option<T>> {
+    match result {
+        Err(object_store::Error::NotFound { .. }) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn silence(limit: Duration) -> String {
+    format!("no answer within {} s", limit.as_secs())
+}
+
+/// The store's own error. The library's layers above it add durations, which differ each time.
+fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
+    let causes = std::iter::successors(Some(error), |it| it.source());
+    let text = causes.last().unwrap_or(error).to_string();
+    let text = text.trim_start_matches("Server returned non-2xx status code: ");
+    text.trim_end_matches([':', ' ']).to_owned()
+}

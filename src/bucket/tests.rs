@@ -1,0 +1,272 @@
+//! Against a bucket in memory. `tests/formation/enrol/stand_ins` has real stores.
+
+#[path = "../../tests/support/store.rs"]
+mod store;
+
+use std::io::Write;
+use std::sync::Mutex;
+
+use quorate_providers::{BoxFuture, Environment, FakeDns, Http, HttpError, Reply, Request};
+
+use super::*;
+use crate::tls::{ClusterSecret, Rotation};
+
+const CLUSTER: ClusterId = ClusterId::new(1);
+/// The size of a segment, and of one with its tag.
+const SEGMENT: usize = 65_536;
+const SEALED: usize = SEGMENT + 16;
+
+type Tamper = fn(&Request, Reply) -> Reply;
+
+/// The store, and Google's metadata service.
+#[derive(Debug, Clone)]
+struct Fake(Arc<Mutex<(store::Objects, Tamper)>>);
+
+impl Http for Fake {
+    fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
+        let (objects, tamper) = &mut *self.0.lock().unwrap();
+        let proof = request.headers.get("authorization");
+        let proof = proof.map_or("", |it| it.to_str().unwrap());
+        let reply = if request.url.host_str() == Some("metadata.example") {
+            Reply {
+                status: 200,
+                headers: [(
+                    "metadata-flavor".parse().unwrap(),
+                    "Google".parse().unwrap(),
+                )]
+                .into_iter()
+                .collect(),
+                body: br#"{"access_token": "of-the-machine"}"#.into(),
+            }
+        } else if proof == "Bearer of-the-machine" || proof.contains("Credential=id/") {
+            tamper(&request, store::answer(objects, &request))
+        } else {
+            store::refusal(403, "AccessDenied")
+        };
+        Box::pin(std::future::ready(Ok(reply)))
+    }
+}
+
+impl Fake {
+    async fn open(url: &str) -> (Self, Bucket) {
+        let fake = Self(Arc::new(Mutex::new((store::Objects::new(), |_, it| it))));
+        let variables = Environment::fixed([
+            ("AWS_ACCESS_KEY_ID", "id"),
+            ("AWS_SECRET_ACCESS_KEY", "key"),
+            ("GCE_METADATA_HOST", "metadata.example"),
+        ]);
+        let io = Io::new(variables, FakeDns::default()).with_http(fake.clone());
+        let bucket = Bucket::open(&url.parse().unwrap(), &io).await.unwrap();
+        (fake, bucket.below("dc1"))
+    }
+
+    async fn s3() -> (Self, Bucket) {
+        Self::open("s3://backups?region=eu-west-1").await
+    }
+
+    fn tamper(&self, tamper: Tamper) {
+        self.0.lock().unwrap().1 = tamper;
+    }
+
+    fn object(&self, name: Name) -> Vec<u8> {
+        self.0.lock().unwrap().0[&format!("dc1/{name}")].clone()
+    }
+
+    fn put(&self, name: Name, bytes: Vec<u8>) {
+        self.0
+            .lock()
+            .unwrap()
+            .0
+            .insert(format!("dc1/{name}"), bytes);
+    }
+}
+
+fn key(byte: u8) -> Keys {
+    Keys::new(Some(&[byte; 32]), None, []).unwrap()
+}
+
+const fn name(index: u64) -> Name {
+    Name {
+        cluster: CLUSTER,
+        index,
+        random: 7,
+    }
+}
+
+fn content(len: usize) -> Vec<u8> {
+    b"a token ".iter().copied().cycle().take(len).collect()
+}
+
+async fn save(bucket: &Bucket, index: u64, keys: &Keys, len: usize) -> Result<u64, BucketError> {
+    let fill = move |to: &mut dyn Write| to.write_all(&content(len));
+    let what = (name(index), 0, String::new());
+    bucket.store(what, keys, fill, &mut |_, _| {}).await
+}
+
+async fn load(bucket: &Bucket, index: u64, keys: &Keys) -> Result<Vec<u8>, BucketError> {
+    let name = name(index).to_string();
+    let fetched = bucket.fetch(&name, keys, Vec::new(), &mut |_, _| {}).await;
+    fetched.map(|it| it.0)
+}
+
+fn claim(successor: u128) -> Claim {
+    Claim {
+        successor: ClusterId::new(successor),
+        servers: Vec::new(),
+        restores: Some(name(1)),
+        index: 9,
+    }
+}
+
+#[tokio::test]
+async fn backup_of_any_length_comes_back_and_shows_nothing() {
+    let (fake, bucket) = Fake::s3().await;
+    for len in [0, 1, SEGMENT - 1, SEGMENT, SEGMENT + 1, 2 * SEGMENT] {
+        save(&bucket, 1, &key(1), len).await.unwrap();
+        assert_eq!(load(&bucket, 1, &key(1)).await.unwrap(), content(len));
+        assert!(memchr::memmem::find(&fake.object(name(1)), b"a token").is_none());
+    }
+}
+
+#[tokio::test]
+async fn changed_cut_or_foreign_object_is_refused() {
+    let (fake, bucket) = Fake::s3().await;
+    save(&bucket, 1, &key(1), 2 * SEGMENT + 5).await.unwrap();
+    let good = fake.object(name(1));
+    let start = good.len() - 2 * SEALED - 21;
+    let changed = (0..start).chain([start, good.len() - 1]).map(|at| {
+        let mut bytes = good.clone();
+        bytes[at] ^= 1;
+        bytes
+    });
+    let cut = [
+        0,
+        5,
+        start,
+        start + SEALED,
+        start + 2 * SEALED,
+        good.len() - 1,
+    ];
+    let (head, segments) = good.split_at(start);
+    let swapped = [
+        head,
+        &segments[SEALED..2 * SEALED],
+        &segments[..SEALED],
+        &segments[2 * SEALED..],
+    ];
+    let others = [swapped.concat(), [&good[..], b"x"].concat()];
+    for bytes in changed
+        .chain(cut.map(|len| good[..len].to_vec()))
+        .chain(others)
+    {
+        fake.put(name(1), bytes);
+        let error = load(&bucket, 1, &key(1)).await.unwrap_err();
+        assert!(!matches!(error, BucketError::Store(_)), "{error}");
+    }
+    fake.put(name(2), good.clone());
+    let error = load(&bucket, 2, &key(1)).await.unwrap_err();
+    assert!(error.to_string().contains("another name"), "{error}");
+    fake.put(name(1), good);
+    let error = load(&bucket, 1, &key(2)).await.unwrap_err();
+    assert!(matches!(error, BucketError::OtherKey(_)), "{error}");
+}
+
+#[tokio::test]
+async fn later_secret_files_open_a_backup_and_the_file_before_a_rotation_does_not() {
+    let (_fake, bucket) = Fake::s3().await;
+    let mut secret = ClusterSecret::new().unwrap();
+    let mut files = vec![Keys::new(None, Some(&secret), []).unwrap()];
+    for step in [Rotation::Add, Rotation::Switch, Rotation::Finish] {
+        secret.rotate(step).unwrap();
+        files.push(Keys::new(None, Some(&secret), []).unwrap());
+    }
+    for (index, keys) in (0..).zip(&files) {
+        save(&bucket, index, keys, 9).await.unwrap();
+        for (at, file) in files.iter().enumerate() {
+            let opens = load(&bucket, index, file).await.is_ok();
+            assert_eq!(opens, at > 0 || index == 0, "backup {index}, file {at}");
+        }
+    }
+}
+
+/// Pins the formats: this is what version 0.5 has stored.
+#[tokio::test]
+async fn stored_backup_and_claim_of_the_first_format_open() {
+    let (fake, bucket) = Fake::s3().await;
+    let stored = include_str!("../../tests/formats/backup.txt");
+    let (backup, claimed) = stored.split_once('\n').unwrap();
+    fake.put(
+        name(1),
+        data_encoding::BASE64.decode(backup.as_bytes()).unwrap(),
+    );
+    assert_eq!(load(&bucket, 1, &key(1)).await.unwrap(), content(9));
+    let claim: Claim = serde_json::from_str(claimed).unwrap();
+    assert_eq!(serde_json::to_string(&claim).unwrap(), claimed.trim());
+    assert_eq!((claim.restores, claim.servers.len()), (Some(name(1)), 1));
+}
+
+#[tokio::test]
+async fn upload_that_reads_back_wrong_is_deleted() {
+    let (fake, bucket) = Fake::s3().await;
+    fake.tamper(|_, mut reply| {
+        if let Some(last) = reply.body.last_mut().filter(|_| reply.status == 206) {
+            *last ^= 1;
+        }
+        reply
+    });
+    let error = save(&bucket, 1, &key(1), 5_000).await.unwrap_err();
+    assert!(matches!(error, BucketError::Damaged(_)), "{error}");
+    assert_eq!(bucket.history().await.unwrap(), History::default());
+}
+
+#[tokio::test]
+async fn missing_bucket_is_not_empty_and_its_error_shows_no_token() {
+    let (_fake, bucket) = Fake::open("s3://other?region=eu-west-1").await;
+    assert_eq!(
+        bucket.history().await.unwrap_err().to_string(),
+        "cannot list s3://other/dc1?region=eu-west-1: 404 Not Found: NoSuchBucket: refused"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn claim_whose_answer_is_lost_is_recognised_and_a_second_one_loses() {
+    let (fake, bucket) = Fake::s3().await;
+    fake.tamper(
+        |request, reply| match (request.method.as_str(), reply.status) {
+            ("PUT", 200) => store::refusal(500, "InternalError"),
+            _ => reply,
+        },
+    );
+    for successor in [2, 3] {
+        let winner = bucket.claim(CLUSTER, &claim(successor)).await.unwrap();
+        assert_eq!(winner, ClusterId::new(2));
+    }
+}
+
+#[tokio::test]
+async fn probe_finds_a_store_that_ignores_the_condition() {
+    let (fake, bucket) = Fake::s3().await;
+    assert!(bucket.refuses_second_create().await.unwrap());
+    fake.tamper(|_, reply| match reply.status {
+        412 => Reply {
+            status: 200,
+            body: Vec::new(),
+            ..reply
+        },
+        _ => reply,
+    });
+    assert!(!bucket.refuses_second_create().await.unwrap());
+}
+
+#[cfg(feature = "gce")]
+#[tokio::test]
+async fn google_store_is_used_with_the_token_of_the_machine() {
+    let (_fake, bucket) = Fake::open("gs://backups").await;
+    save(&bucket, 1, &key(1), 9).await.unwrap();
+    assert!(bucket.refuses_second_create().await.unwrap());
+    bucket.claim(CLUSTER, &claim(2)).await.unwrap();
+    let history = bucket.history().await.unwrap();
+    assert_eq!(history.source(ClusterId::new(2)), Some(name(1)));
+    bucket.delete(name(1)).await.unwrap();
+    assert!(bucket.history().await.unwrap().backups.is_empty());
+}

@@ -1,0 +1,78 @@
+//! Lets `object_store` send its requests through the providers' HTTP client (ADR 16).
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use http_body_util::BodyExt as _;
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+};
+use quorate_providers::{Io, Request, Route};
+
+use super::transfer::PART_BYTES;
+
+/// How much of a store's error is shown.
+const MESSAGE_CHARS_MAX: usize = 300;
+
+#[derive(Debug, Clone)]
+pub(super) struct Transport {
+    pub(super) io: Io,
+    pub(super) route: Arc<Route>,
+}
+
+impl HttpConnector for Transport {
+    fn connect(&self, _options: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+#[async_trait]
+impl HttpService for Transport {
+    async fn call(&self, req: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let (head, body) = req.into_parts();
+        let url = head.uri.to_string().parse();
+        let sent = self.io.http().send(Request {
+            method: head.method,
+            url: url.map_err(|error| HttpError::new(HttpErrorKind::InvalidRequest, error))?,
+            headers: head.headers,
+            body: body.collect().await?.to_bytes().into(),
+            body_bytes_max: usize::try_from(PART_BYTES).unwrap_or(usize::MAX),
+            route: Arc::clone(&self.route),
+        });
+        let reply = sent.await.map_err(|error| {
+            let kind = match error {
+                quorate_providers::HttpError::Connect { .. } => HttpErrorKind::Connect,
+                quorate_providers::HttpError::Broken { .. }
+                | quorate_providers::HttpError::Cut { .. } => HttpErrorKind::Interrupted,
+                _ => HttpErrorKind::Unknown,
+            };
+            HttpError::new(kind, error)
+        })?;
+        // rclone sends a range with the status of a whole object.
+        let is_range = reply.status == 200 && reply.headers.contains_key("content-range");
+        let status = if is_range { 206 } else { reply.status }.try_into();
+        let status = status.map_err(|error| HttpError::new(HttpErrorKind::Decode, error))?;
+        let mut response = HttpResponse::new(match reply.status {
+            ..300 => reply.body.into(),
+            _ => message(&String::from_utf8_lossy(&reply.body)).into(),
+        });
+        (*response.status_mut(), *response.headers_mut()) = (status, reply.headers);
+        Ok(response)
+    }
+}
+
+/// The code and the message of a refusal. The rest can repeat the request with its session token.
+pub(super) fn message(body: &str) -> String {
+    let element = |name: &str| {
+        let (_, rest) = body.split_once(&format!("<{name}>"))?;
+        rest.split(['<', '\n']).next()
+    };
+    let words: Vec<&str> = ["Code", "Message"]
+        .into_iter()
+        .filter_map(element)
+        .collect();
+    let text = words.join(": ");
+    let shown = text.chars().filter(|it| !it.is_control());
+    shown.take(MESSAGE_CHARS_MAX).collect()
+}

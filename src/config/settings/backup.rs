@@ -1,0 +1,227 @@
+//! Settings for scheduled backups, and Consul's block `snapshot_agent`.
+
+use std::error::Error;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::Kind;
+use super::field::Field;
+use super::reader::{Reader, duration};
+use crate::backup::{Credentials, Location};
+use crate::config::{ConfigError, GossipKey, Mode};
+use crate::types::{Loose, short_list};
+
+const INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+settings! {
+    /// On servers: where the leader stores encrypted backups. One of s3://BUCKET/PREFIX,
+    /// gs://BUCKET/PREFIX, azure://CONTAINER/PREFIX?account=NAME and file:///FOLDER.
+    "backup.url" => backup.url = url, flag("backup-url"), never_empty;
+
+    /// Time between two backups. An unchanged state is not uploaded again.
+    "backup.interval" => backup.interval = |it| it.parse_required(interval), default("1h");
+
+    /// How many of its own backups a cluster keeps. 0 keeps all.
+    "backup.retain" => backup.retain, default("30");
+
+    /// Key that encrypts the backups, from `quorate keygen`. With a secret file none is needed.
+    "backup.key" => backup.key = |it| it.parse(GossipKey::parse), secret, never_empty;
+
+    /// Former keys, which only open backups.
+    "backup.old_keys" => backup.old_keys = old_keys, secret;
+
+    /// New servers restore the newest backup before they serve, once the servers of its cluster are
+    /// known to be gone. They create no cluster while the store cannot be read.
+    "backup.restore_at_bootstrap" => backup.restores, default("false");
+
+    /// Consul's settings for its snapshot agent. The leader also stores its backups in these
+    /// destinations, and takes snapshot.interval and snapshot.retain from here.
+    "snapshot_agent" => backup.of_consul = snapshot_agent, nested;
+}
+
+impl Field for Location {
+    const KIND: Kind = Kind::Text;
+
+    fn show(&self) -> Value {
+        self.to_string().into()
+    }
+}
+
+impl Field for crate::config::Destinations {
+    const KIND: Kind = Kind::Map;
+
+    fn show(&self) -> Value {
+        let urls = self.0.iter().map(Location::show);
+        (!self.0.is_empty()).then(|| urls.collect::<Value>()).into()
+    }
+}
+
+/// The error does not repeat the value, because a wrong URL may have a password.
+fn url(it: &mut Reader<'_>) -> Option<Location> {
+    let parsed = it.text()?.parse().map_err(|why| ConfigError::Conflict {
+        text: format!("backup.url {why}"),
+        from: it.value().map(|at| it.merged.place(at)).unwrap_or_default(),
+    });
+    parsed.map_err(|error| it.report.error(error)).ok()
+}
+
+fn interval(text: &str) -> Result<Duration, String> {
+    let long_enough = Some(duration(text)?).filter(|it| *it >= INTERVAL_MIN);
+    long_enough.ok_or_else(|| "is shorter than 1s".to_owned())
+}
+
+fn old_keys(it: &mut Reader<'_>) -> Option<Vec<GossipKey>> {
+    let values = it.elements()?.iter();
+    let keys =
+        values.filter_map(|key| it.accept(key, GossipKey::parse(key.as_str().unwrap_or(""))));
+    Some(keys.collect())
+}
+
+/// Earlier versions ignored this block, so no value of it stops the agent.
+fn snapshot_agent(it: &mut Reader<'_>) -> Option<crate::config::Destinations> {
+    let block = it.value().filter(|_| it.config.mode == Mode::Server)?;
+    let read = read_block(it, serde_json::to_value(block).unwrap_or_default());
+    let read = read.map_err(|why| {
+        it.report
+            .warn(format!("snapshot_agent has no effect: {why}"));
+    });
+    read.ok().map(crate::config::Destinations)
+}
+
+fn read_block(it: &mut Reader<'_>, block: Value) -> Result<Vec<Location>, Box<dyn Error>> {
+    let mut block = Loose::new(block)?;
+    let mut places = block.objects("backup_destinations")?;
+    let schedule = block.objects("snapshot")?;
+    // Consul's older form has one destination directly in the block.
+    places.push(block);
+    let mut all = Vec::new();
+    for kind in [
+        "aws_storage",
+        "azure_blob_storage",
+        "google_storage",
+        "local_storage",
+    ] {
+        for place in &mut places {
+            for mut fields in place.objects(kind)? {
+                let found = destination(kind, &mut fields);
+                let unused = short_list(fields.left());
+                if !unused.is_empty() {
+                    it.report
+                        .warn(format!("snapshot_agent: {unused} of {kind} has no effect"));
+                }
+                all.push(found.map_err(|why| format!("{kind} {why}"))?);
+            }
+        }
+    }
+    let unused = short_list(places.iter().flat_map(Loose::left));
+    if !unused.is_empty() {
+        it.report
+            .warn(format!("snapshot_agent: {unused} has no effect"));
+    }
+    if all.is_empty() {
+        return Err("it names no destination, such as backup_destinations.aws_storage".into());
+    }
+    let merged = it.merged;
+    let is_default = |key| {
+        merged
+            .find(key)
+            .is_none_or(|it| merged.place(it) == "default")
+    };
+    for mut schedule in schedule {
+        let (backup, every) = (&mut it.config.backup, schedule.duration("interval")?);
+        let every = every.filter(|it| *it >= INTERVAL_MIN && is_default("backup.interval"));
+        let retain = schedule
+            .number("retain")?
+            .filter(|_| is_default("backup.retain"));
+        backup.interval = every.unwrap_or(backup.interval);
+        backup.retain = retain.unwrap_or(backup.retain);
+    }
+    Ok(all)
+}
+
+fn destination(kind: &str, fields: &mut Loose) -> Result<Location, Box<dyn Error>> {
+    // Each store is addressed by path.
+    fields.take("s3_force_path_style");
+    let mut text = |name| fields.text(name);
+    let (mut credentials, mut options) = (Credentials::default(), Vec::new());
+    let url = match kind {
+        "aws_storage" => {
+            credentials.id = text("access_key_id")?;
+            credentials.key = text("secret_access_key")?.as_str().into();
+            let token = Some(text("session_token")?).filter(|it| !it.is_empty());
+            credentials.session_token = token.as_deref().map(Into::into);
+            let mut endpoint = text("s3_endpoint")?;
+            if !endpoint.is_empty() && !endpoint.contains("://") {
+                endpoint.insert_str(0, "https://");
+            }
+            options.extend([("region", text("s3_region")?), ("endpoint", endpoint)]);
+            let prefix = Some(text("s3_key_prefix")?).filter(|it| !it.is_empty());
+            let prefix = prefix.unwrap_or_else(|| "consul-snapshot".to_owned());
+            format!("s3://{}/{prefix}", text("s3_bucket")?)
+        }
+        "azure_blob_storage" => {
+            credentials.key = text("account_key")?.as_str().into();
+            let account = text("account_name")?;
+            let domain = match text("environment")?.to_uppercase().as_str() {
+                "AZURECHINACLOUD" => Some("chinacloudapi.cn"),
+                "AZUREUSGOVERNMENTCLOUD" => Some("usgovcloudapi.net"),
+                _ => None,
+            };
+            options
+                .extend(domain.map(|it| ("endpoint", format!("https://{account}.blob.core.{it}"))));
+            options.push(("account", account));
+            format!("azure://{}", text("container_name")?)
+        }
+        "google_storage" => format!("gs://{}", text("bucket")?),
+        _ => match text("path")? {
+            path if path.starts_with('/') => format!("file://{path}"),
+            _ => return Err("needs an absolute path".into()),
+        },
+    };
+    let options = options.iter().filter(|it| !it.1.is_empty());
+    let options: Vec<_> = options.map(|(name, it)| format!("{name}={it}")).collect();
+    Ok(Location {
+        credentials: Some(credentials).filter(|it| !it.key.expose().is_empty()),
+        ..format!("{url}?{}", options.join("&")).parse()?
+    })
+}
+
+/// Checks that the backups can be encrypted, and that a restore has something to restore from.
+pub(super) fn check(it: &mut Reader<'_>) {
+    let (has_secret, is_dev) = (it.config.secret.is_set(), it.config.dev);
+    let (is_server, backup) = (it.config.mode == Mode::Server, &mut it.config.backup);
+    if !is_server && (backup.url.is_some() || backup.restores) {
+        (backup.url, backup.restores) = (None, false);
+        it.report
+            .warn("backup has no effect on a client: the leader takes the backups");
+    }
+    let lacks_key = backup.key.is_none() && !has_secret;
+    let add_key = "set backup.key to the output of `quorate keygen`, and keep a copy elsewhere";
+    if lacks_key && !std::mem::take(&mut backup.of_consul.0).is_empty() {
+        it.report.warn(format!(
+            "snapshot_agent has no effect without a key; {add_key}"
+        ));
+    }
+    let conflicts = [
+        (
+            backup.url.is_some() && lacks_key,
+            "backups are encrypted, and there is neither a secret file nor a key",
+            add_key,
+        ),
+        (
+            backup.restores && backup.locations().next().is_none(),
+            "backup.restore_at_bootstrap has no place to restore from",
+            "set backup.url",
+        ),
+        (
+            backup.restores && is_dev,
+            "backup.restore_at_bootstrap does not work with -dev",
+            "use -server and a data directory, or `quorate snapshot restore`",
+        ),
+    ];
+    for (_, text, hint) in conflicts.into_iter().filter(|(is_wrong, ..)| *is_wrong) {
+        let (text, from) = (text.to_owned(), hint.to_owned());
+        it.report.error(ConfigError::Conflict { text, from });
+    }
+}
