@@ -102,6 +102,10 @@ simulate-succession SEED:
 simulate-cloud SEED:
     cargo run --release -p quorate-simulation -- --cloud {{SEED}}
 
+# Lose all servers of one simulated cluster that has backups, and print it line by line: just simulate-disaster 7
+simulate-disaster SEED:
+    cargo run --release -p quorate-simulation -- --disaster {{SEED}}
+
 # Count the lookups of a simulated fleet, and replace all its servers; an odd seed names a successor: just simulate-fleet 500 1
 simulate-fleet CLIENTS SEED:
     cargo run --release -p quorate-simulation -- --quiet --fleet {{CLIENTS}} {{SEED}}

@@ -106,6 +106,12 @@ counted! {
         LiveMemberStays,
         CloudBudgetHolds,
         VotersAreInDifferentZones,
+        // Backups.
+        BackupsArePruned,
+        ClusterReturns,
+        OneClusterHasTheHistory,
+        RestoreComesBeforeAnyAnswer,
+        SuccessorRepeatsNoIndex,
     }
 }
 

@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use crate::net::Net;
 use crate::platform::{self, Platform};
+use crate::store::{self, Store};
 
 /// The `retry_join` entry for this API.
 pub const JOIN: &str = "provider=hetzner api_token=simulated";
@@ -55,6 +56,7 @@ pub struct Cloud {
     net: Net,
     ip: IpAddr,
     identity: Option<Identity>,
+    store: Store,
 }
 
 /// A platform, and the number of a machine there.
@@ -62,15 +64,22 @@ pub type Identity = (Arc<Platform>, usize);
 
 impl Cloud {
     /// The API as an address sees it.
-    pub fn new(net: Net, ip: IpAddr, identity: Option<Identity>) -> Self {
-        Self { net, ip, identity }
+    pub fn new(net: Net, ip: IpAddr, identity: Option<Identity>, store: Store) -> Self {
+        Self {
+            net,
+            ip,
+            identity,
+            store,
+        }
     }
 }
 
 impl Http for Cloud {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Reply, HttpError>> {
         Box::pin(async move {
-            if request.url.host_str() == Some(platform::HOST) {
+            if request.url.host_str() == Some(store::HOST) {
+                return self.store.send(self.ip, request).await;
+            } else if request.url.host_str() == Some(platform::HOST) {
                 let (platform, instance) = self.identity.as_ref().unwrap();
                 let mut pairs = request.url.query_pairs();
                 let (_, audience) = pairs.find(|(name, _)| name == "audience").unwrap();

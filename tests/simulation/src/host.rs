@@ -29,13 +29,17 @@ pub struct SimHost {
 
 impl SimHost {
     /// What DNS names resolve to here, and what a cloud's API lists.
-    pub fn discovery(&self, identity: Option<Identity>) -> Io {
+    pub fn discovery(&self, identity: Option<Identity>, store: crate::store::Store) -> Io {
         let view = View {
             net: self.net.clone(),
             ip: self.ip,
         };
-        let cloud = Cloud::new(self.net.clone(), self.ip, identity);
-        let environment = Environment::fixed([("GCE_METADATA_HOST", platform::HOST)]);
+        let cloud = Cloud::new(self.net.clone(), self.ip, identity, store);
+        let environment = Environment::fixed([
+            ("GCE_METADATA_HOST", platform::HOST),
+            ("AWS_ACCESS_KEY_ID", "simulated"),
+            ("AWS_SECRET_ACCESS_KEY", "simulated"),
+        ]);
         Io::new(environment, view)
             .with_http(cloud)
             .with_clock(clock::ForProviders)

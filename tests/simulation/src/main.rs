@@ -5,6 +5,7 @@
 //! `simulate --fleet CLIENTS SEED` counts the lookups of many clients.
 //! `--wan SEED` puts faults between three datacenters, and `--datacenters SEED` measures twenty.
 //! `--cloud SEED` runs agents that know their cloud, which announces, lies, lags and throttles.
+//! `--disaster SEED` loses all servers of a cluster that has backups.
 //! `simulate --many N [FIRST]` runs all but the fleet for many seeds. It also fails if a
 //! fault, a check or a rare branch was never reached, which takes about 120 seeds.
 //!
@@ -17,6 +18,7 @@ mod cloud;
 mod cold;
 mod computer;
 mod coverage;
+mod disaster;
 mod disk;
 mod entropy;
 mod fleet;
@@ -29,6 +31,7 @@ mod platform;
 mod process;
 mod season;
 mod security;
+mod store;
 mod story;
 mod succession;
 mod threads;
@@ -74,6 +77,7 @@ fn main() -> ExitCode {
         ("--succession", &[seed]) => checked(seed, output, || succession::run(seed)),
         ("--wan", &[seed]) => checked(seed, output, || wan::run(seed)),
         ("--cloud", &[seed]) => checked(seed, output, || zones::run(seed)),
+        ("--disaster", &[seed]) => checked(seed, output, || disaster::run(seed)),
         ("--datacenters", &[seed]) => checked(seed, output, wan::run_many),
         ("--fleet", &[clients, seed]) => {
             checked(seed, output, || fleet::run(clients as usize, seed))
@@ -86,7 +90,7 @@ fn main() -> ExitCode {
 fn usage() -> ExitCode {
     println!(
         "usage: simulate [--quiet | --counts] \
-         [--cloud | --cold | --succession | --wan | --datacenters | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
+         [--cloud | --cold | --disaster | --succession | --wan | --datacenters | --fleet CLIENTS] SEED | --many COUNT [FIRST]"
     );
     ExitCode::from(2)
 }

@@ -11,7 +11,7 @@ use std::time::Instant;
 use crate::checks::Check;
 use crate::coverage::{BRANCHES, Event};
 use crate::disk::DiskEvent;
-use crate::{season, wan, zones};
+use crate::{disaster, season, store, wan, zones};
 
 /// The flag that makes a run print its counts.
 pub const COUNTS_FLAG: &str = "--counts";
@@ -21,11 +21,12 @@ pub const COUNT: &str = "count: ";
 pub const TIME: &str = "ms: ";
 
 /// Each kind of run: its name, its flag, and how many seeds it takes to get one such run.
-const KINDS: [(&str, &str, u64); 6] = [
+const KINDS: [(&str, &str, u64); 7] = [
     ("seasons", "--season", 1),
     ("cold starts", "--cold", 1),
     ("successions", "--succession", 10),
     ("runs in a cloud", "--cloud", 20),
+    ("losses of all servers", "--disaster", 10),
     ("runs with three datacenters", "--wan", 24),
     ("runs with twenty datacenters", "--datacenters", 200),
 ];
@@ -128,6 +129,8 @@ impl Totals {
             .chain(DiskEvent::names())
             .chain(season::counted())
             .chain(wan::counted())
+            .chain(disaster::Loss::names())
+            .chain(store::Failure::names())
             .chain(zones::Fate::names())
             .chain(zones::Trouble::names());
         let all = all.chain(BRANCHES.iter().copied());

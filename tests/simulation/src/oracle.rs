@@ -26,6 +26,9 @@ pub struct Oracle {
     /// The disks that have lost a part of their data. Their agents start as new servers.
     wiped: BTreeSet<usize>,
     told: BTreeSet<String>,
+    /// Whether the families are groups of servers that compete to succeed one cluster, so that those
+    /// of one may join the cluster of another.
+    pub may_merge: bool,
 }
 
 impl Oracle {
@@ -121,7 +124,7 @@ impl Oracle {
                 let all = format!("I1: two clusters in family {family}: {ids:?}");
                 self.broken(all);
             }
-            if let Some(other) = others.first() {
+            if let Some(other) = others.first().filter(|_| !self.may_merge) {
                 self.broken(format!("I5: {name} is in a cluster of family {other}"));
             }
         }
@@ -171,7 +174,7 @@ impl Oracle {
     fn check_peers(&mut self, computer: &Computer, status: &Status) {
         let name = &computer.role.name;
         for peer in status.peers.iter().map(|it| &it.peer) {
-            if !peer.name.starts_with(computer.role.family) {
+            if !peer.name.starts_with(computer.role.family) && !self.may_merge {
                 let other = &peer.name;
                 self.broken(format!(
                     "I5: {other} is in the raft configuration of {name}"

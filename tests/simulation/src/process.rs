@@ -220,7 +220,10 @@ impl Service {
             let was_excused = is_excused();
             let host = Arc::new(self.host.clone());
             let platform = self.role.security.as_ref().map(|it| it.platform());
-            let io = self.host.discovery(platform.zip(self.proof.instance));
+            let store = self.vendor.as_ref().map(|it| it.records().store.clone());
+            let io = self
+                .host
+                .discovery(platform.zip(self.proof.instance), store.unwrap_or_default());
             let io = self.vendor.iter().cloned().fold(io, Io::with_machines);
             let config = process.0.config.lock().unwrap().clone().unwrap();
             match Agent::start_with(host, io, config).await {

@@ -29,7 +29,7 @@ const SURVEY_MS: u64 = 250;
 /// From this many members on, gossip has a mode for large clusters.
 pub const LARGE_CLUSTER: usize = 64;
 /// In that mode a client may lack a member until its next exchange of lists, in milliseconds.
-const NEXT_EXCHANGE_MS: u64 = 120_000;
+pub const NEXT_EXCHANGE_MS: u64 = 120_000;
 const LISTS_DIFFER: &str = "the member lists differ";
 
 /// The whole state of a simulation.
@@ -159,6 +159,13 @@ impl World {
     pub fn mix(&mut self, family: char) {
         let all = 0..self.computers.len();
         self.family(family).reasons.set_mixed(all);
+    }
+
+    /// Notes that the agents of a family wait for the successor of a lost cluster.
+    pub fn await_restore(&mut self, family: char) {
+        self.mix(family);
+        self.oracle.may_merge = true;
+        self.family(family).conditions.has_lost_cluster = true;
     }
 
     /// Notes that a computer has lost its raft data.

@@ -36,6 +36,9 @@ pub struct Conditions {
     pub steady_since: u64,
     /// Set while a restore or a recovery may cost every node its session and its services.
     pub is_recovering: bool,
+    /// Whether blank servers have started after the loss of a cluster that has backups. Their
+    /// successor takes in the agents of other families, and its leader may fail to restore.
+    pub has_lost_cluster: bool,
 }
 
 #[derive(Debug, Default)]
@@ -96,7 +99,8 @@ impl Conditions {
         );
         let old = before.and_then(|(at, _)| view.computer(at));
         let old = old.filter(|it| can_lead(it, view));
-        if let Some(old) = old.filter(|_| now > self.led_since + GRACE_MS) {
+        if let Some(old) = old.filter(|_| now > self.led_since + GRACE_MS && !self.has_lost_cluster)
+        {
             Check::HealthyLeaderStays.that(before == view.leader, || {
                 format!("{} lost the leadership without a fault", old.role.name)
             });

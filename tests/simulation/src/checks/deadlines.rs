@@ -80,7 +80,8 @@ impl Deadlines {
             }
             let passing = *self.passing.entry(id).or_insert(*passing.unwrap_or(&now));
             let since = last.max(passing).max(conditions.led_since);
-            if now > since + DEAD_MS {
+            let is_of_other_family = conditions.has_lost_cluster && last == 0;
+            if now > since + DEAD_MS && !is_of_other_family {
                 let failure =
                     format!("{name} is gone since {last} ms, and passing since {since} ms");
                 Check::DeadNodeTurnsCritical.passes(Err(failure));

@@ -35,6 +35,8 @@ enum Fault {
     Duplicate,
     /// It can meet an agent of another cluster.
     OtherCluster,
+    /// Its cluster has lost all servers, or it is to restore the backup of such a cluster.
+    LostCluster,
 }
 
 /// The faults of the agent's own machine, and those of a server, that explain a reason.
@@ -53,14 +55,17 @@ const fn causes(reason: Reason) -> (&'static [Fault], &'static [Fault]) {
         // Servers also refuse a client whose certificate they cannot verify.
         Reason::ServersSilent => (&[Network, Clock, OtherCluster], &[Down, Clock]),
         Reason::WaitingForServers | Reason::WaitingUnknownPeers | Reason::WaitingForProposer => (
-            &[Network, PartialList, Throttling],
+            &[Network, PartialList, Throttling, LostCluster],
             &[Network, Down, PartialList, Throttling],
         ),
-        Reason::FoundingInProgress
-        | Reason::FoundingBlocked
-        | Reason::QuorumLost
-        | Reason::NoLeader => (&[Network], &[Network, Down, Disk]),
-        Reason::Joining | Reason::Formed => (&[Network, Disk, Duplicate], &[Network, Down, Disk]),
+        Reason::FoundingBlocked | Reason::FoundingInProgress => {
+            (&[Network, LostCluster], &[Network, Down, Disk])
+        }
+        Reason::QuorumLost | Reason::NoLeader => (&[Network], &[Network, Down, Disk]),
+        Reason::Joining | Reason::Formed => (
+            &[Network, Disk, Duplicate, LostCluster],
+            &[Network, Down, Disk],
+        ),
         Reason::TlsMismatch => (&[Clock, OtherCluster], &[Clock]),
         // A client stores its key before it enrols.
         Reason::Credentials => (&[Clock, Duplicate, OtherCluster, Disk], &[Clock]),
@@ -122,6 +127,7 @@ impl Reasons {
                 self.mixed.insert(*at);
             }
             let present = self.faults(*at, computer, view).into_iter();
+            let present = present.chain([(Fault::LostCluster, conditions.has_lost_cluster)]);
             let present = present.filter(|(_, is_present)| *is_present);
             self.last
                 .extend(present.map(|(fault, _)| ((*at, fault), now)));

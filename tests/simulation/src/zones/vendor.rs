@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::checks::Check;
 use crate::coverage::counted;
+use crate::store::Store;
 use crate::story;
 
 /// How many machines one call may ask about, and the least time between two calls of one server, in
@@ -60,6 +61,8 @@ pub struct Records {
     pub machines: BTreeMap<usize, Record>,
     /// The present trouble, and when it ends.
     pub trouble: Option<(Trouble, u64)>,
+    /// The bucket for backups.
+    pub store: Store,
 }
 
 /// The cloud as the computer with this index sees it. Clones share the records.
