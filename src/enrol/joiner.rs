@@ -196,6 +196,10 @@ impl Joiner {
                 "Make the data directory of {name} writable, or free space on its disk. The agent \
                  stores its key there before it enrols."
             ),
+            _ if failure.error.ends_with(super::decide::CLIENTS_HELD) => format!(
+                "Nothing is needed on {name}: the new servers let it in once they have restored \
+                 their backup. `quorate info -why` on a server says what they wait for."
+            ),
             (Reason::Credentials, ProofKind::AclToken) => {
                 format!("Give {name} an agent token that may write its node.")
             }
@@ -204,6 +208,12 @@ impl Joiner {
             (Reason::PeersUnreachable, _) if !is_enrolled => format!(
                 "Enrolment uses the server port. Start the servers, and allow TCP from {name} to \
                  their port {port}. If they use another, set the same `ports.server` on {name}."
+            ),
+            (Reason::TlsMismatch, ProofKind::JoinToken) if !is_enrolled => format!(
+                "If the servers' certificate is for another datacenter than `{}`, set `datacenter` \
+                 on {name}. Otherwise the join token is from another cluster, or from before a \
+                 rotation: create one on these servers with `quorate secure-join token create`.",
+                config.datacenter
             ),
             (Reason::Credentials | Reason::TlsMismatch, ProofKind::JoinToken) => format!(
                 "{NAME_IN_USE} Otherwise, unless the node is revoked, create a new token with \

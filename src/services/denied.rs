@@ -65,7 +65,7 @@ impl Denied {
         }
     }
 
-    fn advice(&self, node: &str) -> String {
+    fn advice(&self, node: &str, has_grant: bool) -> String {
         let rule = &self.rule;
         let set = |setting: TokenSetting| {
             format!("`quorate acl set-agent-token {}` on {node}", setting.name())
@@ -88,6 +88,16 @@ impl Denied {
                 "Give the SecretID of an existing token, not its AccessorID, to {}.",
                 set(setting)
             ),
+            (_, Token::Of(TokenSetting::ConfigFile) | Token::Unset(TokenSetting::ConfigFile))
+                if has_grant =>
+            {
+                format!(
+                    "The enrolment of {node} does not grant that; `quorate secure-join list` shows \
+                     what it grants. Add the service to the servers' rule for this machine. Or give \
+                     {node} a token from `quorate secure-join token create -service=NAME`, and run \
+                     `quorate secure-join forget {node}`."
+                )
+            }
             (_, Token::Own) => format!(
                 "Add the rule to that token, or register it again on {node} with another token."
             ),
@@ -119,13 +129,14 @@ impl Denied {
 pub(super) type Denials = Vec<(String, Denied)>;
 
 impl Services {
-    /// What ACLs have kept out of the catalog in the last sync, and the advice for it.
-    pub(crate) fn denied(&self) -> Option<(String, String)> {
+    /// What ACLs have kept out of the catalog in the last sync, and the advice for it. `has_grant`
+    /// says that the services of the files depend on what the agent's enrolment grants.
+    pub(crate) fn denied(&self, has_grant: bool) -> Option<(String, String)> {
         self.read(|table| {
             let lines: Vec<_> = table.denied.iter().map(|(line, _)| line.clone()).collect();
             let mut advice = Vec::new();
             for (_, denied) in table.denied.iter().take(super::sync::SHOWN) {
-                let next = denied.advice(table.node.name.as_str());
+                let next = denied.advice(table.node.name.as_str(), has_grant);
                 if !advice.contains(&next) {
                     advice.push(next);
                 }
@@ -194,8 +205,10 @@ mod tests {
                 rule,
                 is_for_agent: false,
             };
-            let text = format!("{} {}", denied.cause(), denied.advice("n1"));
+            let text = format!("{} {}", denied.cause(), denied.advice("n1", false));
             assert!(text.contains(has) && !text.contains(has_not), "{text}");
+            let names_grant = denied.advice("n1", true).contains("secure-join forget n1");
+            assert_eq!(names_grant, token == Token::Unset(ConfigFile));
         }
     }
 }

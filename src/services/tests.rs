@@ -570,7 +570,7 @@ async fn denial_is_reported_behind_three_other_refusals() {
         updated.await.unwrap();
     }
     world.services.synced().await.unwrap_err();
-    let (denied, _advice) = world.services.denied().unwrap();
+    let (denied, _advice) = world.services.denied(false).unwrap();
     assert!(denied.starts_with("check service:d"), "{denied}");
 }
 

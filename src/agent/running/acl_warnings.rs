@@ -54,7 +54,11 @@ pub(crate) async fn run(parts: Arc<Parts>) {
     loop {
         tick.tick().await;
         let warnings = &parts.why.warnings;
-        let sync = parts.services.denied();
+        let tokens = &parts.access.tokens;
+        let issued = tokens.issued().filter(|_| parts.joiner.is_some());
+        let of_files = tokens.now().config_file.clone();
+        let has_grant = issued.is_some() && (of_files.is_none() || of_files == issued);
+        let sync = parts.services.denied(has_grant);
         let sync = sync.map(|(line, advice)| Warning::new(line, advice));
         warnings.set(WarningCode::AclSyncDenied, sync);
         let advice = "Remove that cause on a server. This agent tries again every 15 s.";

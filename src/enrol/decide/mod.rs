@@ -12,6 +12,9 @@ mod search;
 use crate::state::enrolment::{Admission, Class, Enrolment, Method, RECORDS_MAX, Record};
 use crate::types::NodeName;
 
+/// A successor's refusal while it waits for its backup. A client recognises it by these words.
+pub(super) const CLIENTS_HELD: &str = "the clients of the replaced cluster are still held back";
+
 /// From this number of records on, old ones make room. Enrolments that are decided at the same time
 /// pick the same old records, so they need a margin below the limit.
 const CROWDED: usize = RECORDS_MAX - 500;
@@ -54,7 +57,7 @@ pub(super) fn admit(
     match origin {
         Origin::Here | Origin::Predecessor { may_follow: true } => {}
         Origin::Predecessor { may_follow: false } => {
-            return Err("the clients of the replaced cluster are still held back");
+            return Err(CLIENTS_HELD);
         }
         Origin::Elsewhere => {
             return Err("the node is a member of another cluster, which this one does not replace");

@@ -119,7 +119,8 @@ impl Keeper {
             denials: Backoff::default(),
         });
         asked.is_doubted |= tokens.take_doubt();
-        let is_denied = parts.services.denied().is_some() || parts.denied_lookup.is_after(asked.at);
+        let is_denied =
+            parts.services.denied(true).is_some() || parts.denied_lookup.is_after(asked.at);
         let is_due = asked.is_doubted && asked.doubts.attempt()
             || (is_denied || !asked.is_answered) && asked.denials.attempt()
             || asked.at.elapsed() >= RIGHTS_INTERVAL;

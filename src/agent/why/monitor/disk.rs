@@ -14,6 +14,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MIB: u64 = 1 << 20;
 /// The free space that an agent with little data needs: the fixed part of the manual's allowance.
 const FREE_MIN: u64 = 64 * MIB;
+/// A server creates a few files at a time, but other programs on the disk may create many.
+const INODES_MIN: u64 = 1_000;
 
 /// The interval at which the times of syncs are read.
 const SYNC_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -98,6 +100,19 @@ fn measure(dir: &Path) -> Option<Warning> {
     let files = snapshots.into_iter().flatten().flatten();
     let sizes = files.filter_map(|file| Some(file.metadata().ok()?.len()));
     nearly_full(dir, free, sizes.max().unwrap_or(0))
+        .or_else(|| few_inodes(dir, disk.f_favail, disk.f_files))
+}
+
+/// File systems that create inodes as they need them, such as Btrfs, report a total of zero.
+fn few_inodes(dir: &Path, free: u64, total: u64) -> Option<Warning> {
+    (total > 0 && free < INODES_MIN).then(|| {
+        let dir = dir.display();
+        Warning::new(
+            format!("the disk of {dir} has fewer than {INODES_MIN} inodes free"),
+            "Delete files that are not needed; `du --inodes -x` finds the folders with the most. \
+             A server stops when it cannot create a file.",
+        )
+    })
 }
 
 /// A server needs room for its next snapshot, and for a log that grows as large until then.
@@ -129,6 +144,14 @@ mod tests {
         }
         assert_eq!(slow.record(millis(5)), None);
         assert_eq!(slow.record(millis(1_000)), Some(millis(1_000)));
+    }
+
+    #[test]
+    fn lack_of_inodes_warns_where_the_file_system_counts_them() {
+        for (free, total, warns) in [(999, 65_536, true), (1_000, 65_536, false), (0, 0, false)] {
+            let warning = few_inodes(Path::new("/data"), free, total);
+            assert_eq!(warning.is_some(), warns, "{free} of {total}");
+        }
     }
 
     #[test]

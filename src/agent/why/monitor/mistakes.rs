@@ -59,7 +59,8 @@ pub(super) async fn run(inputs: &Inputs) {
 /// A successor is ready although it serves nobody else yet, so the last step is easy to forget.
 fn held_clients(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
     own.server()?;
-    let old = inputs.membership.predecessors().held()?;
+    let old = inputs.membership.predecessors().held();
+    let old = old.filter(|_| !inputs.backups.is_successor())?;
     Some(Warning::new(
         format!("the clients of cluster {old}, and other datacenters, cannot use this cluster yet"),
         format!(
@@ -117,6 +118,11 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
         let advice = "This cluster is already named as its successor. If that is intended, stop that \
                       cluster's servers and move their data directories aside; its clients follow.";
         return Some(Warning::new(line, advice.to_owned()));
+    }
+    if inputs.membership.predecessors().contains(theirs) {
+        let advice = "This cluster is named as its successor, and holds its clients until the backup \
+                      is restored. See the warning clients-held or restore-waiting.";
+        return Some(Warning::new(line, advice));
     }
     let command = "quorate operator raft replace-cluster";
     let mut advice = match own.server() {
