@@ -26,6 +26,7 @@ pub(super) enum Catalog {
 
 /// List the datacenters
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate catalog datacenters")]
 pub(super) struct Datacenters {
     #[command(flatten)]
     format: Format,
@@ -39,6 +40,7 @@ pub(super) struct Datacenters {
 
 /// List the nodes
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate catalog nodes -service=web")]
 pub(super) struct Nodes {
     /// Show the full ID, all addresses and the metadata
     #[arg(long)]
@@ -72,6 +74,7 @@ pub(super) struct Nodes {
 
 /// List the services
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate catalog services -tags")]
 pub(super) struct Services {
     /// Show only services on this node
     #[arg(long, value_name = "NAME")]

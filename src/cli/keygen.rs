@@ -11,6 +11,7 @@ const KEY_BYTES: usize = 32;
 
 /// Generate a gossip encryption key for -encrypt
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate keygen")]
 pub(super) struct Keygen {}
 
 /// Prints random bytes in base64.

@@ -16,6 +16,7 @@ const PATH: &str = "/v1/operator/keyring";
 /// To rotate: install a key from `quorate keygen`, use it, then remove the old one. A change is made
 /// only if it is possible on all live members, except enrolled clients, which catch up.
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate keyring -list")]
 pub(super) struct Keyring {
     /// Install this key on all members
     #[arg(long, value_name = "KEY")]

@@ -19,6 +19,9 @@ use crate::login::{Credentials, Signer};
 ///
 /// The token is written to a file. Delete it with `logout` when it is no longer needed.
 #[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Example:\n  quorate login -method=k8s -bearer-token-file=jwt -token-sink-file=token"
+)]
 pub(super) struct Login {
     /// Name of the auth method
     #[arg(long, value_name = "NAME")]
@@ -93,6 +96,7 @@ fn secret() -> impl clap::builder::TypedValueParser<Value = Secret> {
 
 /// Delete the token that `login` created
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate logout -token-file=token")]
 pub(super) struct Logout {
     #[command(flatten)]
     agent: AgentOptions,

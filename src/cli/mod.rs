@@ -16,6 +16,7 @@ mod discover;
 mod event;
 mod explain;
 mod format;
+mod help;
 mod info;
 mod join;
 mod keygen;
@@ -41,6 +42,7 @@ mod secret_file;
 mod secure_join;
 mod services;
 mod snapshot;
+mod status;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -71,7 +73,7 @@ const FAILED: u8 = 1;
 /// The exit code if `members` finds no matching member, if `discover` finds fewer addresses than
 /// `-at-least` requires, or if `acl explain` finds the access denied.
 const NOTHING: u8 = 2;
-/// The exit code of `info -why` if the agent is not ready.
+/// The exit code of `status` and `info -why` if the agent is not ready.
 const NOT_READY: u8 = 2;
 /// The exit code of `discover` if its result is incomplete.
 const PARTIAL: u8 = 3;
@@ -170,11 +172,12 @@ enum Command {
     Leave(leave::Leave),
     ForceLeave(leave::ForceLeave),
     Info(info::Info),
+    Status(status::Status),
     Reload(reload::Reload),
     /// Read, write and delete keys
     #[command(subcommand, arg_required_else_help = true)]
     Kv(kv::Kv),
-    /// Tools for operators
+    /// Manage the servers: raft, autopilot, limits and recovery
     #[command(subcommand, arg_required_else_help = true)]
     Operator(operator::Operator),
     /// Show the catalog of nodes and services
@@ -269,7 +272,7 @@ async fn run_to_code(words: Vec<OsString>, world: &mut World) -> u8 {
 
 fn root() -> clap::Command {
     clap::Command::new("quorate")
-        .after_help("`quorate COMMAND -h` explains a command. Options take one dash or two.")
+        .after_help("`quorate help COMMAND` explains a command. Options take one dash or two.")
         // As in Go, if a flag is repeated, its last value is used.
         .args_override_self(true)
         .subcommand_required(true)
@@ -280,7 +283,8 @@ fn root() -> clap::Command {
 fn command() -> clap::Command {
     // Call `augment_subcommands` before setting `about`, because that call overwrites `about` with
     // the doc comment of `Command`.
-    with_agent(Command::augment_subcommands(root()).about(ABOUT))
+    let root = Command::augment_subcommands(root()).about(ABOUT);
+    help::grouped(with_agent(root))
 }
 
 /// Adds the commands that take an agent's flags, and completes the definition.
@@ -301,6 +305,7 @@ impl Command {
         let done = match self {
             Self::Members(members) => return members.run(world).await,
             Self::Info(info) => return info.run(world).await,
+            Self::Status(status) => return status.run(world).await,
             Self::Discover(discover) => return discover.run(world).await,
             Self::Acl(acl) => return Box::pin(acl.run(world)).await,
             Self::Lock(lock) => return lock.run(world).await,

@@ -2,11 +2,11 @@
 
 use std::ffi::OsString;
 
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, Command};
 
 use super::dashes::{FlagError, from_go_style};
-use super::{AGENT, DONE, FAILED, NO_COMMAND, World, absent, agent};
+use super::{AGENT, DONE, FAILED, NO_COMMAND, World, absent, agent, help};
 
 /// Flags that print the version. They are used without a subcommand, as in `quorate -v`.
 const VERSION: [&str; 4] = ["-v", "--v", "-version", "--version"];
@@ -59,6 +59,10 @@ pub(super) fn parse(
         let text = "No file was changed; `quorate completion -h` shows how to set up completion.";
         return Err(EarlyExit::new(text.to_owned(), DONE));
     }
+    if words.get(1).is_some_and(|word| word == "help") {
+        words.remove(1);
+        words.push("--help".into());
+    }
     // `consul --help members` shows the help of `members`. The entrypoint of Consul's image relies
     // on it to tell commands from other programs.
     if let [_, help, rest @ ..] = words.as_slice()
@@ -95,15 +99,17 @@ pub(super) fn parse(
         }
         return Err(EarlyExit::new(lines.join("\n"), wrong));
     }
-    command
-        .try_get_matches_from_mut(words)
-        .map_err(|error| EarlyExit {
-            text: error.to_string(),
-            code: match error.kind() {
-                ErrorKind::DisplayHelp => DONE,
-                _ => wrong,
-            },
-        })
+    let parsed = command.try_get_matches_from_mut(words);
+    parsed.map_err(
+        |error| match (error.kind(), error.get(ContextKind::InvalidSubcommand)) {
+            (ErrorKind::DisplayHelp, _) => EarlyExit::new(error.to_string(), DONE),
+            (ErrorKind::InvalidSubcommand, Some(word)) => {
+                let text = help::unknown(&named(command, &names), &word.to_string());
+                EarlyExit::new(text, wrong)
+            }
+            _ => EarlyExit::new(error.to_string(), wrong),
+        },
+    )
 }
 
 /// Returns the subcommand names at the start of a command line. For example, `quorate kv get a`

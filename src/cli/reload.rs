@@ -10,6 +10,7 @@ use super::{Failure, World};
 /// Reloadable settings take effect immediately. The agent logs any changed settings that need a
 /// restart. If the configuration has an error, nothing is applied.
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate reload")]
 pub(super) struct Reload {
     #[command(flatten)]
     agent: AgentOptions,

@@ -11,6 +11,7 @@ use crate::types::Coordinate;
 ///
 /// A node has a coordinate about ten seconds after it starts, or later in a large cluster.
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate rtt web-1 db-1")]
 pub(super) struct Rtt {
     /// One or two node names; the second defaults to the agent's own node
     #[arg(value_name = "NODE")]

@@ -16,8 +16,10 @@ pub(super) enum SecretFile {
     /// Create the secret file, from which servers take all their credentials
     ///
     /// Prints the digest of its CA, which is public: it is the `secure_join.ca_digest` of clients.
+    #[command(after_help = "Example:\n  quorate secure-join init cluster.secret")]
     Init(Place),
     /// Print a part of the secret file, such as the management token
+    #[command(after_help = "Example:\n  quorate secure-join show management-token cluster.secret")]
     Show {
         /// What to print
         #[arg(value_name = "PART")]
@@ -29,6 +31,7 @@ pub(super) enum SecretFile {
     ///
     /// Restart all servers with the file after each step. Prints the `secure_join.ca_digest` for new
     /// clients. If an agent can be asked, a step for which the servers are not ready is refused.
+    #[command(after_help = "Example:\n  quorate secure-join rotate add cluster.secret")]
     Rotate {
         /// The step to take
         #[arg(value_name = "STEP")]

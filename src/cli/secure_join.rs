@@ -29,14 +29,17 @@ pub(super) enum Cluster {
     #[command(subcommand, arg_required_else_help = true)]
     Token(Token),
     /// List the enrolled nodes
+    #[command(after_help = "Example:\n  quorate secure-join list")]
     List(AgentOptions),
     /// Show each server's step in a rotation of the secret file, and the nodes that lag
     ///
     /// Fails unless all servers answer and run with the same file.
+    #[command(after_help = "Example:\n  quorate secure-join status")]
     Status(AgentOptions),
     /// Shut a node out: servers refuse its certificate; its token and services are deleted
     ///
     /// The node still knows the gossip key. Cut the machine off, then rotate that key.
+    #[command(after_help = "Example:\n  quorate secure-join revoke web-1")]
     Revoke {
         /// Let another machine enrol with this name, while this machine stays revoked
         #[arg(long)]
@@ -46,18 +49,23 @@ pub(super) enum Cluster {
         node: Node,
     },
     /// Delete a node's record, so that its name and machine can enrol anew
+    #[command(after_help = "Example:\n  quorate secure-join forget web-1")]
     Forget(Forget),
     /// Create a new node CA; the previous one is trusted for three more days
+    #[command(after_help = "Example:\n  quorate secure-join rotate-ca")]
     RotateCa(AgentOptions),
 }
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Token {
     /// Print a token with which a new client joins: `agent -join-token=TOKEN`
+    #[command(after_help = "Example:\n  quorate secure-join token create -service=web -ttl=1h")]
     Create(Create),
     /// List the join tokens that can still be used
+    #[command(after_help = "Example:\n  quorate secure-join token list")]
     List(AgentOptions),
     /// Delete a join token
+    #[command(after_help = "Example:\n  quorate secure-join token delete ID")]
     Delete(Delete),
 }
 

@@ -11,6 +11,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Show the version of the program
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate version")]
 pub(super) struct Version {
     #[command(flatten)]
     format: Format,

@@ -37,6 +37,7 @@ pub fn command() -> Command {
              files and directories in the order given, then flags, then -hcl; the last one wins. \
              Lists are concatenated, with values from flags first. Flags take one dash or two.",
         )
+        .after_help("Example:\n  quorate agent -config-dir=/etc/quorate.d")
         .args_override_self(true)
         .args(source_args())
         .args(settings::all().filter_map(setting_arg))

@@ -198,3 +198,29 @@ async fn agent_called_as_consul_logs_the_lines_that_harnesses_wait_for() {
     agent.logged("Consul agent running!").await;
     agent.logged("Synced node info").await;
 }
+
+#[tokio::test]
+async fn status_shows_the_leader_and_the_first_failing_checks() {
+    let world = World::new();
+    let agent = server(&world).await;
+    for number in 0..12 {
+        let name = format!("disk-{number:02}");
+        let check = json!({"Name": name, "Status": "critical", "Output": "full\u{1b}[2J\nmore"});
+        let body = json!({"Node": "db", "Address": "192.0.2.1", "Check": check});
+        let (status, _) = agent.put("/v1/catalog/register", &body.to_string()).await;
+        assert_eq!(status, 200);
+    }
+    let shown = crate::support::eventually("the leader has judged the servers", || async {
+        let shown = run(&agent, "status").await.ok();
+        shown.filter(|shown| shown.contains("\nLeader   "))
+    })
+    .await;
+    for part in [
+        "Servers  1, of which 1 vote; 0 may fail\n",
+        "Checks   12 critical, 0 warning\n         critical on db: disk-00: full",
+        "and 2 more",
+    ] {
+        assert!(shown.contains(part), "{shown}");
+    }
+    assert!(!shown.contains('\u{1b}'), "{shown}");
+}

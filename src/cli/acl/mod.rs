@@ -1,6 +1,7 @@
 //! `acl`: manages tokens, policies, roles and auth methods, and explains their decisions.
 
 mod fields;
+mod help;
 mod objects;
 mod print;
 
@@ -92,6 +93,7 @@ pub(super) struct Common {
 /// This works once. To do it again, write the index from the error into the file
 /// acl-bootstrap-reset in the leader's data directory.
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate acl bootstrap")]
 pub(super) struct Bootstrap {
     /// File with the secret to use, or - for standard input [default: a random one]
     #[arg(value_name = "FILE")]
@@ -124,9 +126,9 @@ impl Bootstrap {
 
 /// Say which rule allows or denies an access, or which rule to add
 ///
-/// Exits with 0 if the access is allowed, and with 2 if it is denied. Example: quorate acl explain
-/// key write app/config
+/// Exits with 0 if the access is allowed, and with 2 if it is denied.
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate acl explain key write app/config")]
 pub(super) struct Explain {
     /// The kind of rule, such as key, service, node or operator
     resource: String,
@@ -179,6 +181,7 @@ impl Explain {
 ///
 /// It lasts until the agent restarts, unless `acl.enable_token_persistence` is set.
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate acl set-agent-token dns @dns.token")]
 pub(super) struct SetAgentToken {
     /// default, agent, recovery, dns, replication or `config_file_service_registration`
     #[arg(value_name = "TYPE")]
@@ -215,10 +218,15 @@ impl SetAgentToken {
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Templates {
     /// List the templates
+    #[command(after_help = "Example:\n  quorate acl templated-policy list")]
     List(Common),
     /// Show a template
+    #[command(after_help = "Example:\n  quorate acl templated-policy read -name=builtin/service")]
     Read(Template),
     /// Show the policy that a template gives
+    #[command(
+        after_help = "Example:\n  quorate acl templated-policy preview -name=builtin/service -var=name:web"
+    )]
     Preview(Template),
 }
 
@@ -269,11 +277,13 @@ impl Templates {
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Replication {
     /// Show the state of replication
+    #[command(after_help = "Example:\n  quorate acl replication status")]
     Status(Common),
     /// Let a new primary replace the policies, roles and global tokens of this datacenter
     ///
     /// Those that the primary lacks are deleted, maybe also the token of this command. Local tokens
     /// stay, but lose the rules of deleted policies and roles. Save a snapshot first.
+    #[command(after_help = "Example:\n  quorate acl replication accept")]
     Accept(Common),
 }
 

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::fields::{Fields, Mode};
+use super::help::{about, example, own};
 use super::{Common, print};
 use crate::acl::{ANONYMOUS_ID, Kind};
 use crate::cli::format::print_json;
@@ -79,7 +80,7 @@ pub(in crate::cli) struct Target {
     #[arg(long, visible_aliases = ["accessor-id", "accessor"])]
     id: Option<String>,
 
-    /// The name of a policy, role or auth method
+    /// The name
     #[arg(long)]
     name: Option<String>,
 }
@@ -122,12 +123,14 @@ impl Target {
 
 #[derive(Debug, clap::Subcommand)]
 pub(in crate::cli) enum Objects<F: Fields> {
-    /// Create one
+    #[command(about = about(F::KIND, "create"), after_help = example(F::KIND, "create"))]
+    #[command(mut_args = |flag| own(flag, F::KIND, "create"))]
     Create {
         #[command(flatten)]
         write: Write<F>,
     },
-    /// Change one; what is not given stays
+    #[command(about = about(F::KIND, "update"), after_help = example(F::KIND, "update"))]
+    #[command(mut_args = |flag| own(flag, F::KIND, "update"))]
     Update {
         /// Start from nothing, instead of from the stored object
         #[arg(long)]
@@ -136,23 +139,25 @@ pub(in crate::cli) enum Objects<F: Fields> {
         #[command(flatten)]
         write: Write<F>,
     },
-    /// Show one
+    #[command(about = about(F::KIND, "read"), after_help = example(F::KIND, "read"))]
+    #[command(mut_args = |flag| own(flag, F::KIND, "read"))]
     Read {
         #[command(flatten)]
         target: Target,
 
         /// Show the token that this command sends
-        #[arg(long = "self", hide = F::KIND != Kind::Token)]
+        #[arg(long = "self")]
         is_self: bool,
 
         /// Also show the token's roles and policies, with their rules
-        #[arg(long, hide = F::KIND != Kind::Token)]
+        #[arg(long)]
         expanded: bool,
 
         #[command(flatten)]
         common: Common,
     },
-    /// Delete one
+    #[command(about = about(F::KIND, "delete"), after_help = example(F::KIND, "delete"))]
+    #[command(mut_args = |flag| own(flag, F::KIND, "delete"))]
     Delete {
         #[command(flatten)]
         target: Target,
@@ -160,10 +165,11 @@ pub(in crate::cli) enum Objects<F: Fields> {
         #[command(flatten)]
         common: Common,
     },
-    /// List all
+    #[command(about = about(F::KIND, "list"), after_help = example(F::KIND, "list"))]
+    #[command(mut_args = |flag| own(flag, F::KIND, "list"))]
     List {
         /// List only those of this auth method
-        #[arg(long, value_name = "NAME", hide = !matches!(F::KIND, Kind::Token | Kind::BindingRule))]
+        #[arg(long, value_name = "NAME")]
         method: Option<String>,
 
         #[command(flatten)]
@@ -286,6 +292,8 @@ impl<F: Fields> Write<F> {
 
 /// Copy a token, with a new accessor and secret
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate acl token clone -accessor-id=986193b5")]
+#[command(mut_args = |flag| own(flag, Kind::Token, "clone"))]
 pub(in crate::cli) struct CloneToken {
     #[command(flatten)]
     target: Target,

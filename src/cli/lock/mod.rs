@@ -21,6 +21,9 @@ use crate::config::parse_duration;
 const CHILD_FAILED: u8 = 2;
 
 /// Run a program while holding a lock
+///
+/// If the lock is lost, the program gets SIGTERM, and SIGKILL five seconds later. Another holder
+/// may already run during that time.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  quorate lock service/backup ./backup.sh")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]

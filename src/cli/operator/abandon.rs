@@ -12,6 +12,7 @@ use crate::http::AbandonedJson;
 /// with servers that were then lost. If they return, their data belongs to a cluster that never
 /// formed. Other servers in the same bootstrap abandon it too when they learn of this.
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate operator bootstrap abandon")]
 pub(in crate::cli) struct Abandon {
     #[command(flatten)]
     agent: AgentOptions,

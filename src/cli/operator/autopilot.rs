@@ -12,6 +12,7 @@ const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";
 
 /// Show the autopilot configuration
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate operator autopilot get-config")]
 pub(in crate::cli) struct GetConfig {
     #[command(flatten)]
     format: Format,
@@ -140,6 +141,7 @@ impl SetConfig {
 
 /// Show the health of the servers
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate operator autopilot state")]
 pub(in crate::cli) struct State {
     #[command(flatten)]
     format: Format,

@@ -15,6 +15,7 @@ const LIMITS: &str = "/v1/operator/limits";
 
 /// Show the quota of the state, the largest prefixes, the heaviest callers and their limits
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate operator limits show")]
 pub(in crate::cli) struct Show {
     #[command(flatten)]
     format: Format,

@@ -8,6 +8,7 @@ use crate::http::{RaftConfigurationJson, RaftServerJson};
 
 /// List the servers in the raft configuration
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate operator raft list-peers -stale")]
 pub(in crate::cli) struct ListPeers {
     #[command(flatten)]
     format: Format,

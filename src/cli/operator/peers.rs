@@ -61,6 +61,7 @@ impl RemovePeer {
 
 /// Transfer leadership to another server
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate operator raft transfer-leader")]
 pub(in crate::cli) struct TransferLeader {
     /// ID of the new leader: its node ID or raft ID [default: the server with the longest log]
     #[arg(long, value_name = "ID")]

@@ -13,6 +13,7 @@ use crate::http::{Client, ClientError};
 
 /// Count services, their instances, and nodes
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate operator usage instances")]
 pub(in crate::cli) struct Instances {
     /// Count only ordinary services, which Consul calls billable
     #[arg(long, conflicts_with = "connect")]

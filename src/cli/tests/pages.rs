@@ -43,7 +43,7 @@ const TESTS: &[(&str, &[&str])] = &[
     ("src/cli/tests/why.rs", &["reload"]),
     (
         "tests/formation/commands.rs",
-        &["services", "lock", "maint", "debug"],
+        &["services", "lock", "maint", "debug", "status"],
     ),
     ("tests/formation/acl/commands.rs", &["acl"]),
     ("tests/formation/config_files.rs", &["agent"]),
@@ -57,7 +57,7 @@ const TESTS: &[(&str, &[&str])] = &[
 ];
 
 /// The commands that have no subcommands, with their full names.
-fn leaves<'c>(name: &str, command: &'c Command) -> Vec<(String, &'c Command)> {
+pub(super) fn leaves<'c>(name: &str, command: &'c Command) -> Vec<(String, &'c Command)> {
     if !command.has_subcommands() {
         return vec![(name.trim_start().to_owned(), command)];
     }
@@ -107,13 +107,11 @@ async fn compatibility_page_lists_all_commands_and_flags() {
             let Some(flag) = flag(arg).filter(|_| !is_setting) else {
                 continue;
             };
+            // The ACL commands share their flags, and each hides those of the others.
+            if name.starts_with("acl ") && arg.is_hide_set() && arg.get_help_heading().is_none() {
+                continue;
+            }
             if let Some(help) = arg.get_help().filter(|_| arg.is_hide_set()) {
-                // The ACL commands share their flags, so the help of these describes another command.
-                let help = match arg.get_long() {
-                    Some("self" | "expanded") => "Ignored: it applies only to tokens".to_owned(),
-                    Some("method") => "Ignored: only tokens and binding rules have one".to_owned(),
-                    _ => help.to_string(),
-                };
                 limited.insert(format!("| {flag} | {help} |\n"));
             }
             let shown = if arg.is_hide_set() {

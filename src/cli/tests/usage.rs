@@ -34,7 +34,16 @@ async fn help_succeeds_and_unknown_command_fails() {
         (&["agent", "-h"], 0, true, "--bootstrap-expect"),
         (&[], 127, false, "force-leave"),
         (&["keyring", "-list", "-use=x"], 1, false, "Only a single"),
-        (&["jion"], 127, false, "'jion'"),
+        (
+            &["jion"],
+            127,
+            false,
+            "'jion'; did you mean `quorate join`?",
+        ),
+        (&["xyz"], 127, false, "`quorate -h` lists the commands"),
+        (&["help"], 0, true, "Run an agent:\n  agent "),
+        (&["help", "kv", "get"], 0, true, "Usage: quorate kv get"),
+        (&["help", "membrs"], 127, false, "`quorate members`?"),
         (
             &["exec", "uptime"],
             127,
@@ -67,7 +76,7 @@ async fn help_succeeds_and_unknown_command_fails() {
             "flag needs an argument: -status",
         ),
         (&["kv"], 1, false, "Delete a key"),
-        (&["kv", "git"], 1, false, "'git'"),
+        (&["kv", "git"], 1, false, "did you mean `quorate kv get`?"),
         (&["kv", "put", "-flags=x", "k"], 1, false, "for flag -flags"),
     ] {
         let ran = run_alone(args).await;
@@ -79,6 +88,51 @@ async fn help_succeeds_and_unknown_command_fails() {
         };
         assert!(told.contains(text), "{args:?}: {told}");
         assert_eq!(silent, "", "{args:?}");
+    }
+}
+
+#[tokio::test]
+async fn first_page_of_help_lists_every_command() {
+    let page = run_alone(&["help"]).await.stdout;
+    for command in crate::cli::command().get_subcommands() {
+        let row = format!("\n  {} ", command.get_name());
+        assert_eq!(page.matches(&row).count(), 1, "{row}");
+    }
+}
+
+#[test]
+fn every_command_has_its_own_sentence_and_an_example_that_parses() {
+    let root = crate::cli::command();
+    let mut sentences = std::collections::BTreeSet::new();
+    for (name, command) in super::pages::leaves("", &root) {
+        let about = command.get_about().expect(&name).to_string();
+        assert!(sentences.insert(about), "{name} repeats another's sentence");
+        let help = command.get_after_help().expect(&name).to_string();
+        let start = format!("quorate {name}");
+        let example = help.lines().find(|line| line.trim().starts_with(&start));
+        // Quoted text is one word.
+        let parts = example.expect(&name).split(['\'', '"']).enumerate();
+        let line: String = parts
+            .map(|(at, part)| part.replace(' ', if at % 2 == 0 { " " } else { "_" }))
+            .collect();
+        let words = line.split_whitespace();
+        let words = words.take_while(|word| !word.starts_with(['>', '|', '#']));
+        let parsed = crate::cli::parse::parse(&mut root.clone(), words.map(Into::into).collect());
+        assert!(parsed.is_ok(), "{line}: {parsed:?}");
+    }
+}
+
+#[tokio::test]
+async fn acl_commands_show_only_their_own_flags() {
+    for (command, shown, hidden) in [
+        ("token create", "--policy-name", "--append-policy-name"),
+        ("token update", "--append-policy-name", "--name"),
+        ("policy read", "--name", "--expanded"),
+        ("auth-method delete", "--name", "--id"),
+    ] {
+        let line = format!("help acl {command}");
+        let help = run_alone(&line.split(' ').collect::<Vec<_>>()).await.stdout;
+        assert!(help.contains(shown) && !help.contains(hidden), "{help}");
     }
 }
 

@@ -7,6 +7,7 @@ use crate::tls::make::Ca;
 /// Create a CA: DOMAIN-agent-ca.pem for every agent, and DOMAIN-agent-ca-key.pem, which must be
 /// kept secret
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate tls ca create")]
 pub(in crate::cli) struct Create {
     /// Validity period in days
     #[arg(long, value_name = "DAYS", default_value_t = 1825)]

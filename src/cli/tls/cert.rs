@@ -16,6 +16,7 @@ const NUMBERS: u32 = 100_000;
 
 /// Create a certificate and its key: DC-server-DOMAIN-N.pem or DC-client-DOMAIN-N.pem, and -key.pem
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorate tls cert create -server -dc=dc1")]
 pub(in crate::cli) struct Create {
     /// Create a server certificate
     #[arg(long)]
