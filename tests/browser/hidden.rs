@@ -125,3 +125,40 @@ async fn management_token_sees_lock_holder_tokens_and_policies() {
     let request = format!("GET /v1/session/list?token={ROOT}");
     assert_eq!(agent.ask(&request, b"").await, (200, b"[]".to_vec()));
 }
+
+#[tokio::test]
+async fn management_token_creates_a_token_ends_a_session_and_saves_a_value() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = secured(&world).await;
+    let tab = browser.tab().await;
+    use_token(&tab, &agent, ROOT, "In use").await;
+    tab.click("Access").await;
+    tab.enter("form input[type=text]", "web").await;
+    tab.click("Create token").await;
+    let secret = "document.querySelector('[role=status] code')?.textContent";
+    let secret = tab.until(secret).await;
+    let request = format!("GET /v1/acl/token/self?token={}", secret.as_str().unwrap());
+    let made: Value = serde_json::from_slice(&agent.ask(&request, b"").await.1).unwrap();
+    assert_eq!(made["ServiceIdentities"][0]["ServiceName"], "web");
+    tab.shows("Service web").await;
+    tab.keep_screenshot("management-token").await;
+
+    tab.open(&agent.page("dc1/kv/job/edit")).await;
+    tab.shows("nightly-job").await;
+    let folder = tempfile::tempdir().unwrap();
+    let saving = json!({"behavior": "allow", "downloadPath": folder.path()});
+    tab.call("Page.setDownloadBehavior", saving).await;
+    tab.click("Save as a file").await;
+    crate::eventually::eventually("the value is saved", || async {
+        let saved = std::fs::read(folder.path().join("job")).ok();
+        saved.filter(|bytes| bytes == b"1")
+    })
+    .await;
+
+    tab.click("Sessions").await;
+    tab.shows("1 session").await;
+    tab.keep_screenshot("management-sessions").await;
+    tab.click("End").await;
+    tab.click("End the session").await;
+    tab.shows("0 sessions").await;
+}

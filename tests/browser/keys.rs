@@ -109,3 +109,16 @@ async fn folder_delete_needs_name_and_spares_other_keys() {
     tab.shows("Deleted a/").await;
     assert_eq!(agent.keys().await, ["ab", "b"]);
 }
+
+#[tokio::test]
+async fn key_is_found_by_any_part_in_any_case() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = world.alone().await;
+    for key in ["app/tenant-4711/Database-URL", "app/other", "database"] {
+        agent.put(key, b"").await;
+    }
+    let tab = browser.tab().await;
+    tab.open(&agent.page("dc1/kv/app/?contains=dataBase")).await;
+    tab.shows("tenant-4711/Database-URL").await;
+    tab.shows("1 name").await;
+}

@@ -130,7 +130,7 @@ pub(crate) fn cluster(asked: &Asked, word: &str) -> Option<Made> {
         }
         "health/state/critical" | "health/state/any" => json!([check]),
         "health/state/warning" => json!([]),
-        "secure-join/nodes" | "acl/tokens" | "acl/policies" => {
+        "secure-join/nodes" | "acl/tokens" | "acl/roles" | "acl/policies" | "session/list" => {
             json!([{"ID": word, "Name": word, "Node": word, "AccessorID": word, "Description": word}])
         }
         path if path.starts_with("internal/ui/node/") => node,
@@ -173,6 +173,7 @@ pub(crate) fn pages(word: &str) -> Vec<String> {
         "dc1/services",
         "dc1/checks",
         "dc1/acls",
+        "dc1/sessions",
         "dc1/kv/",
         "dc1/kv/create",
         "settings",

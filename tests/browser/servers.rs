@@ -109,3 +109,68 @@ async fn gossip_and_raft_differences_have_labels() {
         }
     }
 }
+
+#[tokio::test]
+async fn first_page_shows_the_cluster_and_a_service_its_failing_instance_first() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = world.alone().await;
+    for (node, zone, status) in [
+        ("a", "z1", "passing"),
+        ("b", "z1", "passing"),
+        ("c", "z2", "critical"),
+    ] {
+        let body = json!({
+            "Node": node, "Address": "192.0.2.1", "NodeMeta": {"quorate-zone": zone},
+            "Service": {"ID": format!("web-{node}"), "Service": "web"},
+            "Check": {"Name": "disk", "Status": status},
+        });
+        let body = body.to_string();
+        let (status, _) = agent.ask("PUT /v1/catalog/register", body.as_bytes()).await;
+        assert_eq!(status, 200);
+    }
+    let tab = browser.tab().await;
+    tab.open(&agent.page("")).await;
+    for text in ["z1: 2", "z2: 1", "none is scheduled", "1 unhealthy service"] {
+        tab.shows(text).await;
+    }
+    tab.keep_screenshot("glance").await;
+    tab.open(&agent.page("dc1/services/web")).await;
+    tab.shows("2 of 3 instances passing").await;
+    let first = "document.querySelector('[aria-label=Instances] tbody th').innerText";
+    assert_eq!(tab.run(first).await, "web-c");
+    tab.keep_screenshot("failing-instance").await;
+}
+
+#[tokio::test]
+async fn new_warning_renews_the_panels_at_once() {
+    let (world, browser) = (World::new(), Browser::start());
+    let agent = world.alone().await;
+    let tab = browser.tab().await;
+    // The page's clock stands still, so that no answer is asked for again because of its age.
+    let still = json!({"source": "performance.now = () => 1"});
+    tab.call("Page.addScriptToEvaluateOnNewDocument", still)
+        .await;
+    let three = |status: u8| {
+        move |asked: &crate::made_up::Asked| {
+            let mut told = ready();
+            if status != 1 {
+                told["Warnings"] = json!([{"Code": "dead-voters", "Line": "c", "Advice": ""}]);
+            }
+            let members = [(1, "a", 1), (2, "b", 1), (3, "c", status)];
+            Some(Made::new(&match asked.path.as_str() {
+                "agent/why" => told,
+                "agent/members" => json!(members.map(|(n, name, it)| member(n, name, it, true))),
+                "operator/raft/configuration" => {
+                    json!({"Servers": members.map(|(n, name, _)| peer(n, name, true))})
+                }
+                "operator/autopilot/state" => json!({"FailureTolerance": 1, "Servers": {}}),
+                _ => return None,
+            }))
+        }
+    };
+    tab.make_up(three(1)).await;
+    tab.open(&agent.page("")).await;
+    tab.shows("1 more may fail").await;
+    tab.make_up(three(4)).await;
+    tab.shows("2 of 3 voters are here. No other may fail").await;
+}

@@ -4,7 +4,7 @@
 pages.agent = () => ({
   title: "This agent",
   body: why.value?.Ready
-    ? [verdict(), warnings(), healthPanel(), serversPanel("Servers", false), sources()]
+    ? [verdict(), warnings(), h("div", { key: "cluster", class: "two" }, healthPanel(), glancePanel()), serversPanel("Servers", false), sources()]
     : isOutage()
       ? [verdict(), warnings(), serversPanel("Servers", true), sources()]
       : [verdict(), warnings(), why.value?.Line !== "" && founding(why.value?.Founding), sources(), serversPanel("Servers", Boolean(why.value))],
@@ -84,7 +84,9 @@ function sources() {
     h("td", { class: "some" }, doing(source)),
     h("td", { class: "some" }, found(source.Found)),
     h("td", { class: "wide" }, failure(source))));
-  return panel("Join sources", "agent/why", table("Sources of addresses", ["Source", "Now", "Last answer", "Last error"], rows));
+  const all = table("Sources of addresses", ["Source", "Now", "Last answer", "Last error"], rows);
+  // Once the agent serves, how it found the others is of little interest.
+  return panel("Join sources", "agent/why", isLed() ? h("details", {}, h("summary", {}, count(list.length, "source")), all) : all);
 }
 
 const DOING = {

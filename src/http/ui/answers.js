@@ -143,7 +143,9 @@ async function follow() {
 }
 
 function hear(value, hash) {
-  const isNews = Boolean(lost) || (why.value && value.Code !== why.value.Code);
+  // A warning that comes or goes makes the panels old too, and they must not contradict it.
+  const gist = (told) => [told.Code, ...(told.Warnings ?? []).map((warning) => `${warning.Code} ${warning.Line}`)].join();
+  const isNews = Boolean(lost) || (why.value && gist(value) !== gist(why.value));
   const isSame = hash !== "" && hash === why.hash && !lost;
   lost = 0;
   why = { value, hash, error: "", at: now() };

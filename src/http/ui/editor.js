@@ -48,11 +48,11 @@ pages.key = (at) => {
       crumbs(at.name),
       trouble(answer),
       entry === null && !at.edit && h("p", { key: "none" }, "There is no such key. ", h("a", { href: links.create(parentOf(at.name)) }, "New key")),
-      at.edit ? editor(at, entry) : entry && viewer(at, entry, path)),
+      at.edit ? editor(at, entry) : entry && viewer(at, entry)),
   };
 };
 
-const viewer = (at, entry, path) => h("div", { key: "viewer" },
+const viewer = (at, entry) => h("div", { key: "viewer" },
   h("dl", { class: "pairs facts" },
     fact("Size", size(entry.bytes.length)), fact("Flags", entry.flags), fact("Changed at index", entry.index), fact("Created at index", entry.created)),
   entry.session && lock(entry.session),
@@ -61,10 +61,19 @@ const viewer = (at, entry, path) => h("div", { key: "viewer" },
     entry.bytes.length > HEX_MOST && `Its first ${size(HEX_MOST)} are shown. `, command(`quorate kv put ${quoted(at.name)} @FILE`)),
   h("div", { class: "actions" },
     entry.text !== null && !entry.session && h("button", { key: "edit", type: "button", class: "main", onclick: () => beginEdit(at, entry) }, "Edit"),
-    h("a", { class: "button", href: api(`${path}?raw`), download: at.name.split("/").pop() || "value" }, "Save as a file"),
+    h("button", { key: "file", type: "button", onclick: () => saveAsFile(at.name, entry.bytes) }, "Save as a file"),
     entry.session
-      ? h("button", { key: "release", type: "button", class: "danger quiet", onclick: () => askEndSession(entry.session) }, "Release the lock")
+      ? h("button", { key: "release", type: "button", class: "danger quiet", onclick: () => askEndSession(entry.session, "End the session that holds this lock?") }, "Release the lock")
       : h("button", { key: "delete", type: "button", class: "danger quiet", onclick: () => askDelete(at, entry) }, "Delete")));
+
+/** Saves the bytes that were read, because a link to the API cannot carry the token. */
+function saveAsFile(name, bytes) {
+  const link = document.createElement("a");
+  link.href = URL.createObjectURL(new Blob([bytes], { type: "application/octet-stream" }));
+  link.download = name.split("/").pop() || "value";
+  link.click();
+  URL.revokeObjectURL(link.href);
+}
 
 /** Which session holds a key. Its details need the right to read the sessions of its node. */
 function lock(id) {
@@ -75,26 +84,7 @@ function lock(id) {
       fact("Node", h("a", { href: links.page("nodes", session.Node) }, session.Node)),
       session.Name && fact("Name", session.Name),
       session.TTL && fact("TTL", session.TTL),
-      fact("When it ends", session.Behavior === "delete" ? "its keys are deleted" : "its keys are released")));
-}
-
-function askEndSession(id) {
-  question = {
-    title: "End the session that holds this lock?",
-    text: "It loses all its locks. If its behaviour is to delete, those keys are deleted. Its program may go on working until it notices.",
-    action: "End the session",
-    run: async () => {
-      try {
-        await send(`session/destroy/${part(id)}`, { method: "PUT" });
-        done = "The session has ended.";
-      } catch (error) {
-        done = error.cause === 403 ? `The session goes on: ${error.message}` : `It is not known whether the session has ended: ${error.message}`;
-      }
-      renew();
-      draw();
-    },
-  };
-  draw();
+      fact("When it ends", fateOfKeys(session))));
 }
 
 const quoted = (text) => (/^[\w./][\w./-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);

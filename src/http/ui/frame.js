@@ -86,6 +86,7 @@ const MENU = [
   ["Nodes", ["nodes", "node"], () => links.page("nodes")],
   ["Services", ["services", "service", "checks"], () => links.page("services")],
   ["Keys", ["keys", "key", "create"], () => links.folder("")],
+  ["Sessions", ["sessions"], () => links.page("sessions")],
   ["Access", ["access", "policy"], () => links.page("acls")],
 ];
 
@@ -94,7 +95,7 @@ function agentState() {
   if (lost) return state("bad", "no answer");
   if (!why.value) return state("idle", "asking");
   const warnings = why.value.Warnings?.length;
-  return state(severity(), why.value.Ready && warnings ? `ready, ${count(warnings, "warning")}` : why.value.Code);
+  return why.value.Ready && warnings ? state("warn", `ready, ${count(warnings, "warning")}`) : state(severity(), why.value.Code);
 }
 
 /** Red is for a cluster that has stopped serving, amber for one that has not started to. */
@@ -158,7 +159,7 @@ function identity() {
       h("span", {}, cluster ? ["cluster ", short(cluster)] : "in no cluster"),
       h("span", {}, "version ", self.Member.Tags.build?.split(":").pop() ?? self.Config.Version),
     ],
-    h("span", {}, token ? "with token" : hasAcls() ? "without token" : "no token needed"),
+    h("span", {}, token ? "with token" : hasAcls() ? "without token" : self && "no token needed"),
     h("a", { class: "end", href: links.settings(), "aria-current": here.page === "settings" ? "page" : null }, "Settings"));
 }
 

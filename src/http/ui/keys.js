@@ -8,21 +8,24 @@ let listed = { prefix: "", names: [] };
 pages.keys = ({ prefix }) => {
   const text = query("filter");
   const from = prefix + text;
+  // The server can only match a prefix, so a search for any part needs all names below the folder.
+  const inner = query("contains").toLowerCase();
   // A browser cannot ask for what begins with a single dot; then the list above it is searched.
-  const path = `kv/${isStep(from) ? "" : part(from)}?keys&separator=/`;
+  const path = `kv/${isStep(from) ? "" : part(from)}?keys${inner ? "" : "&separator=/"}`;
   const answer = askState(path);
   if (answer.value !== undefined) listed = { prefix, names: answer.value ?? [] };
-  const names = listed.prefix === prefix ? listed.names.filter((name) => name.startsWith(from)) : [];
+  const matches = (name) => name.startsWith(from) && (!inner || name.slice(prefix.length).toLowerCase().includes(inner));
+  const names = listed.prefix === prefix ? listed.names.filter(matches) : [];
   return {
     title: prefix || "Keys",
     body: panel(prefix ? "In this folder" : "All keys", path,
       crumbs(prefix),
-      h("div", { key: "tools", class: "tools" }, search("Prefix"),
+      h("div", { key: "tools", class: "tools" }, search("Prefix"), search("Any part", "contains"),
         answer.value !== undefined && tally(count(names.length, "name"), answer),
         h("a", { class: "button", href: links.create(prefix) }, "New key"),
         prefix.endsWith("/") && h("button", { type: "button", class: "danger quiet", onclick: () => askDeleteFolder(prefix) }, "Delete folder")),
       trouble(answer),
-      answer.value !== undefined && !names.length && !mayHide(answer) && h("p", { key: "none", class: "faint" }, text ? "No name begins with that." : "No keys here."),
+      answer.value !== undefined && !names.length && !mayHide(answer) && h("p", { key: "none", class: "faint" }, inner ? "No name contains that." : text ? "No name begins with that." : "No keys here."),
       names.length > 0 && table("Names", ["Name", "Kind"], cut(names, KEYS_MOST, 2, (name) => keyRow(name, prefix)))),
   };
 };

@@ -35,11 +35,13 @@ const SCRIPT: &[&str] = &[
     include_str!("token.js"),
     include_str!("frame.js"),
     include_str!("agent.js"),
+    include_str!("glance.js"),
     include_str!("servers.js"),
     include_str!("nodes.js"),
     include_str!("services.js"),
     include_str!("keys.js"),
     include_str!("editor.js"),
+    include_str!("sessions.js"),
     include_str!("access.js"),
     include_str!("start.js"),
 ];

@@ -3,7 +3,7 @@
 const NODES_MOST = 2_000;
 
 const NODE_RANKS = {
-  first: (node) => node.name,
+  first: (node) => `${node.state === "failed" ? 0 : 1} ${node.name}`,
   state: (node) => node.state,
   role: (node) => node.role,
   version: (node) => node.build,
@@ -17,7 +17,8 @@ pages.nodes = () => {
   const entries = askState("catalog/nodes");
   const failing = askFailing();
   const checks = failing.value && Map.groupBy(failing.value, (check) => check.Node);
-  const all = nodesOf(members.value ?? [], entries.value);
+  // The first rows fix the order, and only gossip knows which nodes have failed.
+  const all = members.value || members.error ? nodesOf(members.value ?? [], entries.value) : [];
   const text = query("filter").toLowerCase();
   const wanted = query("status");
   const kept = ordered(all, (node) => node.id, NODE_RANKS)
@@ -76,6 +77,7 @@ function nodesOf(members, entries) {
 pages.node = ({ name }) => {
   const members = askMembers(`Name == ${JSON.stringify(name)}`);
   const entry = askState(`internal/ui/node/${part(name)}`);
+  const sessions = askState(`session/node/${part(name)}`).value;
   const member = members.value?.[0];
   const node = entry.value;
   const isAbsent = members.value && !member && node === null && !mayHide(members, entry);
@@ -107,6 +109,7 @@ pages.node = ({ name }) => {
           h("td", {}, one.ID), h("td", {}, withPort(one.Address || node.Address, one.Port)), h("td", {}, tags(one.Tags)))))
         : h("p", { class: "faint" }, none)),
       node && panel("Checks", "", checksTable(node.Checks ?? [], none)),
+      sessions?.length > 0 && panel("Sessions", "", sessionsTable(sessions)),
     ],
   };
 };

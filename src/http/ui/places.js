@@ -80,7 +80,8 @@ function routeWithin(page, rest, raw) {
     case "nodes":
       return name ? { page: "node", name } : { page: "nodes" };
     case "checks":
-      return { page: "checks" };
+    case "sessions":
+      return { page };
     case "acls":
       return name === "policies" && rest[1] ? { page: "policy", id: rest[1] } : { page: "access" };
     case "kv":

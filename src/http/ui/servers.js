@@ -1,11 +1,31 @@
 // The servers, as gossip sees them and as raft counts them, side by side: what one of the two does not
 // know is mostly what is wrong.
 
-pages.servers = () => ({ title: "Servers", body: [isRemote() ? remoteServers() : serversPanel("Gossip and Raft", true), limitsPanel()] });
+pages.servers = () => ({ title: "Servers", body: [isRemote() ? remoteServers() : serversPanel("Gossip and Raft", true), backupsPanel(), limitsPanel()] });
+
+/** How old the last verified backup is, at each destination. */
+function backupsPanel() {
+  const backups = ask("operator/backups", { every: 2 * CALM });
+  const { IntervalSeconds, Destinations = [] } = backups.value ?? {};
+  return panel("Backups", "operator/backups", trouble(backups),
+    backups.value && Destinations.length === 0 && h("p", { key: "none", class: "summary" }, state("idle", "No scheduled backups."),
+      " Set ", h("code", {}, "backup.url"), " on the servers."),
+    Destinations.length > 0 && table("Scheduled backups", ["Destination", "State", "Age", "Size"], Destinations.map((one) =>
+      h("tr", { key: one.URL }, h("th", { scope: "row" }, one.URL),
+        h("td", { class: "wide" }, backupState(one, IntervalSeconds), one.Error && h("p", { key: "error", class: "error" }, one.Error)),
+        h("td", { class: "number" }, one.Verified ? span(one.Verified.AgeSeconds) : ""),
+        h("td", { class: "number" }, one.Verified ? size(one.Verified.Bytes) : "")))));
+}
+
+function backupState({ Verified: verified, Error: error }, interval) {
+  if (error) return state("bad", "failing");
+  if (!verified) return state("idle", "none verified yet");
+  return verified.AgeSeconds > 2 * interval + 60 ? state("warn", "overdue") : state("good", "verified");
+}
 
 /** How full the state is, and who uses the servers most. */
 function limitsPanel() {
-  const limits = ask("operator/limits");
+  const limits = ask("operator/limits", { every: 2 * CALM });
   const { Bytes, Quota, Parts = [], Prefixes = [], Callers = [] } = limits.value ?? {};
   const isFull = Parts.some((part) => part.Bytes >= part.Limit * 0.75);
   const numbers = (...all) => all.map((one) => h("td", { class: "number" }, one.toLocaleString("en")));

@@ -31,7 +31,7 @@ pages.services = () => {
         answer.value && tally(count(kept.length, "service"), answer)),
       trouble(answer),
       answer.value && !all.length && !mayHide(answer) && h("p", { key: "none", class: "faint" }, "No service is registered."),
-      all.length > 0 && table("Services", [{ name: "Name", sort: "name" }, "Health", { name: "Instances", sort: "instances" }, "Checks", "Tags"],
+      all.length > 0 && table("Services", [{ name: "Name", sort: "name" }, "Health", { name: "Instances", sort: "instances" }, "Instances by health", "Tags"],
         cut(kept, SERVICES_MOST, 5, serviceRow))),
   };
 };
@@ -46,11 +46,17 @@ const serviceRow = (service) => h("tr", { key: service.Name },
 
 pages.service = ({ name, instance }) => {
   const answer = askState(`health/service/${part(name)}`);
-  const all = answer.value ?? [];
-  const worstOf = (one) => ["critical", "warning", "passing"].find((status) => one.Checks.some((check) => check.Status === status)) ?? "passing";
+  const worstOf = (one) => ["critical", "warning"].find((status) => one.Checks.some((check) => check.Status === status)) ?? "passing";
+  const { critical = [], warning = [], passing = [] } = Object.groupBy(answer.value ?? [], worstOf);
+  const all = [...critical, ...warning, ...passing];
+  const checks = all.flatMap((one) => one.Checks);
+  const failing = checks.filter((check) => check.Status !== "passing");
   return {
     title: name,
     body: [
+      all.length > 0 && h("p", { key: "summary", class: "summary" },
+        state(critical.length ? "bad" : warning.length ? "warn" : "good", `${passing.length.toLocaleString("en")} of ${count(all.length, "instance")} passing`)),
+      failing.length > 0 && panel("Failing checks", "", checksTable(failing, "")),
       panel("Instances", `health/service/${part(name)}`,
         trouble(answer),
         answer.value && !all.length && !mayHide(answer) && h("p", { key: "none" }, "No instance of this service is registered."),
@@ -62,7 +68,7 @@ pages.service = ({ name, instance }) => {
             h("td", {}, withPort(one.Service.Address || one.Node.Address, one.Service.Port)),
             h("td", {}, tags(one.Service.Tags)),
             h("td", {}, Object.entries(one.Service.Meta ?? {}).map(([key, value]) => h("span", { class: "tag" }, `${key}=${value}`))))))),
-      all.length > 0 && panel("Checks", "", checksTable(all.flatMap((one) => one.Checks), "No checks.")),
+      all.length > 0 && panel("Passing checks", "", checksTable(checks.filter((check) => check.Status === "passing"), "None.")),
     ],
   };
 };
@@ -87,7 +93,7 @@ function checksTable(checks, none) {
     h("th", { scope: "row" }, check.Name || check.CheckID),
     h("td", {}, state(CHECK_KINDS[check.Status] ?? "idle", check.Status)),
     h("td", {}, h("a", { href: links.page("nodes", check.Node) }, check.Node)),
-    h("td", {}, check.ServiceName && h("a", { href: links.page("services", check.ServiceName) }, check.ServiceName)),
+    h("td", { class: "name" }, check.ServiceName && h("a", { href: links.page("services", check.ServiceName) }, check.ServiceName)),
     h("td", { class: "output" }, folded(check.Output), check.Notes && h("p", { class: "faint" }, "Notes: ", check.Notes)))));
 }
 

@@ -61,7 +61,9 @@ function tokenPrompt() {
     h("p", {}, isUnknown
       ? [state("bad", "Unknown token"), ": it is mistyped, has expired or was deleted."]
       : [state("warn", token ? "Another token is needed" : "A token is needed"), " to see all of this page."]),
-    here.page !== "settings" && tokenForm());
+    here.page !== "settings" && tokenForm(),
+    !token && h("p", { class: "faint" }, "On a server with a secret file, this prints the management token: ",
+      command("quorate secure-join show management-token FILE")));
 }
 
 /** Says which token is in use. Asking also shows a token that is unknown. */

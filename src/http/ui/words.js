@@ -45,10 +45,10 @@ const withPort = (host, port) => (host.includes(":") ? `[${host}]:${port}` : `${
 const short = (id) => h("span", { class: "id", title: id }, id.slice(0, 8));
 
 /** A command to run elsewhere: a click selects it, and copies it where the browser lets a page do that. */
-const command = (text) =>
+const command = (text, what = `command ${text}`) =>
   h("span", { class: "command" },
     h("code", {}, text),
-    h("button", { type: "button", class: "small", "aria-label": `Copy the command ${text}`, onclick: copy }, "Copy"));
+    h("button", { type: "button", class: "small", "aria-label": `Copy the ${what}`, onclick: copy }, "Copy"));
 
 async function copy(event) {
   const button = event.currentTarget;
