@@ -17,6 +17,8 @@ pub(crate) struct Identity {
     pub(crate) restores: bool,
     /// Whether it is blank, and cannot read the backup that is to be restored.
     pub(crate) is_stuck: bool,
+    /// Whether it has found a backup as a blank server; `None` until it has read the store.
+    pub(crate) has_backup: Option<bool>,
 }
 
 /// The scheduled backups. It has no destinations if the leader takes none.

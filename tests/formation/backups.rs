@@ -353,6 +353,41 @@ async fn server_that_cannot_read_the_backup_does_not_hold_up_the_others() {
 }
 
 #[tokio::test]
+async fn server_that_finds_the_store_empty_cannot_make_the_others_form_an_empty_cluster() {
+    // Each agent has its own folder under one URL, as if a mount had failed on one of them.
+    let site = Site::new();
+    let server = |n: u8, home: &str, more: &[&str]| {
+        let home = site.world.path(home);
+        std::fs::create_dir_all(home.join("store")).unwrap();
+        let block = format!(
+            r#"-hcl=backup {{ url = "file:///proc/self/cwd/store" key = "{KEY}" interval = "1s" }}"#
+        );
+        let more = [&["-server", RESTORES, &block], more].concat();
+        let mut flags = site.world.flags(n);
+        flags.extend(more.into_iter().map(str::to_owned));
+        let through = vec!["env".to_owned(), format!("--chdir={}", home.display())];
+        Agent::start_through(through, site.world.addr(n), flags)
+    };
+    let mut old = server(1, "mounted", &["-bootstrap-expect=1"]);
+    old.led().await;
+    let id = old.cluster_id().await;
+    back_up(&old, "k", "kept").await;
+    old.kill().await;
+
+    let sound = server(2, "mounted", &["-bootstrap-expect=2"]);
+    explains(&sound, &["restore-waiting"]).await;
+    site.replace(2, &id).await;
+    let lowest = "-node-id=00000000-0000-4000-8000-000000000001";
+    let join = format!("-retry-join={}", sound.addr());
+    let mut empty = server(3, "empty", &["-bootstrap-expect=2", lowest, &join]);
+    explains(&sound, &["n3 would not restore it"]).await;
+    empty.logged("bootstrap attempt aborted").await;
+    empty.kill().await;
+    let mounted = server(3, "mounted", &["-bootstrap-expect=2", lowest, &join]);
+    assert_eq!(first_answer(&mounted, "k").await, "kept");
+}
+
+#[tokio::test]
 async fn empty_new_cluster_displaces_nothing() {
     let site = Site::new();
     let mut old = site.server(1);

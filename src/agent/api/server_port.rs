@@ -244,6 +244,7 @@ impl ServerPort {
             machine,
             backup_url: local.and_then(|it| it.backups.first_url()),
             restores: local.is_some_and(|it| it.backups.restores),
+            has_backup: local.and_then(|it| *crate::host::lock(&it.backups.has_backup)),
             is_stuck: local.is_some_and(|it| {
                 it.backups
                     .is_stuck

@@ -21,6 +21,8 @@ pub(crate) struct BackupStatus {
     pub(crate) restores: bool,
     /// Whether this blank server cannot read the backup that is to be restored.
     pub(crate) is_stuck: AtomicBool,
+    /// Whether it has found a backup; `None` until it has read the store.
+    pub(crate) has_backup: Mutex<Option<bool>>,
     interval_seconds: u64,
     /// Each destination, and when its age was right.
     destinations: Mutex<Vec<(Destination, Instant)>>,
@@ -36,6 +38,7 @@ impl BackupStatus {
             is_successor: AtomicBool::new(false),
             machine: Mutex::default(),
             is_stuck: AtomicBool::new(false),
+            has_backup: Mutex::default(),
             restores: config.restores,
             interval_seconds: config.interval.as_secs(),
             destinations: Mutex::new(destinations.map(|it| (it, Instant::now())).collect()),

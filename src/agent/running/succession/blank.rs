@@ -82,7 +82,11 @@ impl<'a> Blank<'a> {
             } else {
                 gate.send_replace(stand_aside(parts).await);
             }
-            let _changed_or_due = timeout(PAUSE, predecessors.changed()).await;
+            // Another server may not have looked into the store yet.
+            let is_settled = matches!(*gate.borrow(), Gate::Closed)
+                || gate.borrow().accepts(blank.iter().copied());
+            let pause = if is_settled { PAUSE } else { PAUSE / 5 };
+            let _changed_or_due = timeout(pause, predecessors.changed()).await;
         }
     }
 
@@ -94,6 +98,15 @@ impl<'a> Blank<'a> {
         let replaced = self.parts.membership.predecessors();
         // A server without this setting has let an operator start the cluster without its data.
         let old = choose(&history, &replaced, &bucket)?;
+        // A folder that was not mounted looks like one without backups.
+        let had_backup = *lock(&self.parts.backups.has_backup) == Some(true);
+        if had_backup && old.is_none() {
+            return Err(unreadable(BucketError::Store(format!(
+                "{} has become empty",
+                bucket.location
+            ))));
+        }
+        *lock(&self.parts.backups.has_backup) = Some(old.is_some());
         let Some(old) = old.filter(|it| replaced.clients_follow(*it) != Some(true)) else {
             return Ok(Gate::Open);
         };
@@ -186,7 +199,7 @@ async fn stand_aside(parts: &Parts) -> Gate {
     parts.backups.set_successor(true);
     parts.backups.is_stuck.store(true, Ordering::Relaxed);
     let partners = partners(parts).await;
-    partners.map_or(Gate::Closed, |it| Gate::Agrees(it.all))
+    partners.map_or(Gate::Closed, Gate::Agrees)
 }
 
 /// The servers that restore from the same place. Fails if one of them does not.
@@ -203,12 +216,15 @@ async fn partners(parts: &Parts) -> Result<Partners, Warning> {
         .await
         .into_iter()
         .flatten();
-    let (same, different): (Vec<_>, Vec<_>) =
-        answers.partition(|(_, it)| it.restores && it.backup_url == url);
+    let (same, different): (Vec<_>, Vec<_>) = answers
+        .partition(|(_, it)| it.restores && it.backup_url == url && it.has_backup != Some(false));
     let different = short_list(different.iter().map(|it| it.0));
     if different.is_empty() {
         let stuck = same.iter().filter(|it| it.1.is_stuck);
-        let all = same.iter().map(|it| it.1.raft_id);
+        let known = same
+            .iter()
+            .filter(|it| it.1.is_stuck || it.1.has_backup.is_some());
+        let all = known.map(|it| it.1.raft_id);
         return Ok(Partners {
             all: all.chain(own.server().map(|it| it.raft_id)).collect(),
             stuck: stuck.map(|it| it.1.raft_id).collect(),
@@ -218,8 +234,9 @@ async fn partners(parts: &Parts) -> Result<Partners, Warning> {
     Err(Warning::new(
         format!("{url} has a backup, but {different} would not restore it"),
         format!(
-            "Give {different} this backup.url and backup.restore_at_bootstrap, and restart. To \
-                 start without data, turn that setting off on all new servers."
+            "Give {different} this backup.url and backup.restore_at_bootstrap, and check that the \
+             store is the same there: a folder may not be mounted. To start without data, turn \
+             that setting off on all new servers."
         ),
     ))
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -25,7 +26,7 @@ use crate::backup::{Choice, Name};
 use crate::bootstrap::Predecessors;
 use crate::bucket::BucketError;
 use crate::datadir::DataDirError;
-use crate::host::{chunked, propagate_panic};
+use crate::host::{chunked, lock, propagate_panic};
 use crate::http::{Archive, NodeError};
 use crate::raft::{Raft, Status};
 use crate::state::{Applied, Command, RestoreStep, State};
@@ -145,6 +146,13 @@ impl Successor<'_> {
         }
         if !*is_claimed {
             let history = self.stores.first().await?.history().await?;
+            let has_backup = *lock(&self.parts.backups.has_backup) == Some(true);
+            let expects_one = has_backup || self.parts.backups.is_stuck.load(Ordering::Relaxed);
+            if expects_one && history.latest().is_empty() {
+                return Err(BucketError::Store(
+                    "this server finds the store empty".to_owned(),
+                ));
+            }
             // Without a claim, an operator holds the clients in order to restore by hand.
             *is_claimed = history.origin(self.cluster).is_some();
             return Ok(!*is_claimed);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::BootstrapDriver;
 use crate::agent::server::backups::servers::describe;
 use crate::backup::{Claim, Machine, Name, Server};
-use crate::bootstrap::{self, Expectation, Peer, Seat, Standing, Tally};
+use crate::bootstrap::{self, Expectation, Peer, Proposal, Seat, Standing, Tally};
 use crate::bucket::Bucket;
 use crate::types::{ClusterId, MemberStatus, RaftId};
 
@@ -19,11 +19,11 @@ pub(crate) enum Gate {
     /// It may, and the cluster will begin from a backup.
     Restores(Arc<Plan>),
     /// It cannot read the backup, but may agree to a cluster of these servers, whose proposer can.
-    Agrees(BTreeSet<RaftId>),
+    Agrees(Partners),
 }
 
 /// The servers that are known to restore from the same place.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Partners {
     /// Includes this server.
     pub(crate) all: BTreeSet<RaftId>,
@@ -47,20 +47,34 @@ pub(crate) struct Plan {
 }
 
 impl Gate {
-    /// Whether this server may take part in a cluster of these members. One that does not restore
-    /// would make it an empty cluster.
-    pub(super) fn admits(&self, members: &[bootstrap::Server]) -> bool {
-        let partners = match self {
-            Self::Open => return true,
-            Self::Closed => return false,
-            Self::Restores(plan) => &plan.partners.all,
-            Self::Agrees(partners) => partners,
-        };
-        members.iter().all(|it| partners.contains(&it.raft_id))
+    /// Whether this server may take part in this proposal. A member or a proposer that does not
+    /// restore would make it an empty cluster.
+    pub(super) fn admits(&self, proposal: &Proposal) -> bool {
+        let proposer = proposal.ballot.proposer;
+        let is_stuck = self
+            .partners()
+            .is_some_and(|it| it.stuck.contains(&proposer));
+        !is_stuck && self.accepts(proposal.members.iter().map(|it| it.raft_id))
     }
 
     pub(super) fn may_propose(&self, members: &[bootstrap::Server]) -> bool {
-        !matches!(self, Self::Agrees(_)) && self.admits(members)
+        !matches!(self, Self::Agrees(_)) && self.accepts(members.iter().map(|it| it.raft_id))
+    }
+
+    /// Whether all these servers may be members.
+    pub(crate) fn accepts(&self, mut servers: impl Iterator<Item = RaftId>) -> bool {
+        match self.partners() {
+            Some(partners) => servers.all(|it| partners.all.contains(&it)),
+            None => matches!(self, Self::Open),
+        }
+    }
+
+    fn partners(&self) -> Option<&Partners> {
+        match self {
+            Self::Open | Self::Closed => None,
+            Self::Restores(plan) => Some(&plan.partners),
+            Self::Agrees(partners) => Some(partners),
+        }
     }
 
     /// Nobody waits for the proposal of a server that is stuck. It counts like one without

@@ -130,7 +130,7 @@ impl BootstrapDriver {
         let ledger_store = Arc::clone(&self.ledger_store).lock_owned().await;
         let step = bootstrap::answer(&self.view(&ledger_store), message);
         if let (Message::Prepare(proposal), Says::Yes { .. }) = (message, &step.answer.says)
-            && !self.gate().admits(&proposal.members)
+            && !self.gate().admits(proposal)
         {
             return Err(BootstrapError::RestoreUndecided);
         }
