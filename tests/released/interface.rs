@@ -12,10 +12,13 @@ async fn every_released_command_has_its_flags() {
         assert_eq!(help.code, Some(0), "{command}: {}", help.stderr);
         for flag in flags.split_whitespace() {
             let mut words = help.stdout.split([' ', '[', '=', '\n']);
-            assert!(
-                words.any(|word| word.strip_prefix("--") == Some(flag)),
-                "{command} -{flag}"
-            );
+            if words.any(|word| word.strip_prefix("--") == Some(flag)) {
+                continue;
+            }
+            // The help leaves out a flag that belongs to another command, but scripts may pass it.
+            let line = format!("{command} -{flag}=true -help");
+            let parsed = quorate(&line.split(' ').collect::<Vec<_>>(), None).await;
+            assert_eq!(parsed.code, Some(0), "{line}: {}", parsed.stderr);
         }
     }
 }
