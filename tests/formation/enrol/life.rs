@@ -221,7 +221,9 @@ async fn revocation_and_a_removed_rule_take_access_away() {
     cluster.run(&["reload"]).await;
     says(&dropped, "credentials", "no rule admits").await;
     let write = format!("/v1/kv/a?token={ROOT}");
-    assert_ne!(dropped.put(&write, "1").await.0, 200);
+    // A refused agent restarts to leave the cluster, which may close this connection.
+    let answer = dropped.http().put(dropped.url(&write)).send().await;
+    assert!(!answer.is_ok_and(|it| it.status() == 200));
     // Its connection is older than a certificate's life, but it has renewed.
     assert_eq!(kept.put(&write, "1").await.0, 200);
     assert_eq!(cluster.get("/v1/catalog/node/n2").await, Value::Null);
