@@ -6,19 +6,30 @@ use serde::{Deserialize, Serialize};
 use crate::backup::Machine;
 use crate::types::RaftId;
 
-/// What one server tells another about itself.
+/// What one server tells another about itself and its backups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Identity {
+pub(crate) struct BackupView {
     pub(crate) raft_id: RaftId,
     pub(crate) machine: Option<Machine>,
     /// Its first place for backups.
     pub(crate) backup_url: Option<String>,
     /// Its `backup.restore_at_bootstrap`.
     pub(crate) restores: bool,
-    /// Whether it is blank, and cannot read the backup that is to be restored.
-    pub(crate) is_stuck: bool,
-    /// Whether it has found a backup as a blank server; `None` until it has read the store.
-    pub(crate) has_backup: Option<bool>,
+    pub(crate) finding: Finding,
+    /// The name of the last backup that it has verified there as the leader.
+    pub(crate) verified: Option<String>,
+}
+
+/// What a new server has found in the store.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Finding {
+    /// It has not read the store, or has found no backup and knows of none.
+    #[default]
+    Nothing,
+    /// It has found a backup.
+    Backup,
+    /// It knows that there is a backup, but cannot find or use it, and so proposes no cluster.
+    OutOfReach,
 }
 
 /// The scheduled backups. It has no destinations if the leader takes none.

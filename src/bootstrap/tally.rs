@@ -70,7 +70,7 @@ pub enum Aborted {
         electorate: u64,
     },
     /// The bootstrap proposal timed out.
-    #[error("{} of the servers asked did not answer in time", silent.len())]
+    #[error("{} did not agree in time", crate::types::short_list(silent))]
     TimedOut {
         /// The servers that did not answer.
         silent: Vec<NodeName>,

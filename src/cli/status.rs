@@ -5,6 +5,7 @@ use serde::de::DeserializeOwned;
 use super::connect::AgentOptions;
 use super::out::sanitize_line;
 use super::{DONE, Failure, NOT_READY, World, why};
+use crate::api::backups::{Destination, Report};
 use crate::http::{AutopilotStateJson, Client, ClientError, WarnedWhyJson};
 
 /// How many failing checks are listed, and how many characters of each one's output.
@@ -36,11 +37,12 @@ impl Status {
         let client = self.agent.client(&world.env)?;
         // Any server may list the checks, so that they also show while there is no leader.
         let any_server = [("stale", "")];
-        let (report, state, critical, warning) = tokio::join!(
+        let (report, state, critical, warning, backups) = tokio::join!(
             fetch::<WarnedWhyJson>(&client, "/v1/agent/why", &[]),
             fetch(&client, "/v1/operator/autopilot/state", &[]),
             fetch::<Vec<Check>>(&client, "/v1/health/state/critical", &any_server),
             fetch::<Vec<Check>>(&client, "/v1/health/state/warning", &any_server),
+            fetch::<Report>(&client, "/v1/operator/backups", &[]),
         );
         let report = report.map_err(Failure::context("Error querying agent"))?;
         let mut rows = vec![("Agent", why::headline(&report.why))];
@@ -51,6 +53,8 @@ impl Status {
             Ok(state) => rows.extend(servers(&state)),
             Err(error) => rows.push(("Servers", format!("unknown: {error}"))),
         }
+        // Whatever hides them has hidden the servers too, and an earlier version has none.
+        rows.extend(backups.iter().flat_map(|it| &it.destinations).map(backup));
         match critical.and_then(|critical| Ok((critical, warning?))) {
             Ok((critical, warning)) => rows.extend(checks(&critical, &warning)),
             Err(error) => rows.push(("Checks", format!("unknown: {error}"))),
@@ -87,6 +91,16 @@ fn servers(state: &AutopilotStateJson) -> Vec<(&'static str, String)> {
     let unhealthy = unhealthy.map(|it| ("", format!("{} is not healthy", it.name)));
     let rows = leader.into_iter().chain([("Servers", count)]);
     rows.chain(unhealthy).collect()
+}
+
+fn backup(at: &Destination) -> (&'static str, String) {
+    let age = at.verified.as_ref().map_or_else(
+        || "none verified by this leader".to_owned(),
+        |it| format!("verified {} s ago", it.age_seconds),
+    );
+    let error = at.error.as_ref().map(|it| format!("; failing: {it}"));
+    let error = error.unwrap_or_default();
+    ("Backup", format!("{}: {age}{error}", at.url))
 }
 
 fn checks(critical: &[Check], warning: &[Check]) -> Vec<(&'static str, String)> {

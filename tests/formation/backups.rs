@@ -9,6 +9,9 @@ use serde_json::Value;
 use crate::support::{Agent, Output, World, eventually, quorate, throughout};
 
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
+const OTHER_KEY: &str = r#"-hcl=backup { key = "ZmVkY2JhOTg3NjU0MzIxMA==" }"#;
+/// The server with the lowest id proposes.
+const LOWEST: &str = "-node-id=00000000-0000-4000-8000-000000000001";
 const RESTORES: &str = "-hcl=backup { restore_at_bootstrap = true }";
 
 /// Servers with the same place for backups.
@@ -40,6 +43,21 @@ impl Site {
         self.world.agent_in(n, &flags, self.env.clone())
     }
 
+    /// Starts a server whose URL names the folder `store` below `home`. Servers with different
+    /// homes are like those on which a mount has failed.
+    fn server_in(&self, home: &str, n: u8, more: &[&str]) -> Agent {
+        let home = self.world.path(home);
+        std::fs::create_dir_all(home.join("store")).unwrap();
+        let block = format!(
+            r#"-hcl=backup {{ url = "file:///proc/self/cwd/store" key = "{KEY}" interval = "1s" }}"#
+        );
+        let more = [&["-server", RESTORES, &block], more].concat();
+        let mut flags = self.world.flags(n);
+        flags.extend(more.into_iter().map(str::to_owned));
+        let through = vec!["env".to_owned(), format!("--chdir={}", home.display())];
+        Agent::start_through(through, self.world.addr(n), flags)
+    }
+
     /// Runs a command against agent `n`. `URL` and `KEY` stand for the place and its key.
     pub(in crate::formation) async fn run(&self, n: u8, line: &str) -> Output {
         let key = format!("-key-file={}", self.world.path("key").display());
@@ -64,6 +82,13 @@ impl Site {
         let all: Vec<Value> = serde_json::from_str(&all).unwrap();
         let url = |it: &Value| it["URL"].as_str().unwrap().to_owned();
         all.iter().map(url).collect()
+    }
+
+    /// Checks that `replace-cluster` fails with these words.
+    async fn refuses(&self, n: u8, arguments: &str, words: &str) {
+        let line = format!("operator raft replace-cluster {arguments}");
+        let refused = self.run(n, &line).await;
+        assert!(refused.stderr.contains(words), "{refused:?}");
     }
 
     /// Lets a server go on that waits to restore the backup of `old`.
@@ -117,6 +142,15 @@ pub(in crate::formation) async fn first_answer(agent: &Agent, key: &str) -> Stri
     .await
 }
 
+/// Kills a cluster's only server once it has a backup in which `k` is `kept`. Returns the cluster's id.
+async fn lose(mut old: Agent) -> String {
+    old.led().await;
+    back_up(&old, "k", "kept").await;
+    let id = old.cluster_id().await;
+    old.kill().await;
+    id
+}
+
 fn file(url: &str) -> PathBuf {
     url.strip_prefix("file://").unwrap().into()
 }
@@ -143,6 +177,8 @@ async fn leader_keeps_its_newest_backups_and_uploads_only_a_changed_state() {
         assert_eq!(site.list().await, kept);
     })
     .await;
+    let status = site.succeeds(1, "status").await;
+    assert!(status.contains("store: verified "), "{status}");
     let metrics = server.get("/v1/agent/metrics?format=prometheus").await.1;
     assert!(
         metrics.contains("\nquorate_backup_age_seconds "),
@@ -295,9 +331,7 @@ async fn damaged_newest_backup_is_reported_and_an_operator_chooses_another() {
             format!("the latest is {id}"),
         ),
     ] {
-        let line = format!("operator raft replace-cluster {arguments}");
-        let refused = site.run(2, &line).await;
-        assert!(refused.stderr.contains(&words), "{refused:?}");
+        site.refuses(2, &arguments, &words).await;
     }
     site.replace(2, &format!("-backup={older} {id}")).await;
     assert_eq!(first_answer(&new, "k").await, "older");
@@ -306,23 +340,17 @@ async fn damaged_newest_backup_is_reported_and_an_operator_chooses_another() {
 #[tokio::test]
 async fn server_without_the_setting_cannot_make_the_others_form_an_empty_cluster() {
     let site = Site::new();
-    let mut old = site.server(1);
-    old.led().await;
-    let id = old.cluster_id().await;
-    back_up(&old, "k", "kept").await;
-    old.kill().await;
-
+    let id = lose(site.server(1)).await;
     let join = format!("-retry-join={}", site.world.addr(2));
     let restoring = site.server_with(2, &[RESTORES, "-bootstrap-expect=2"]);
     explains(&restoring, &["restore-waiting"]).await;
     site.replace(2, &id).await;
-    // The lowest id proposes.
-    let lowest = "-node-id=00000000-0000-4000-8000-000000000001";
-    let mut other = site.server_with(3, &["-bootstrap-expect=2", lowest, &join]);
+    let mut other = site.server_with(3, &["-bootstrap-expect=2", LOWEST, &join]);
     explains(&restoring, &["n3 would not restore it"]).await;
     other.logged("bootstrap attempt aborted").await;
+    site.refuses(3, &id, "according to n2").await;
     other.kill().await;
-    let repaired = site.server_with(3, &[RESTORES, "-bootstrap-expect=2", lowest, &join]);
+    let repaired = site.server_with(3, &[RESTORES, "-bootstrap-expect=2", LOWEST, &join]);
     assert_eq!(first_answer(&repaired, "k").await, "kept");
 }
 
@@ -330,21 +358,15 @@ async fn server_without_the_setting_cannot_make_the_others_form_an_empty_cluster
 #[ignore = "waits until a leader that cannot restore hands over"]
 async fn server_that_cannot_read_the_backup_does_not_hold_up_the_others() {
     let site = Site::new();
-    let mut old = site.server(1);
-    old.led().await;
-    let id = old.cluster_id().await;
-    back_up(&old, "k", "kept").await;
-    old.kill().await;
-
+    let id = lose(site.server(1)).await;
     let sound = site.server_with(2, &[RESTORES, "-bootstrap-expect=2"]);
     explains(&sound, &["restore-waiting"]).await;
     site.replace(2, &id).await;
-    // It has the lowest id, so it would propose.
     let flags = [
         RESTORES,
         "-bootstrap-expect=2",
-        "-node-id=00000000-0000-4000-8000-000000000001",
-        r#"-hcl=backup { key = "ZmVkY2JhOTg3NjU0MzIxMA==" }"#,
+        LOWEST,
+        OTHER_KEY,
         &format!("-retry-join={}", sound.addr()),
     ];
     let stuck = site.server_with(3, &flags);
@@ -353,38 +375,63 @@ async fn server_that_cannot_read_the_backup_does_not_hold_up_the_others() {
 }
 
 #[tokio::test]
-async fn server_that_finds_the_store_empty_cannot_make_the_others_form_an_empty_cluster() {
-    // Each agent has its own folder under one URL, as if a mount had failed on one of them.
+#[ignore = "waits until a leader that cannot restore hands over"]
+async fn server_that_finds_the_store_empty_neither_replaces_the_cluster_nor_holds_up_the_others() {
     let site = Site::new();
-    let server = |n: u8, home: &str, more: &[&str]| {
-        let home = site.world.path(home);
-        std::fs::create_dir_all(home.join("store")).unwrap();
-        let block = format!(
-            r#"-hcl=backup {{ url = "file:///proc/self/cwd/store" key = "{KEY}" interval = "1s" }}"#
-        );
-        let more = [&["-server", RESTORES, &block], more].concat();
-        let mut flags = site.world.flags(n);
-        flags.extend(more.into_iter().map(str::to_owned));
-        let through = vec!["env".to_owned(), format!("--chdir={}", home.display())];
-        Agent::start_through(through, site.world.addr(n), flags)
-    };
-    let mut old = server(1, "mounted", &["-bootstrap-expect=1"]);
-    old.led().await;
-    let id = old.cluster_id().await;
-    back_up(&old, "k", "kept").await;
-    old.kill().await;
-
-    let sound = server(2, "mounted", &["-bootstrap-expect=2"]);
+    let id = lose(site.server_in("mounted", 1, &["-bootstrap-expect=1"])).await;
+    let sound = site.server_in("mounted", 2, &["-bootstrap-expect=2"]);
     explains(&sound, &["restore-waiting"]).await;
-    site.replace(2, &id).await;
-    let lowest = "-node-id=00000000-0000-4000-8000-000000000001";
     let join = format!("-retry-join={}", sound.addr());
-    let mut empty = server(3, "empty", &["-bootstrap-expect=2", lowest, &join]);
-    explains(&sound, &["n3 would not restore it"]).await;
-    empty.logged("bootstrap attempt aborted").await;
-    empty.kill().await;
-    let mounted = server(3, "mounted", &["-bootstrap-expect=2", lowest, &join]);
-    assert_eq!(first_answer(&mounted, "k").await, "kept");
+    let empty = site.server_in("empty", 3, &["-bootstrap-expect=2", LOWEST, &join]);
+    explains(&empty, &["empty, but", "according to n2", "Mount"]).await;
+    site.refuses(3, &id, "according to n2").await;
+    site.replace(2, &id).await;
+    sound.logged("joined cluster").await;
+    assert_eq!(first_answer(&empty, "k").await, "kept");
+}
+
+#[tokio::test]
+async fn cluster_that_was_replaced_without_its_backup_is_not_formed_empty() {
+    let site = Site::new();
+    let id = lose(site.server(1)).await;
+    let mut unaware = site.server_with(2, &["-bootstrap-expect=2"]);
+    explains(&unaware, &["waiting-for-servers"]).await;
+    let command = format!("operator raft replace-cluster {id}");
+    site.succeeds(2, &command).await;
+    unaware.kill().await;
+    let aware = site.server(2);
+    explains(&aware, &["founding-blocked", "did not know of it"]).await;
+    site.refuses(2, &id, "empty their data directories").await;
+}
+
+#[tokio::test]
+async fn follower_warns_if_it_does_not_find_the_leaders_backup() {
+    let site = Site::new();
+    let leader = site.server_in("empty", 1, &["-bootstrap-expect=1"]);
+    leader.led().await;
+    let follower = site.server_in("mounted", 2, &[&format!("-retry-join={}", leader.addr())]);
+    explains(&follower, &["backup-failed", "see the same store"]).await;
+}
+
+#[tokio::test]
+async fn leader_with_another_key_is_reported_and_keeps_the_backups_that_it_cannot_open() {
+    let site = Site::new();
+    let mut first = site.server(1);
+    first.led().await;
+    let readable = back_up(&first, "k", "kept").await;
+    first.kill().await;
+    let leader = site.server_with(1, &["-bootstrap-expect=1", OTHER_KEY]);
+    leader.led().await;
+    let unreadable = back_up(&leader, "k", "1").await;
+    back_up(&leader, "k", "2").await;
+    back_up(&leader, "k", "3").await;
+    let kept = eventually("it has pruned its own", || async {
+        Some(site.list().await).filter(|it| !it.contains(&unreadable))
+    })
+    .await;
+    assert!(kept.contains(&readable), "{kept:?}");
+    let follower = site.server_with(2, &[&format!("-retry-join={}", leader.addr())]);
+    explains(&follower, &["backup-failed", "the same backup.key"]).await;
 }
 
 #[tokio::test]

@@ -101,9 +101,9 @@ impl ServerPort {
                 predecessors: self.membership.predecessors(),
             })))),
             Request::Time => reply(ready(Ok(self.time()))),
-            Request::Machine => {
+            Request::BackupView => {
                 self.admit_server(caller)?;
-                reply(ready(Ok(self.machine())))
+                reply(ready(Ok(self.backup_view()?)))
             }
             Request::GossipKeys => reply(ready(self.gossip_keys(caller))),
             // TCP delivers what a killed process had sent across a cut, possibly long afterwards. That
@@ -236,21 +236,11 @@ impl ServerPort {
         needs_leader && self.raft.contact().leader.is_none()
     }
 
-    fn machine(&self) -> Response {
+    fn backup_view(&self) -> Result<Response, Refusal> {
         let local = self.router.local();
-        let machine = local.and_then(|it| crate::host::lock(&it.backups.machine).clone());
-        Response::Machine(Box::new(crate::api::backups::Identity {
-            raft_id: self.raft.status().id,
-            machine,
-            backup_url: local.and_then(|it| it.backups.first_url()),
-            restores: local.is_some_and(|it| it.backups.restores),
-            has_backup: local.and_then(|it| *crate::host::lock(&it.backups.has_backup)),
-            is_stuck: local.is_some_and(|it| {
-                it.backups
-                    .is_stuck
-                    .load(std::sync::atomic::Ordering::Relaxed)
-            }),
-        }))
+        let local = local.ok_or_else(|| Refusal::new("this agent is no server"))?;
+        let view = local.backups.view(self.raft.status().id);
+        Ok(Response::BackupView(Box::new(view)))
     }
 
     fn time(&self) -> Response {

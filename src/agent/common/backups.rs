@@ -5,11 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::time::Instant;
 
-use crate::api::backups::{Destination, Report, Verified};
-use crate::backup::Machine;
+use crate::api::backups::{BackupView, Destination, Finding, Report, Verified};
+use crate::backup::{Machine, Name};
 use crate::config::BackupConfig;
 use crate::host::lock;
 use crate::raft::Raft;
+use crate::types::RaftId;
 
 /// The state of a server's backups.
 #[derive(Debug)]
@@ -18,11 +19,10 @@ pub(crate) struct BackupStatus {
     is_successor: AtomicBool,
     /// This server's machine, once its cloud has named it.
     pub(crate) machine: Mutex<Option<Machine>>,
-    pub(crate) restores: bool,
-    /// Whether this blank server cannot read the backup that is to be restored.
-    pub(crate) is_stuck: AtomicBool,
-    /// Whether it has found a backup; `None` until it has read the store.
-    pub(crate) has_backup: Mutex<Option<bool>>,
+    restores: bool,
+    pub(crate) finding: Mutex<Finding>,
+    /// The verified backup of the first destination.
+    verified: Mutex<Option<Name>>,
     interval_seconds: u64,
     /// Each destination, and when its age was right.
     destinations: Mutex<Vec<(Destination, Instant)>>,
@@ -37,8 +37,8 @@ impl BackupStatus {
         Self {
             is_successor: AtomicBool::new(false),
             machine: Mutex::default(),
-            is_stuck: AtomicBool::new(false),
-            has_backup: Mutex::default(),
+            finding: Mutex::default(),
+            verified: Mutex::default(),
             restores: config.restores,
             interval_seconds: config.interval.as_secs(),
             destinations: Mutex::new(destinations.map(|it| (it, Instant::now())).collect()),
@@ -62,8 +62,20 @@ impl BackupStatus {
         self.is_successor() && raft.shared_state().restore_index() == 0
     }
 
+    /// Notes that the store lists a backup. One that was out of reach stays so until it has been read.
+    pub(crate) fn note_backup(&self) {
+        let mut finding = lock(&self.finding);
+        if *finding == Finding::Nothing {
+            *finding = Finding::Backup;
+        }
+    }
+
     /// Notes a verified backup at a destination; `None` when this server stops leading.
-    pub(crate) fn set_verified(&self, at: usize, verified: Option<Verified>) {
+    pub(crate) fn set_verified(&self, at: usize, verified: Option<(Name, Verified)>) {
+        let (name, verified) = verified.unzip();
+        if at == 0 {
+            *lock(&self.verified) = name;
+        }
         if let Some((destination, since)) = lock(&self.destinations).get_mut(at) {
             (destination.verified, *since) = (verified, Instant::now());
         }
@@ -72,6 +84,17 @@ impl BackupStatus {
     pub(crate) fn set_error(&self, at: usize, error: Option<String>) {
         if let Some((destination, _)) = lock(&self.destinations).get_mut(at) {
             destination.error = error;
+        }
+    }
+
+    pub(crate) fn view(&self, raft_id: RaftId) -> BackupView {
+        BackupView {
+            raft_id,
+            machine: lock(&self.machine).clone(),
+            backup_url: self.first_url(),
+            restores: self.restores,
+            finding: *lock(&self.finding),
+            verified: lock(&self.verified).map(|it| it.to_string()),
         }
     }
 

@@ -195,8 +195,8 @@ calls! {
     backups() -> crate::api::backups::Report {
         Request::Backups, Response::Backups(report) => report
     }
-    machine() -> crate::api::backups::Identity {
-        Request::Machine, Response::Machine(it) => *it
+    backup_view() -> crate::api::backups::BackupView {
+        Request::BackupView, Response::BackupView(it) => *it
     }
     hello(hello: Hello) -> Greeting {
         Request::Wan(WanRequest::Hello(Box::new(hello))), Response::Greeting(it) => *it

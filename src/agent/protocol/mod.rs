@@ -126,8 +126,8 @@ pub(crate) enum Request {
     Limits(crate::api::limits::Scope),
     /// Asks about the scheduled backups. Handled only by the leader.
     Backups,
-    /// Asks another server for its machine and its settings for backups.
-    Machine,
+    /// Asks another server for its machine, its settings for backups, and what it has seen in the store.
+    BackupView,
 }
 
 /// A server's gossip keys, and what tells how current they are.
@@ -237,7 +237,7 @@ impl Request {
             | Self::AskPrimary(_)
             | Self::Limits(_)
             | Self::Backups
-            | Self::Machine
+            | Self::BackupView
             | Self::Replication(Replication::Status | Replication::Setting)
             | Self::Enrolment(_)
             | Self::Predecessors
@@ -317,7 +317,7 @@ impl Request {
             | Self::Removal(_)
             | Self::Why
             | Self::Predecessors
-            | Self::Machine
+            | Self::BackupView
             | Self::Time => true,
             Self::Write(_)
             | Self::Read(_)
@@ -433,8 +433,8 @@ pub(crate) enum Response {
     Limits(Box<crate::api::limits::Report>),
     /// The response to `Backups`.
     Backups(crate::api::backups::Report),
-    /// The response to `Machine`.
-    Machine(Box<crate::api::backups::Identity>),
+    /// The response to `BackupView`.
+    BackupView(Box<crate::api::backups::BackupView>),
 }
 
 /// The result of a `Select`.

@@ -48,7 +48,7 @@ pub(crate) const fn request_since(request: &Request) -> Version {
         Request::AskPrimary(_)
         | Request::Limits(_)
         | Request::Backups
-        | Request::Machine
+        | Request::BackupView
         | Request::Write(Command::SetLimits(_))
         | Request::Replication(Replication::Setting)
         | Request::Enrolment(

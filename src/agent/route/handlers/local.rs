@@ -301,7 +301,7 @@ impl Local {
             | Request::Why
             | Request::Predecessors
             | Request::Time
-            | Request::Machine
+            | Request::BackupView
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)

@@ -3,20 +3,19 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::lost::Witness;
+use super::partners::{missed_backup, partners, stand_aside};
 use crate::agent::common::chain;
-use crate::agent::common::members::{alive_servers, other_servers};
-use crate::agent::protocol::call;
+use crate::agent::common::members::alive_servers;
 use crate::agent::running::Parts;
 use crate::agent::server::backups::Stores;
-use crate::agent::server::bootstrap::{Gate, Partners, Plan};
+use crate::agent::server::bootstrap::{Gate, Plan};
+use crate::api::backups::Finding;
 use crate::backup::{History, Name, Server, unaccounted};
 use crate::bootstrap::Predecessors;
 use crate::bucket::{Bucket, BucketError};
@@ -26,7 +25,6 @@ use crate::why::{Warning, WarningCode};
 
 /// The pause between two rounds. Each may call the cloud's API.
 const PAUSE: Duration = Duration::from_secs(5);
-const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a backup counts as verified, or as damaged, before it is downloaded again.
 const VERDICT_TTL: Duration = Duration::from_mins(2);
 
@@ -77,7 +75,9 @@ impl<'a> Blank<'a> {
             let warning = examined.as_ref().err().cloned();
             parts.why.warnings.set(WarningCode::RestoreWaiting, warning);
             if let Ok(open) = examined {
-                parts.backups.is_stuck.store(false, Ordering::Relaxed);
+                if matches!(open, Gate::Restores(_)) {
+                    *lock(&parts.backups.finding) = Finding::Backup;
+                }
                 gate.send_replace(open);
             } else {
                 gate.send_replace(stand_aside(parts).await);
@@ -96,20 +96,13 @@ impl<'a> Blank<'a> {
         let history = bucket.history().await.map_err(unreadable)?;
         let is_exclusive = bucket.refuses_second_create().await.map_err(unreadable)?;
         let replaced = self.parts.membership.predecessors();
-        // A server without this setting has let an operator start the cluster without its data.
-        let old = choose(&history, &replaced, &bucket)?;
-        // A folder that was not mounted looks like one without backups.
-        let had_backup = *lock(&self.parts.backups.has_backup) == Some(true);
-        if had_backup && old.is_none() {
-            return Err(unreadable(BucketError::Store(format!(
-                "{} has become empty",
-                bucket.location
-            ))));
+        if !history.latest().is_empty() {
+            self.parts.backups.note_backup();
         }
-        *lock(&self.parts.backups.has_backup) = Some(old.is_some());
-        let Some(old) = old.filter(|it| replaced.clients_follow(*it) != Some(true)) else {
-            return Ok(Gate::Open);
+        let Some(old) = choose(&history, &replaced, &bucket)? else {
+            return missed_backup(self.parts).await.map_or(Ok(Gate::Open), Err);
         };
+        check_unreleased(&replaced, old)?;
         let partners = partners(self.parts).await?;
         let mut agreeing = Vec::new();
         if !replaced.contains(old) {
@@ -190,57 +183,6 @@ impl<'a> Blank<'a> {
     }
 }
 
-/// The gate of a server that cannot read the backup. Once it knows from the others that the old
-/// cluster is lost, its own fault must not keep them from restoring.
-async fn stand_aside(parts: &Parts) -> Gate {
-    if parts.membership.predecessors().held().is_none() {
-        return Gate::Closed;
-    }
-    parts.backups.set_successor(true);
-    parts.backups.is_stuck.store(true, Ordering::Relaxed);
-    let partners = partners(parts).await;
-    partners.map_or(Gate::Closed, Gate::Agrees)
-}
-
-/// The servers that restore from the same place. Fails if one of them does not.
-async fn partners(parts: &Parts) -> Result<Partners, Warning> {
-    let members = parts.gossip.servers();
-    let (own, url) = (parts.gossip.own(), parts.backups.first_url());
-    let others = other_servers(&members, own.node_id)
-        .filter_map(|it| Some((&it.says.name, it.says.server()?.rpc_addr)));
-    let asked = others.map(async |(name, addr)| {
-        let answer = call::machine().send(parts.router.pool(), addr, ASK_TIMEOUT);
-        Some((name, answer.await.ok()?))
-    });
-    let answers = join_all(asked.collect::<Vec<_>>())
-        .await
-        .into_iter()
-        .flatten();
-    let (same, different): (Vec<_>, Vec<_>) = answers
-        .partition(|(_, it)| it.restores && it.backup_url == url && it.has_backup != Some(false));
-    let different = short_list(different.iter().map(|it| it.0));
-    if different.is_empty() {
-        let stuck = same.iter().filter(|it| it.1.is_stuck);
-        let known = same
-            .iter()
-            .filter(|it| it.1.is_stuck || it.1.has_backup.is_some());
-        let all = known.map(|it| it.1.raft_id);
-        return Ok(Partners {
-            all: all.chain(own.server().map(|it| it.raft_id)).collect(),
-            stuck: stuck.map(|it| it.1.raft_id).collect(),
-        });
-    }
-    let url = url.unwrap_or_default();
-    Err(Warning::new(
-        format!("{url} has a backup, but {different} would not restore it"),
-        format!(
-            "Give {different} this backup.url and backup.restore_at_bootstrap, and check that the \
-             store is the same there: a folder may not be mounted. To start without data, turn \
-             that setting off on all new servers."
-        ),
-    ))
-}
-
 /// The cluster to replace; `None` if there is no backup.
 fn choose(
     history: &History,
@@ -261,6 +203,19 @@ fn choose(
             "Compare them with `quorate snapshot list '{place}'`. Once the servers of the right one \
              are gone for good, run `quorate operator raft replace-cluster ID` here."
         ),
+    ))
+}
+
+/// Fails if an operator has let the clients of `old` in without a restore. A server that does not
+/// know of the backup accepts that command, and the record cannot be taken back.
+pub(super) fn check_unreleased(replaced: &Predecessors, old: ClusterId) -> Result<(), Warning> {
+    if replaced.clients_follow(old) != Some(true) {
+        return Ok(());
+    }
+    Err(Warning::new(
+        format!("cluster {old} has a backup, but was replaced on a server that did not know of it"),
+        "To restore the backup, stop all new servers, empty their data directories, and start them \
+         again. To start without data, turn off backup.restore_at_bootstrap on all new servers.",
     ))
 }
 

@@ -6,6 +6,7 @@
 
 mod blank;
 mod lost;
+mod partners;
 pub(crate) mod restore;
 
 use std::collections::BTreeSet;
@@ -83,6 +84,10 @@ impl Parts {
         clients_follow: bool,
     ) -> Result<(), NodeError> {
         self.check_replacement(old)?;
+        let restoring = self.replace_from_backup(old, None, clients_follow);
+        if Box::pin(restoring).await?.is_some() {
+            return Ok(());
+        }
         let recorded = self.record(Predecessors::of(old, clients_follow)).await;
         recorded.map_err(|error| NodeError::Failed(chain(&error)))
     }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -14,8 +13,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use super::blank::{Blank, unusable};
+use super::blank::{Blank, check_unreleased, unusable};
 use super::lost::Witness;
+use super::partners::{found_by_others, missed_backup};
 use crate::agent::common::chain;
 use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
@@ -26,7 +26,7 @@ use crate::backup::{Choice, Name};
 use crate::bootstrap::Predecessors;
 use crate::bucket::BucketError;
 use crate::datadir::DataDirError;
-use crate::host::{chunked, lock, propagate_panic};
+use crate::host::{chunked, propagate_panic};
 use crate::http::{Archive, NodeError};
 use crate::raft::{Raft, Status};
 use crate::state::{Applied, Command, RestoreStep, State};
@@ -146,12 +146,10 @@ impl Successor<'_> {
         }
         if !*is_claimed {
             let history = self.stores.first().await?.history().await?;
-            let has_backup = *lock(&self.parts.backups.has_backup) == Some(true);
-            let expects_one = has_backup || self.parts.backups.is_stuck.load(Ordering::Relaxed);
-            if expects_one && history.latest().is_empty() {
-                return Err(BucketError::Store(
-                    "this server finds the store empty".to_owned(),
-                ));
+            if !history.latest().is_empty() {
+                self.parts.backups.note_backup();
+            } else if let Some(missed) = missed_backup(self.parts).await {
+                return Err(BucketError::Store(missed.line));
             }
             // Without a claim, an operator holds the clients in order to restore by hand.
             *is_claimed = history.origin(self.cluster).is_some();
@@ -236,6 +234,10 @@ impl Successor<'_> {
     }
 }
 
+fn refuse(Warning { line, advice }: Warning) -> Result<(), NodeError> {
+    Err(NodeError::Failed(format!("{line}. {advice}")))
+}
+
 fn all(clusters: impl IntoIterator<Item = ClusterId>, clients_follow: bool) -> Predecessors {
     let each = clusters
         .into_iter()
@@ -258,6 +260,20 @@ impl Parts {
         self.record(all(lost, false)).await
     }
 
+    /// Fails on a blank server that would start without data while others wait to restore it.
+    async fn check_nobody_restores(&self) -> Result<(), NodeError> {
+        if self.raft.is_none() || self.membership.cluster().is_some() {
+            return Ok(());
+        }
+        found_by_others(self).await.map_or(Ok(()), |found| {
+            refuse(Warning::new(
+                format!("{found}, but this server would not restore it"),
+                "Give it the same `backup` block. To start without data, turn off \
+                 backup.restore_at_bootstrap on all new servers.",
+            ))
+        })
+    }
+
     /// Takes `replace-cluster` on a server that waits to restore. Returns the URL of the backup that
     /// it will restore; `None` if it will restore none, so that the command has its usual meaning.
     pub(crate) async fn replace_from_backup(
@@ -277,6 +293,7 @@ impl Parts {
             None => Ok(None),
         };
         let Some(stores) = self.restoring_stores().filter(|_| own.is_none() || awaits) else {
+            self.check_nobody_restores().await?;
             return none();
         };
         self.check_replacement(old)?;
@@ -285,6 +302,9 @@ impl Parts {
         let history = bucket.history().await.map_err(failed)?;
         let last = own.unwrap_or(old);
         let (latest, newest) = (history.latest(), history.source(last));
+        if latest.is_empty() {
+            missed_backup(self).await.map_or(Ok(()), refuse)?;
+        }
         // Clients may belong to a cluster that has no backup. Any other id is a mistake.
         if newest.is_none() && (latest.is_empty() || self.follower().await.heard.contains(&old)) {
             return none();
@@ -298,6 +318,7 @@ impl Parts {
         if !clients_follow {
             return invalid(HOLD_REFUSED.to_owned());
         }
+        check_unreleased(&self.membership.predecessors(), old).or_else(refuse)?;
         let mut related = history.ancestors(last);
         related.insert(last);
         if wanted.is_some_and(|it| !related.contains(&it.cluster)) {
@@ -309,8 +330,7 @@ impl Parts {
         let backup = wanted.or(chosen).unwrap_or(newest);
         // The caller waits, so a large backup is verified only before the bootstrap.
         if let Ok(Err(error)) = timeout(VERIFY_TIMEOUT, bucket.verify(backup, &stores.keys)).await {
-            let Warning { line, advice } = unusable(&error, old);
-            return Err(NodeError::Failed(format!("{line}. {advice}")));
+            refuse(unusable(&error, old))?;
         }
         if Some(backup) != chosen {
             let instead_of = newest;

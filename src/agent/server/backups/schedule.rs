@@ -100,7 +100,13 @@ async fn round(
         round.history.backups.retain(|it| it != upload);
     }
     for expired in round.history.expired(name, backups.stores.config.retain) {
-        round.bucket.delete(expired).await?;
+        // This server may be the one with the wrong key, and so may all its backups.
+        let (name, keys) = (expired.to_string(), &backups.stores.keys);
+        match round.bucket.check_start(&name, keys).await {
+            Ok(()) | Err(BucketError::Damaged(_)) => round.bucket.delete(expired).await?,
+            Err(BucketError::OtherKey(_)) => {}
+            Err(error) => return Err(error),
+        }
     }
     Ok(age)
 }
@@ -123,7 +129,10 @@ impl Round<'_> {
                     self.unverified.retain(|it| *it != newest);
                     return Ok((newest, age));
                 }
-                Ok(None) | Err(BucketError::OtherKey(_)) => {}
+                Ok(None) => {}
+                Err(BucketError::OtherKey(url)) => {
+                    warn!(target: "agent.backup", url, "the newest backup has another key; taking another");
+                }
                 Err(BucketError::Damaged(error)) => {
                     warn!(target: "agent.backup", error, "the newest backup is damaged; taking another");
                 }
@@ -177,7 +186,9 @@ impl Round<'_> {
             bytes,
             age_seconds: age.as_secs(),
         };
-        self.backups.status.set_verified(self.at, Some(verified));
+        self.backups
+            .status
+            .set_verified(self.at, Some((name, verified)));
         url
     }
 

@@ -34,7 +34,7 @@ pub(crate) async fn describe(
             own.clone()
         } else if upgrade::server_runs(upgrade::V0_5, addr, &members) {
             // Another server may have the address by now.
-            let answer = call::machine().send(pool, addr, ASK_TIMEOUT).await.ok();
+            let answer = call::backup_view().send(pool, addr, ASK_TIMEOUT).await.ok();
             answer
                 .filter(|it| it.raft_id == raft_id)
                 .and_then(|it| it.machine)

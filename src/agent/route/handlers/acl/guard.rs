@@ -554,7 +554,7 @@ impl Guard {
             | Request::Founding(_)
             | Request::Predecessors
             | Request::Time
-            | Request::Machine
+            | Request::BackupView
             | Request::GossipKeys
             | Request::To(_)
             | Request::Wan(_)

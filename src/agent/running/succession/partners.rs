@@ -1,0 +1,97 @@
+//! What the other servers have found in the store. One server's view of it may be wrong, and must
+//! neither make an empty cluster nor keep the others from restoring.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::agent::common::members::other_servers;
+use crate::agent::protocol::{call, upgrade};
+use crate::agent::running::Parts;
+use crate::agent::server::bootstrap::{Gate, Partners};
+use crate::api::backups::{BackupView, Finding};
+use crate::host::lock;
+use crate::types::{NodeName, short_list};
+use crate::why::Warning;
+
+const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The views of the other servers that answer.
+async fn views(parts: &Parts) -> Vec<(NodeName, BackupView)> {
+    let members = parts.gossip.servers();
+    let others = other_servers(&members, parts.gossip.own().node_id)
+        .filter_map(|it| Some((&it.says.name, it.says.server()?.rpc_addr)))
+        .filter(|it| upgrade::server_runs(upgrade::V0_5, it.1, &members));
+    let asked = others.map(async |(name, addr)| {
+        let answer = call::backup_view().send(parts.router.pool(), addr, ASK_TIMEOUT);
+        Some((name.clone(), answer.await.ok()?))
+    });
+    let answers = join_all(asked.collect::<Vec<_>>()).await;
+    answers.into_iter().flatten().collect()
+}
+
+/// Says which other servers know of a backup to restore, and where.
+pub(super) async fn found_by_others(parts: &Parts) -> Option<String> {
+    let mut finders = views(parts).await;
+    finders.retain(|it| it.1.finding != Finding::Nothing);
+    let url = finders.first()?.1.backup_url.as_ref()?;
+    let names = short_list(finders.iter().map(|it| &it.0));
+    Some(format!("{url} has a backup according to {names}"))
+}
+
+/// Checks a store that this server finds empty, as a folder that was not mounted would be. Returns a
+/// warning if there is a backup nevertheless.
+pub(super) async fn missed_backup(parts: &Parts) -> Option<Warning> {
+    let found = found_by_others(parts).await;
+    let mut finding = lock(&parts.backups.finding);
+    let found = found
+        .or_else(|| (*finding != Finding::Nothing).then(|| "it had a backup earlier".to_owned()))?;
+    *finding = Finding::OutOfReach;
+    drop(finding);
+    let url = parts.backups.first_url()?;
+    Some(Warning::new(
+        format!("this server finds {url} empty, but {found}"),
+        "Mount the folder on this server, or correct its backup.url. `quorate info -why` on the other \
+         servers says what the restore waits for. If you have emptied the store, stop all new servers, \
+         and then start them.",
+    ))
+}
+
+/// The gate of a server that cannot read the backup. Once it knows from the others that the old
+/// cluster is lost, its own fault must not keep them from restoring.
+pub(super) async fn stand_aside(parts: &Parts) -> Gate {
+    if parts.membership.predecessors().held().is_none() {
+        return Gate::Closed;
+    }
+    parts.backups.set_successor(true);
+    *lock(&parts.backups.finding) = Finding::OutOfReach;
+    let partners = partners(parts).await;
+    partners.map_or(Gate::Closed, Gate::Agrees)
+}
+
+/// The servers that know of the backup. Fails if one would not restore from the same place.
+pub(super) async fn partners(parts: &Parts) -> Result<Partners, Warning> {
+    let (own, url) = (parts.gossip.own(), parts.backups.first_url());
+    let (same, different): (Vec<_>, Vec<_>) =
+        (views(parts).await.into_iter()).partition(|(_, it)| it.restores && it.backup_url == url);
+    let different = short_list(different.iter().map(|it| &it.0));
+    if different.is_empty() {
+        let with = |finding| {
+            let those = same.iter().filter(move |it| it.1.finding == finding);
+            those.map(|it| it.1.raft_id)
+        };
+        let others = with(Finding::Backup).chain(with(Finding::OutOfReach));
+        return Ok(Partners {
+            all: others.chain(own.server().map(|it| it.raft_id)).collect(),
+            stuck: with(Finding::OutOfReach).collect(),
+        });
+    }
+    let url = url.unwrap_or_default();
+    Err(Warning::new(
+        format!("{url} has a backup, but {different} would not restore it"),
+        format!(
+            "Give {different} this backup.url and backup.restore_at_bootstrap. To start without \
+             data, turn that setting off on all new servers."
+        ),
+    ))
+}
