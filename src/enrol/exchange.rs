@@ -27,6 +27,9 @@ use crate::types::{Address, Announcement, JoinTokenText, NodeName, Reason};
 /// Timeout for a TCP connection, and for the handshake on it. It allows one lost packet.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The handshake has the first packets that fill a frame.
+const STALLED: &str = "the port accepts connections, but this one stalled; if that lasts, large \
+    packets may be lost, so compare the MTU (`ping -M do -s 1472 ADDRESS`)";
 /// How many addresses are dialled at once. A join source may list many clients, too.
 const DIALS_AT_ONCE: usize = 16;
 
@@ -214,13 +217,12 @@ impl Client {
     ) -> Result<Response, JoinFailure> {
         let broken =
             |error: &dyn ToString| JoinFailure::new(Reason::PeersUnreachable, error.to_string());
+        let stalled = |_| broken(&STALLED);
         let token = self.join_token().await.map_err(JoinFailure::local)?;
         let mut pins = self.config.enrolment.secure_join.ca_digests.0.clone();
         pins.extend(token.as_ref().map(|it| it.pin));
         let dial = self.tls.dial_enrolment(stream, pins);
-        let channel = timeout(HANDSHAKE_TIMEOUT, dial)
-            .await
-            .map_err(|it| broken(&it))?;
+        let channel = timeout(HANDSHAKE_TIMEOUT, dial).await.map_err(stalled)?;
         let mut channel = channel.map_err(|fault| match fault {
             crate::tls::Fault::Interrupted => broken(&fault),
             _ => JoinFailure::new(Reason::TlsMismatch, fault),
@@ -257,10 +259,7 @@ impl Client {
             message::send(&mut channel.stream, &message).await?;
             response::receive(&mut channel.stream, channel.has_heartbeats).await
         });
-        exchange
-            .await
-            .map_err(|it| broken(&it))?
-            .map_err(|it| broken(&it))
+        exchange.await.map_err(stalled)?.map_err(|it| broken(&it))
     }
 
     /// `None` also if the token's file is gone: a node that is enrolled needs only its key.

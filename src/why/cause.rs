@@ -32,6 +32,8 @@ pub(crate) struct Signs {
     pub(crate) reported: BTreeMap<String, Said>,
     /// Whether this server's raft id belongs to another live server.
     pub(crate) is_copy: bool,
+    /// Whether this server's certificate comes from a secret file.
+    pub(crate) has_secret_file: bool,
     /// Why this server could not write its bootstrap record.
     pub(crate) disk_error: Option<String>,
     /// Set on a leader whose log entries do not get through.
@@ -70,7 +72,7 @@ type Rule = fn(&Said, &Facts, &Signs) -> Explained;
 
 /// Returns the status to report instead of `said`, and its cause if one was observed.
 pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
-    let rules: [Rule; 16] = [
+    let rules: [Rule; 17] = [
         address_gone,
         disk,
         copied,
@@ -82,6 +84,7 @@ pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option
         port_unreached,
         silent_servers,
         not_enrolled,
+        other_secret_file,
         foreign,
         listed_client,
         silent_addresses,
@@ -404,6 +407,20 @@ fn not_enrolled(said: &Said, _: &Facts, signs: &Signs) -> Explained {
         _ => return None,
     };
     Some((said, code, warning.advice.clone()))
+}
+
+/// The error of the handshake names the settings for certificates by hand, which this server lacks.
+fn other_secret_file(said: &Said, _: &Facts, signs: &Signs) -> Explained {
+    (signs.has_secret_file && said.reason == Reason::TlsMismatch).then(|| {
+        let (name, others) = (&signs.name, short_list(&said.missing));
+        let advice = format!(
+            "{name} takes its certificate from a secret file, so it needs no `tls` block. Compare \
+             `quorate secure-join show ca-digest FILE` on {name} and on {others}. If they differ, \
+             copy the cluster's file to the server that has another, and restart it; in a rotation, \
+             no server may be more than one step behind. Otherwise compare `datacenter` and the clocks."
+        );
+        (said.clone(), WarningCode::SecureJoinDiffers, advice)
+    })
 }
 
 fn foreign(said: &Said, facts: &Facts, signs: &Signs) -> Explained {

@@ -26,6 +26,7 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
         rpc_addr: own.server().map(|role| role.rpc_addr),
         servers: servers.collect(),
         reported: inputs.why.reported.borrow().clone(),
+        has_secret_file: inputs.tls.secret().is_some(),
         disk_error: inputs.bootstrap.as_ref().and_then(|it| it.disk_error()),
         writes_keep_failing: inputs.peers.write_timeouts() > 1,
         foreign: foreign(inputs),

@@ -291,6 +291,34 @@ async fn datacenters_share_the_secret_file_but_no_node() {
 }
 
 #[tokio::test]
+async fn server_with_another_secret_file_is_told_to_compare_the_files() {
+    let world = World::new();
+    let join = world.list([1, 2]);
+    let server = |n, (path, _): (String, String)| {
+        let file = format!("-secret-file={path}");
+        world.agent(
+            n,
+            &["-server", "-bootstrap-expect=2", &file, &join[0], &join[1]],
+        )
+    };
+    let servers = [
+        server(1, init(&world, "one.secret").await),
+        server(2, init(&world, "other.secret").await),
+    ];
+    for (n, server) in (1..).zip(&servers) {
+        says(server, "tls-mismatch", "").await;
+        let token = world.path(&format!("data-{n}/agent-recovery-token"));
+        let token = std::fs::read_to_string(token).unwrap();
+        let path = format!("/v1/agent/why?token={}", token.trim());
+        eventually("the advice names the command", || async {
+            let (_, why) = server.try_get(&path).await?;
+            why.contains("secure-join show ca-digest").then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
 async fn unusable_secret_keeps_a_server_from_starting() {
     let world = World::new();
     let wrong = world.write("wrong", "hunter2").display().to_string();

@@ -56,8 +56,9 @@ const WARNINGS: [(TroubleKind, WarningCode, &str); 4] = [
     (
         TroubleKind::Refused,
         WarningCode::DatacenterRefused,
-        "Give the servers of both datacenters certificates of one CA, each for its own \
-         server.DATACENTER.consul, or else one gossip key. After a removal, run `quorate join -wan`.",
+        "Give the servers of both datacenters the same secret file. Without one, they need \
+         certificates of one CA, each for its own server.DATACENTER.consul, or else one gossip key. \
+         After a removal, run `quorate join -wan`.",
     ),
     (
         TroubleKind::Conflict,
