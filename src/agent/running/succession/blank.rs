@@ -75,9 +75,6 @@ impl<'a> Blank<'a> {
             let warning = examined.as_ref().err().cloned();
             parts.why.warnings.set(WarningCode::RestoreWaiting, warning);
             if let Ok(open) = examined {
-                if matches!(open, Gate::Restores(_)) {
-                    *lock(&parts.backups.finding) = Finding::Backup;
-                }
                 gate.send_replace(open);
             } else {
                 gate.send_replace(stand_aside(parts).await);
@@ -125,6 +122,7 @@ impl<'a> Blank<'a> {
             let advice = "Free space on this server's disk, or repair it.";
             Warning::new(chain(&error), advice)
         })?;
+        *lock(&self.parts.backups.finding) = Finding::Backup;
         Ok(Gate::Restores(Arc::new(Plan {
             index: history.next_index(),
             own_machine: lock(&self.parts.backups.machine).clone(),
