@@ -5,5 +5,5 @@ data_dir = "/var/lib/quorate"
 
 retry_join = ["provider=aws tag_key=role tag_value=quorate-server"]
 
-# The same key as the servers, if they have one.
-#encrypt = "..."
+# If the servers have a secret file: a join token from `quorate secure-join token create`.
+#secure_join { token_file = "/etc/quorate/join.token" }

@@ -12,5 +12,6 @@ retry_join = ["provider=aws tag_key=role tag_value=quorate-server"]
 # Required if a machine has several private addresses, or none.
 #advertise_addr = "10.0.0.5"
 
-# The same key on every member; `quorate keygen` makes one. Keep the file readable by its owner only.
-#encrypt = "..."
+# Turns on mutual TLS, gossip encryption and ACLs. `quorate secure-join init FILE` creates the file;
+# copy it to every server, readable only by the agent's user. Without it the cluster is open to all.
+#secure_join { secret_file = "/etc/quorate/cluster.secret" }

@@ -126,7 +126,8 @@ spec:
             - {name: config, mountPath: /consul/config, readOnly: true}
       volumes:
         - name: config
-          secret: {secretName: quorate-config}
+          # Readable by the group of fsGroup only (octal 440).
+          secret: {secretName: quorate-config, defaultMode: 288}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -13,5 +13,8 @@ data_dir = "/opt/consul"
 # Needed if the machine does not have exactly one private IPv4 address.
 #bind_addr = "{{ GetInterfaceIP \"eth0\" }}"
 
-# The gossip key, the same on all agents; `quorate keygen` creates one.
-#encrypt = "..."
+# On the servers: the file from `quorate secure-join init`, which turns on TLS, gossip encryption and ACLs.
+#secure_join { secret_file = "/etc/consul.d/cluster.secret" }
+
+# On their clients: a join token from `quorate secure-join token create`.
+#secure_join { token_file = "/etc/consul.d/join.token" }
