@@ -196,8 +196,9 @@ reasons! {
     FoundingBlocked, Founding, "founding-blocked",
         "a bootstrap can be neither completed nor abandoned, because some of its servers do not \
          answer or cannot write; or it must restore a backup first, and cannot",
-        "Bring the servers back or repair their disks; if they are lost for good, run `quorate operator bootstrap abandon`. \
-         For a restore, `quorate info -why` names what it waits for.";
+        "With a token, such as that in the file agent-recovery-token, `quorate info -why` says which \
+         it is, and what a restore waits for. Otherwise bring the servers back or repair their \
+         disks; if they are lost for good, run `quorate operator bootstrap abandon`.";
     LedgerLost, Founding, "ledger-lost",
         "the data directory holds raft data but no record of its cluster",
         "Restore the complete directory; or, if other servers have the data, move it aside.";
@@ -208,7 +209,8 @@ reasons! {
          --plan`.";
     NoLeader, Serving, "no-leader",
         "in a cluster, but no leader is known",
-        "Wait a few seconds for an election; then, unless a slow disk is named, check that the \
+        "Wait a few seconds for an election. Then run `quorate info -why` on a server, where new \
+         servers say what they wait for. Unless that or a slow disk is the cause, check that the \
          servers can reach each other's port 8300.";
     NoServers, Serving, "no-servers",
         "this client knows no server that is alive",

@@ -48,6 +48,10 @@ pub(crate) struct Signs {
     pub(crate) listed_clients: Vec<String>,
     /// A cluster that has no live server, and the clients that still belong to it.
     pub(crate) gone: Option<(ClusterId, Vec<String>)>,
+    /// Whether no live server is in a cluster.
+    pub(crate) servers_are_blank: bool,
+    /// The store in which this server would look for a backup to restore.
+    pub(crate) restores_from: Option<String>,
     /// How this client's last enrolment has failed.
     pub(crate) enrolment: Option<Reason>,
     pub(crate) warnings: BTreeMap<WarningCode, Warning>,
@@ -72,7 +76,7 @@ type Rule = fn(&Said, &Facts, &Signs) -> Explained;
 
 /// Returns the status to report instead of `said`, and its cause if one was observed.
 pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
-    let rules: [Rule; 17] = [
+    let rules: [Rule; 18] = [
         address_gone,
         disk,
         copied,
@@ -83,6 +87,7 @@ pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option
         own_address,
         port_unreached,
         silent_servers,
+        blank_servers,
         not_enrolled,
         other_secret_file,
         foreign,
@@ -387,6 +392,26 @@ fn silent_servers(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
     ))
 }
 
+/// Servers without a cluster cannot check an enrolled client, so they end its handshakes.
+fn blank_servers(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
+    let is_refused = said.reason == Reason::ServersSilent && signs.servers_are_blank;
+    let cluster = facts.cluster.filter(|_| is_refused)?;
+    let new = short_list(&facts.servers);
+    let said = Said {
+        reason: Reason::NoLeader,
+        line: format!(
+            "no server of cluster {cluster} is alive, and the new ones are in no cluster yet: {new}"
+        ),
+        missing: facts.servers.clone(),
+    };
+    let advice = format!(
+        "Nothing is needed on {}. Run `quorate info -why` on one of the new servers, which says \
+         what they wait for.",
+        signs.name
+    );
+    Some((said, WarningCode::ClusterGone, advice))
+}
+
 /// Servers refuse a client without credentials in several ways, and only its enrolment tells why.
 fn not_enrolled(said: &Said, _: &Facts, signs: &Signs) -> Explained {
     let code = WarningCode::NotEnrolled;
@@ -500,8 +525,16 @@ fn cluster_gone(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
             &format!("clients that belong to it: {}", short_list(clients)),
         ),
     };
+    // With a backup in sight, the rule `restore` would have applied.
+    let store = signs.restores_from.as_ref().map(|url| {
+        format!(
+            "This server has found no backup at {url}. If there should be one, mount the folder or \
+             correct backup.url, and do nothing else. "
+        )
+    });
+    let store = store.unwrap_or_default();
     let advice = format!(
-        "Start a server that has the cluster's data. If all are lost for good, run `quorate \
+        "{store}Start a server that has the cluster's data. If all are lost for good, run `quorate \
          operator raft replace-cluster {cluster}` on this server; add `-hold-clients` if you will \
          restore a backup."
     );

@@ -391,6 +391,20 @@ async fn server_that_finds_the_store_empty_neither_replaces_the_cluster_nor_hold
 }
 
 #[tokio::test]
+async fn server_without_peers_says_that_it_has_found_no_backup() {
+    let site = Site::new();
+    let mut old = site.server_in("mounted", 1, &["-bootstrap-expect=1"]);
+    let client = site
+        .world
+        .agent(2, &[&format!("-retry-join={}", old.addr())]);
+    explains(&client, &["\"ready\""]).await;
+    old.kill().await;
+    let join = format!("-retry-join={}", client.addr());
+    let empty = site.server_in("empty", 3, &["-bootstrap-expect=1", &join]);
+    explains(&empty, &["cluster-gone", "has found no backup at"]).await;
+}
+
+#[tokio::test]
 async fn cluster_that_was_replaced_without_its_backup_is_not_formed_empty() {
     let site = Site::new();
     let id = lose(site.server(1)).await;
@@ -414,24 +428,72 @@ async fn follower_warns_if_it_does_not_find_the_leaders_backup() {
 }
 
 #[tokio::test]
-async fn leader_with_another_key_is_reported_and_keeps_the_backups_that_it_cannot_open() {
+async fn backups_with_another_key_are_reported_and_push_out_no_others() {
     let site = Site::new();
     let mut first = site.server(1);
     first.led().await;
-    let readable = back_up(&first, "k", "kept").await;
+    back_up(&first, "k", "1").await;
+    back_up(&first, "k", "2").await;
     first.kill().await;
-    let leader = site.server_with(1, &["-bootstrap-expect=1", OTHER_KEY]);
-    leader.led().await;
-    let unreadable = back_up(&leader, "k", "1").await;
-    back_up(&leader, "k", "2").await;
-    back_up(&leader, "k", "3").await;
-    let kept = eventually("it has pruned its own", || async {
-        Some(site.list().await).filter(|it| !it.contains(&unreadable))
+    let readable = site.list().await;
+
+    let mut wrong = site.server_with(1, &["-bootstrap-expect=1", OTHER_KEY]);
+    wrong.led().await;
+    let pruned = back_up(&wrong, "k", "3").await;
+    back_up(&wrong, "k", "4").await;
+    back_up(&wrong, "k", "5").await;
+    eventually("it has pruned its own", || async {
+        (!site.list().await.contains(&pruned)).then_some(())
     })
     .await;
-    assert!(kept.contains(&readable), "{kept:?}");
-    let follower = site.server_with(2, &[&format!("-retry-join={}", leader.addr())]);
+    wrong.kill().await;
+    let mut unreadable = site.list().await;
+    assert!(unreadable.starts_with(&readable), "{unreadable:?}");
+    unreadable.drain(..readable.len());
+
+    let repaired = site.server(1);
+    verified(&repaired, "", 0).await;
+    throughout(Duration::from_secs(1), || async {
+        let all = site.list().await;
+        assert!(all.len() >= unreadable.len() + 2, "{all:?}");
+    })
+    .await;
+    let join = format!("-retry-join={}", repaired.addr());
+    let follower = site.server_with(2, &[OTHER_KEY, &join]);
     explains(&follower, &["backup-failed", "the same backup.key"]).await;
+}
+
+#[tokio::test]
+#[ignore = "waits for several rounds of looking into the store"]
+async fn server_that_joins_during_the_restore_shows_no_empty_state() {
+    let site = Site::new();
+    let id = lose(site.server(1)).await;
+    let first = site.server_with(2, &[RESTORES, "-bootstrap-expect=2"]);
+    explains(&first, &["restore-waiting"]).await;
+    site.replace(2, &id).await;
+    // Once this warning has come and gone, the server has verified the backup, and does not repeat that.
+    let (store, away) = (site.world.path("store"), site.world.path("away"));
+    std::fs::rename(&store, &away).unwrap();
+    explains(&first, &["No such file"]).await;
+    std::fs::rename(&away, &store).unwrap();
+    eventually("the warning has gone", || async {
+        let (_, why) = first.try_get("/v1/agent/why").await?;
+        (!why.contains("restore-waiting")).then_some(())
+    })
+    .await;
+    let backup = file(&site.list().await.pop().unwrap());
+    let whole = std::fs::read(&backup).unwrap();
+    std::fs::write(&backup, &whole[..whole.len() - 1]).unwrap();
+
+    let join = format!("-retry-join={}", first.addr());
+    let _second = site.server_with(3, &[RESTORES, "-bootstrap-expect=2", &join]);
+    first.logged("joined cluster").await;
+    let late = site.server_with(4, &[RESTORES, &join]);
+    let repair = async {
+        explains(&late, &["the leader is restoring the backup"]).await;
+        std::fs::write(&backup, &whole).unwrap();
+    };
+    assert_eq!(tokio::join!(first_answer(&late, "k"), repair).0, "kept");
 }
 
 #[tokio::test]

@@ -19,7 +19,7 @@ pub(crate) struct BackupStatus {
     is_successor: AtomicBool,
     /// This server's machine, once its cloud has named it.
     pub(crate) machine: Mutex<Option<Machine>>,
-    restores: bool,
+    pub(crate) restores: bool,
     pub(crate) finding: Mutex<Finding>,
     /// The verified backup of the first destination.
     verified: Mutex<Option<Name>>,

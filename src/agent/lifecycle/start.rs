@@ -165,7 +165,9 @@ async fn start(host: Arc<dyn Host>, io: Io, config: AgentConfig) -> Result<Agent
     let backups = backups.unwrap_or_else(|| Arc::new(BackupStatus::new(&config.backup)));
     if config.backup.restores {
         gate.send_replace(Gate::Closed);
-        backups.set_successor(base.membership.predecessors().held().is_some());
+        // A blank server may be about to join a successor that has not restored its backup yet.
+        let is_blank = base.membership.cluster().is_none();
+        backups.set_successor(is_blank || base.membership.predecessors().held().is_some());
     }
     let server_parts = server.map(|server| {
         let deps = Dependencies {

@@ -27,6 +27,7 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
         servers: servers.collect(),
         reported: inputs.why.reported.borrow().clone(),
         has_secret_file: inputs.tls.secret().is_some(),
+        servers_are_blank: alive_servers(&members).all(|(it, _)| it.says.cluster.is_none()),
         disk_error: inputs.bootstrap.as_ref().and_then(|it| it.disk_error()),
         writes_keep_failing: inputs.peers.write_timeouts() > 1,
         foreign: foreign(inputs),
@@ -47,6 +48,7 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
             let members = inputs.gossip.members();
             signs.listed_clients = listed_clients(inputs, &members);
             signs.gone = gone(&members);
+            signs.restores_from = (inputs.backups.first_url()).filter(|_| inputs.backups.restores);
         }
     }
     signs

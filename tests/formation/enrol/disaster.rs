@@ -227,6 +227,7 @@ async fn nothing_is_restored_while_the_old_machines_are_stopped_or_cut_off() {
     "running".clone_into(&mut region.instances[0].state);
     region.launch([4, 5, 6]).await;
     region.waits("these machines still exist").await;
+    says(&region.clients[0], "no-leader", "are in no cluster yet").await;
 }
 
 #[tokio::test]

@@ -64,7 +64,7 @@ pub(crate) async fn run(parts: Arc<Parts>, evidence: watch::Receiver<Evidence>) 
         .await;
         let mut done = Ok(());
         if parts.raft.is_some() {
-            done = parts.ask_own_servers().await;
+            done = parts.ask_own_servers().await.map(drop);
         }
         if !is_ready() && (parts.raft.is_none() || parts.membership.cluster().is_none()) {
             done = done.and(parts.ask_other_cluster().await);
@@ -129,8 +129,9 @@ impl Parts {
         Ok(())
     }
 
-    /// Takes over the records of the servers in the member list.
-    async fn ask_own_servers(&self) -> Result<(), DataDirError> {
+    /// Takes over the records of the servers in the member list. Returns whether one that is in a
+    /// cluster has answered.
+    async fn ask_own_servers(&self) -> Result<bool, DataDirError> {
         let members = self.gossip.servers();
         let servers = other_servers(&members, self.gossip.own().node_id);
         let addresses = servers.filter_map(|it| Some(it.says.server()?.rpc_addr));
@@ -145,13 +146,14 @@ impl Parts {
         {
             wan.note_shared_hold(held);
         }
+        let answered = offers.iter().flatten().any(|it| it.cluster.is_some());
         for offer in offers.into_iter().flatten() {
             let known = self.membership.predecessors();
             if known.merged(&offer.predecessors) != known {
                 self.take(&offer, Vec::new()).await?;
             }
         }
-        Ok(())
+        Ok(answered)
     }
 
     /// Asks an agent of another cluster whether that is a successor, and lets a server confirm it.

@@ -33,7 +33,13 @@ async fn views(parts: &Parts) -> Vec<(NodeName, BackupView)> {
 /// Says which other servers know of a backup to restore, and where.
 pub(super) async fn found_by_others(parts: &Parts) -> Option<String> {
     let mut finders = views(parts).await;
-    finders.retain(|it| it.1.finding != Finding::Nothing);
+    let has_seen_it = finders.iter().any(|it| it.1.finding == Finding::Backup);
+    let best = if has_seen_it {
+        Finding::Backup
+    } else {
+        Finding::OutOfReach
+    };
+    finders.retain(|it| it.1.finding == best);
     let url = finders.first()?.1.backup_url.as_ref()?;
     let names = short_list(finders.iter().map(|it| &it.0));
     Some(format!("{url} has a backup according to {names}"))
@@ -63,7 +69,6 @@ pub(super) async fn stand_aside(parts: &Parts) -> Gate {
     if parts.membership.predecessors().held().is_none() {
         return Gate::Closed;
     }
-    parts.backups.set_successor(true);
     *lock(&parts.backups.finding) = Finding::OutOfReach;
     let partners = partners(parts).await;
     partners.map_or(Gate::Closed, Gate::Agrees)

@@ -52,7 +52,7 @@ pub(crate) async fn run(
     evidence: watch::Receiver<Evidence>,
 ) {
     let (Some(stores), Some(raft)) = (parts.restoring_stores(), &parts.raft) else {
-        return;
+        return parts.backups.set_successor(false);
     };
     let witness = Witness {
         parts: &parts,
@@ -71,7 +71,10 @@ pub(crate) async fn run(
         Ok(cluster) = cluster.wait_for(Option::is_some) => *cluster,
         () = blank => None,
     };
-    if let Some(cluster) = cluster.filter(|_| parts.backups.is_successor()) {
+    if let Some(cluster) = cluster
+        && parts.backups.is_successor()
+        && Box::pin(holds_clients(&parts)).await
+    {
         let successor = Successor {
             parts: &parts,
             stores,
@@ -83,6 +86,19 @@ pub(crate) async fn run(
     parts.backups.set_successor(false);
     parts.why.warnings.set(WarningCode::RestoreWaiting, None);
     parts.services.look_again();
+}
+
+/// Whether the cluster that this server has just entered holds the clients of another. A server that
+/// joins during the restore learns that only from a member.
+async fn holds_clients(parts: &Parts) -> bool {
+    let is_held = || parts.membership.predecessors().held().is_some();
+    while !is_held() && !parts.raft_view.borrow().is_leader {
+        if parts.ask_own_servers().await.is_ok_and(|answered| answered) {
+            break;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    is_held()
 }
 
 /// A server of a cluster whose clients are held.
@@ -206,6 +222,11 @@ impl Successor<'_> {
         };
         let state = state.map_err(|error| BucketError::Damaged(format!("{url}: {error}")))?;
         let replicated = self.replicate(state).await;
+        let is_leading = self.raft.status().is_leader() && self.raft.contact().leader.is_some();
+        if replicated.is_err() && !is_leading {
+            warn!(target: "agent.backup", "lost leadership during the restore; the next leader repeats it");
+            return Ok(());
+        }
         replicated.map_err(|error| BucketError::Store(format!("cannot replicate it: {error}")))?;
         warn!(target: "agent.backup", url, "restored the backup; what was written after it is lost");
         Ok(())
@@ -256,7 +277,6 @@ impl Parts {
         &self,
         lost: BTreeSet<ClusterId>,
     ) -> Result<(), DataDirError> {
-        self.backups.set_successor(true);
         self.record(all(lost, false)).await
     }
 

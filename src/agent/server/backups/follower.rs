@@ -70,7 +70,8 @@ async fn compare(backups: &Backups, opened: &mut Option<Name>) -> Option<Warning
         BucketError::Damaged(_) if ask().await?.verified? != newest => return None,
         BucketError::Damaged(_) => format!(
             "Check that {name} and this server see the same store: a folder may not be mounted on \
-             one of them. If someone has damaged the backup, the leader replaces it in its next round."
+             one of them. If that is {name}, its backups reach nobody else, so run `quorate operator \
+             raft transfer-leader` until it is repaired."
         ),
         BucketError::Store(_) => "Repair the store, or this server's rights there.".to_owned(),
     };

@@ -1,5 +1,6 @@
 //! Takes, verifies and prunes the backups of one destination.
 
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::io;
 use std::time::Duration;
 
@@ -29,22 +30,30 @@ struct Round<'a> {
     cluster: ClusterId,
     bucket: Bucket,
     history: History,
-    /// The uploads that were not verified, and that the store may still have.
-    unverified: &'a mut Vec<Name>,
+    known: &'a mut Known,
+}
+
+/// What a server remembers about the backups that the store lists.
+#[derive(Default)]
+struct Known {
+    /// The uploads that were not verified.
+    unverified: Vec<Name>,
+    /// For each backup whose header it has read, whether it lacks the key.
+    has_other_key: BTreeMap<Name, bool>,
 }
 
 /// Runs until the agent stops. A backup that has begun goes on if the leader changes.
 pub(super) async fn run(backups: &Backups, at: usize, location: &Location) {
     let (mut view, interval) = (backups.raft_view.clone(), backups.stores.config.interval);
     let mut predecessors = backups.membership.watch_predecessors();
-    let mut unverified = Vec::new();
+    let mut known = Known::default();
     while let Some(cluster) = backups.leading().await {
         let (mut is_early, mut retry) = (true, RETRY_MIN);
         while backups.is_leader() {
             // The empty state of a successor that waits for its restore must not become the newest.
             let mut pause = interval;
             if predecessors.borrow_and_update().held().is_none() {
-                let done = round(backups, (at, location), cluster, is_early, &mut unverified);
+                let done = round(backups, (at, location), cluster, is_early, &mut known);
                 let done = Box::pin(done).await;
                 backups.note(Some(at), done.as_ref().err());
                 is_early = done.is_err();
@@ -76,37 +85,33 @@ async fn round(
     (at, location): (usize, &Location),
     cluster: ClusterId,
     is_early: bool,
-    unverified: &mut Vec<Name>,
+    known: &mut Known,
 ) -> Result<Duration, BucketError> {
     let bucket = backups.stores.open(location).await?;
     // The list comes before the state, so that no listed backup is newer than that.
     let history = bucket.history().await?;
-    unverified.retain(|it| history.backups.contains(it));
+    known.unverified.retain(|it| history.backups.contains(it));
+    (known.has_other_key).retain(|it, _| history.backups.contains(it));
     let mut round = Round {
         backups,
         at,
         cluster,
         bucket,
         history,
-        unverified,
+        known,
     };
     let (name, age) = round.back_up(is_early).await?;
     if at == 0 {
         round.record_succession().await?;
     }
     // They go first, because they must not count among the backups that are kept.
-    for upload in round.unverified.iter() {
+    for upload in &round.known.unverified {
         round.bucket.delete(*upload).await?;
         round.history.backups.retain(|it| it != upload);
     }
+    round.leave_out_other_keys().await?;
     for expired in round.history.expired(name, backups.stores.config.retain) {
-        // This server may be the one with the wrong key, and so may all its backups.
-        let (name, keys) = (expired.to_string(), &backups.stores.keys);
-        match round.bucket.check_start(&name, keys).await {
-            Ok(()) | Err(BucketError::Damaged(_)) => round.bucket.delete(expired).await?,
-            Err(BucketError::OtherKey(_)) => {}
-            Err(error) => return Err(error),
-        }
+        round.bucket.delete(expired).await?;
     }
     Ok(age)
 }
@@ -126,7 +131,7 @@ impl Round<'_> {
         if let Some(newest) = self.history.newest(self.cluster) {
             match self.keep(newest, &fingerprint, is_early).await {
                 Ok(Some(age)) => {
-                    self.unverified.retain(|it| *it != newest);
+                    self.known.unverified.retain(|it| *it != newest);
                     return Ok((newest, age));
                 }
                 Ok(None) => {}
@@ -142,12 +147,12 @@ impl Round<'_> {
         let name = (self.history).next_name(self.cluster, state.last_index(), rand::random());
         let pack = move |to: &mut dyn io::Write| Archive::pack(&state, term, now_ms, to);
         let (what, progress) = ((name, now_ms, fingerprint), &mut |_, _| {});
-        self.unverified.push(name);
+        self.known.unverified.push(name);
         let bytes = self
             .bucket
             .store(what, &stores.keys, pack, progress)
             .await?;
-        self.unverified.pop();
+        self.known.unverified.pop();
         self.history.backups.push(name);
         let url = self.report(name, bytes, Duration::ZERO);
         info!(target: "agent.backup", url, bytes, "saved and verified a backup");
@@ -176,6 +181,23 @@ impl Round<'_> {
         let bytes = self.bucket.verify(newest, &stores.keys).await?;
         self.report(newest, bytes, age);
         Ok(Some(age))
+    }
+
+    /// Backups with another key are neither pruned nor counted among those that are kept, because
+    /// either key may be the wrong one.
+    async fn leave_out_other_keys(&mut self) -> Result<(), BucketError> {
+        let (keys, known) = (&self.backups.stores.keys, &mut self.known.has_other_key);
+        let own = self.history.backups.iter();
+        for name in own.filter(|it| it.cluster == self.cluster) {
+            if let Entry::Vacant(unread) = known.entry(*name) {
+                match self.bucket.check_start(&name.to_string(), keys).await {
+                    Err(error @ BucketError::Store(_)) => return Err(error),
+                    read => unread.insert(matches!(read, Err(BucketError::OtherKey(_)))),
+                };
+            }
+        }
+        (self.history.backups).retain(|it| known.get(it) != Some(&true));
+        Ok(())
     }
 
     /// Shows a verified backup to the operator, and returns its URL.
@@ -239,8 +261,10 @@ impl Round<'_> {
             return Ok(Some(Warning::new(
                 format!("{place} also has backups of cluster {others}, so {effect}"),
                 format!(
-                    "If that cluster is gone for good, run `quorate operator raft replace-cluster \
-                     {first}` here. Otherwise give it another backup.url, and move its folder there."
+                    "If that cluster still runs, give it another backup.url, and move its folder there. \
+                     If it is gone for good, run `quorate operator raft replace-cluster {first}` here. \
+                     If this cluster should have its data, first find its last backup with `quorate \
+                     snapshot list`, and give that URL to `quorate snapshot restore`."
                 ),
             )));
         }

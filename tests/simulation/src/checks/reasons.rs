@@ -61,7 +61,9 @@ const fn causes(reason: Reason) -> (&'static [Fault], &'static [Fault]) {
         Reason::FoundingBlocked | Reason::FoundingInProgress => {
             (&[Network, LostCluster], &[Network, Down, Disk])
         }
-        Reason::QuorumLost | Reason::NoLeader => (&[Network], &[Network, Down, Disk]),
+        Reason::QuorumLost => (&[Network], &[Network, Down, Disk]),
+        // An enrolled client reports this while the new servers are in no cluster yet.
+        Reason::NoLeader => (&[Network, LostCluster], &[Network, Down, Disk]),
         Reason::Joining | Reason::Formed => (
             &[Network, Disk, Duplicate, LostCluster],
             &[Network, Down, Disk],
