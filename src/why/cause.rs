@@ -21,6 +21,7 @@ pub(crate) struct Cause {
 
 /// The errors that the agent has observed, beyond the [`Facts`].
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent observations")]
 pub(crate) struct Signs {
     /// This agent's name.
     pub(crate) name: String,
