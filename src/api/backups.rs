@@ -23,9 +23,11 @@ pub(crate) struct BackupView {
 /// What a new server has found in the store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Finding {
-    /// It has not read the store, or has found no backup and knows of none.
+    /// It has not read the store yet.
     #[default]
-    Nothing,
+    Unread,
+    /// It has found no backup, and knows of none.
+    Empty,
     /// It has found a backup.
     Backup,
     /// It knows that there is a backup, but cannot find or use it, and so proposes no cluster.

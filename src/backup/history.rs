@@ -14,7 +14,7 @@ use crate::types::{ClusterId, RaftId};
 /// How far a successor's indexes start above all that the bucket shows. The lost cluster has issued
 /// further ones; to reach this, it needs 100,000 writes a second for a week without a backup. A
 /// JavaScript number still holds the index after 100,000 restores.
-const INDEX_GAP: u64 = 1 << 36;
+pub(crate) const INDEX_GAP: u64 = 1 << 36;
 
 /// The name of a backup below its datacenter: `CLUSTER/INDEX-RANDOM.backup`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

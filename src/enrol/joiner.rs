@@ -217,7 +217,8 @@ impl Joiner {
             ),
             (Reason::Credentials | Reason::TlsMismatch, ProofKind::JoinToken) => format!(
                 "{NAME_IN_USE} Otherwise, unless the node is revoked, create a new token with \
-                 `quorate secure-join token create` and give it to {name}. Nothing has to be deleted."
+                 `quorate secure-join token create` and give it to {name}. Nothing has to be deleted. \
+                 Join tokens do not outlast the loss of all servers."
             ),
             (Reason::Credentials, _) => format!(
                 "{NAME_IN_USE} If no rule admits {name}, give it an identity that one does; the \

@@ -51,8 +51,8 @@ pub(crate) struct Signs {
     pub(crate) gone: Option<(ClusterId, Vec<String>)>,
     /// Whether no live server is in a cluster.
     pub(crate) servers_are_blank: bool,
-    /// The store in which this server would look for a backup to restore.
-    pub(crate) restores_from: Option<String>,
+    /// The store in which this server looks for a backup to restore, and whether it is empty.
+    pub(crate) restores_from: Option<(String, bool)>,
     /// How this client's last enrolment has failed.
     pub(crate) enrolment: Option<Reason>,
     pub(crate) warnings: BTreeMap<WarningCode, Warning>,
@@ -527,13 +527,17 @@ fn cluster_gone(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
         ),
     };
     // With a backup in sight, the rule `restore` would have applied.
-    let store = signs.restores_from.as_ref().map(|url| {
-        format!(
+    let store = match &signs.restores_from {
+        None => String::new(),
+        Some((url, true)) => format!(
             "This server has found no backup at {url}. If there should be one, mount the folder or \
              correct backup.url, and do nothing else. "
-        )
-    });
-    let store = store.unwrap_or_default();
+        ),
+        Some((url, false)) => {
+            let advice = format!("Wait: this server is still looking for a backup at {url}.");
+            return Some((said, WarningCode::ClusterGone, advice));
+        }
+    };
     let advice = format!(
         "{store}Start a server that has the cluster's data. If all are lost for good, run `quorate \
          operator raft replace-cluster {cluster}` on this server; add `-hold-clients` if you will \

@@ -73,6 +73,7 @@ codes! {
     RestoreWaiting, "restore-waiting";
     RestoreNeedsOperator, "restore-needs-operator";
     ClusterReplaced, "cluster-replaced";
+    ServerTooOld, "server-too-old";
     AclSyncDenied, "acl-sync-denied";
     AclDnsDenied, "acl-dns-denied";
     AclNotEnforced, "acl-not-enforced";

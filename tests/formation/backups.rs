@@ -405,6 +405,28 @@ async fn server_without_peers_says_that_it_has_found_no_backup() {
 }
 
 #[tokio::test]
+#[ignore = "waits until the store counts as slow"]
+async fn store_that_hangs_is_not_called_empty() {
+    let mut site = Site::new();
+    let mut old = site.server(1);
+    let client = site
+        .world
+        .agent(2, &[&format!("-retry-join={}", old.addr())]);
+    explains(&client, &["\"ready\""]).await;
+    old.kill().await;
+    let silent = std::net::TcpListener::bind((site.world.addr(9), 0)).unwrap();
+    let at = silent.local_addr().unwrap();
+    site.url = format!("s3://backups/quorate?region=eu-west-1&endpoint=http://{at}");
+    for name in ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] {
+        site.env.push((name.to_owned(), "a".to_owned()));
+    }
+    let join = format!("-retry-join={}", client.addr());
+    let new = site.server_with(3, &[RESTORES, "-bootstrap-expect=1", &join]);
+    explains(&new, &["cluster-gone", "still looking for a backup"]).await;
+    explains(&new, &["founding-blocked", "has not finished within"]).await;
+}
+
+#[tokio::test]
 async fn cluster_that_was_replaced_without_its_backup_is_not_formed_empty() {
     let site = Site::new();
     let id = lose(site.server(1)).await;

@@ -215,3 +215,39 @@ async fn cluster_is_upgraded_one_agent_at_a_time_and_no_write_is_lost() {
         secured::enrol(&world, 5, &agents[0]).await;
     }
 }
+
+#[tokio::test]
+#[ignore = "takes the released program: just upgrade"]
+async fn released_server_stays_out_of_a_cluster_that_began_from_a_backup() {
+    let released = std::env::var("QUORATE_RELEASED").expect("the path of the released program");
+    let (world, older) = (World::new(), World::of(&released));
+    std::fs::create_dir(world.path("store")).unwrap();
+    let block = format!(
+        r#"-hcl=backup {{ url = "file://{}" key = "MDEyMzQ1Njc4OWFiY2RlZg==" restore_at_bootstrap = true }}"#,
+        world.path("store").display()
+    );
+    let flags = ["-server", "-bootstrap-expect=1", &block];
+    let mut lost = world.agent(1, &flags);
+    lost.logged("saved and verified a backup").await;
+    let replace = format!(
+        "/v1/operator/raft/replace-cluster?id={}",
+        lost.cluster_id().await
+    );
+    lost.kill().await;
+
+    let successor = world.agent(2, &flags);
+    successor.logged("restore-waiting").await;
+    assert_eq!(successor.put(&replace, "").await.0, 200);
+    let join = format!("-retry-join={}", successor.addr());
+    let _old = older.agent(3, &["-server", &join]);
+    successor.logged("restored the backup").await;
+    successor.logged("so it leaves out n3").await;
+    // The leader considers all servers in each round, so it would have added the older one first.
+    let _new = world.agent(4, &[&flags[..], &[&join]].concat());
+    let peers = eventually("the newer server is added", || async {
+        let (_, peers) = successor.try_get("/v1/operator/raft/configuration").await?;
+        peers.contains("\"n4\"").then_some(peers)
+    })
+    .await;
+    assert!(!peers.contains("\"n3\""), "{peers}");
+}

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use super::Inputs;
 use crate::agent::common::members::{alive, alive_servers, holder, other_servers};
+use crate::api::backups::Finding;
+use crate::host::lock;
 use crate::raft::Status;
 use crate::types::{ClusterId, Member, Reason};
 use crate::why::{Signs, Stall};
@@ -48,7 +50,9 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
             let members = inputs.gossip.members();
             signs.listed_clients = listed_clients(inputs, &members);
             signs.gone = gone(&members);
-            signs.restores_from = (inputs.backups.first_url()).filter(|_| inputs.backups.restores);
+            let store = (inputs.backups.first_url()).filter(|_| inputs.backups.restores);
+            let is_empty = *lock(&inputs.backups.finding) == Finding::Empty;
+            signs.restores_from = store.map(|url| (url, is_empty));
         }
     }
     signs

@@ -69,6 +69,7 @@ impl<'a> Blank<'a> {
             let examined = if let Ok(examined) = timeout(PAUSE * 2, &mut examining).await {
                 examined
             } else {
+                (parts.why.warnings).set(WarningCode::RestoreWaiting, Some(slow(parts)));
                 gate.send_replace(stand_aside(parts).await);
                 examining.await
             };
@@ -215,6 +216,19 @@ pub(super) fn check_unreleased(replaced: &Predecessors, old: ClusterId) -> Resul
         "To restore the backup, stop all new servers, empty their data directories, and start them \
          again. To start without data, turn off backup.restore_at_bootstrap on all new servers.",
     ))
+}
+
+/// The warning for a round that lasts, which the store's own time limit ends only after minutes.
+fn slow(parts: &Parts) -> Warning {
+    let url = parts.backups.first_url().unwrap_or_default();
+    Warning::new(
+        format!(
+            "reading {url}, or asking the cloud, has not finished within {} s",
+            (PAUSE * 2).as_secs()
+        ),
+        "A large backup takes a while to verify. Otherwise check that this server reaches the store \
+         and the cloud's API; it keeps trying.",
+    )
 }
 
 fn command(old: ClusterId) -> String {

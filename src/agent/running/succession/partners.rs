@@ -50,8 +50,9 @@ pub(super) async fn found_by_others(parts: &Parts) -> Option<String> {
 pub(super) async fn missed_backup(parts: &Parts) -> Option<Warning> {
     let found = found_by_others(parts).await;
     let mut finding = lock(&parts.backups.finding);
-    let found = found
-        .or_else(|| (*finding != Finding::Nothing).then(|| "it had a backup earlier".to_owned()))?;
+    let had_one = matches!(*finding, Finding::Backup | Finding::OutOfReach);
+    *finding = Finding::Empty;
+    let found = found.or_else(|| had_one.then(|| "it had a backup earlier".to_owned()))?;
     *finding = Finding::OutOfReach;
     drop(finding);
     let url = parts.backups.first_url()?;

@@ -19,6 +19,7 @@ use super::partners::{found_by_others, missed_backup};
 use crate::agent::common::chain;
 use crate::agent::membership::conflicts;
 use crate::agent::membership::evidence::Evidence;
+use crate::agent::protocol::upgrade;
 use crate::agent::running::Parts;
 use crate::agent::server::backups::Stores;
 use crate::agent::server::bootstrap::Gate;
@@ -244,6 +245,13 @@ impl Successor<'_> {
         let Some(local) = local.filter(|_| self.parts.backups.awaits_restore(self.raft)) else {
             return write(RestoreStep::Abort).await;
         };
+        // A leader without the setting may have added an older server.
+        let (members, peers) = (self.parts.gossip.servers(), self.raft.status().peers);
+        if !upgrade::all_run(upgrade::V0_5, &members, &peers, &self.raft.state()) {
+            return Err(
+                "not all servers are known to run 0.5; upgrade or remove the others".into(),
+            );
+        }
         let mut chunks = chunked(CHUNK_BYTES, move |mut to| state.export(&mut to));
         while let Some(chunk) = chunks.next().await {
             write(RestoreStep::Append(chunk.map_err(|it| it.to_string())?)).await?;

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
+use crate::agent::common::backups::BackupStatus;
 use crate::agent::common::members::{alive_servers, holder};
 use crate::agent::peers::Peers;
 use crate::agent::route::handlers::acl::AclAdmin;
@@ -62,6 +63,7 @@ pub(crate) struct Reconciler {
     pub(crate) peers: Arc<Peers>,
     pub(crate) tls: Tls,
     pub(crate) acls: Arc<AclAdmin>,
+    pub(crate) backups: Arc<BackupStatus>,
     /// The autopilot settings to use until a leader has stored settings in the replicated state.
     pub(crate) initial: AutopilotConfig,
 }
@@ -261,14 +263,16 @@ impl Reconciler {
     }
 
     /// The servers that autopilot may consider, taken from the member list. A server that fails the
-    /// TLS handshake, or is too old for the cluster's ACLs, is excluded unless it is already a raft peer.
+    /// TLS handshake, or is too old for the cluster's ACLs or its restore, is excluded unless it is
+    /// already a raft peer.
     fn eligible_servers(&self, members: &[Member], status: &Status) -> Vec<Server> {
         let mut servers = servers(members);
         servers.retain(|server| {
             let is_peer = status.peer(server.raft_id).is_some();
+            let lacks = |version| !upgrade::server_runs(version, server.addr, members);
             let is_too_old = || {
-                self.acls.excludes_older_servers()
-                    && !upgrade::server_runs(upgrade::V0_3, server.addr, members)
+                (self.acls.excludes_older_servers() && lacks(upgrade::V0_3))
+                    || (self.backups.excludes_older_servers(&self.raft) && lacks(upgrade::V0_5))
             };
             is_peer || !(is_too_old() || (self.tls.dials_tls() && self.fails_tls(server.raft_id)))
         });

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::{Inputs, every};
 use crate::agent::common::members::alive_servers;
 use crate::agent::membership::conflicts::FRESH;
+use crate::agent::protocol::upgrade;
 use crate::gossip::{ConflictKind, Roster, SeenConflict};
 use crate::tls::Tls;
 use crate::types::{Announcement, Member, MemberStatus, Reason, short_list};
@@ -50,6 +51,7 @@ pub(super) async fn run(inputs: &Inputs) {
                     .and_then(|it| it.difference_warning()),
             ),
             (WarningCode::ClientsHeld, held_clients(inputs, &own)),
+            (WarningCode::ServerTooOld, too_old(inputs, &members)),
         ] {
             inputs.why.warnings.set(code, warning);
         }
@@ -67,6 +69,23 @@ fn held_clients(inputs: &Inputs, own: &Announcement) -> Option<Warning> {
             "Restore the backup, and then run `quorate operator raft replace-cluster {old}` here."
         ),
     ))
+}
+
+/// Such a server reports only that it waits to be added.
+fn too_old(inputs: &Inputs, members: &Roster) -> Option<Warning> {
+    let raft = inputs.raft.as_ref()?;
+    let servers = alive_servers(members.servers()).map(|(it, _)| &it.says);
+    let old = servers.filter(|it| it.cluster.is_none() && !upgrade::runs(upgrade::V0_5, it));
+    let old = short_list(old.map(|it| &it.name));
+    let is_member = inputs.membership.cluster().is_some();
+    (is_member && !old.is_empty() && inputs.backups.excludes_older_servers(raft)).then(|| {
+        Warning::new(
+            format!(
+                "this cluster begins from a backup, which needs version 0.5, so it leaves out {old}"
+            ),
+            format!("Upgrade {old}."),
+        )
+    })
 }
 
 fn same_address(inputs: &Inputs, own: &Announcement, members: &Roster) -> Option<Warning> {
