@@ -22,8 +22,8 @@ pub const UNSYNCED: &str = "failed to sync changes";
 const UNKNOWN_OUTCOME: &str = "may or may not";
 
 static IS_TOLD: AtomicBool = AtomicBool::new(false);
-/// The agents that have logged each of the three messages above.
-static SPEAKERS: Mutex<BTreeMap<&str, Vec<String>>> = Mutex::new(BTreeMap::new());
+/// The agents that have logged each of the three messages above, and when.
+static SPEAKERS: Mutex<BTreeMap<&str, Vec<(String, u64)>>> = Mutex::new(BTreeMap::new());
 static FAILURES: Mutex<Vec<String>> = Mutex::new(Vec::new());
 static SPEAKER: Mutex<String> = Mutex::new(String::new());
 static NOW: AtomicU64 = AtomicU64::new(0);
@@ -63,10 +63,11 @@ pub fn tell(text: &str) {
     }
 }
 
-/// Whether the agent that runs now has logged one of the messages of [`speakers`].
-pub fn has_logged(message: &str) -> bool {
-    let name = SPEAKER.lock().unwrap().clone();
-    speakers(message).contains(&name)
+/// Whether the agent that runs now has logged one of the messages of [`speakers`] within this time.
+pub fn has_logged(message: &str, within_ms: u64) -> bool {
+    let (all, name) = (SPEAKERS.lock().unwrap(), SPEAKER.lock().unwrap().clone());
+    let mut lines = all.get(message).into_iter().flatten();
+    lines.any(|(speaker, at)| *speaker == name && now() <= at + within_ms)
 }
 
 /// Records a violated invariant.
@@ -82,7 +83,8 @@ pub fn fail(text: &str) {
 /// The names of the agents that have logged [`JOINED`], [`PROPOSED`] or [`UNSYNCED`], the earliest first.
 pub fn speakers(message: &str) -> Vec<String> {
     let all = SPEAKERS.lock().unwrap();
-    all.get(message).cloned().unwrap_or_default()
+    let lines = all.get(message).into_iter().flatten();
+    lines.map(|(speaker, _)| speaker.clone()).collect()
 }
 
 /// Whether a violation has been recorded.
@@ -116,7 +118,7 @@ impl<S: Subscriber> Layer<S> for Lines {
             .find(is_logged)
         {
             let (mut all, name) = (SPEAKERS.lock().unwrap(), SPEAKER.lock().unwrap().clone());
-            all.entry(message).or_default().push(name);
+            all.entry(message).or_default().push((name, now()));
         }
         let branches = BRANCHES.iter().copied();
         branches.filter(is_logged).for_each(coverage::count);

@@ -165,10 +165,13 @@ async fn shares_address(round: &Round) -> Option<bool> {
     Some(here.filter(|it| it["Node"]["Node"] != *name).count() > 0)
 }
 
+/// The longest time between two syncs of an agent.
+const SYNC_MS: u64 = 120_000;
+
 /// Whether the agent has given up on a write, and the catalog now has a check for its node that the
 /// agent has removed. The manual allows such a write to arrive late, and to stay until the next sync.
 async fn has_late_write(round: &Round) -> Option<bool> {
-    story::has_logged(story::UNSYNCED).then_some(())?;
+    story::has_logged(story::UNSYNCED, SYNC_MS).then_some(())?;
     let get = async |path: &str| round.agent.get(APPLICATION, path).await.ok();
     let own = get("/v1/agent/checks").await?;
     let node = own.as_object()?.values().next()?["Node"].as_str()?;
