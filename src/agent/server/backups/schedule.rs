@@ -91,7 +91,6 @@ async fn round(
     // The list comes before the state, so that no listed backup is newer than that.
     let history = bucket.history().await?;
     known.unverified.retain(|it| history.backups.contains(it));
-    (known.has_other_key).retain(|it, _| history.backups.contains(it));
     let mut round = Round {
         backups,
         at,
@@ -109,9 +108,13 @@ async fn round(
         round.bucket.delete(*upload).await?;
         round.history.backups.retain(|it| it != upload);
     }
-    round.leave_out_other_keys().await?;
-    for expired in round.history.expired(name, backups.stores.config.retain) {
+    let retain = backups.stores.config.retain;
+    if !round.history.expired(name, retain).is_empty() {
+        round.leave_out_other_keys().await?;
+    }
+    for expired in round.history.expired(name, retain) {
         round.bucket.delete(expired).await?;
+        round.known.has_other_key.remove(&expired);
     }
     Ok(age)
 }
