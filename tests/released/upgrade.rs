@@ -235,12 +235,18 @@ async fn released_server_stays_out_of_a_cluster_that_began_from_a_backup() {
     );
     lost.kill().await;
 
+    let flags = ["-server", "-bootstrap-expect=2", &block];
     let successor = world.agent(2, &flags);
     successor.logged("restore-waiting").await;
     assert_eq!(successor.put(&replace, "").await.0, 200);
     let join = format!("-retry-join={}", successor.addr());
+    let mut founder = older.agent(5, &["-server", "-bootstrap-expect=2", &join]);
+    successor.logged("n5 cannot take part in the restore").await;
+    founder.kill().await;
+
+    let _partner = world.agent(6, &[&flags[..], &[&join]].concat());
+    successor.logged("joined cluster").await;
     let _old = older.agent(3, &["-server", &join]);
-    successor.logged("restored the backup").await;
     successor.logged("so it leaves out n3").await;
     // The leader considers all servers in each round, so it would have added the older one first.
     let _new = world.agent(4, &[&flags[..], &[&join]].concat());

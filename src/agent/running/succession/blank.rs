@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::lost::Witness;
-use super::partners::{missed_backup, partners, stand_aside};
+use super::partners::{left_out, missed_backup, partners, stand_aside};
 use crate::agent::common::chain;
 use crate::agent::common::members::alive_servers;
 use crate::agent::running::Parts;
@@ -73,7 +73,8 @@ impl<'a> Blank<'a> {
                 gate.send_replace(stand_aside(parts).await);
                 examining.await
             };
-            let warning = examined.as_ref().err().cloned();
+            let warning = (examined.as_ref())
+                .map_or_else(|it| Some(it.clone()), |open| left_out(parts, open, &blank));
             parts.why.warnings.set(WarningCode::RestoreWaiting, warning);
             if let Ok(open) = examined {
                 gate.send_replace(open);
@@ -242,7 +243,8 @@ fn doubt(old: ClusterId, why: &dyn std::fmt::Display) -> Warning {
         ),
         format!(
             "If they can come back, start or reconnect them. If they are gone for good, run {} \
-             here; should they still run, there would then be two clusters.",
+             here; should they still run, there would then be two clusters. If the store or the \
+             cloud's API is at fault, it is enough to repair that.",
             command(old)
         ),
     )
