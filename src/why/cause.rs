@@ -197,7 +197,9 @@ fn restore(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
         Reason::Ready | Reason::Formed | Reason::ClusterConflict if facts.cluster.is_some() => {
             Reason::Formed
         }
+        // A server whose proposals are refused stops calling, as if it could not reach the port.
         Reason::Joining
+        | Reason::PortUnreached
         | Reason::WaitingForProposer
         | Reason::WaitingUnknownPeers
         | Reason::FoundingInProgress

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::secured;
-use crate::support::{Agent, OURS, World, eventually};
+use crate::support::{Agent, OURS, World, eventually, throughout};
 
 /// How much longer the longest wait of a writer may be during an upgrade than during plain
 /// restarts. Chosen: the usual variation on a busy machine.
@@ -240,8 +240,11 @@ async fn released_server_stays_out_of_a_cluster_that_began_from_a_backup() {
     successor.logged("restore-waiting").await;
     assert_eq!(successor.put(&replace, "").await.0, 200);
     let join = format!("-retry-join={}", successor.addr());
-    let mut founder = older.agent(5, &["-server", "-bootstrap-expect=2", &join]);
+    // With the lowest id it proposes, again and again.
+    let lowest = "-node-id=00000000-0000-4000-8000-000000000001";
+    let mut founder = older.agent(5, &["-server", "-bootstrap-expect=2", lowest, &join]);
     successor.logged("n5 cannot take part in the restore").await;
+    explains_only(&successor, "n5 cannot take part").await;
     founder.kill().await;
 
     let _partner = world.agent(6, &[&flags[..], &[&join]].concat());
@@ -256,4 +259,21 @@ async fn released_server_stays_out_of_a_cluster_that_began_from_a_backup() {
     })
     .await;
     assert!(!peers.contains("\"n3\""), "{peers}");
+}
+
+/// Checks that an agent keeps giving this reason, for longer than a silent peer takes to be blamed.
+async fn explains_only(agent: &Agent, words: &str) {
+    let says = async || {
+        let why = agent.get_json("/v1/agent/why").await;
+        why["Line"].as_str().unwrap().to_owned()
+    };
+    eventually(words, || async {
+        says().await.contains(words).then_some(())
+    })
+    .await;
+    throughout(Duration::from_secs(10), || async {
+        let line = says().await;
+        assert!(line.contains(words), "{line}");
+    })
+    .await;
 }

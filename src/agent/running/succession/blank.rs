@@ -74,7 +74,7 @@ impl<'a> Blank<'a> {
                 examining.await
             };
             let warning = (examined.as_ref())
-                .map_or_else(|it| Some(it.clone()), |open| left_out(parts, open, &blank));
+                .map_or_else(|it| Some(it.clone()), |open| left_out(parts, open));
             parts.why.warnings.set(WarningCode::RestoreWaiting, warning);
             if let Ok(open) = examined {
                 gate.send_replace(open);

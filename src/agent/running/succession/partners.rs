@@ -1,7 +1,6 @@
 //! What the other servers have found in the store. One server's view of it may be wrong, and must
 //! neither make an empty cluster nor keep the others from restoring.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -12,7 +11,7 @@ use crate::agent::running::Parts;
 use crate::agent::server::bootstrap::{Gate, Partners};
 use crate::api::backups::{BackupView, Finding};
 use crate::host::lock;
-use crate::types::{NodeName, RaftId, short_list};
+use crate::types::{NodeName, short_list};
 use crate::why::Warning;
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -103,18 +102,18 @@ pub(super) async fn partners(parts: &Parts) -> Result<Partners, Warning> {
     ))
 }
 
-/// Names the `blank` servers with which this one would form no cluster, although its gate is open.
-pub(super) fn left_out(parts: &Parts, gate: &Gate, blank: &BTreeSet<RaftId>) -> Option<Warning> {
+/// Names the new servers with which this one would form no cluster, although its gate is open. They
+/// need not be blank, because one that knows nothing of the backup keeps making proposals.
+pub(super) fn left_out(parts: &Parts, gate: &Gate) -> Option<Warning> {
     let members = parts.gossip.servers();
-    let is_left_out = |id| blank.contains(&id) && !gate.accepts(std::iter::once(id));
     let (silent, older): (Vec<_>, Vec<_>) = alive_servers(&members)
-        .filter(|(_, role)| is_left_out(role.raft_id))
+        .filter(|(_, role)| !gate.accepts(std::iter::once(role.raft_id)))
         .map(|(it, _)| &it.says)
         .partition(|it| upgrade::runs(upgrade::V0_5, it));
     let [silent, older] = [silent, older].map(|all| short_list(all.iter().map(|it| &it.name)));
     if !older.is_empty() {
         let line = format!("{older} cannot take part in the restore, which needs version 0.5");
-        return Some(Warning::new(line, format!("Upgrade {older}.")));
+        return Some(Warning::new(line, format!("Upgrade or stop {older}.")));
     }
     (!silent.is_empty()).then(|| {
         Warning::new(
