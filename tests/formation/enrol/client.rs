@@ -52,7 +52,7 @@ async fn server_without_state_causes_no_warning_and_no_renewal() {
     let (mut cluster, client) = enrolled().await;
     cluster.servers[0].kill().await;
     let server = new_server(&cluster, &cluster.world.path("tls.hcl"));
-    client.logged("has not caught up").await;
+    client.logged("are in no cluster yet").await;
     never_logs(&client, &["tls-mismatch", "cannot get a certificate"]).await;
     assert!(!server.log_text().contains("tls-mismatch"));
 }
