@@ -21,9 +21,12 @@ pub const PROPOSED: &str = "Attempting bootstrap";
 pub const UNSYNCED: &str = "failed to sync changes";
 const UNKNOWN_OUTCOME: &str = "may or may not";
 
+/// An agent's name, and the time at which it has logged a message.
+type Spoken = (String, u64);
+
 static IS_TOLD: AtomicBool = AtomicBool::new(false);
-/// The agents that have logged each of the three messages above, and when.
-static SPEAKERS: Mutex<BTreeMap<&str, Vec<(String, u64)>>> = Mutex::new(BTreeMap::new());
+/// The agents that have logged each of the three messages above.
+static SPEAKERS: Mutex<BTreeMap<&str, Vec<Spoken>>> = Mutex::new(BTreeMap::new());
 static FAILURES: Mutex<Vec<String>> = Mutex::new(Vec::new());
 static SPEAKER: Mutex<String> = Mutex::new(String::new());
 static NOW: AtomicU64 = AtomicU64::new(0);
