@@ -8,8 +8,9 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use hyper_util::client::proxy::matcher::Matcher;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::header::HOST;
+use reqwest::header::{CONTENT_TYPE, HOST};
 use reqwest::redirect::Policy;
 use reqwest::{Client, NoProxy, Proxy, Response};
 use rustls::pki_types::ServerName;
@@ -78,6 +79,11 @@ impl Http for RealHttp {
 impl RealHttp {
     async fn exchange(&self, mode: Mode, request: Request) -> Result<Reply, HttpError> {
         let client = self.client(&request.route, &mode)?;
+        let proxy = proxy_for(&request).filter(|_| !matches!(mode, Mode::Socket(_)));
+        let through = |cause: String| match &proxy {
+            Some(proxy) => format!("through the proxy {proxy}: {cause}"),
+            None => cause,
+        };
         let call = if let Some((_, name)) = sni_override(&request.route, &mode) {
             let mut url = request.url.clone();
             url.set_host(Some(name))
@@ -90,12 +96,18 @@ impl RealHttp {
         };
         let call = call.headers(request.headers).body(request.body);
         match call.send().await {
+            Ok(response) if proxy.is_some() && is_refusal_of_proxy(&response) => {
+                let cause = format!("it answered with the status {}", response.status().as_u16());
+                Err(HttpError::Connect {
+                    cause: through(cause),
+                })
+            }
             Ok(response) => read(response, request.body_bytes_max).await,
             Err(error) if error.is_connect() || error.is_builder() => Err(HttpError::Connect {
-                cause: causes(error),
+                cause: through(causes(error)),
             }),
             Err(error) => Err(HttpError::Broken {
-                cause: causes(error),
+                cause: through(causes(error)),
             }),
         }
     }
@@ -122,6 +134,30 @@ impl RealHttp {
         });
         Ok(client)
     }
+}
+
+/// Names the proxy that a request takes, without its password, and the settings that can choose it.
+fn proxy_for(request: &Request) -> Option<String> {
+    let (proxy, variable) = match request.url.scheme() {
+        "https" => (request.route.https_proxy.as_ref()?, "HTTPS_PROXY"),
+        _ => (request.route.http_proxy.as_ref()?, "HTTP_PROXY"),
+    };
+    // reqwest decides with the same matcher, but does not tell its decision.
+    let matcher = Matcher::builder().all(proxy).no(&request.route.no_proxy);
+    let url = request.url.as_str().parse().ok()?;
+    let taken = matcher.build().intercept(&url)?;
+    let address = taken.uri().authority()?;
+    Some(format!(
+        "{address} (from {variable}, ALL_PROXY or the key `proxy`)"
+    ))
+}
+
+/// No cloud's API refuses a call with a web page, so such a refusal says nothing about credentials.
+fn is_refusal_of_proxy(response: &Response) -> bool {
+    let kind = response.headers().get(CONTENT_TYPE);
+    let is_page = kind.is_some_and(|it| it.as_bytes().starts_with(b"text/html"));
+    let status = response.status().as_u16();
+    status == 407 || is_page && matches!(status, 401 | 403 | 502..=504)
 }
 
 /// Prepares to send a TLS server name (SNI) that differs from the URL's host. Returns a resolver

@@ -248,6 +248,25 @@ async fn proxy_variable_applies_unless_overridden() {
 }
 
 #[tokio::test]
+async fn failure_names_the_proxy_but_not_its_password() {
+    let proxy = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let refusing = proxy.local_addr().unwrap().to_string();
+    let page = async || (reqwest::StatusCode::FORBIDDEN, axum::response::Html("No"));
+    tokio::spawn(axum::serve(proxy, axum::Router::new().fallback(page)).into_future());
+    for (address, wanted) in [("127.0.0.1:1", "refused"), (&refusing, "status 403")] {
+        let url = format!("http://user:hush@{address}");
+        let mock = MockServer::expecting([]).await;
+        let mock = mock.with_variables(&[("HTTP_PROXY", &url)]);
+        let error = items(&mock).await.unwrap_err();
+        let text = crate::common::error::causes(&error);
+        let named = format!("through the proxy {address} (from HTTP_PROXY");
+        assert!(text.contains(&named) && text.contains(wanted), "{text}");
+        assert!(!text.contains("hush"), "{text}");
+        assert_eq!(error.kind(), Kind::Unavailable);
+    }
+}
+
+#[tokio::test]
 async fn invalid_ca_file_is_reported() {
     for (keys, wanted) in [
         (
