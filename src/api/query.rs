@@ -71,6 +71,9 @@ queries! {
     keys(prefix: String, separator: Option<String>) -> Vec<String> {
         Query::KvKeys { prefix, separator }, Data::Answer(Answer::Keys(it)) => it
     }
+    held_keys(prefix: String) -> Vec<String> {
+        Query::HeldKeys { prefix }, Data::Answer(Answer::Keys(it)) => it
+    }
     txn(ops: Vec<TxnOp>) -> Applied {
         Query::Txn(ops), Data::Answer(Answer::Txn(it)) => it
     }

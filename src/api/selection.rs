@@ -264,7 +264,7 @@ impl Selection {
     pub(crate) fn is_prefix(&self) -> bool {
         matches!(
             self.subject,
-            Subject::Query(Query::Tree { .. } | Query::KvKeys { .. })
+            Subject::Query(Query::Tree { .. } | Query::KvKeys { .. } | Query::HeldKeys { .. })
                 | Subject::Plain(Query::Tree { .. } | Query::KvKeys { .. } | Query::KvList { .. })
         )
     }

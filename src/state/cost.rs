@@ -20,9 +20,10 @@ impl State {
             | Query::Sessions(SessionsOf::Id(_))
             | Query::Coordinates { node: Some(_) }
             | Query::Events => 1,
-            Query::KvList { prefix } | Query::KvKeys { prefix, .. } | Query::Tree { prefix } => {
-                self.kv.below(prefix).take(limit).count()
-            }
+            Query::KvList { prefix }
+            | Query::KvKeys { prefix, .. }
+            | Query::HeldKeys { prefix }
+            | Query::Tree { prefix } => self.kv.below(prefix).take(limit).count(),
             Query::Nodes | Query::CatalogNodes | Query::Coordinates { node: None } => {
                 self.nodes.len()
             }

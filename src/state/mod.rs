@@ -308,6 +308,9 @@ impl State {
             Query::KvKeys { prefix, separator } => {
                 Answer::Keys(self.kv.keys(prefix, separator.as_deref(), &View::default()))
             }
+            Query::HeldKeys { prefix } => {
+                Answer::Keys(self.tables.locks.held_below(prefix).collect())
+            }
             Query::Nodes => Answer::Nodes(self.nodes.list()),
             Query::Autopilot => Answer::Autopilot(self.autopilot.entry().cloned()),
             Query::Node { name } => {
@@ -353,9 +356,10 @@ impl State {
     pub fn index_of(&self, query: &Query) -> u64 {
         let index = match query {
             Query::KvGet { key } | Query::Key { key } => self.kv.index_of_key(key),
-            Query::KvList { prefix } | Query::KvKeys { prefix, .. } | Query::Tree { prefix } => {
-                self.kv.index_of_prefix(prefix)
-            }
+            Query::KvList { prefix }
+            | Query::KvKeys { prefix, .. }
+            | Query::HeldKeys { prefix }
+            | Query::Tree { prefix } => self.kv.index_of_prefix(prefix),
             Query::Nodes | Query::Node { .. } | Query::CatalogNodes => self.nodes.index(),
             Query::Autopilot => self.autopilot.index(),
             Query::Services { .. } | Query::Instances { service: None } => {
@@ -389,9 +393,10 @@ impl State {
         let one = |topic| Interest::Topics(vec![topic]);
         match query {
             Query::KvGet { key } | Query::Key { key } => one(Topic::Key(key.as_str().into())),
-            Query::KvList { prefix } | Query::KvKeys { prefix, .. } | Query::Tree { prefix } => {
-                Interest::Below(prefix.clone())
-            }
+            Query::KvList { prefix }
+            | Query::KvKeys { prefix, .. }
+            | Query::HeldKeys { prefix }
+            | Query::Tree { prefix } => Interest::Below(prefix.clone()),
             Query::Nodes | Query::Node { .. } | Query::CatalogNodes => one(Topic::Nodes),
             Query::Autopilot => one(Topic::Autopilot),
             Query::Services { .. } | Query::Instances { service: None } => {

@@ -168,6 +168,9 @@ fn every_query() -> Vec<Query> {
             prefix: String::new(),
             separator: Some("/".into()),
         },
+        Query::HeldKeys {
+            prefix: String::new(),
+        },
         Query::CatalogNodes,
         Query::Coordinates { node: None },
         Query::Services {

@@ -89,6 +89,11 @@ pub enum Query {
     Acl(AclQuery),
     /// Reads or runs prepared queries.
     Prepared(super::PreparedRequest),
+    /// The names of the keys that begin with the prefix, and whose lock a session holds.
+    HeldKeys {
+        /// The prefix; empty means all.
+        prefix: String,
+    },
 }
 
 /// Selects the checks that a query returns.
@@ -123,7 +128,7 @@ pub enum Answer {
     Entry(Option<KvEntry>),
     /// The result of `KvList`, sorted by key.
     Entries(Vec<KvEntry>),
-    /// The result of `KvKeys`, sorted.
+    /// The result of `KvKeys` and `HeldKeys`, sorted.
     Keys(Vec<String>),
     /// The result of `Nodes` (sorted by name) and of `Node` (at most one entry).
     Nodes(Vec<NodeEntry>),

@@ -57,6 +57,7 @@ async fn edit_keeps_flags_and_other_bytes() {
         ("emoji", "x👩‍👩‍👧 é\u{feff}\t\u{202e}\n"),
         ("largest", largest.as_str()),
         ("empty-lines", "\n\nx"),
+        ("windows", "x\r\n\r\nb"),
     ] {
         agent
             .put(&format!("{key}?flags={flags}"), value.as_bytes())
@@ -77,7 +78,7 @@ async fn edit_keeps_flags_and_other_bytes() {
         assert!(bytes == value.replacen(letter, "y", 1).as_bytes(), "{key}");
     }
     for (key, value) in [
-        ("crlf", &b"a\r\nb"[..]),
+        ("mixed", &b"a\r\nb\nc"[..]),
         ("nul", b"a\0b"),
         ("latin1", b"caf\xe9"),
     ] {

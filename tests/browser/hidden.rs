@@ -116,7 +116,9 @@ async fn management_token_sees_lock_holder_tokens_and_policies() {
     tab.click("peers").await;
     tab.shows("operator = \"read\"").await;
 
-    tab.open(&agent.page("dc1/kv/job/edit")).await;
+    tab.open(&agent.page("dc1/kv/")).await;
+    tab.shows("locked key").await;
+    tab.click("job").await;
     tab.shows("nightly-job").await;
     tab.keep_screenshot("management-lock").await;
     tab.click("Release the lock").await;

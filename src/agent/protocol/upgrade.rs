@@ -161,6 +161,7 @@ const fn query_since(query: &Query) -> Version {
         | Query::ServiceNames
         | Query::Txn(_) => V0_2,
         Query::Acl(_) | Query::Prepared(_) => V0_3,
+        Query::HeldKeys { .. } => V0_5,
     }
 }
 

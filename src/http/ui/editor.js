@@ -6,16 +6,19 @@ function readEntry(text) {
   const entry = JSON.parse(text.replace(/"Flags":(\d+)/, '"Flags":"$1"'))?.[0];
   if (!entry) return null;
   const bytes = Uint8Array.from(atob(entry.Value ?? ""), (char) => char.charCodeAt(0));
-  return { flags: entry.Flags, index: entry.ModifyIndex, created: entry.CreateIndex, session: entry.Session, bytes, text: textOf(bytes) };
+  return { flags: entry.Flags, index: entry.ModifyIndex, created: entry.CreateIndex, session: entry.Session, bytes, ...textOf(bytes) };
 }
 
-/** A value as text, or null if a text field would not give the same bytes back. */
+/** A value as `text` with the `newline` to save it with. The text is null if saving would not give the same bytes back. */
 function textOf(bytes) {
   try {
-    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-    return /[\0\r]/.test(text) ? null : text;
+    const stored = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+    // A text field turns every line end into a line feed.
+    const text = stored.replace(/\r\n?/g, "\n");
+    const newline = stored.includes("\r") ? "\r\n" : "\n";
+    return { text: !text.includes("\0") && text.replaceAll("\n", newline) === stored ? text : null, newline };
   } catch {
-    return null;
+    return { text: null };
   }
 }
 
@@ -138,7 +141,7 @@ async function save(at, over) {
   edit.error = "";
   draw();
   try {
-    const { text } = await send(`${path}?cas=${over?.index ?? 0}&flags=${flags}`, { method: "PUT", body: edit.text });
+    const { text } = await send(`${path}?cas=${over?.index ?? 0}&flags=${flags}`, { method: "PUT", body: edit.text.replaceAll("\n", edit.base?.newline ?? "\n") });
     const found = readEntry((await send(path)).text);
     // A write whose answer was lost is found done at the next try.
     if (text.trim() === "true" || (over && found?.text === edit.text)) {

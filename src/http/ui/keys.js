@@ -14,6 +14,9 @@ pages.keys = ({ prefix }) => {
   const path = `kv/${isStep(from) ? "" : part(from)}?keys${inner ? "" : "&separator=/"}`;
   const answer = askState(path);
   if (answer.value !== undefined) listed = { prefix, names: answer.value ?? [] };
+  // The locked keys, and the entries of this folder below which one is.
+  const held = askState(`kv/${isStep(prefix) ? "" : part(prefix)}?keys&locked`).value ?? [];
+  const locked = new Set(held.flatMap((name) => [name, name.slice(0, name.indexOf("/", prefix.length) + 1)]));
   const matches = (name) => name.startsWith(from) && (!inner || name.slice(prefix.length).toLowerCase().includes(inner));
   const names = listed.prefix === prefix ? listed.names.filter(matches) : [];
   return {
@@ -26,15 +29,15 @@ pages.keys = ({ prefix }) => {
         prefix.endsWith("/") && h("button", { type: "button", class: "danger quiet", onclick: () => askDeleteFolder(prefix) }, "Delete folder")),
       trouble(answer),
       answer.value !== undefined && !names.length && !mayHide(answer) && h("p", { key: "none", class: "faint" }, inner ? "No name contains that." : text ? "No name begins with that." : "No keys here."),
-      names.length > 0 && table("Names", ["Name", "Kind"], cut(names, KEYS_MOST, 2, (name) => keyRow(name, prefix)))),
+      names.length > 0 && table("Names", ["Name", "Kind"], cut(names, KEYS_MOST, 2, (name) => keyRow(name, prefix, locked)))),
   };
 };
 
-function keyRow(name, prefix) {
+function keyRow(name, prefix, locked) {
   const isFolder = name.endsWith("/") && name !== prefix;
   return h("tr", { key: name },
     h("th", { scope: "row" }, h("a", { href: isFolder ? links.folder(name) : links.key(name) }, name.slice(prefix.length) || name)),
-    h("td", {}, isFolder ? "folder" : "key"));
+    h("td", {}, locked.has(name) ? state("warn", isFolder ? "folder with a locked key" : "locked key") : isFolder ? "folder" : "key"));
 }
 
 /** The way from all keys down to a folder. */

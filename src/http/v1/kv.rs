@@ -76,15 +76,22 @@ async fn get(context: &Context, request: &ApiRequest) -> HandlerResult {
     Ok(reply.with_freshness(&found.reading, options.consistency))
 }
 
-/// Lists the names under a prefix. As in Consul, only `/v1/kv/?keys` returns an empty list instead
-/// of 404.
+/// Lists the names under a prefix; with `?locked`, those of the keys whose lock is held. As in
+/// Consul, only `/v1/kv/?keys` returns an empty list instead of 404.
 async fn keys(context: Context, request: ApiRequest) -> HandlerResult {
     // Consul still accepts the misspelling `seperator` from its early versions.
     let separator = request.params.value("separator");
     let separator = separator.or_else(|| request.params.value("seperator"));
     let separator = separator.filter(|text| !text.is_empty()).map(str::to_owned);
     let options = request.params.options(request.random)?;
-    let query = move |prefix| query::keys(prefix, separator.clone());
+    let is_held_only = request.params.has("locked");
+    let query = move |prefix| {
+        if is_held_only {
+            query::held_keys(prefix)
+        } else {
+            query::keys(prefix, separator.clone())
+        }
+    };
     let found = match &request.cleaned_rest {
         None => listing::read_with(&context, query(request.rest.clone()), options).await?,
         Some(cleaned) => {

@@ -23,7 +23,10 @@ impl Query {
     pub(crate) fn permit(&self, authorizer: &Authorizer, guards_lists: bool) -> Result<(), Denial> {
         match self {
             Self::KvGet { key } | Self::Key { key } => authorizer.require(Key, Read, key),
-            Self::KvList { prefix } | Self::KvKeys { prefix, .. } | Self::Tree { prefix }
+            Self::KvList { prefix }
+            | Self::KvKeys { prefix, .. }
+            | Self::HeldKeys { prefix }
+            | Self::Tree { prefix }
                 if guards_lists =>
             {
                 authorizer.require(Key, List, prefix)
@@ -48,7 +51,10 @@ impl Query {
             | Self::Txn(_)
             | Self::Acl(_)
             | Self::Prepared(_) => [None, None],
-            Self::KvList { .. } | Self::KvKeys { .. } | Self::Tree { .. } => [any(Key), None],
+            Self::KvList { .. }
+            | Self::KvKeys { .. }
+            | Self::HeldKeys { .. }
+            | Self::Tree { .. } => [any(Key), None],
             Self::Nodes | Self::CatalogNodes | Self::Coordinates { .. } => [any(Node), None],
             Self::Node { name } => [Some((Node, Some(name))), None],
             Self::NodeItems { node } | Self::Checks(ChecksOf::Node(node)) => {
@@ -222,6 +228,10 @@ impl State {
         let mut answer = match query {
             Query::KvKeys { prefix, separator } => {
                 Answer::Keys(self.kv.keys(prefix, separator.as_deref(), view))
+            }
+            Query::HeldKeys { prefix } => {
+                let held = self.tables.locks.held_below(prefix);
+                Answer::Keys(held.filter(|key| view.shows(Key, key)).collect())
             }
             Query::Services { node_meta } => Answer::Services(self.services(node_meta, view)),
             Query::Prepared(read) => Answer::Prepared(self.read_prepared_for(&read.0, view)),

@@ -54,6 +54,14 @@ impl Locks {
         }
     }
 
+    /// The keys that begin with `prefix` and that any session holds, sorted.
+    pub(in crate::state) fn held_below(&self, prefix: &str) -> impl Iterator<Item = String> {
+        let rows = self.rows.range(Key::from(prefix)..);
+        rows.take_while(move |(key, _)| key.as_str().starts_with(prefix))
+            .filter(|(_, lock)| lock.session.is_some())
+            .map(|(key, _)| key.as_str().to_owned())
+    }
+
     /// The keys that a session holds.
     pub(in crate::state) fn held_by(&self, session: SessionId) -> Vec<Key> {
         let from = (session, Key::from(""));

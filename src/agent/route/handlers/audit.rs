@@ -271,9 +271,10 @@ fn describe_op(op: &TxnOp) -> String {
 fn describe_read(query: &Query) -> Description {
     match query {
         Query::KvGet { key } | Query::Key { key } => ("kv.get", vec![key.clone()]),
-        Query::KvList { prefix } | Query::KvKeys { prefix, .. } | Query::Tree { prefix } => {
-            ("kv.list", vec![prefix.clone()])
-        }
+        Query::KvList { prefix }
+        | Query::KvKeys { prefix, .. }
+        | Query::HeldKeys { prefix }
+        | Query::Tree { prefix } => ("kv.list", vec![prefix.clone()]),
         Query::Instances {
             service: Some(name),
         }

@@ -65,6 +65,9 @@ impl Cluster {
         cluster.put("/v1/catalog/register", &web).await;
         cluster.put("/v1/kv/dir/key", &json!(1)).await;
         let session = json!({"Node": "ext", "NodeChecks": []});
+        let holder = cluster.put("/v1/session/create", &session).await;
+        let lock = format!("/v1/kv/dir/key?acquire={}", holder["ID"].as_str().unwrap());
+        cluster.put(&lock, &json!(1)).await;
         let created = cluster.put("/v1/session/create", &session).await;
         created["ID"]
             .as_str()
