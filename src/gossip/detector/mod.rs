@@ -141,7 +141,8 @@ impl Detector {
 
     /// Probes a random member, and suspects the previous one if it has not answered.
     fn probe(&mut self, table: &mut Table, now: Instant) {
-        if let Some(silent) = self.swim.probe(table) {
+        let claimed = table.claims.take_due_probe(now);
+        if let Some(silent) = self.swim.probe(table, claimed) {
             self.suspect(table, now, &silent);
         }
         self.timers

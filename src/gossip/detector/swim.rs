@@ -246,9 +246,11 @@ impl Swim {
         }
     }
 
-    /// Pings the next member of the round. Returns the previous one if it has not answered.
-    pub(super) fn probe(&mut self, table: &Table) -> Option<Member> {
-        let mut next = self.next_of_round(table);
+    /// Pings `first`, or else the next member of the round. Returns the previous one if it has not
+    /// answered.
+    pub(super) fn probe(&mut self, table: &Table, first: Option<NodeId>) -> Option<Member> {
+        let first = first.and_then(|node_id| self.member(table, node_id));
+        let mut next = first.or_else(|| self.next_of_round(table));
         if next.is_none() {
             self.round = self.sample(table, ROUND);
             next = self.next_of_round(table);

@@ -30,6 +30,11 @@ const CLAIM_TTL: Duration = Duration::from_secs(10);
 /// queue.
 const OLD_ADDRESS_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How long a server's claim waits before this agent probes the old address out of turn. Usually the
+/// other members have found that process down by then. They do not if only this agent still lists it,
+/// and in a large cluster its turn comes long after the claim has expired.
+const PROBE_AFTER: Duration = Duration::from_secs(3);
+
 /// Tracks members that appear to have changed address. The new address is not accepted until the
 /// member is known to be gone from its old address.
 #[derive(Debug, Default)]
@@ -37,6 +42,8 @@ pub(crate) struct Claims {
     /// The announcements of members that are waiting to be admitted at a new address. Only the
     /// newest announcement per member is kept, with its arrival time.
     waiting: BTreeMap<NodeId, (Record, Instant)>,
+    /// The servers among them that have not been probed, each with the time when that is due.
+    probes: BTreeMap<NodeId, Instant>,
     homes: BTreeMap<NodeId, Home>,
 }
 
@@ -80,14 +87,25 @@ impl Claims {
     /// from its old address. Only the newest announcement for each node id is kept.
     pub(crate) fn hold(&mut self, now: Instant, claim: Record) {
         let waiting = self.waiting.get(&claim.says.node_id);
+        let is_new = waiting.is_none_or(|(_, arrived)| now > *arrived + CLAIM_TTL);
+        if is_new && claim.says.server().is_some() {
+            self.probes.insert(claim.says.node_id, now + PROBE_AFTER);
+        }
         if waiting.is_none_or(|(known, _)| !known.says.is_newer(&claim.says)) {
             self.waiting.insert(claim.says.node_id, (claim, now));
         }
     }
 
+    /// Takes a claimed server whose old address should be probed now.
+    pub(crate) fn take_due_probe(&mut self, now: Instant) -> Option<NodeId> {
+        let mut due = self.probes.extract_if(.., |_, at| now >= *at);
+        due.next().map(|(node_id, _)| node_id)
+    }
+
     /// Takes the announcement of a member that was waiting to be admitted at a new address. Returns
     /// `None` if there is no such announcement or it has expired.
     pub(super) fn take(&mut self, now: Instant, node_id: NodeId) -> Option<Record> {
+        self.probes.remove(&node_id);
         let (claim, arrived) = self.waiting.remove(&node_id)?;
         (now.saturating_duration_since(arrived) <= CLAIM_TTL).then_some(claim)
     }

@@ -103,3 +103,26 @@ fn check_of_old_address_times_out() {
     table.set_now(start + Duration::from_secs(3));
     assert_eq!(table.apply(elsewhere(), 0), Ok(Update::New));
 }
+
+#[test]
+fn old_address_of_a_server_is_probed_once_when_its_claim_has_waited() {
+    let start = Instant::now();
+    let server = |says: Announcement| Announcement {
+        role: Role::Server(ServerRole {
+            raft_id: RaftId::new(2),
+            rpc_addr: says.gossip_addr,
+            expect: None,
+            bootstrap: false,
+        }),
+        ..says
+    };
+    let mut table = table_of(says("own", 1), start);
+    table.apply(server(says("a", 2)), 0).unwrap();
+    let probed = [0, 2, 3, 4, 9].map(|second| {
+        let now = start + Duration::from_secs(second);
+        table.set_now(now);
+        table.apply(server(elsewhere()), 0).unwrap();
+        table.claims.take_due_probe(now) == Some(NodeId::new(2))
+    });
+    assert_eq!(probed, [false, false, true, false, false]);
+}
