@@ -61,8 +61,32 @@ pub(crate) fn refused_agents(gossip: &Gossip) -> Vec<Said> {
         .filter(|seen| {
             is_identity_conflict(&seen.conflict) && is_still_retrying(seen, Instant::now())
         })
+        .filter(|seen| !has_moved(gossip, &seen.conflict))
         .filter(|seen| reported.insert(seen.conflict.theirs.addr));
     fresh.map(|seen| describe(&seen.conflict)).collect()
+}
+
+/// The addresses of the members that were refused as duplicates, and turned out to have moved.
+pub(crate) fn moved(gossip: &Gossip) -> Vec<String> {
+    let seen = Arc::clone(&gossip.conflicts().borrow());
+    let moved = seen.iter().filter(|it| has_moved(gossip, &it.conflict));
+    moved
+        .map(|it| it.conflict.theirs.addr.to_string())
+        .collect()
+}
+
+/// A member at a new address is refused until its old address is found dead, and admitted then.
+fn has_moved(gossip: &Gossip, conflict: &Conflict) -> bool {
+    let theirs = &conflict.theirs;
+    let is_admitted = |name: &crate::types::NodeName| {
+        let members = gossip.named(name.as_str());
+        (members.iter())
+            .any(|it| Some(it.says.node_id) == theirs.node_id && it.says.gossip_addr == theirs.addr)
+    };
+    conflict.kind == ConflictKind::NodeId
+        && !conflict.own
+        && conflict.refused_by.is_none()
+        && theirs.name.as_ref().is_some_and(is_admitted)
 }
 
 const fn is_identity_conflict(conflict: &Conflict) -> bool {

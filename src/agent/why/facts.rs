@@ -211,7 +211,12 @@ fn voters(status: &Status, members: &[Member]) -> Vec<Voter> {
 
 /// The join sources. A client that waits to enrol has no gossip key yet, which is no mistake.
 fn sources(inputs: &Inputs) -> Vec<crate::why::Source> {
-    let mut sources = inputs.why.sources();
+    let (mut sources, moved) = (inputs.why.sources(), conflicts::moved(&inputs.gossip));
+    for source in &mut sources {
+        source.refused.retain(|it| {
+            it.reason != crate::types::Reason::NodeIdConflict || !moved.contains(&it.address)
+        });
+    }
     let Some(issuer) = inputs
         .issuer
         .as_ref()
