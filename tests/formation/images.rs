@@ -105,12 +105,22 @@ async fn servers_that_all_lost_their_data_wait_for_the_operator() {
         servers.iter_mut().for_each(Agent::restart);
     };
     let command = format!("replace-cluster {}", cluster.id);
+    // It remembers the servers under their former node ids.
+    let client = world.agent(4, &[&world.list([1])[0]]);
+    client.sees(4).await;
     change_all(&mut servers, "rm node-id").await;
     for server in &servers {
         says(server, &command).await;
     }
     change_all(&mut servers, "mv raft raft.new && mv former-*/* .").await;
     cluster.holds(&servers[0]).await;
+    eventually("the former node ids are forgotten", || async {
+        let members = client.get_json("/v1/agent/members").await;
+        let members = members.as_array()?;
+        (members.len() == 4 && members.iter().all(|it| it["Status"] == 1)).then_some(())
+    })
+    .await;
+    drop(client);
 
     change_all(&mut servers, "rm -r raft").await;
     says(&servers[0], &command).await;

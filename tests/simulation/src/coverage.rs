@@ -22,7 +22,7 @@ pub const BRANCHES: &[&str] = &[
     "making server a spare",
     "member failed, marking health critical",
     "removing server from the raft configuration",
-    "server has a new address or name",
+    "server has a new address, name or node id",
     "session expired",
     "starting as a new server, with a new raft id",
     "the servers refuse this node, so it leaves",

@@ -164,7 +164,7 @@ impl Reconciler {
                 return;
             };
             let zones = zones(&self.raft);
-            let Some(duty) = zones.duty(&view) else {
+            let Some(duty) = zones.duty(&view).or_else(|| self.new_node_id(&view)) else {
                 return self.demote(zones.surplus(&view)).await;
             };
             if self.absent(&duty).is_some_and(|node| !checks.is_gone(node)) {
@@ -180,6 +180,22 @@ impl Reconciler {
                 return;
             }
         }
+    }
+
+    /// The update for a server that has kept its raft data under a new node id. Raft's entry would
+    /// otherwise go on pointing to the failed member with the old id.
+    fn new_node_id(&self, view: &View) -> Option<Duty> {
+        let (status, members) = (self.raft.status(), self.gossip.servers());
+        status.peers.iter().find_map(|entry| {
+            let member = holder(&members, entry.id, Some(&entry.peer.name))?;
+            let node_id = member.says.node_id;
+            let is_new = member.status == MemberStatus::Alive && node_id != entry.peer.node_id;
+            let server = view
+                .servers
+                .iter()
+                .find(|it| is_new && it.node_id == node_id)?;
+            Some(Duty::Update(server.clone()))
+        })
     }
 
     async fn demote(&self, surplus: Option<RaftId>) {
@@ -215,7 +231,7 @@ impl Reconciler {
         for old in servers(&self.gossip.servers()) {
             let is_successor = |it: &Member| it.status == MemberStatus::Alive;
             if matches!(old.status, MemberStatus::Failed | MemberStatus::Left)
-                && status.peer(old.raft_id).is_none()
+                && (status.peer(old.raft_id)).is_none_or(|it| it.peer.node_id != old.node_id)
                 && self
                     .gossip
                     .named(old.name.as_str())
@@ -315,7 +331,7 @@ impl Reconciler {
             }
             Duty::Update(server) => {
                 info!(target: "agent.server.autopilot", id = %server.raft_id, address = %server.addr,
-                    name = %server.name, "server has a new address or name");
+                    name = %server.name, "server has a new address, name or node id");
                 self.raft.update_peer(server.raft_id, as_peer(server)).await
             }
             Duty::Remove { raft_id, cause } => {
