@@ -60,6 +60,9 @@ pub struct Computer {
     pub reloads: u32,
     /// Which programs use its agent.
     pub load: Load,
+    /// The longest value that they write. By default it spans several sectors, so that a power cut can
+    /// tear its record.
+    pub value_bytes_max: usize,
     /// Whether an application registers a service and holds a session at its agent.
     pub has_service: bool,
     /// What it enrols with, if it is a secured client.
@@ -99,6 +102,7 @@ impl Computer {
             is_leaving: false,
             reloads: 0,
             load: Load::Keys,
+            value_bytes_max: 2_000,
             has_service: true,
             proof: Proof::default(),
             vendor: None,
@@ -239,6 +243,7 @@ impl Computer {
                 computer: number,
                 ip: self.ip,
                 load: if self.is_copy { Load::None } else { self.load },
+                value_bytes_max: self.value_bytes_max,
                 has_service: self.has_service && !self.is_copy,
                 has_own_policy: self.is_server() || self.proof.has_own_policy,
                 security: self.role.security.clone(),

@@ -52,6 +52,8 @@ pub struct Users {
     pub ip: IpAddr,
     /// Which programs run.
     pub load: Load,
+    /// The longest value that they write.
+    pub value_bytes_max: usize,
     /// Whether an application registers a service and holds a session.
     pub has_service: bool,
     /// Whether the agent denies by default from its first second.

@@ -50,6 +50,10 @@ impl Season {
             None => self.world.add(role, ip),
         };
         self.world.computers[at].load = load;
+        if self.operation == Some(super::Operation::RunAway) {
+            // The quota keeps room only for tokens that have written less than 256 KiB.
+            self.world.computers[at].value_bytes_max = 200;
+        }
         if self.security.is_some() && expect.is_none() {
             // A rotation or a recovery voids the join tokens that were made before it.
             let has_identity = self.is_operating || self.world.rng.random_bool(0.75);

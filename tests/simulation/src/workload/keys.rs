@@ -12,8 +12,6 @@ use crate::process::{Response, Running};
 use crate::security::APPLICATION;
 use crate::story;
 
-/// The longest value, in bytes. It spans several sectors, so that a power cut can tear its record.
-const VALUE_BYTES_MAX: usize = 2_000;
 /// The key that all writers share.
 pub(super) const SHARED: &str = "shared";
 /// The folder of two keys that only transactions write, always with the same value.
@@ -37,7 +35,8 @@ pub(super) async fn write(round: Round) -> Option<()> {
 }
 
 async fn put(round: &Round, name: &str) -> Option<()> {
-    let (key, width) = (round.key(name), rand::random_range(0..VALUE_BYTES_MAX));
+    let key = round.key(name);
+    let width = rand::random_range(0..round.users.value_bytes_max);
     let write = round.log()?.registers.begin(&key, story::now());
     let request = format!("PUT /v1/kv/{key}?flags={write}");
     let response = round.send(&request, format!("{write:<width$}")).await;
