@@ -318,7 +318,7 @@ impl DataDir {
     }
 
     /// Whether the agent left and has not rejoined since.
-    fn has_left(&self) -> Result<bool, DataDirError> {
+    pub(crate) fn has_left(&self) -> Result<bool, DataDirError> {
         Ok(self.load(LEFT)?.unwrap_or(false))
     }
 

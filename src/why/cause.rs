@@ -33,6 +33,8 @@ pub(crate) struct Signs {
     pub(crate) reported: BTreeMap<String, Said>,
     /// Whether this server's raft id belongs to another live server.
     pub(crate) is_copy: bool,
+    /// Whether this server left its cluster in its last run, and has had no leader since.
+    pub(crate) has_left: bool,
     /// Whether this server's certificate comes from a secret file.
     pub(crate) has_secret_file: bool,
     /// Why this server could not write its bootstrap record.
@@ -77,11 +79,12 @@ type Rule = fn(&Said, &Facts, &Signs) -> Explained;
 
 /// Returns the status to report instead of `said`, and its cause if one was observed.
 pub(crate) fn explain(said: Said, facts: &Facts, signs: &Signs) -> (Said, Option<Cause>) {
-    let rules: [Rule; 18] = [
+    let rules: [Rule; 19] = [
         address_gone,
         disk,
         copied,
         restore,
+        left,
         slow_disks,
         stalled,
         lost_writes,
@@ -214,6 +217,22 @@ fn restore(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
         ..Said::plain(reason)
     };
     Some((said, code, warning.advice.clone()))
+}
+
+/// A server that has left never learns of its removal, and does not contact its former peers. So it
+/// would report them as lost, and advise a recovery beside a cluster that runs.
+fn left(said: &Said, facts: &Facts, signs: &Signs) -> Explained {
+    let is_cause = signs.has_left && said.reason == Reason::QuorumLost;
+    let (name, cluster) = (&signs.name, facts.cluster.filter(|_| is_cause)?);
+    let said = Said {
+        line: format!("{name} has left cluster {cluster}, and has not found its leader since"),
+        ..Said::plain(Reason::Joining)
+    };
+    let advice = format!(
+        "If {name} was replaced, stop it for good. To bring it back, run `quorate join ADDRESS` here \
+         with the address of a current server. Do not recover from its data, which is outdated."
+    );
+    Some((said, WarningCode::ServerLeft, advice))
 }
 
 /// A server that cannot write names itself as missing, and the others repeat its status.

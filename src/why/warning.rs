@@ -47,12 +47,14 @@ codes! {
     NotQuorate, "not-a-quorate-agent";
     ListedClient, "listed-agent-is-client";
     ClusterGone, "cluster-gone";
+    ServerLeft, "server-left";
     DiskSlow, "disk-slow";
     DiskNearlyFull, "disk-nearly-full";
     StateNearlyFull, "state-nearly-full";
     StateFilledBy, "state-filled-by";
     QuotaAboveMemory, "quota-above-memory";
     SyncRefused, "sync-refused";
+    DnsRateLimited, "dns-rate-limited";
     AuditLinesLost, "audit-lines-lost";
     Unencrypted, "unencrypted-connections";
     CertificateExpiring, "certificate-expiring";

@@ -175,6 +175,35 @@ async fn clients_follow_an_empty_cluster_with_their_services() {
     drill.ends_with_all_clients().await;
 }
 
+#[tokio::test]
+async fn server_that_has_left_does_not_report_its_cluster_as_lost() {
+    let world = World::new();
+    let mut servers = three_with_data(&world).await;
+    assert_eq!(servers[2].put("/v1/agent/leave", "").await.0, 200);
+    servers[2].ended().await;
+    let dir = format!("-data-dir={}", data(&world, 3).display());
+    let plan = quorate(&["operator", "raft", "recover", &dir, "--plan"], None).await;
+    assert!(plan.stdout.contains("has left its cluster"), "{plan:?}");
+    let left = world.agent(3, &["-server"]);
+    says(&left, "Cause", "server-left").await;
+    let join = format!("/v1/agent/join/{}", world.addr(1));
+    assert_eq!(left.put(&join, "").await.0, 200);
+    says(&left, "Code", "ready").await;
+}
+
+#[tokio::test]
+async fn replacement_is_acknowledged_once_it_outlasts_the_server() {
+    let world = World::new();
+    let mut servers = three_with_data(&world).await;
+    let old = "11111111-2222-4333-8444-555555555555";
+    let path = format!("/v1/operator/raft/replace-cluster?id={old}");
+    assert_eq!(servers[0].put(&path, "").await.0, 200);
+    servers[0].kill().await;
+    for server in &servers[1..] {
+        server.logged(old).await;
+    }
+}
+
 /// Names the server's cluster as the successor of the client's, and makes the two agents meet.
 async fn invite(server: &Agent, client: &Agent) -> String {
     for agent in [server, client] {

@@ -324,13 +324,17 @@ async fn open_base(
             generation,
             Membership::remembered(dir)?,
             dir.peers_to_meet(rejoins)?,
+            dir.has_left()?,
         ))
     });
-    let (node_id, generation, former, remembered) = read.await?;
+    let (node_id, generation, former, remembered, has_left) = read.await?;
     // Only a client uses the stored cluster id here. A server gets its cluster id later, when it
     // opens its on-disk bootstrap state.
     let cluster = former.filter(|_| config.mode == Mode::Client);
     let membership = Arc::new(Membership::new(dir.clone(), cluster));
+    membership
+        .has_left
+        .store(has_left, std::sync::atomic::Ordering::Relaxed);
     membership.add_predecessors(Predecessors::default()).await?;
     let (name, datacenter) = (config.node_name.clone(), config.datacenter.clone());
     let identity = Identity::new(node_id, name, datacenter, membership.watch())

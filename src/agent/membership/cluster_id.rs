@@ -1,5 +1,7 @@
 //! Tracks the id of this agent's cluster. The id is stored on disk and sent with every message.
 
+use std::sync::atomic::AtomicBool;
+
 use tokio::sync::{Mutex, watch};
 use tracing::{error, info};
 
@@ -37,6 +39,8 @@ pub(crate) struct Membership {
     predecessors: watch::Sender<Predecessors>,
     /// Serialises updates, so that the values on disk and in memory agree.
     writing: Mutex<()>,
+    /// Whether the agent left the cluster in its last run, and has had no leader since.
+    pub(crate) has_left: AtomicBool,
 }
 
 impl Membership {
@@ -47,6 +51,7 @@ impl Membership {
             cluster: watch::Sender::new(cluster),
             predecessors: watch::Sender::default(),
             writing: Mutex::new(()),
+            has_left: AtomicBool::new(false),
         }
     }
 

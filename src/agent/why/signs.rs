@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use super::Inputs;
@@ -38,6 +39,10 @@ pub(super) fn gather(inputs: &Inputs, enrolment: Option<Reason>) -> Signs {
         ..Signs::default()
     };
     if let Some((raft, status)) = inputs.raft.as_ref().zip(status) {
+        if status.leader.is_some() {
+            inputs.membership.has_left.store(false, Relaxed);
+        }
+        signs.has_left = inputs.membership.has_left.load(Relaxed);
         signs.slow_disks = raft.slow_disks(&status, SLOW_DISK);
         signs.stall = stall(inputs, &status, &signs.slow_disks);
         let listed = status.peer(status.id).map(|it| it.peer.name.as_str());

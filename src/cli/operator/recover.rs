@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use crate::agent::chain;
 use crate::agent::recover::{self, Plan};
 use crate::cli::{Failure, World};
+use crate::datadir::DataDir;
 use crate::raft::offline::{StoredPeer, missing_log};
 
 /// Recover from quorum loss by creating a new cluster from a stopped server's data
@@ -148,6 +149,11 @@ fn losses(plan: &Plan) -> Vec<String> {
     lines.push(format!(
         "  any writes acknowledged after index {last}, which {place}"
     ));
+    if DataDir::inspect(&plan.dir).is_ok_and(|dir| dir.has_left().unwrap_or(false)) {
+        lines.push(
+            "  WARNING: this server has left its cluster, which went on without it and may still run".to_owned(),
+        );
+    }
     let kept = match plan.uncertain() {
         0 => "What will be kept: every entry on this server".to_owned(),
         beyond => format!(

@@ -17,7 +17,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rand::seq::IteratorRandom as _;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::Parts;
@@ -39,6 +39,8 @@ const POLL_INTERVAL: FleetInterval = FleetInterval {
 };
 /// How often a server that serves compares its record with those of the other servers.
 const SHARE_INTERVAL: Duration = Duration::from_secs(5);
+/// How often the server that took the operator's command checks whether the others have it.
+const SHARED_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// A client looks for its leader twice, this far apart, so that it does not leave during an election.
 const ELECTION: Duration = Duration::from_secs(3);
@@ -89,7 +91,38 @@ impl Parts {
             return Ok(());
         }
         let recorded = self.record(Predecessors::of(old, clients_follow)).await;
-        recorded.map_err(|error| NodeError::Failed(chain(&error)))
+        recorded.map_err(|error| NodeError::Failed(chain(&error)))?;
+        Box::pin(self.until_shared(Predecessors::of(old, clients_follow))).await
+    }
+
+    /// Waits until a majority of the voters has copied `record`, so that it outlasts this server.
+    /// A server without a cluster has no voters, and restarts now.
+    async fn until_shared(&self, record: Predecessors) -> Result<(), NodeError> {
+        let (Some(raft), Some(_)) = (&self.raft, self.membership.cluster()) else {
+            return Ok(());
+        };
+        let deadline = Instant::now() + SHARE_INTERVAL * 3;
+        loop {
+            let status = raft.status();
+            let asked = status.voters().map(async |voter| {
+                let (pool, addr) = (self.router.pool(), voter.peer.rpc_addr);
+                voter.id == status.id
+                    || (call::predecessors().send(pool, addr, TIMEOUT).await)
+                        .is_ok_and(|it| it.predecessors.merged(&record) == it.predecessors)
+            });
+            let answers = join_all(asked).await;
+            let (have, all) = (answers.iter().filter(|it| **it).count(), answers.len());
+            if have * 2 > all || all == 0 {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                return Err(NodeError::Failed(format!(
+                    "only {have} of {all} voters have recorded this, so it would be lost with this \
+                     server; the others copy it once they reach it. Repeat the command to check"
+                )));
+            }
+            sleep(SHARED_POLL_INTERVAL).await;
+        }
     }
 
     fn check_replacement(&self, old: ClusterId) -> Result<(), NodeError> {

@@ -89,7 +89,12 @@ fn chown(path: &Path, (user, group): (u32, u32)) -> Result<(), RecoverError> {
     if now.uid() == user {
         return Ok(());
     }
-    lchown(path, Some(user), Some(group)).map_err(RecoverError::file("change the owner of", path))
+    match lchown(path, Some(user), Some(group)) {
+        // Only root may give a file away. Any other user has created no such file, but may find one,
+        // such as a `peers.json` that root wrote.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        done => done.map_err(RecoverError::file("change the owner of", path)),
+    }
 }
 
 fn copy_dir(from: &Path, to: &Path) -> Result<(), RecoverError> {

@@ -146,8 +146,10 @@ fn other_cluster(inputs: &Inputs, own: &Announcement, members: &Roster) -> Optio
     let command = "quorate operator raft replace-cluster";
     let mut advice = match own.server() {
         Some(_) => format!(
-            "If this cluster replaces that one, run `{command} {theirs}` here: its clients then \
-             follow, and its servers need their data directories moved aside."
+            "Run `quorate info` on that agent. If it lists {ours} under `replaces`, as after a \
+             recovery, this server's data is outdated: stop it, and move its data directory aside. \
+             If instead this cluster replaces that one, run `{command} {theirs}` here: its clients \
+             then follow and lose sight of its data."
         ),
         None => format!("If that cluster replaces this one, run `{command} {ours}` on its server."),
     };
