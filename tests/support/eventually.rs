@@ -11,11 +11,19 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
 /// Polls until `ask` returns a value. On timeout, panics with the description `what`.
 ///
 /// Use it only for the state of other processes. It sleeps between attempts to save CPU.
-pub(crate) async fn eventually<T, F>(what: &str, mut ask: impl FnMut() -> F) -> T
+pub(crate) async fn eventually<T, F>(what: &str, ask: impl FnMut() -> F) -> T
 where
     F: Future<Output = Option<T>>,
 {
-    let found = tokio::time::timeout(PATIENCE, async {
+    within(PATIENCE, what, ask).await
+}
+
+/// Like [`eventually`], for something that the product may take longer for.
+pub(crate) async fn within<T, F>(limit: Duration, what: &str, mut ask: impl FnMut() -> F) -> T
+where
+    F: Future<Output = Option<T>>,
+{
+    let found = tokio::time::timeout(limit, async {
         let mut tick = tokio::time::interval(Duration::from_millis(20));
         loop {
             tick.tick().await;
@@ -26,5 +34,5 @@ where
     });
     found
         .await
-        .unwrap_or_else(|_| panic!("did not happen within {PATIENCE:?}: {what}"))
+        .unwrap_or_else(|_| panic!("did not happen within {limit:?}: {what}"))
 }

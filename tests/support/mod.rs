@@ -32,7 +32,7 @@ pub(crate) use cluster::{
     Cluster, SOON, all_vote, founding, leader_and_others, make_leader, ready, vote,
 };
 pub(crate) use disk::{Errno, FaultyDisk};
-pub(crate) use eventually::{PATIENCE, eventually};
+pub(crate) use eventually::{PATIENCE, eventually, within};
 pub(crate) use gate::{Door, Gate};
 pub(crate) use listing::Listing;
 pub(crate) use manager::Manager;

@@ -108,7 +108,9 @@ async fn server_closes_the_connections_of_a_client_that_has_vanished() {
     assert!(is_connected());
     net.ip_on(2, "link set eth0 down");
     client.kill().await;
-    eventually("the connection is closed", || async {
+    // The manual allows 60 s, because a response to the dead client restarts the system's timer.
+    let limit = std::time::Duration::from_secs(65);
+    crate::support::within(limit, "the connection is closed", || async {
         (!is_connected()).then_some(())
     })
     .await;
