@@ -1,5 +1,6 @@
 //! `secure-join`: the secret file, join tokens, enrolled nodes and the node CA.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 
 use bytes::Bytes;
@@ -188,6 +189,11 @@ impl Cluster {
             Self::Token(Token::Create(it)) => {
                 let body = it.body();
                 let created = client.put(TOKENS, "", &[], body.to_string().into()).await?;
+                for name in missing_policies(client, &[body]).await {
+                    world.out.problem(format_args!(
+                        "Warning: there is no policy {name}, so it grants nothing until you create it"
+                    ));
+                }
                 cell(created.json::<Value>()?.get("Token"))
             }
             Self::Token(Token::Delete(Delete { id, .. })) => {
@@ -260,25 +266,51 @@ async fn forget_gone(client: &Client, world: &mut World) -> Result<(), Box<dyn E
 /// A table of nodes or join tokens, with these fields and their grants.
 async fn list(client: &Client, path: &str, columns: &[&str]) -> Result<String, ClientError> {
     let items: Vec<Value> = client.get(path, "", &[]).await?.json()?;
+    let missing = missing_policies(client, &items).await;
     let header = columns.iter().chain(&["Grants"]);
     let mut rows = vec![header.map(ToString::to_string).collect()];
     for item in &items {
         let cells = columns.iter().map(|name| cell(item.get(name)));
-        rows.push(cells.chain([grants(item)]).collect());
+        rows.push(cells.chain([grants(item, &missing)]).collect());
     }
     Ok(table::columns(&rows).join("\n"))
 }
 
-fn grants(item: &Value) -> String {
-    let mut all = Vec::new();
-    for (field, kind) in [("Services", "service"), ("Policies", "policy")] {
-        let names = item
-            .get(field)
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten();
-        all.extend(names.map(|name| format!("{kind}:{}", cell(Some(name)))));
+fn names(item: &Value, field: &str) -> impl Iterator<Item = String> {
+    let names = item.get(field).and_then(Value::as_array);
+    names.into_iter().flatten().map(|name| cell(Some(name)))
+}
+
+/// The policies that these nodes or join tokens name, and that do not exist. This only adds a hint to
+/// a command that has succeeded, so it returns none if the policies cannot be read.
+async fn missing_policies(client: &Client, items: &[Value]) -> BTreeSet<String> {
+    let mut named: BTreeSet<_> = items.iter().flat_map(|it| names(it, "Policies")).collect();
+    if named.is_empty() {
+        return named;
     }
+    let got = client.get("/v1/acl/policies", "", &[]).await;
+    let Ok(policies) = got.and_then(|it| it.json::<Vec<Value>>()) else {
+        return BTreeSet::new();
+    };
+    let existing = policies
+        .iter()
+        .map(|it| cell(it.get("Name")).to_lowercase());
+    let existing: BTreeSet<_> = existing.collect();
+    named.retain(|name| !existing.contains(&name.to_lowercase()));
+    named
+}
+
+fn grants(item: &Value, missing: &BTreeSet<String>) -> String {
+    let services = names(item, "Services").map(|name| format!("service:{name}"));
+    let policies = names(item, "Policies").map(|name| {
+        let mark = if missing.contains(&name) {
+            "(missing)"
+        } else {
+            ""
+        };
+        format!("policy:{name}{mark}")
+    });
+    let mut all: Vec<_> = services.chain(policies).collect();
     if item.get("DNS") == Some(&Value::Bool(true)) {
         all.push("dns".to_owned());
     }

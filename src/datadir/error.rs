@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 /// The usual cause of a denied access: an earlier start or command as another user.
 fn ownership(error: &io::Error) -> &'static str {
     match error.kind() {
-        io::ErrorKind::PermissionDenied => ", which must belong to the user that runs the agent",
+        io::ErrorKind::PermissionDenied => {
+            ", which must belong to the user that runs the agent (`chown -R` the data directory)"
+        }
         _ => "",
     }
 }
@@ -38,8 +40,8 @@ pub enum DataDirError {
     },
     /// The directory cannot be created or written to.
     #[error(
-        "data directory {}: {} is not writable; it must belong to the user that runs the agent, on \
-         a writable file system",
+        "data directory {}: {} is not writable; it must exist, and belong to the user that runs the agent \
+         (`chown -R` the data directory), on a writable file system",
         dir.display(),
         path.display()
     )]
@@ -175,7 +177,7 @@ mod tests {
         };
         let text = error.to_string();
         assert!(
-            text.ends_with("runs the agent: permission denied"),
+            text.ends_with("data directory): permission denied"),
             "{text}"
         );
     }

@@ -186,11 +186,8 @@ impl Joiner {
     fn explain(&self, failure: &mut JoinFailure) -> Option<FailedAttempt> {
         let (config, is_enrolled) = (&self.client.config, self.stored.is_enrolled());
         let (name, port) = (&config.node_name, config.ports.server);
-        let former = self
-            .stored
-            .former
-            .as_ref()
-            .filter(|it| !is_enrolled && !it.is_same(name));
+        let former = self.stored.former.as_ref();
+        let former = former.filter(|it| !is_enrolled && !it.is_same(name));
         let mut advice = match (failure.reason, self.client.kind) {
             _ if failure.is_disk_fault => format!(
                 "Make the data directory of {name} writable, or free space on its disk. The agent \
@@ -199,6 +196,12 @@ impl Joiner {
             _ if failure.error.ends_with(super::decide::CLIENTS_HELD) => format!(
                 "Nothing is needed on {name}: the new servers let it in once they have restored \
                  their backup. `quorate info -why` on a server says what they wait for."
+            ),
+            _ if failure.error.ends_with(super::decide::OTHER_CLUSTER) => format!(
+                "{name} needs no new credentials for this. If those servers replace its cluster, it \
+                 follows within a minute once `quorate operator raft replace-cluster` has let it in; \
+                 `quorate info -why` on one of them shows what is left to do. Otherwise correct \
+                 `retry_join` of {name}."
             ),
             (Reason::Credentials, ProofKind::AclToken) => {
                 format!("Give {name} an agent token that may write its node.")
@@ -216,9 +219,9 @@ impl Joiner {
                 config.datacenter
             ),
             (Reason::Credentials | Reason::TlsMismatch, ProofKind::JoinToken) => format!(
-                "{NAME_IN_USE} Otherwise, unless the node is revoked, create a new token with \
-                 `quorate secure-join token create` and give it to {name}. Nothing has to be deleted. \
-                 Join tokens do not outlast the loss of all servers."
+                "If the token is refused, create a new one with `quorate secure-join token create` and \
+                 give it to {name}, unless the node is revoked. Nothing has to be deleted. Join tokens \
+                 do not outlast the loss of all servers. {NAME_IN_USE}"
             ),
             (Reason::Credentials, _) => format!(
                 "{NAME_IN_USE} If no rule admits {name}, give it an identity that one does; the \

@@ -91,8 +91,9 @@ pub enum GossipError {
     },
     /// The other agent requires encryption, and this one does not encrypt.
     #[error(
-        "{addr} accepts encrypted gossip only; set its key as `encrypt` and restart this agent, and \
-         leave `encrypt_verify_outgoing` on"
+        "{addr} accepts encrypted gossip only. If the servers have a secret file, this agent has read \
+         no `secure_join` block: add one, in a file that ends in .hcl, and restart it. Otherwise set \
+         their key as `encrypt`, leave `encrypt_verify_outgoing` on, and restart it"
     )]
     KeyMissing {
         /// The address.

@@ -22,8 +22,8 @@ pub use crate::api::node::{
     PeerName, RaftConfiguration, RaftPeer, Read, SavedSnapshot, SnapshotDownload, Stats,
 };
 pub(crate) use archive::Archive;
-pub(crate) use client::noting_filters;
 pub use client::{Access, AccessError, Client, ClientError, Got, Token, plain_http};
+pub(crate) use client::{Seen, noting_acls};
 pub use json::agent::{
     KvJson, LockedKvJson, MemberJson, NodeJson, RaftConfigurationJson, RaftServerJson,
     SelfConfigJson, SelfJson, VersionJson,

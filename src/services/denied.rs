@@ -4,6 +4,7 @@ use super::Services;
 use super::difference::Batch;
 use super::table::Table;
 use crate::acl::{Rule, TokenSetting};
+use crate::state::NodeInfo;
 use crate::types::ErrorKind;
 
 /// The token that a write was sent with.
@@ -65,8 +66,15 @@ impl Denied {
         }
     }
 
-    fn advice(&self, node: &str, has_grant: bool) -> String {
-        let rule = &self.rule;
+    /// Whether the token for the services in files lacks a rule. An enrolment supplies that token.
+    fn is_of_files(&self) -> bool {
+        use TokenSetting::ConfigFile;
+        self.kind == ErrorKind::Denied
+            && matches!(self.token, Token::Of(ConfigFile) | Token::Unset(ConfigFile))
+    }
+
+    fn advice(&self, node: &NodeInfo, has_grant: bool) -> String {
+        let (rule, datacenter, node) = (&self.rule, &node.datacenter, node.name.as_str());
         let set = |setting: TokenSetting| {
             format!("`quorate acl set-agent-token {}` on {node}", setting.name())
         };
@@ -88,16 +96,7 @@ impl Denied {
                 "Give the SecretID of an existing token, not its AccessorID, to {}.",
                 set(setting)
             ),
-            (_, Token::Of(TokenSetting::ConfigFile) | Token::Unset(TokenSetting::ConfigFile))
-                if has_grant =>
-            {
-                format!(
-                    "The enrolment of {node} does not grant that; `quorate secure-join list` shows \
-                     what it grants. Add the service to the servers' rule for this machine. Or give \
-                     {node} a token from `quorate secure-join token create -service=NAME`, and run \
-                     `quorate secure-join forget {node}`."
-                )
-            }
+            _ if has_grant && self.is_of_files() => grant_advice(node),
             (_, Token::Own) => format!(
                 "Add the rule to that token, or register it again on {node} with another token."
             ),
@@ -105,8 +104,14 @@ impl Denied {
                 format!("Register it again on {node}, with a token that has the rule.")
             }
             (_, Token::Unset(TokenSetting::Agent)) => format!(
-                "Create a token with `quorate acl token create -node-identity={node}:DATACENTER`, and \
-                 give it to {}.",
+                "Create a token with `quorate acl token create -node-identity={node}:{datacenter}`, \
+                 and give it to {}.",
+                set(TokenSetting::Agent)
+            ),
+            (_, Token::Of(TokenSetting::Agent)) => format!(
+                "A node identity counts only for the node and the datacenter that it names, and this \
+                 is {node} in {datacenter}. Add the rule to that token, or give one from `quorate acl \
+                 token create -node-identity={node}:{datacenter}` to {}.",
                 set(TokenSetting::Agent)
             ),
             (_, Token::Unset(setting)) => format!(
@@ -125,6 +130,16 @@ impl Denied {
     }
 }
 
+/// The advice for a service that the agent's enrolment does not grant.
+fn grant_advice(node: &str) -> String {
+    format!(
+        "`quorate secure-join list` shows what the enrolment of {node} grants, and marks a policy \
+         that does not exist. If a rule on the servers admitted {node}, add the service there. With a \
+         join token, give {node} one from `quorate secure-join token create -service=NAME` with its \
+         other grants, and run `quorate secure-join forget {node}`."
+    )
+}
+
 /// The refusals of one sync, each with its line for the operator.
 pub(super) type Denials = Vec<(String, Denied)>;
 
@@ -133,10 +148,18 @@ impl Services {
     /// says that the services of the files depend on what the agent's enrolment grants.
     pub(crate) fn denied(&self, has_grant: bool) -> Option<(String, String)> {
         self.read(|table| {
-            let lines: Vec<_> = table.denied.iter().map(|(line, _)| line.clone()).collect();
+            // The servers' error names a token that the operator has never set.
+            let line = |(line, denied): &(String, Denied)| {
+                if has_grant && denied.is_of_files() {
+                    format!("this node's enrolment does not grant {}", denied.rule)
+                } else {
+                    line.clone()
+                }
+            };
+            let lines: Vec<_> = table.denied.iter().map(line).collect();
             let mut advice = Vec::new();
             for (_, denied) in table.denied.iter().take(super::sync::SHOWN) {
-                let next = denied.advice(table.node.name.as_str(), has_grant);
+                let next = denied.advice(&table.node, has_grant);
                 if !advice.contains(&next) {
                     advice.push(next);
                 }
@@ -166,9 +189,11 @@ mod tests {
     fn advice_fits_the_error_and_the_token() {
         use ErrorKind::{NotBootstrapped, Unenforced, UnknownToken};
         use TokenSetting::{Agent, ConfigFile};
+        let node = crate::services::testing::node("n1");
         let (lacks, default) = (ErrorKind::Denied, TokenSetting::Default);
         for (kind, token, has, has_not) in [
             (lacks, Token::Of(Agent), "Add the rule", "AccessorID"),
+            (lacks, Token::Of(Agent), "n1 in dc1", "DATACENTER"),
             (UnknownToken, Token::Of(Agent), "not its AccessorID", "rule"),
             (UnknownToken, Token::Own, "Register it again", "set-agent"),
             (
@@ -186,7 +211,7 @@ mod tests {
             (
                 lacks,
                 Token::Unset(Agent),
-                "-node-identity=n1",
+                "-node-identity=n1:dc1",
                 "Add the rule",
             ),
             (
@@ -205,9 +230,9 @@ mod tests {
                 rule,
                 is_for_agent: false,
             };
-            let text = format!("{} {}", denied.cause(), denied.advice("n1", false));
+            let text = format!("{} {}", denied.cause(), denied.advice(&node, false));
             assert!(text.contains(has) && !text.contains(has_not), "{text}");
-            let names_grant = denied.advice("n1", true).contains("secure-join forget n1");
+            let names_grant = denied.advice(&node, true).contains("secure-join forget n1");
             assert_eq!(names_grant, token == Token::Unset(ConfigFile));
         }
     }

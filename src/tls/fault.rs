@@ -156,9 +156,8 @@ fn of_alert(alert: AlertDescription) -> Fault {
 fn certificate(why: &CertificateError) -> String {
     match why {
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "it is not signed by the CA in ca_file or ca_digest; correct that setting, or create \
-             both agents' certificates with the same CA"
-                .to_owned()
+            // The CA may come from a secret file, a join token or a setting, so the advice names it.
+            "it is not signed by a CA that this agent trusts".to_owned()
         }
         CertificateError::NotValidForName => "it is for another name".to_owned(),
         CertificateError::NotValidForNameContext {

@@ -173,7 +173,9 @@ reasons! {
         "Give the agent that came later another `node_name`, or stop one of the two.";
     WrongDatacenter, Refused, "wrong-datacenter",
         "an agent tries to join agents of another datacenter, and they refuse it",
-        "Set the same `datacenter` on it, or correct its addresses.";
+        "If that agent belongs to their datacenter, correct its `datacenter`. Otherwise take their \
+         addresses out of its `retry_join`: servers link datacenters with `retry_join_wan`. Then \
+         restart it.";
     WaitingForServers, Founding, "waiting-for-servers",
         "fewer servers were found than `bootstrap_expect` requires",
         "Start the missing servers, and join each to one of the listed servers.";

@@ -180,7 +180,10 @@ fn tls_mismatch(facts: &Facts) -> Option<Said> {
         Reason::FoundNotAsked,
     ];
     let caller = || bootstrap_reason(facts, &waiting).and_then(|_| facts.tls_caller.clone());
-    facts.tls_called.clone().or_else(caller)
+    let mismatch = facts.tls_called.clone().or_else(caller)?;
+    // A server's certificate names its datacenter, so that refusal explains the mismatch.
+    let foreign = refused_by_source(facts).find(|it| it.reason == Reason::WrongDatacenter);
+    Some(foreign.unwrap_or(mismatch))
 }
 
 fn bound(facts: &Facts) -> Option<Said> {

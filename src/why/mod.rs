@@ -21,6 +21,7 @@
 //!    minority, they are only mentioned in a note.
 //! 5. **A TLS mismatch on a server port**, which blocks everything after it. A mismatch on an
 //!    incoming connection is reported only if this agent is otherwise just waiting for others.
+//!    If a join is refused because of the datacenter, that is reported instead.
 //! 6. **The leader that added this server cannot reach its port**; then **what only the bootstrap
 //!    rules know**: a stuck bootstrap attempt, raft data with no record of its cluster, a cluster
 //!    to join, conflicting settings, a bootstrap in progress.

@@ -79,7 +79,7 @@ pub(super) const EXAMPLES: &[(Reason, &str)] = &[
     ),
     (
         Reason::TlsMismatch,
-        "tls-mismatch: n1 (127.104.0.1:8300): its certificate was rejected: it is not signed by the CA in ca_file or ca_digest; correct that setting, or create both agents' certificates with the same CA",
+        "tls-mismatch: n1 (127.104.0.1:8300): its certificate was rejected: it is not signed by a CA that this agent trusts",
     ),
     (
         Reason::ClusterConflict,

@@ -11,38 +11,62 @@ use super::Parts;
 use crate::acl::{ApiCaller, DefaultPolicy, Level, Resource, Rule, TokenSetting};
 use crate::agent::common::{AgentError, End, every};
 use crate::agent::route::handlers::acl::agreement;
-use crate::api::{AccessControl as _, Outcome, Resolution, Selection};
+use crate::api::{AccessControl as _, ErrorKind, Outcome, Resolution, Selection};
 use crate::host::lock;
 use crate::raft::Status;
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a DNS lookup that ACLs have emptied is reported.
+/// How long a DNS lookup that ACLs have emptied, or that a rate has refused, is reported.
 const DNS_TTL: Duration = Duration::from_mins(1);
 
-/// The last DNS lookup that found nothing because of ACLs.
+/// The last DNS lookups that were refused. A DNS response cannot say why.
 #[derive(Debug, Default)]
-pub(crate) struct DeniedLookup(Mutex<Option<(Instant, Selection)>>);
+pub(crate) struct DeniedLookup {
+    /// One that found nothing because of ACLs.
+    by_acls: Mutex<Option<(Instant, Selection)>>,
+    /// One that exceeded a rate, with its error.
+    by_rate: Mutex<Option<(Instant, String)>>,
+}
 
 impl DeniedLookup {
-    /// Whether there was such a lookup since `then`.
+    /// Whether ACLs have emptied a lookup since `then`.
     pub(crate) fn is_after(&self, then: Instant) -> bool {
-        lock(&self.0).as_ref().is_some_and(|(at, _)| *at > then)
+        lock(&self.by_acls)
+            .as_ref()
+            .is_some_and(|(at, _)| *at > then)
     }
 
     /// Remembers a read, if it was such a lookup.
     pub(crate) fn note(&self, caller: &ApiCaller, selection: Selection, outcome: &Outcome) {
+        if caller.setting != TokenSetting::Dns {
+            return;
+        }
         let is_denied = match outcome {
             Ok(reading) => reading
                 .data
                 .as_ref()
                 .is_some_and(|it| it.is_filtered() && it.is_empty()),
+            Err(error) if error.kind() == ErrorKind::RateLimited => {
+                *lock(&self.by_rate) = Some((Instant::now(), error.to_string()));
+                false
+            }
             Err(error) => error.is_refusal(),
         };
-        if is_denied && caller.setting == TokenSetting::Dns {
-            *lock(&self.0) = Some((Instant::now(), selection));
+        if is_denied {
+            *lock(&self.by_acls) = Some((Instant::now(), selection));
         }
+    }
+
+    fn rate_warning(&self) -> Option<Warning> {
+        let last = lock(&self.by_rate).clone();
+        let (_, error) = last.filter(|(at, _)| at.elapsed() <= DNS_TTL)?;
+        Some(Warning::new(
+            format!("a DNS lookup failed: {error}"),
+            "Raise or remove that limit. `quorate operator limits set -node=NAME` removes the \
+             rates of a node, and -accessor-id=ID those of a token.",
+        ))
     }
 }
 
@@ -65,6 +89,10 @@ pub(crate) async fn run(parts: Arc<Parts>) {
         let refused = parts.services.refused().map(|it| Warning::new(it, advice));
         warnings.set(WarningCode::SyncRefused, refused);
         warnings.set(WarningCode::AclDnsDenied, dns(&parts).await);
+        warnings.set(
+            WarningCode::DnsRateLimited,
+            parts.denied_lookup.rate_warning(),
+        );
         let is_waiting = parts
             .router
             .local()
@@ -136,7 +164,7 @@ async fn hand_over(parts: &Parts) -> Option<()> {
 }
 
 async fn dns(parts: &Parts) -> Option<Warning> {
-    let (at, selection) = lock(&parts.denied_lookup.0).clone()?;
+    let (at, selection) = lock(&parts.denied_lookup.by_acls).clone()?;
     if at.elapsed() > DNS_TTL {
         return None;
     }

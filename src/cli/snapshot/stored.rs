@@ -80,7 +80,13 @@ pub(super) fn location(argument: &Path) -> Result<Option<Location>, Failure> {
 
 #[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
 fn failed(error: BucketError) -> Failure {
-    Failure::new(format!("Error: {error}"))
+    let advice = match error {
+        BucketError::OtherKey(_) => {
+            ". Give -secret-file the current file of the cluster that took it, or -key-file its `backup.key`"
+        }
+        _ => "",
+    };
+    Failure::new(format!("Error: {error}{advice}"))
 }
 
 /// Reports a long transfer on standard error. A total is known only while reading.

@@ -190,6 +190,13 @@ fn destination(kind: &str, fields: &mut Loose) -> Result<Location, Box<dyn Error
 /// Checks that the backups can be encrypted, and that a restore has something to restore from.
 pub(super) fn check(it: &mut Reader<'_>) {
     let (has_secret, is_dev) = (it.config.secret.is_set(), it.config.dev);
+    let last = it
+        .config
+        .backup
+        .url
+        .as_ref()
+        .and_then(|url| url.path.last());
+    let ends_in_datacenter = last.is_some_and(|part| part == it.config.datacenter.as_str());
     let (is_server, backup) = (it.config.mode == Mode::Server, &mut it.config.backup);
     if !is_server && (backup.url.is_some() || backup.restores) {
         (backup.url, backup.restores) = (None, false);
@@ -208,6 +215,11 @@ pub(super) fn check(it: &mut Reader<'_>) {
             backup.url.is_some() && lacks_key,
             "backups are encrypted, and there is neither a secret file nor a key",
             add_key,
+        ),
+        (
+            is_server && ends_in_datacenter,
+            "backup.url ends in the datacenter's name, so the servers would miss the backups there",
+            "remove that part: the servers append their datacenter themselves",
         ),
         (
             backup.restores && backup.locations().next().is_none(),

@@ -79,7 +79,7 @@ pub(super) fn check(it: &mut Reader<'_>) {
         (
             config.mode != Mode::Server,
             "the secret file is only for servers",
-            "give a client secure_join.ca_digest or a join token",
+            "if this is a server, set server = true; give a client a join token or secure_join.ca_digest",
         ),
         (
             config.secret.sources() > 1,

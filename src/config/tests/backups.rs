@@ -89,6 +89,7 @@ fn backups_that_could_not_work_are_refused() {
             "neither a secret file nor a key",
         ),
         (&["--backup-url=s3://a:hush@b", BACKUP_KEY], "a password"),
+        (&["--backup-url=s3://b/a/dc1/", BACKUP_KEY], "datacenter's"),
         (&[r#"--hcl=backup { url = "" }"#, BACKUP_KEY], "empty"),
         (&[r#"--hcl=backup { key = "hush" }"#], "quorate keygen"),
         (&[r#"--hcl=backup { interval = "0s" }"#], "shorter than 1s"),

@@ -14,6 +14,9 @@ use crate::types::NodeName;
 
 /// A successor's refusal while it waits for its backup. A client recognises it by these words.
 pub(super) const CLIENTS_HELD: &str = "the clients of the replaced cluster are still held back";
+/// Why a member of any other cluster is refused.
+pub(super) const OTHER_CLUSTER: &str =
+    "the node is a member of another cluster, which this one does not replace";
 
 /// From this number of records on, old ones make room. Enrolments that are decided at the same time
 /// pick the same old records, so they need a margin below the limit.
@@ -60,7 +63,7 @@ pub(super) fn admit(
             return Err(CLIENTS_HELD);
         }
         Origin::Elsewhere => {
-            return Err("the node is a member of another cluster, which this one does not replace");
+            return Err(OTHER_CLUSTER);
         }
     }
     admission.is_name_in_use = holder(&admission.record.name) == Holder::Other;

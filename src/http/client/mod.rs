@@ -77,13 +77,25 @@ pub struct Access {
 }
 
 tokio::task_local! {
-    static IS_FILTERED: std::cell::Cell<bool>;
+    static SEEN: std::cell::Cell<Seen>;
 }
 
-/// Awaits `work`, and tells whether ACLs hid something from a response that it got.
-pub(crate) async fn noting_filters<T>(work: impl Future<Output = T>) -> (T, bool) {
-    let noting = async { (work.await, IS_FILTERED.with(std::cell::Cell::get)) };
-    IS_FILTERED.scope(false.into(), noting).await
+/// What responses have said about the caller's token.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Seen {
+    /// ACLs hid something.
+    pub(crate) is_filtered: bool,
+    pub(crate) is_unknown: bool,
+}
+
+/// Awaits `work`, and tells what the responses that it got have said about its token.
+pub(crate) async fn noting_acls<T>(work: impl Future<Output = T>) -> (T, Seen) {
+    let noting = async { (work.await, SEEN.with(std::cell::Cell::get)) };
+    SEEN.scope(Seen::default().into(), noting).await
+}
+
+fn note(change: fn(Seen) -> Seen) {
+    let _nobody_asks = SEEN.try_with(|it| it.update(change));
 }
 
 /// A client for one agent.
@@ -356,7 +368,10 @@ impl Client {
             .headers()
             .contains_key("x-consul-results-filtered-by-acls")
         {
-            let _nobody_asks = IS_FILTERED.try_with(|it| it.set(true));
+            note(|seen| Seen {
+                is_filtered: true,
+                ..seen
+            });
         }
         let index = answer.headers().get("x-consul-index");
         let index = index.and_then(|value| value.to_str().ok()?.parse().ok());
@@ -421,10 +436,15 @@ impl Client {
 }
 
 fn status_error(status: StatusCode, body: &[u8]) -> ClientError {
-    ClientError::Status {
-        status: status.as_u16(),
-        body: String::from_utf8_lossy(body).trim_end().to_owned(),
+    let body = String::from_utf8_lossy(body).trim_end().to_owned();
+    if crate::types::ErrorKind::of_message(&body) == crate::types::ErrorKind::UnknownToken {
+        note(|seen| Seen {
+            is_unknown: true,
+            ..seen
+        });
     }
+    let status = status.as_u16();
+    ClientError::Status { status, body }
 }
 
 /// The HTTP method as Go's error messages spell it, such as `Get`.

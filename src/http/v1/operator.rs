@@ -73,7 +73,11 @@ pub(in crate::http) async fn replace_cluster(
         .params
         .non_empty("id")
         .and_then(|id| id.parse().ok());
-    let old = old.ok_or_else(|| Refusal::bad("Must specify ?id with the lost cluster's ID"))?;
+    let old = old.ok_or_else(|| {
+        Refusal::bad(
+            "Must specify ?id with the lost cluster's ID, a UUID that `quorate info -why` shows",
+        )
+    })?;
     let clients_follow = !request.params.has("hold-clients");
     let backup = request.params.value("backup").map(str::parse).transpose();
     let backup = backup.map_err(|why| Refusal::bad(format!("?backup {why}")))?;

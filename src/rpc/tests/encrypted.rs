@@ -131,14 +131,14 @@ async fn certificate_errors_are_reported_on_both_sides() {
         there.contains("a CA that the other agent does not trust"),
         "{there}"
     );
-    assert!(here.contains("not signed by the CA in ca_file"), "{here}");
+    assert!(here.contains("not signed by a CA"), "{here}");
     // The caller trusts the right CA but presents a certificate from another CA.
     let mixed = Settings {
         ca_file: strict.ca_file.clone(),
         ..foreign.strict(SERVER)
     };
     let (there, here) = say(&strict, &mixed).await;
-    assert!(there.contains("not signed by the CA in ca_file"), "{there}");
+    assert!(there.contains("not signed by a CA"), "{there}");
     assert!(
         here.contains("a CA that the other agent does not trust"),
         "{here}"
@@ -189,7 +189,7 @@ async fn only_enabled_verifications_apply() {
         &nameless(foreign.strict(SERVER)),
     )
     .await;
-    assert!(here.contains("not signed by the CA"), "{here}");
+    assert!(here.contains("not signed by a CA"), "{here}");
 }
 
 #[tokio::test]

@@ -337,8 +337,10 @@ impl Enrolment {
 
     fn check_token(&self, digest: &Digest, record: &Record) -> Decision {
         let token = self.tokens.get(digest);
-        let token = token.filter(|token| record.renewed_ms < token.expires_ms);
         let token = token.ok_or("the join token is unknown, expired or spent")?;
+        if record.renewed_ms >= token.expires_ms {
+            return Err("the join token has expired");
+        }
         match record
             .name
             .as_str()
@@ -346,7 +348,9 @@ impl Enrolment {
             .strip_prefix(&token.name)
         {
             Some(rest) if token.is_prefix || rest.is_empty() => Ok(()),
-            _ => Err("the join token is for another node name"),
+            _ => Err(
+                "the join token is for another node name; `quorate secure-join token list` shows it",
+            ),
         }
     }
 }

@@ -85,7 +85,7 @@ async fn invalid_certificates_are_reported_on_both_sides() {
     stays_out(&mut plain, &servers, here, there).await;
     let mut foreign = server(&world, 6, &[&other_ca]);
     // Each side distrusts the other's CA, and this agent reports the handshake that failed last.
-    let (here, there) = ("signed by", "not signed by the CA in ca_file");
+    let (here, there) = ("signed by", "not signed by a CA");
     stays_out(&mut foreign, &servers, here, there).await;
     let mut disguised = server(&world, 7, &[&a_clients]);
     let there = "it must be valid for server.dc1.consul, but is for client.dc1.consul";

@@ -132,7 +132,7 @@ async fn ca_rotates_by_reload_without_failed_writes_and_bad_file_is_ignored() {
     let stale = old.mutual(world, "stale.hcl", "client");
     let stale = world.agent(6, &[&flag(&stale), listed]);
     let line = says(&stale, "tls-mismatch").await;
-    assert!(line.contains("not signed by the CA"), "{line}");
+    assert!(line.contains("not signed by a CA"), "{line}");
 }
 
 #[tokio::test]

@@ -84,7 +84,7 @@ pub enum AgentError {
     #[error(
         "this server's cluster denies by default, but its configuration does not set \
          acl.default_policy, so it would serve all data and secrets to anyone; restore the `acl` \
-         block, or to open the cluster, set acl.default_policy = \"allow\" or acl.enabled = false"
+         or `secure_join` block that it had, or to open the cluster, set acl.default_policy = \"allow\" or acl.enabled = false"
     )]
     AclPolicyMissing,
     /// The gossip key is invalid.

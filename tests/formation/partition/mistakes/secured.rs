@@ -227,7 +227,7 @@ pub(super) const MISTAKES: &[Mistake] = &[
             for file in ["3.hcl", "servers.hcl"] { scene.lane.world.write(file, ""); }
             scene.restart(3).await;
         }),
-        &[(3, &["denies by default", "restore the `acl` block"])]),
+        &[(3, &["denies by default", "restore the `acl` or `secure_join` block"])]),
     row("one server allows by default", |scene| Box::pin(async move {
             scene.lane.world.write("3.hcl", &acl("allow"));
             scene.restart(3).await;
@@ -248,7 +248,7 @@ pub(super) const MISTAKES: &[Mistake] = &[
             scene.configure(4, r#"services { name = "web" }"#);
             scene.enrol().await;
         }),
-        &[(4, &["acl-sync-denied", "service web", "secure-join forget n4"])]),
+        &[(4, &["acl-sync-denied", "does not grant service", "secure-join forget n4"])]),
     row("64 open files", |scene| Box::pin(async move {
             scene.lane.wrapper = &["/usr/bin/prlimit", "--nofile=64"];
             scene.enrol().await;

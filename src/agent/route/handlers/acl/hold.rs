@@ -94,7 +94,10 @@ impl Replica {
                 "Repeat in {primary} the changes that it has missed, or delete those objects here."
             )
         } else {
-            format!("If {primary} has lost its data, restore its snapshot.")
+            format!(
+                "This is expected if this datacenter had ACLs of its own until now. If instead \
+                 {primary} has lost its data, restore its snapshot."
+            )
         };
         Some(Warning::new(
             format!(
