@@ -10,6 +10,7 @@ mod disaster;
 mod keys;
 mod life;
 mod mistakes;
+mod pages;
 mod platforms;
 mod rights;
 mod rotation;
