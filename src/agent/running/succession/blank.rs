@@ -23,7 +23,7 @@ use crate::host::lock;
 use crate::types::{ClusterId, RaftId, short_list};
 use crate::why::{Warning, WarningCode};
 
-/// The pause between two rounds. Each may call the cloud's API.
+/// The pause between two rounds. Each reads the store.
 const PAUSE: Duration = Duration::from_secs(5);
 /// How long a backup counts as verified, or as damaged, before it is downloaded again.
 const VERDICT_TTL: Duration = Duration::from_mins(2);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_providers::{Fate, Host, Instance, MachineId, OwnCloud, Query};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use crate::agent::common::chain;
 use crate::agent::common::members::alive;
@@ -19,17 +19,39 @@ use crate::backup::Server;
 use crate::cloud::{CONFIRMATION, Report};
 use crate::types::{ClusterId, MemberStatus, short_list};
 
+/// The least time between two calls of the cloud's API, however often the caller asks.
+const PAUSE: Duration = Duration::from_secs(5);
+
 /// Asks the cloud about the servers of a cluster.
 pub(super) struct Witness<'a> {
     pub(super) parts: &'a Parts,
-    pub(super) io: quorate_providers::Io,
-    pub(super) queries: Vec<Query>,
-    pub(super) evidence: watch::Receiver<Evidence>,
+    io: quorate_providers::Io,
+    queries: Vec<Query>,
+    evidence: watch::Receiver<Evidence>,
     /// The servers that were all gone in each round since that time.
-    pub(super) gone: Option<(Vec<Server>, Instant)>,
+    gone: Option<(Vec<Server>, Instant)>,
+    next_call: Instant,
 }
 
-impl Witness<'_> {
+impl<'a> Witness<'a> {
+    pub(super) fn new(
+        parts: &'a Parts,
+        io: quorate_providers::Io,
+        queries: Vec<Query>,
+        evidence: watch::Receiver<Evidence>,
+    ) -> Self {
+        // A blank server restarts itself when it records a predecessor, which may follow a call.
+        let may_have_called = parts.membership.predecessors().held().is_some();
+        Self {
+            parts,
+            io,
+            queries,
+            evidence,
+            gone: None,
+            next_call: Instant::now() + PAUSE * u32::from(may_have_called),
+        }
+    }
+
     /// Returns how much longer the cloud has to say that all `servers` of `old` are gone.
     ///
     /// # Errors
@@ -39,6 +61,7 @@ impl Witness<'_> {
         old: ClusterId,
         servers: Vec<Server>,
     ) -> Result<Duration, String> {
+        sleep_until(self.next_call).await;
         let before = self.gone.take().filter(|it| it.0 == servers);
         let (asked_at, known) = (Instant::now(), self.parts.gossip.servers());
         let unlisted = known.iter().filter(|it| {
@@ -61,7 +84,7 @@ impl Witness<'_> {
     }
 
     /// Fails unless all are gone. Returns for how long the cloud may say that of one that exists.
-    async fn ask_cloud(&self, servers: &[Server]) -> Result<Duration, String> {
+    async fn ask_cloud(&mut self, servers: &[Server]) -> Result<Duration, String> {
         let config = &self.parts.config.cloud;
         if !config.enabled {
             return Err("no cloud can confirm that, because cloud.enabled is off".to_owned());
@@ -80,7 +103,9 @@ impl Witness<'_> {
             let (scope, id) = (it.scope, it.id);
             machines.push(MachineId { scope, id });
         }
-        let answers = cloud.states(&own, &machines).await.map_err(unasked)?;
+        let answers = cloud.states(&own, &machines).await;
+        self.next_call = Instant::now() + PAUSE;
+        let answers = answers.map_err(unasked)?;
         let parts = answers
             .split_first()
             .filter(|it| it.1.len() == servers.len());

@@ -55,13 +55,7 @@ pub(crate) async fn run(
     let (Some(stores), Some(raft)) = (parts.restoring_stores(), &parts.raft) else {
         return parts.backups.set_successor(false);
     };
-    let witness = Witness {
-        parts: &parts,
-        io: stores.io.clone(),
-        queries,
-        evidence: evidence.clone(),
-        gone: None,
-    };
+    let witness = Witness::new(&parts, stores.io.clone(), queries, evidence.clone());
     let blank = async {
         conflicts::sources_tried(evidence).await;
         Blank::new(stores, witness).run(&gate).await;
