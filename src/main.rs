@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use quorate::cli::{World, run};
 
-#[cfg(target_env = "musl")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

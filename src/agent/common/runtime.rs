@@ -27,15 +27,15 @@ pub(crate) fn as_client<F: Future>(client: F) -> TokioContext<F> {
     // The users' runtime copies the number of threads from where it is first asked for.
     for_users();
     let runtime = shared(&CLIENT, "quorate-client", 1);
-    #[cfg(target_env = "musl")]
-    runtime.spawn(return_free_pages());
+    if runtime.runtime_flavor() == RuntimeFlavor::MultiThread {
+        runtime.spawn(return_free_pages());
+    }
     TokioContext::new(client, runtime)
 }
 
 /// mimalloc returns free pages to the system only during later work. An idle client would keep those
 /// of its last exchange of member lists: 10 MiB among 10,000 members. Returning every page at once
 /// would halve the rate of large reads.
-#[cfg(target_env = "musl")]
 #[expect(clippy::infinite_loop, reason = "it ends with the process")]
 async fn return_free_pages() {
     let mut tick = super::every(std::time::Duration::from_secs(10));
