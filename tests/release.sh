@@ -14,11 +14,15 @@ source "$(dirname "$0")/../config/release/machine" "${1:?the path of the program
 "${emulator:+$machine-linux-gnu-}strip" -o "$dir/stripped" "$1"
 read -r -d '' _ archive _ package < <("$(dirname "$0")/../config/release/pack" "$dir/stripped" "$out") || true
 
-cd "$out"
-sha256sum --check "${archive%.tar.gz}.sha256"
+# The manual's commands, in a folder with the files of this release alone.
+commands=$(sed -n '/^sha256sum /,/^```/p' "$(dirname "$0")/../src/docs/install.md" | sed "\$d; s|sudo ||; s|/usr/local/bin|$dir/installed|")
+mkdir "$dir/download" && cd "$dir/download"
+ln -s "$out/$archive" "$out/$package" "$out/${archive%.tar.gz}.sha256" .
+bash -ec "$commands"
 cd "$dir"
 tar --extract --file "$out/$archive" --strip-components=1
 dpkg-deb --extract "$out/$package" package
+cmp quorate installed
 cmp quorate package/usr/bin/quorate
 diff --recursive manual package/usr/share/doc/quorate/manual
 [[ -f manual/providers/operator.md && -f manual/src/docs/recovery.md ]]

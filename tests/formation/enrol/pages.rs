@@ -175,3 +175,60 @@ async fn page_links_two_datacenters() {
         await_example(&mut shell, &example).await;
     }
 }
+
+#[tokio::test]
+async fn installation_prints_what_it_shows() {
+    let world = World::new();
+    let packaged = include_str!("../../../config/debian/consul.hcl");
+    world.write("consul.hcl", packaged);
+    std::fs::create_dir_all(world.path(".config/fish/completions")).unwrap();
+    let home = world.path("").display().to_string();
+    let mut shell = Shell {
+        program: OURS.into(),
+        dir: world.path(""),
+        env: env("HOME", &home),
+        replacements: vec![("sudo -u consul ", String::new()), ("/etc/consul.d", home)],
+    };
+    let headings = ["The Debian package", "Completion and manual pages"];
+    let text = headings.map(|it| section("install.md", it)).concat();
+    let examples = examples(&text);
+    assert_eq!(examples.len(), 6);
+    for example in examples {
+        try_example(&mut shell, &example).await.unwrap();
+    }
+    assert!(world.path(".local/share/man/man1/quorate.1").exists());
+}
+
+/// `before.json` is Consul's export of the keys in the snapshot.
+#[tokio::test]
+async fn cut_over_from_consul_shows_no_difference() {
+    let world = World::new();
+    let server = world.agent(1, &["-server", "-bootstrap"]);
+    server.led().await;
+    let mut shell = Shell {
+        program: OURS.into(),
+        dir: concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formation/from_consul").into(),
+        env: env("QUORATE_HTTP_ADDR", &format!("{}:8500", server.addr())),
+        replacements: Vec::new(),
+    };
+    let examples = examples(&section("migration.md", "Cut over"));
+    let [restore, compare] = &examples[..] else {
+        panic!("the page has other steps");
+    };
+    assert!(try_example(&mut shell, compare).await.is_err());
+    try_example(&mut shell, restore).await.unwrap();
+    try_example(&mut shell, compare).await.unwrap();
+}
+
+#[tokio::test]
+async fn output_that_a_command_does_not_print_is_noticed() {
+    let mut shell = Shell {
+        program: OURS.into(),
+        dir: std::env::temp_dir(),
+        env: Vec::new(),
+        replacements: Vec::new(),
+    };
+    let wrong = examples("```console\n$ quorate version\nQuorum v0.5.0\n```");
+    let error = try_example(&mut shell, &wrong[0]).await.unwrap_err();
+    assert!(error.contains("does not print"), "{error}");
+}

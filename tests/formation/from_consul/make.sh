@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Fills a new Consul server with invented data, and saves it as consul.snap next to this script.
+# before.json is what `consul kv export` of Consul 1.7.3 prints for the same keys.
 #
 # The server has `acl.enabled`, and the token below as `acl.tokens.initial_management`.
 # usage: make.sh URL

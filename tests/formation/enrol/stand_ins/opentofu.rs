@@ -1,5 +1,5 @@
-//! Applies `config/opentofu/aws` to moto, and runs each instance's user data with a real agent. moto
-//! gives the instances addresses on loopback, because the VPC has that range.
+//! Follows `aws.md`: applies `config/opentofu/aws` to moto, and runs each instance's user data with a
+//! real agent. moto gives the instances addresses on loopback, because the VPC has that range.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -8,11 +8,13 @@ use super::*;
 use crate::formation::backups::verified;
 use crate::formation::cloud::aws::env as on;
 use crate::formation::dns;
+use crate::formation::enrol::secret::page;
 use crate::support::imds::Imds;
+use crate::support::manual::{Step, steps};
 use crate::support::quorate_with;
 
-/// The operator's own files: a VPC, and the module.
-const MAIN: &str = r#"
+/// What the page expects the operator to have.
+const VPC: &str = r#"
 provider "aws" {
   s3_use_path_style = true
 }
@@ -23,16 +25,6 @@ resource "aws_subnet" "zone" {
   cidr_block        = cidrsubnet(aws_vpc.main.cidr_block, 2, count.index)
   availability_zone = "eu-west-1${["a", "b", "c"][count.index]}"
 }
-module "quorate" {
-  source          = "MODULE"
-  subnet_ids      = aws_subnet.zone[*].id
-  image_id        = "ami-12c6146b"
-  ca_digest       = "DIGEST"
-  backup_interval = "1s"
-  client_services = ["web"]
-  client_settings = "services { name = \"web\" }"
-}
-output "secret_id" { value = module.quorate.secret_id }
 "#;
 
 struct Account {
@@ -58,7 +50,8 @@ impl Account {
     async fn run(&self, line: &str) -> String {
         let mut shell = Command::new("/bin/sh");
         shell
-            .args(["-ec", line])
+            .args(["-ec", &format!("quorate() {{ \"$0\" \"$@\"; }}\n{line}")])
+            .arg(crate::support::OURS)
             .current_dir(self.world.path(""))
             .env_clear();
         shell.envs(self.variables()).envs([
@@ -66,7 +59,6 @@ impl Account {
             ("AWS_SECRET_ACCESS_KEY", "key"),
             ("AWS_EC2_METADATA_DISABLED", "true"),
             ("CHECKPOINT_DISABLE", "1"),
-            ("QUORATE", crate::support::OURS),
         ]);
         let output = shell.output().await.unwrap();
         let (out, error) = (
@@ -148,28 +140,40 @@ impl Account {
             .collect()
     }
 
-    async fn apply(&self) {
-        let digest = self.run("$QUORATE secure-join init cluster.secret").await;
-        let main = MAIN
-            .replace("NETWORK", &self.world.addr(0).to_string())
-            .replace(
-                "MODULE",
-                concat!(env!("CARGO_MANIFEST_DIR"), "/config/opentofu/aws"),
-            )
-            .replace("DIGEST", &digest);
-        self.world.write("main.tf", &main);
+    /// Follows the page's numbered steps. Returns its last command, which replaces a server.
+    async fn apply(&self) -> String {
+        let [
+            Step::Command(init),
+            Step::File(module),
+            Step::Command(apply),
+            Step::Command(store),
+            Step::Command(replace),
+        ] = &steps(&page("aws.md"))[..]
+        else {
+            panic!("the page has other steps");
+        };
+        let digest = self.run(init).await;
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/config/opentofu/aws");
+        let own_value = |line: &str| match line.split_whitespace().next() {
+            Some("source") => format!("source = {source:?}\nbackup_interval = \"1s\""),
+            Some("subnet_ids") => "subnet_ids = aws_subnet.zone[*].id".to_owned(),
+            Some("image_id") => "image_id = \"ami-12c6146b\"".to_owned(),
+            Some("ca_digest") => format!("ca_digest = {digest:?}"),
+            _ => line.to_owned(),
+        };
+        let module: Vec<_> = module.lines().map(own_value).collect();
+        let vpc = VPC.replace("NETWORK", &self.world.addr(0).to_string());
+        self.world.write("main.tf", &(vpc + &module.join("\n")));
         // S3 Control puts the account before the host, so moto has to be its proxy.
         let url = &self.url;
         self.run(&format!(
             "export AWS_ENDPOINT_URL_S3_CONTROL=http://s3-control.example HTTP_PROXY={url}
-             tofu init -no-color && tofu apply -no-color -auto-approve"
+             export TF_CLI_ARGS_apply='-no-color -auto-approve'
+             {apply}"
         ))
         .await;
-        self.run(
-            "aws secretsmanager put-secret-value --secret-id \"$(tofu output -raw secret_id)\" \
-             --secret-string file://cluster.secret",
-        )
-        .await;
+        self.run(store).await;
+        replace.clone()
     }
 }
 
@@ -186,14 +190,14 @@ async fn module_deploys_a_cluster_that_returns_after_its_servers_are_terminated(
     reach(&format!("{url}/moto-api/")).await;
     let agents = BTreeMap::new();
     let mut account = Account { agents, url, world };
-    account.apply().await;
+    let replace = account.apply().await;
     let (servers, clients) = (account.boot("server").await, account.boot("client").await);
     assert_eq!((servers.len(), clients.len()), (3, 1));
     let client = account.agents.remove(&clients[0]).unwrap();
     says(&client, "ready", "").await;
 
     let token = account
-        .run("$QUORATE secure-join show management-token cluster.secret")
+        .run("quorate secure-join show management-token cluster.secret")
         .await;
     let at = format!("{}:8500", client.addr());
     let variables = [
@@ -216,12 +220,9 @@ async fn module_deploys_a_cluster_that_returns_after_its_servers_are_terminated(
     for (_, mut server) in std::mem::take(&mut account.agents) {
         server.kill().await;
     }
-    account
-        .run(&format!(
-            "aws ec2 terminate-instances --instance-ids {}",
-            servers.join(" ")
-        ))
-        .await;
+    for id in &servers {
+        account.run(&replace.replace("ID", id)).await;
+    }
     let new = account.boot("server").await;
     assert!(
         new.len() == 3 && new.iter().all(|it| !servers.contains(it)),
