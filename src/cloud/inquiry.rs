@@ -8,7 +8,7 @@ use crate::types::NodeId;
 
 /// The pause between two rounds. A round has a fixed size, so the load on the cloud does not grow
 /// with the number of failed members.
-const PAUSE: Duration = Duration::from_secs(5);
+pub(crate) const PAUSE: Duration = Duration::from_secs(5);
 /// After failed rounds, the pause doubles up to this.
 const PAUSE_MAX: Duration = Duration::from_secs(40);
 /// A machine is gone once two answers say so that are this far apart, with no other between them.

@@ -3,7 +3,7 @@
 //! A tokio runtime has no priorities. When one write wakes thousands of requests, a heartbeat on the
 //! same runtime would wait for all of them. Between two runtimes, the operating system is fair.
 
-use std::sync::OnceLock;
+use std::sync::{Once, OnceLock};
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio_util::context::TokioContext;
@@ -24,11 +24,12 @@ pub(crate) fn for_users() -> Handle {
 /// for many of them, which costs CPU time on every machine of a fleet.
 pub(crate) fn as_client<F: Future>(client: F) -> TokioContext<F> {
     static CLIENT: OnceLock<Option<Runtime>> = OnceLock::new();
+    static COLLECTOR: Once = Once::new();
     // The users' runtime copies the number of threads from where it is first asked for.
     for_users();
     let runtime = shared(&CLIENT, "quorate-client", 1);
     if runtime.runtime_flavor() == RuntimeFlavor::MultiThread {
-        runtime.spawn(return_free_pages());
+        COLLECTOR.call_once(|| drop(runtime.spawn(return_free_pages())));
     }
     TokioContext::new(client, runtime)
 }

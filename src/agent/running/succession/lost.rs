@@ -16,11 +16,8 @@ use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::agent::running::cloud::report;
 use crate::backup::Server;
-use crate::cloud::{CONFIRMATION, Report};
+use crate::cloud::{CONFIRMATION, PAUSE, Report};
 use crate::types::{ClusterId, MemberStatus, short_list};
-
-/// The least time between two calls of the cloud's API, however often the caller asks.
-const PAUSE: Duration = Duration::from_secs(5);
 
 /// Asks the cloud about the servers of a cluster.
 pub(super) struct Witness<'a> {
@@ -30,6 +27,7 @@ pub(super) struct Witness<'a> {
     evidence: watch::Receiver<Evidence>,
     /// The servers that were all gone in each round since that time.
     gone: Option<(Vec<Server>, Instant)>,
+    /// When the cloud's API may be called again, however often the caller asks.
     next_call: Instant,
 }
 
@@ -42,13 +40,17 @@ impl<'a> Witness<'a> {
     ) -> Self {
         // A blank server restarts itself when it records a predecessor, which may follow a call.
         let may_have_called = parts.membership.predecessors().held().is_some();
+        let mut next_call = Instant::now();
+        if may_have_called {
+            next_call += PAUSE;
+        }
         Self {
             parts,
             io,
             queries,
             evidence,
             gone: None,
-            next_call: Instant::now() + PAUSE * u32::from(may_have_called),
+            next_call,
         }
     }
 
