@@ -95,6 +95,14 @@ impl Selected {
         }
     }
 
+    /// The index of the first key in the result, if there is one.
+    pub(crate) fn modify_index(&self) -> Option<u64> {
+        match &self.data {
+            Data::Answer(Answer::Locked(keys)) => Some(keys.first()?.entry.modify_index.max(1)),
+            _ => None,
+        }
+    }
+
     /// The size on the wire, in bytes.
     pub(crate) const fn size(&self) -> usize {
         self.size

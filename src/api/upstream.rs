@@ -52,8 +52,9 @@ impl Upstream {
     }
 
     async fn read(&self) -> Result<Reading, NodeError> {
-        let is_local = self.caller.datacenter.is_none() && self.source.is_local(self.consistency);
-        let reading = if self.selection.is_single() || is_local {
+        let is_local =
+            || self.caller.datacenter.is_none() && self.source.is_local(self.consistency);
+        let reading = if self.selection.is_single() || is_local() {
             let select = self.select(None, Duration::ZERO);
             self.source.select(&self.caller, select).await?
         } else {

@@ -153,9 +153,9 @@ impl Context {
     ) -> impl Future<Output = Response<Body>> {
         let accepts_gzip = compression::accepts_gzip(request.headers());
         let routed = route(request.method(), request.uri().path());
-        let routed = routed.map(|(endpoint, rest)| (endpoint, rest.to_owned()));
-        let answering = if let Some((endpoint, rest)) = routed {
-            serve(endpoint, &rest, self, request, origin)
+        let routed = routed.map(|(endpoint, rest)| (endpoint, [endpoint.path, rest].concat()));
+        let answering = if let Some((endpoint, encoded)) = routed {
+            serve(endpoint, &encoded, self, request, origin)
         } else {
             let page = self.page.answer(&request);
             ready(page.unwrap_or_else(|| unknown(request.uri().path()))).boxed()
@@ -208,17 +208,17 @@ fn unknown(path: &str) -> Response<Body> {
     Refusal::not_found(text).into_response()
 }
 
-/// Serves a request. `rest` is the undecoded path after that of the endpoint.
+/// Serves a request. `encoded` is the endpoint's path, followed by the undecoded rest.
 fn serve(
     endpoint: &'static Endpoint,
-    rest: &str,
+    encoded: &str,
     context: &Context,
     request: Request,
     origin: Origin,
 ) -> BoxFuture<'static, Response<Body>> {
     let at_once = |response| ready(response).boxed();
     let whole = |rest: &str| [endpoint.path, rest].concat();
-    let Some(path) = decode_path(&whole(rest)).filter(|path| is_printable(path)) else {
+    let Some(path) = decode_path(encoded).filter(|path| is_printable(path)) else {
         return at_once(Refusal::bad("").into_response());
     };
     if let Err(refusal) = context.rules.check_path(&path) {
@@ -235,7 +235,8 @@ fn serve(
     let mut spare = HeaderMap::new();
     let replying = match check(endpoint, context, &request, origin) {
         Ok((context, params)) => {
-            let cleaned = clean(rest).and_then(|cleaned| decode_path(&cleaned));
+            let cleaned = encoded.strip_prefix(endpoint.path).and_then(clean);
+            let cleaned = cleaned.and_then(|cleaned| decode_path(&cleaned));
             let rest = path.strip_prefix(endpoint.path).unwrap_or_default();
             let ((head, body), rest) = (request.into_parts(), rest.to_owned());
             let mut request = ApiRequest::new(&head, body, rest, params, rand::random());
@@ -268,7 +269,7 @@ fn caller_of(params: &Params, headers: &HeaderMap) -> ApiCaller {
         let value = headers.get(name).filter(|it| !it.is_empty())?;
         Some(String::from_utf8_lossy(value.as_bytes()))
     };
-    let own = header(HeaderName::from_static("x-consul-token"));
+    let own = header(const { HeaderName::from_static("x-consul-token") });
     let authorization = header(AUTHORIZATION);
     let bearer = || {
         let (scheme, token) = authorization.as_deref()?.split_once([' ', '\t'])?;
@@ -310,24 +311,29 @@ fn check(
 
 /// Rejects namespaces and partitions, with the error messages of Consul's community edition.
 fn refuse_enterprise(params: &Params, headers: &HeaderMap) -> Result<(), Refusal> {
+    // A lookup by text would parse the name for each request.
+    const NAMESPACE: HeaderName = HeaderName::from_static("x-consul-namespace");
+    const PARTITION: HeaderName = HeaderName::from_static("x-consul-partition");
     let features = [
         (
             "ns",
+            NAMESPACE,
             "X-Consul-Namespace",
             "Namespaces are a Consul Enterprise feature",
         ),
         (
             "partition",
+            PARTITION,
             "X-Consul-Partition",
             "Partitions are a Consul Enterprise feature",
         ),
     ];
-    for (name, header, why) in features {
+    for (name, key, header, why) in features {
         if params.non_empty(name).is_some() {
             let text = format!("Invalid query parameter: {name:?} - {why}");
             return Err(Refusal::bad(text));
         }
-        if headers.get(header).is_some_and(|value| !value.is_empty()) {
+        if headers.get(key).is_some_and(|value| !value.is_empty()) {
             return Err(Refusal::bad(format!("Invalid header: {header:?} - {why}")));
         }
     }

@@ -19,6 +19,7 @@ pub(super) mod reply;
 pub(super) mod request;
 pub(super) mod rules;
 mod slots;
+mod timer;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -33,7 +34,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{Either, ready};
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -48,6 +49,7 @@ use crate::http::server::listener::{Connection, Listener, Origin};
 use crate::tls::Tls;
 use crate::why::Warning;
 use slots::{SPARE_HEADER_TIMEOUT, SPARE_TIMEOUT, Slot, Slots};
+use timer::HeaderTimer;
 
 /// Maximum size of the request line and headers in bytes; enough for a long percent-encoded key.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
@@ -271,7 +273,7 @@ impl Api {
             builder.header_read_timeout(HEADER_TIMEOUT);
         }
         builder
-            .timer(TokioTimer::new())
+            .timer(HeaderTimer::new())
             .max_buf_size(HEAD_BYTES_MAX)
             // Capitalise header names as Go does, because scripts match them case-sensitively.
             .title_case_headers(true);
@@ -284,9 +286,11 @@ impl Api {
         });
         let stream = TokioIo::new(escape::Escaping::new(stream));
         let mut connection = pin!(builder.serve_connection(stream, service));
+        // Each poll locks the token, so connections do not share one.
+        let stopping = self.stopping.child_token();
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
-            () = self.stopping.cancelled() => {
+            () = stopping.cancelled() => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }

@@ -9,7 +9,10 @@ use crate::http::server::endpoints::{ENDPOINTS, Endpoint};
 
 /// Returns the endpoint with the longest matching path, and the undecoded rest of `path`.
 pub(super) fn route<'a>(method: &Method, path: &'a str) -> Option<(&'static Endpoint, &'a str)> {
-    let exact = longest(|prefix| path.strip_prefix(prefix));
+    // The letter after `/v1/` rules out most endpoints, much faster than a comparison of strings.
+    let letter = |path: &str| path.as_bytes().get("/v1/".len()).copied();
+    let exact =
+        longest(|prefix| (letter(prefix) == letter(path)).then(|| path.strip_prefix(prefix))?);
     if exact.is_some() && !path.contains("//") {
         return exact;
     }

@@ -313,7 +313,10 @@ impl Reads {
         if selection.is_single() {
             let (state, it) = (self.raft.shared_state(), selection.filtering(authorizer));
             if selection.rows(&state, it, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
-                return Ok((selection.index(&state), selection.run(&state, it)?));
+                // A key that was found has its index with it, which saves a second lookup.
+                let data = selection.run(&state, it)?;
+                let index = data.modify_index().filter(|_| selection.is_key());
+                return Ok((index.unwrap_or_else(|| selection.index(&state)), data));
             }
         }
         let slot = self.slot(selection, authorizer);
@@ -374,11 +377,12 @@ impl Reads {
     fn reading<D>(&self, index: u64, data: D) -> Reading<D> {
         let contact = self.raft.contact();
         let age = contact.age.or_else(|| self.raft.state_age());
+        let is_frozen = contact.state != ServerState::Leader && self.raft.is_frozen();
         Reading {
             data,
             index,
             // Without a known leader, a client agent moves on to another server.
-            known_leader: contact.leader.is_some() && !self.raft.is_frozen(),
+            known_leader: contact.leader.is_some() && !is_frozen,
             last_contact_ms: millis(age.unwrap_or_default()),
         }
     }

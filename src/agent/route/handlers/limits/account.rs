@@ -40,6 +40,10 @@ impl Local {
         sender: Sender<'_>,
         request: &Request,
     ) -> Result<(), Rejection> {
+        let state = self.state();
+        if !self.limiter.has_rates(state.limits()) {
+            return Ok(());
+        }
         let is_stale = match request {
             Request::Select(it) => it.consistency == Consistency::Stale,
             Request::Read(it) => it.consistency == Consistency::Stale,
@@ -49,7 +53,7 @@ impl Local {
             return Ok(());
         };
         self.limiter
-            .admit(class, self.state().limits(), sender)
+            .admit(class, state.limits(), sender)
             .map_err(failed)
     }
 

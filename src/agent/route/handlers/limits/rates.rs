@@ -111,6 +111,11 @@ impl Limiter {
         )))
     }
 
+    /// Whether [`Self::admit`] could limit any request.
+    pub(in crate::agent::route) fn has_rates(&self, limits: &Limits) -> bool {
+        !limits.rates.is_empty() || self.config.load().mode != RateMode::Disabled
+    }
+
     /// Applies the rates of a caller's token and node, and then those of this server. So the requests
     /// that a caller's own limit refuses cost other callers nothing.
     pub(in crate::agent::route) fn admit(
