@@ -164,7 +164,7 @@ life *ARGS:
 load *ARGS:
     cargo bench --profile dist {{small}} --bench load -- {{ARGS}}
 
-# Measure writes, reads and watchers beside etcd; needs Go: just etcd -quorate PATH -etcd PATH [-consul PATH] [-runs 3]
+# Measure writes, reads and watchers beside etcd; needs Go: just etcd -quorate PATH[,PATH] -etcd PATH [-consul PATH] [-runs 3]
 etcd *ARGS:
     go run -C tests/bench/etcd . {{ARGS}}
 

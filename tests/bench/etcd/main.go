@@ -44,14 +44,18 @@ var rows = []row{
 }
 
 func main() {
-	quorate := flag.String("quorate", "quorate", "the program")
+	quorate := flag.String("quorate", "quorate", "the program, or several builds of it, separated by commas")
 	etcd := flag.String("etcd", "etcd", "the program")
 	consul := flag.String("consul", "", "the program; optional")
 	runs := flag.Int("runs", 3, "how often each program is measured")
 	only := flag.String("only", "", "a word in the names of the rows to measure")
 	flag.Parse()
-	programs := []program{agent{*quorate}, etcdServer{*etcd}}
-	header := "| work | Quorate | etcd |"
+	var programs []program
+	header := "| work |"
+	for path := range strings.SplitSeq(*quorate, ",") {
+		programs, header = append(programs, agent{path}), header+" "+path+" |"
+	}
+	programs, header = append(programs, etcdServer{*etcd}), header+" etcd |"
 	if *consul != "" {
 		programs, header = append(programs, agent{*consul}), header+" Consul |"
 	}
