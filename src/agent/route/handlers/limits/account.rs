@@ -72,7 +72,7 @@ impl Local {
         let rows = self.state().rows_written(command, WORK_MAX);
         let work = rows + encoded_len(command) / BYTES_PER_WORK;
         // Boxed, so that a request that does not wait does not pay for the size of this future.
-        Box::pin(queue.turn(work)).await.map(Some)
+        Box::pin(queue.turn(work)).await
     }
 
     /// Begins the audit log's line for a request, if there is such a log.

@@ -18,7 +18,9 @@ use crate::host::lock;
 const QUEUES: usize = 1_024;
 /// How much work a caller may have in progress, in units of one small write.
 pub(super) const WORK_MAX: usize = 16;
-/// A caller that has had the server to itself for this long does not wait.
+/// A caller that has had the server to itself for this long does not wait. Smaller work needs only its
+/// share of this time. It delays others little, and agents send a request every few seconds, each of
+/// which would otherwise halve a bulk writer's rate for a second.
 const ALONE_AFTER: Duration = Duration::from_secs(1);
 /// Less than `rpc_hold_timeout`, so that a client agent gets the refusal before it gives up.
 const WAIT_MAX: Duration = Duration::from_secs(4);
@@ -49,20 +51,29 @@ impl Turns {
         if latest.0 != own {
             *latest = (own, now);
         }
-        let is_shared = now < latest.1 + ALONE_AFTER;
-        self.queues.get(own).filter(|_| is_shared).map(Queue)
+        let alone_for = now.saturating_duration_since(latest.1);
+        let room = self.queues.get(own).filter(|_| alone_for < ALONE_AFTER)?;
+        Some(Queue { room, alone_for })
     }
 }
 
 /// Where one caller's writes wait.
-pub(super) struct Queue<'a>(&'a Semaphore);
+pub(super) struct Queue<'a> {
+    room: &'a Semaphore,
+    /// How long ago another caller's last request came.
+    alone_for: Duration,
+}
 
 impl<'a> Queue<'a> {
     /// Waits until the caller may begin this much work, which counts until the result is dropped.
-    pub(super) async fn turn(self, work: usize) -> Result<SemaphorePermit<'a>, NodeError> {
-        let work = u32::try_from(work.clamp(1, WORK_MAX)).unwrap_or(1);
-        match timeout(WAIT_MAX, self.0.acquire_many(work)).await {
-            Ok(Ok(turn)) => Ok(turn),
+    pub(super) async fn turn(self, work: usize) -> Result<Option<SemaphorePermit<'a>>, NodeError> {
+        let [work, most] =
+            [work.clamp(1, WORK_MAX), WORK_MAX].map(|it| u32::try_from(it).unwrap_or(1));
+        if self.alone_for >= ALONE_AFTER * work / most {
+            return Ok(None);
+        }
+        match timeout(WAIT_MAX, self.room.acquire_many(work)).await {
+            Ok(Ok(turn)) => Ok(Some(turn)),
             _ => Err(overloaded("too many writes of this caller are waiting")),
         }
     }
@@ -88,5 +99,16 @@ mod tests {
 
         drop((large, turn(modest, 1).await.unwrap()));
         drop(turn(greedy, 1).now_or_never().unwrap().unwrap());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn small_writes_stop_waiting_sooner_than_large_ones() {
+        let turns = Turns::default();
+        let turn = |work| turns.queue_of(["a", "web1"]).unwrap().turn(work);
+        let _large = turn(WORK_MAX).await.unwrap();
+        assert!(turn(1).now_or_never().is_none());
+        tokio::time::advance(ALONE_AFTER / 10).await;
+        assert!(matches!(turn(1).now_or_never(), Some(Ok(None))));
+        assert!(turn(WORK_MAX).now_or_never().is_none());
     }
 }
