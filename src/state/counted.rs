@@ -21,18 +21,22 @@ impl<K: Ord + Clone + Serialize, V: Clone + Serialize> CountedMap<K, V> {
         self.bytes
     }
 
-    /// The leaves of the tree are about half full, so an entry also counts its size once more.
     fn bytes_of(key: &K, value: &V) -> usize {
-        memory_of(&(key, value)) + size_of::<(K, V)>()
+        Self::bytes_without_value(key) + memory_of(value)
+    }
+
+    /// The leaves of the tree are about half full, so an entry also counts its size once more.
+    fn bytes_without_value(key: &K) -> usize {
+        memory_of(key) + size_of::<(K, V)>()
     }
 
     pub(super) fn insert(&mut self, key: K, value: V) -> Option<V> {
-        let old = self
-            .rows
-            .get(&key)
-            .map_or(0, |old| Self::bytes_of(&key, old));
-        self.bytes = (self.bytes + Self::bytes_of(&key, &value)).saturating_sub(old);
-        self.rows.insert(key, value)
+        // The key is measured before it moves into the tree, so that the tree is searched only once.
+        let (fixed, new) = (Self::bytes_without_value(&key), memory_of(&value));
+        let old = self.rows.insert(key, value);
+        let freed = old.as_ref().map_or(0, |old| fixed + memory_of(old));
+        self.bytes = (self.bytes + fixed + new).saturating_sub(freed);
+        old
     }
 
     pub(super) fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>

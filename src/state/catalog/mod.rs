@@ -168,12 +168,12 @@ impl Catalog {
         self.indexes.replace_service(replaced, Some(service));
         let entry = ServiceEntry {
             service: Arc::new(service.clone()),
-            create_index: old.map_or(index, |old| old.create_index),
+            create_index: old.as_ref().map_or(index, |old| old.create_index),
             modify_index: index,
         };
         self.instances
             .insert((name.clone(), at.0.clone(), at.1.clone()), ());
-        if self.has_checks(&at) {
+        if old.is_some() && self.has_checks(&at) {
             self.checks_index = index;
             changes.note(Topic::Checks);
         }
