@@ -32,8 +32,9 @@ pub struct Loose {
     /// The path to this object, such as `Check.`, including the trailing dot. Error messages put
     /// the path before field names. The top-level object has an empty path.
     within: String,
-    /// The fields that were looked for but not found.
-    missing: Vec<String>,
+    /// The fields that were looked for but not found, one on each line. A request leaves out most
+    /// fields, so a list would allocate many times.
+    missing: String,
 }
 
 type Parsed<T> = Result<T, LooseError>;
@@ -56,7 +57,7 @@ impl Loose {
         Ok(Self {
             fields,
             within,
-            missing: Vec::new(),
+            missing: String::new(),
         })
     }
 
@@ -70,7 +71,7 @@ impl Loose {
         let spellings = self.fields.keys().filter(|known| is_same(known, name));
         let spellings: Vec<String> = spellings.cloned().collect();
         if spellings.is_empty() {
-            self.missing.push(name.to_owned());
+            self.missing.extend([name, "\n"]);
         }
         let values = spellings.iter().filter_map(|known| {
             let value = self.fields.remove(known).filter(|value| !value.is_null())?;
@@ -101,7 +102,7 @@ impl Loose {
     pub(crate) fn is_misspelt(&self, name: &str) -> bool {
         let plain = |name| letters(name).map(char::from).collect::<String>();
         let name = plain(name);
-        self.missing.iter().map(|known| plain(known)).any(|known| {
+        self.missing.lines().map(plain).any(|known| {
             let is_near = known.len() > 3 && known.len().abs_diff(name.len()) <= 1;
             is_near && strsim::osa_distance(&known, &name) <= 1
         })
@@ -218,9 +219,9 @@ impl Loose {
     /// # Errors
     /// The value is not an object.
     pub fn object(&mut self, name: &str) -> Parsed<Option<Self>> {
-        let within = self.path(name) + ".";
         let value = self.take(name);
-        value.map(|value| Self::within(value, within)).transpose()
+        let object = value.map(|value| Self::within(value, self.path(name) + "."));
+        object.transpose()
     }
 
     /// Removes the field `name` and parses it as a list of objects. An absent field yields an empty
@@ -229,10 +230,9 @@ impl Loose {
     /// # Errors
     /// An element is not an object.
     pub fn objects(&mut self, name: &str) -> Parsed<Vec<Self>> {
-        let within = self.path(name) + ".";
         let values = self.values(name).into_iter();
         values
-            .map(|value| Self::within(value, within.clone()))
+            .map(|value| Self::within(value, self.path(name) + "."))
             .collect()
     }
 
