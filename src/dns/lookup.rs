@@ -51,8 +51,7 @@ impl Responder {
     /// Answers an SOA or NS query. Succeeds even if no server of the cluster is reachable.
     async fn authority(&self, question: &Question<'_>) -> Records {
         let answer = self.find(query::instances(SERVERS.to_owned())).await.ok();
-        let servers = answer.as_ref().map(|answer| self.served(answer, None));
-        let servers = servers.unwrap_or_default();
+        let servers: Vec<_> = answer.iter().flat_map(|it| self.served(it, None)).collect();
         let ttl = seconds(self.settings.node_ttl);
         let mut records = records::name_servers(&servers, &Question { ttl, ..*question });
         if question.kind == RecordType::SOA {
@@ -111,12 +110,14 @@ impl Responder {
             },
             Target::Service { name, tag } => {
                 let answer = self.find_in(reader, query::instances(name.clone())).await?;
-                let mut instances = self.served(&answer, tag.as_deref());
-                if let Some(preference) = &self.backend.preference {
-                    preference.narrow(&mut instances);
-                }
+                let served = self.served(&answer, tag.as_deref());
                 let ttl = records::ttl(&self.settings.service_ttl, &name);
-                self.of_instances(&instances, ttl, question)
+                let Some(preference) = &self.backend.preference else {
+                    return self.of_instances(served, ttl, question);
+                };
+                let mut instances = served.collect();
+                preference.narrow(&mut instances);
+                self.of_instances(instances, ttl, question)
             }
             Target::Query(name) => Box::pin(self.of_query(reader, &name, question)).await,
         }
@@ -150,24 +151,22 @@ impl Responder {
         let elsewhere = elsewhere.and_then(|it| Some((it.datacenter?, it.instances)));
         let Some((datacenter, mut instances)) = elsewhere else {
             let instances = found.ordered(|all| all.shuffle(&mut rand::rng()));
-            return self.of_instances(&instances, ttl, question);
+            return self.of_instances(instances, ttl, question);
         };
         instances.shuffle(&mut rand::rng());
         let zone = &self.zone_of(datacenter.as_str(), question)?;
-        let instances: Vec<&Instance> = instances.iter().collect();
         self.of_instances(&instances, ttl, &Question { zone, ..*question })
     }
 
     /// The records of service instances, in their order.
-    fn of_instances(
+    fn of_instances<'a>(
         &self,
-        instances: &[&Instance],
+        instances: impl IntoIterator<Item = &'a Instance>,
         ttl: Duration,
         question: &Question<'_>,
     ) -> Result<Records, ResponseCode> {
-        if instances.is_empty() {
-            return Err(ResponseCode::NXDomain);
-        }
+        let mut instances = instances.into_iter().peekable();
+        instances.peek().ok_or(ResponseCode::NXDomain)?;
         let limit = self.settings.a_record_limit;
         let max_answers = if limit > 0 && question.kind != RecordType::SRV {
             question.max_answers.min(limit)
@@ -183,20 +182,17 @@ impl Responder {
     }
 
     /// Selects the service instances for a DNS response: those that are healthy and match `tag`.
-    /// Returns them in random order.
+    /// Draws them one by one in random order, because a response often has room for only three.
     fn served<'a>(
         &self,
         answer: &'a ReadResult<Vec<Instance>>,
         tag: Option<&str>,
-    ) -> Vec<&'a Instance> {
-        let Ok(instances) = answer.value() else {
-            return Vec::new();
-        };
+    ) -> impl Iterator<Item = &'a Instance> {
+        let mut left: Vec<&Instance> = answer.value().into_iter().flatten().collect();
         let only_passing = self.settings.only_passing;
-        let is_served = |instance: &&Instance| records::is_served(instance, tag, only_passing);
-        let mut served: Vec<&Instance> = instances.iter().filter(is_served).collect();
-        served.shuffle(&mut rand::rng());
-        served
+        (0..left.len())
+            .map(move |_| left.swap_remove(rand::random_range(..left.len())))
+            .filter(move |instance| records::is_served(instance, tag, only_passing))
     }
 
     const fn consistency(&self) -> Consistency {

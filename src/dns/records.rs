@@ -136,7 +136,10 @@ pub(super) fn ttl(times: &BTreeMap<String, Duration>, service: &str) -> Duration
 }
 
 /// The records of a service.
-pub(super) fn of_service(instances: &[&Instance], question: &Question<'_>) -> Records {
+pub(super) fn of_service<'a>(
+    instances: impl Iterator<Item = &'a Instance>,
+    question: &Question<'_>,
+) -> Records {
     if question.kind == RecordType::SRV {
         targets(instances, question)
     } else {
@@ -149,9 +152,16 @@ pub(super) fn of_service(instances: &[&Instance], question: &Question<'_>) -> Re
 /// An instance may have a host name instead of an IP address. Such an instance needs a CNAME, and
 /// DNS forbids other records next to a CNAME. The instance is therefore used only if there are no
 /// address records.
-fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
+fn addresses<'a>(
+    instances: impl Iterator<Item = &'a Instance>,
+    question: &Question<'_>,
+) -> Records {
     let mut records = Records::default();
-    let most = instances.len().min(question.max_answers);
+    let most = instances
+        .size_hint()
+        .1
+        .unwrap_or(0)
+        .min(question.max_answers);
     records.answers.reserve_exact(most);
     let mut seen = HashSet::with_capacity(most);
     let mut host = None;
@@ -177,7 +187,7 @@ fn addresses(instances: &[&Instance], question: &Question<'_>) -> Records {
 
 /// Builds one SRV record for each distinct combination of node, address and port. Also adds address
 /// records for the SRV targets.
-fn targets(instances: &[&Instance], question: &Question<'_>) -> Records {
+fn targets<'a>(instances: impl Iterator<Item = &'a Instance>, question: &Question<'_>) -> Records {
     let mut records = Records::default();
     let (mut seen, mut named) = (HashSet::new(), HashSet::new());
     for instance in instances {
