@@ -64,15 +64,13 @@ impl Local {
         sender: Sender<'_>,
         request: &Request,
     ) -> Result<Option<SemaphorePermit<'_>>, NodeError> {
-        // A read never waits, but it shows that the server has another caller.
-        let queue = Class::of(request).and_then(|_| self.turns.queue_of(sender));
-        let (Some(queue), Request::Write(command)) = (queue, request) else {
+        let (Request::Write(command), Some(Class::Write)) = (request, Class::of(request)) else {
             return Ok(None);
         };
-        let rows = self.state().rows_written(command, WORK_MAX);
-        let work = rows + encoded_len(command) / BYTES_PER_WORK;
-        // Boxed, so that a request that does not wait does not pay for the size of this future.
-        Box::pin(queue.turn(work)).await
+        let work =
+            || self.state().rows_written(command, WORK_MAX) + encoded_len(command) / BYTES_PER_WORK;
+        // Boxed, so that a read does not pay for the size of this future.
+        Box::pin(self.turns.turn(sender, work)).await
     }
 
     /// Begins the audit log's line for a request, if there is such a log.

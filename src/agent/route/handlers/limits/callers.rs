@@ -1,6 +1,6 @@
 //! Counts the requests that a server answers, by token and node, in a table of bounded size.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -34,8 +34,8 @@ pub(in crate::agent::route) struct Callers {
 #[derive(Debug)]
 struct Periods {
     began: Instant,
-    current: HashMap<u64, Caller>,
-    previous: HashMap<u64, Caller>,
+    current: BTreeMap<u64, Caller>,
+    previous: BTreeMap<u64, Caller>,
 }
 
 impl Periods {
@@ -54,8 +54,8 @@ impl Default for Callers {
     fn default() -> Self {
         let periods = Periods {
             began: Instant::now(),
-            current: HashMap::new(),
-            previous: HashMap::new(),
+            current: BTreeMap::new(),
+            previous: BTreeMap::new(),
         };
         Self {
             hasher: RandomState::new(),
@@ -78,7 +78,7 @@ impl Callers {
         let mut periods = lock(&self.periods);
         periods.advance();
         if periods.current.len() >= CALLERS_MAX {
-            let mut all: Vec<_> = periods.current.drain().collect();
+            let mut all: Vec<_> = std::mem::take(&mut periods.current).into_iter().collect();
             all.sort_unstable_by_key(|(_, it)| it.rank());
             periods
                 .current
