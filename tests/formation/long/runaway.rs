@@ -156,9 +156,11 @@ async fn stand_by(cluster: &Cluster, at: &Agent, until: Instant) {
 #[tokio::test]
 #[ignore = "runs six loops of two minutes"]
 async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
-    let (world, variable) = (World::new(), |name| std::env::var(name).ok());
+    let variable = |name| std::env::var(name).ok();
     let seconds = variable("QUORATE_RUNAWAY_SECONDS").map_or(120, |it| it.parse().unwrap());
     let program = variable("QUORATE_PROGRAM").unwrap_or_else(|| OURS.to_owned());
+    // The clients run that build too, because the loops' requests pass through one of them.
+    let world = World::of(&program);
     let file = world.path("cluster.secret").display().to_string();
     quorate(&["secure-join", "init", &file], None).await;
     let root = quorate(&["secure-join", "show", "management-token", &file], None).await;
