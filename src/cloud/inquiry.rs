@@ -8,7 +8,7 @@ use crate::types::NodeId;
 
 /// The pause between two rounds. A round has a fixed size, so the load on the cloud does not grow
 /// with the number of failed members.
-pub(crate) const PAUSE: Duration = Duration::from_secs(5);
+pub(crate) const ROUND_PAUSE: Duration = Duration::from_secs(5);
 /// After failed rounds, the pause doubles up to this.
 const PAUSE_MAX: Duration = Duration::from_secs(40);
 /// A machine is gone once two answers say so that are this far apart, with no other between them.
@@ -81,7 +81,9 @@ impl Inquiry {
 
     /// Ends a round. `failure` holds the pause that the cloud has asked for, if the round failed.
     pub(crate) fn end_round(&mut self, now: Duration, failure: Option<Duration>) {
-        self.pause = failure.map_or(PAUSE, |_| (self.pause.max(PAUSE) * 2).min(PAUSE_MAX));
+        self.pause = failure.map_or(ROUND_PAUSE, |_| {
+            (self.pause.max(ROUND_PAUSE) * 2).min(PAUSE_MAX)
+        });
         self.next_round = now + self.pause.max(failure.unwrap_or_default());
     }
 

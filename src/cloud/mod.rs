@@ -7,7 +7,7 @@ mod ending;
 mod inquiry;
 
 pub(crate) use ending::{Announced, Ending, Stage};
-pub(crate) use inquiry::{CONFIRMATION, Inquiry, PAUSE, Report};
+pub(crate) use inquiry::{CONFIRMATION, Inquiry, ROUND_PAUSE, Report};
 
 /// The node metadata in which an agent publishes its place.
 pub(crate) const META_CLOUD: &str = "quorate-cloud";

@@ -16,7 +16,7 @@ use crate::agent::membership::evidence::Evidence;
 use crate::agent::running::Parts;
 use crate::agent::running::cloud::report;
 use crate::backup::Server;
-use crate::cloud::{CONFIRMATION, PAUSE, Report};
+use crate::cloud::{CONFIRMATION, ROUND_PAUSE, Report};
 use crate::types::{ClusterId, MemberStatus, short_list};
 
 /// Asks the cloud about the servers of a cluster.
@@ -42,7 +42,7 @@ impl<'a> Witness<'a> {
         let may_have_called = parts.membership.predecessors().held().is_some();
         let mut next_call = Instant::now();
         if may_have_called {
-            next_call += PAUSE;
+            next_call += ROUND_PAUSE;
         }
         Self {
             parts,
@@ -106,7 +106,7 @@ impl<'a> Witness<'a> {
             machines.push(MachineId { scope, id });
         }
         let answers = cloud.states(&own, &machines).await;
-        self.next_call = Instant::now() + PAUSE;
+        self.next_call = Instant::now() + ROUND_PAUSE;
         let answers = answers.map_err(unasked)?;
         let parts = answers
             .split_first()
