@@ -29,15 +29,23 @@ const WAIT_MAX: Duration = Duration::from_secs(4);
 #[derive(Debug)]
 pub(in crate::agent::route) struct Turns {
     queues: Vec<Semaphore>,
-    /// The queue of the latest write, and since when all writes have been for that queue.
-    latest: Mutex<(usize, Instant)>,
+    latest: Mutex<Option<Latest>>,
+}
+
+/// The latest write.
+#[derive(Debug, Clone, Copy)]
+struct Latest {
+    queue: usize,
+    at: Instant,
+    /// When the latest write for any other queue came.
+    other_at: Option<Instant>,
 }
 
 impl Default for Turns {
     fn default() -> Self {
         Self {
             queues: (0..QUEUES).map(|_| Semaphore::new(WORK_MAX)).collect(),
-            latest: (QUEUES, Instant::now()).into(),
+            latest: Mutex::default(),
         }
     }
 }
@@ -67,46 +75,75 @@ impl Turns {
         }
     }
 
-    /// Returns for how long all writes have been for this queue.
+    /// Returns how long ago the latest write for another queue came.
     fn note_write(&self, queue: usize) -> Duration {
-        let (now, mut latest) = (Instant::now(), lock(&self.latest));
-        if latest.0 != queue {
-            *latest = (queue, now);
-        }
-        now.saturating_duration_since(latest.1)
+        let (at, mut latest) = (Instant::now(), lock(&self.latest));
+        let other_at = latest.and_then(|it| {
+            if it.queue == queue {
+                it.other_at
+            } else {
+                Some(it.at)
+            }
+        });
+        *latest = Some(Latest {
+            queue,
+            at,
+            other_at,
+        });
+        other_at.map_or(Duration::MAX, |it| at.saturating_duration_since(it))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt as _;
+    use tokio::time::advance;
 
     use super::*;
     use crate::api::ErrorKind;
 
-    #[tokio::test(start_paused = true)]
-    async fn greedy_caller_waits_for_its_own_work_unless_it_is_alone() {
-        let (turns, greedy, modest) = (Turns::default(), ["a", "web1"], ["b", "web1"]);
-        let turn = |sender, work| turns.turn(sender, move || work);
-        let large = turn(greedy, usize::MAX).await.unwrap();
-        assert!(turn(greedy, 1).now_or_never().is_none());
-        drop(turn(modest, 1).now_or_never().unwrap().unwrap());
-        let refusal = turn(greedy, 1).await.unwrap_err();
-        assert_eq!(refusal.kind(), ErrorKind::Overloaded);
-        assert!(matches!(turn(greedy, 1).now_or_never(), Some(Ok(None))));
+    const GREEDY: Sender<'_> = ["a", "web1"];
+    const MODEST: Sender<'_> = ["b", "web1"];
 
-        drop((large, turn(modest, 1).await.unwrap()));
-        drop(turn(greedy, 1).now_or_never().unwrap().unwrap());
+    /// Whether a write may begin at once.
+    fn may_begin(turns: &Turns, sender: Sender<'_>, work: usize) -> bool {
+        let turn = turns.turn(sender, || work).now_or_never();
+        turn.transpose().unwrap().is_some()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn greedy_caller_waits_for_its_own_work_while_another_writes() {
+        let turns = Turns::default();
+        assert!(may_begin(&turns, MODEST, 1));
+        let large = turns.turn(GREEDY, || usize::MAX).await.unwrap();
+        let refusal = turns.turn(GREEDY, || 1).await.unwrap_err();
+        assert_eq!(refusal.kind(), ErrorKind::Overloaded);
+        assert!(may_begin(&turns, GREEDY, 1));
+
+        assert!(may_begin(&turns, MODEST, 1));
+        assert!(!may_begin(&turns, GREEDY, 1));
+        drop(large);
+        assert!(may_begin(&turns, GREEDY, 1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn write_that_came_long_ago_holds_nobody_back() {
+        let turns = Turns::default();
+        for sender in [MODEST, GREEDY] {
+            let _large = turns.turn(sender, || WORK_MAX).await.unwrap();
+            assert!(may_begin(&turns, sender, WORK_MAX));
+            advance(ALONE_AFTER).await;
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn small_writes_stop_waiting_sooner_than_large_ones() {
         let turns = Turns::default();
-        let turn = |work| turns.turn(["a", "web1"], move || work);
-        let _large = turn(WORK_MAX).await.unwrap();
-        assert!(turn(1).now_or_never().is_none());
-        tokio::time::advance(ALONE_AFTER / 10).await;
-        assert!(matches!(turn(1).now_or_never(), Some(Ok(None))));
-        assert!(turn(WORK_MAX).now_or_never().is_none());
+        assert!(may_begin(&turns, MODEST, 1));
+        let _large = turns.turn(GREEDY, || WORK_MAX).await.unwrap();
+        assert!(!may_begin(&turns, GREEDY, 1));
+        advance(ALONE_AFTER / 10).await;
+        assert!(may_begin(&turns, GREEDY, 1));
+        assert!(!may_begin(&turns, GREEDY, WORK_MAX));
     }
 }
