@@ -5,6 +5,7 @@
 //! inserting strings as HTML.
 
 use std::fmt::Write as _;
+use std::sync::LazyLock;
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -56,24 +57,37 @@ pub(super) struct Page {
     is_on: bool,
     /// The URL path of the page, with a leading and a trailing slash.
     path: String,
+    /// The `data-` attributes that give the page its datacenter name and configured label. They are
+    /// the same for every request.
+    about: String,
+}
+
+/// The parts of the page that depend on no setting.
+struct Template {
     /// The HTML document is stored in two parts, `head` and `tail`. When the page is served,
     /// `data-` attributes that depend on the request are inserted between them.
     head: String,
     tail: String,
-    /// The `data-` attributes that give the page its datacenter name and configured label. They are
-    /// the same for every request.
-    about: String,
     policy: HeaderValue,
 }
+
+/// Built at the first request, because most agents never serve the page.
+static TEMPLATE: LazyLock<Template> = LazyLock::new(|| {
+    let script = SCRIPT.concat();
+    let document = PAGE
+        .replace("{{style}}", STYLE)
+        .replace("{{script}}", &script);
+    let (head, tail) = document.split_once("{{places}}").unwrap_or_default();
+    Template {
+        head: head.to_owned(),
+        tail: tail.to_owned(),
+        policy: policy(STYLE, &script),
+    }
+});
 
 impl Page {
     /// Creates the page from the settings.
     pub(super) fn new(config: &UiConfig, datacenter: &str) -> Self {
-        let script = SCRIPT.concat();
-        let document = PAGE
-            .replace("{{style}}", STYLE)
-            .replace("{{script}}", &script);
-        let (head, tail) = document.split_once("{{places}}").unwrap_or_default();
         let mut about = format!(" data-datacenter=\"{}\"", escaped(datacenter));
         if let Some(label) = config.label.as_deref().filter(|label| !label.is_empty()) {
             let label = escaped(label);
@@ -83,10 +97,7 @@ impl Page {
         Self {
             is_on: config.enabled,
             path: config.content_path.clone(),
-            head: head.to_owned(),
-            tail: tail.to_owned(),
             about,
-            policy: policy(STYLE, &script),
         }
     }
 
@@ -147,7 +158,7 @@ impl Page {
         let root = format!("./{}", up(depth.saturating_sub(1)));
         let places = format!(" data-page=\"{page}\" data-root=\"{root}\"{}", self.about);
         let why = format!("{root}v1/agent/why?pretty");
-        let document = [&self.head, &places, &self.tail]
+        let document = [&TEMPLATE.head, &places, &TEMPLATE.tail]
             .map(String::as_str)
             .concat();
         let document = document.replace("{{why}}", &why);
@@ -167,7 +178,7 @@ impl Page {
         let headers = response.headers_mut();
         let html = HeaderValue::from_static("text/html; charset=utf-8");
         headers.insert(CONTENT_TYPE, html);
-        headers.insert(CONTENT_SECURITY_POLICY, self.policy.clone());
+        headers.insert(CONTENT_SECURITY_POLICY, TEMPLATE.policy.clone());
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
         headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
         if let Ok(tag) = HeaderValue::from_str(&tag) {
