@@ -266,6 +266,15 @@ impl Request {
         }
     }
 
+    /// Whether this is a read that any server may answer.
+    pub(crate) fn is_stale(&self) -> bool {
+        match self {
+            Self::Select(it) => it.consistency == Consistency::Stale,
+            Self::Read(it) => it.consistency == Consistency::Stale,
+            _ => false,
+        }
+    }
+
     /// How long the server may block before it responds; zero except for blocking reads.
     pub(crate) const fn wait(&self) -> Duration {
         match self {

@@ -178,7 +178,11 @@ impl Router {
             let deadline = Instant::now() + self.hold + request.wait();
             let mut pause = PAUSE_MIN;
             loop {
-                let leader = self.local.as_ref().and_then(Local::leader);
+                // The first attempt of a stale read almost never fails, so it saves the lookup of
+                // the leader. If it does fail while there is a leader, the second follows at once.
+                let may_fail = pause > PAUSE_MIN || !request.is_stale();
+                let local = self.local.as_ref().filter(|_| may_fail);
+                let leader = local.and_then(Local::leader);
                 let last = match self.attempt(&caller, &request, deadline).await {
                     Attempt::Answer(response) => return Ok(response),
                     Attempt::Fatal(error) => {

@@ -11,8 +11,8 @@ use crate::agent::protocol::{Payload, Request, Response};
 use crate::agent::route::handlers::audit::{Entry, Outcome};
 use crate::agent::route::handlers::local::Local;
 use crate::agent::route::handlers::reads::{Rejection, failed};
+use crate::api::NodeError;
 use crate::api::limits::Caller;
-use crate::api::{Consistency, NodeError};
 use crate::types::encoded_len;
 
 /// Replicating this many bytes takes about as long as a small write.
@@ -44,12 +44,8 @@ impl Local {
         if !self.limiter.has_rates(state.limits()) {
             return Ok(());
         }
-        let is_stale = match request {
-            Request::Select(it) => it.consistency == Consistency::Stale,
-            Request::Read(it) => it.consistency == Consistency::Stale,
-            _ => false,
-        };
-        let Some(class) = Class::of(request).filter(|_| is_stale || self.is_leader()) else {
+        let is_answered_here = request.is_stale() || self.is_leader();
+        let Some(class) = Class::of(request).filter(|_| is_answered_here) else {
             return Ok(());
         };
         self.limiter
