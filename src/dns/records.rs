@@ -95,15 +95,15 @@ impl<'a> Endpoint<'a> {
         if let Some(tagged) = Self::tagged(question, find) {
             return tagged;
         }
-        let node = Self::of_node(&instance.node.info, question);
+        let node = || Self::of_node(&instance.node.info, question);
         if service.address.is_empty() {
-            return node;
+            return node();
         }
         let (own, asked) = (Self::read(&service.address), question.name);
         // If the service's address is the queried name, use the node's address to avoid a CNAME
         // loop.
         let is_loop = matches!(own, Self::Host(host) if host_name(host).as_ref() == Some(asked));
-        if is_loop { node } else { own }
+        if is_loop { node() } else { own }
     }
 }
 
