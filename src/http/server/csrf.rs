@@ -30,6 +30,9 @@ pub(in crate::http) fn reject_cross_origin(
     headers: &HeaderMap,
     config: &HttpConfig,
 ) -> Result<(), Refusal> {
+    if method.is_safe() {
+        return Ok(());
+    }
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let is_same_origin = match text(SITE) {
         Some(site) => matches!(site, "same-origin" | "none"),
@@ -49,7 +52,7 @@ pub(in crate::http) fn reject_cross_origin(
         allows("access-control-allow-origin", origin)
             && allows("access-control-allow-methods", method.as_str())
     };
-    if is_same_origin || method.is_safe() || text("origin").is_some_and(is_allowed) {
+    if is_same_origin || text("origin").is_some_and(is_allowed) {
         return Ok(());
     }
     Err(Refusal::forbidden(

@@ -153,9 +153,9 @@ impl Context {
     ) -> impl Future<Output = Response<Body>> {
         let accepts_gzip = compression::accepts_gzip(request.headers());
         let routed = route(request.method(), request.uri().path());
-        let routed = routed.map(|(endpoint, rest)| (endpoint, [endpoint.path, rest].concat()));
-        let answering = if let Some((endpoint, encoded)) = routed {
-            serve(endpoint, &encoded, self, request, origin)
+        let answering = if let Some((endpoint, rest)) = routed {
+            let cleaned = clean(rest).and_then(|cleaned| decode_path(&cleaned));
+            serve(endpoint, decode_path(rest), cleaned, self, request, origin)
         } else {
             let page = self.page.answer(&request);
             ready(page.unwrap_or_else(|| unknown(request.uri().path()))).boxed()
@@ -208,19 +208,22 @@ fn unknown(path: &str) -> Response<Body> {
     Refusal::not_found(text).into_response()
 }
 
-/// Serves a request. `encoded` is the endpoint's path, followed by the undecoded rest.
+/// Serves a request. `rest` is the decoded path after the endpoint's prefix, or `None` if it cannot
+/// be decoded. `cleaned` is the same without surplus slashes and dots, if it has any.
 fn serve(
     endpoint: &'static Endpoint,
-    encoded: &str,
+    rest: Option<String>,
+    cleaned: Option<String>,
     context: &Context,
     request: Request,
     origin: Origin,
 ) -> BoxFuture<'static, Response<Body>> {
     let at_once = |response| ready(response).boxed();
     let whole = |rest: &str| [endpoint.path, rest].concat();
-    let Some(path) = decode_path(encoded).filter(|path| is_printable(path)) else {
+    let Some(rest) = rest.filter(|rest| is_printable(rest)) else {
         return at_once(Refusal::bad("").into_response());
     };
+    let path = whole(&rest);
     if let Err(refusal) = context.rules.check_path(&path) {
         return at_once(refusal.into_response());
     }
@@ -235,10 +238,7 @@ fn serve(
     let mut spare = HeaderMap::new();
     let replying = match check(endpoint, context, &request, origin) {
         Ok((context, params)) => {
-            let cleaned = encoded.strip_prefix(endpoint.path).and_then(clean);
-            let cleaned = cleaned.and_then(|cleaned| decode_path(&cleaned));
-            let rest = path.strip_prefix(endpoint.path).unwrap_or_default();
-            let ((head, body), rest) = (request.into_parts(), rest.to_owned());
+            let (head, body) = request.into_parts();
             let mut request = ApiRequest::new(&head, body, rest, params, rand::random());
             // The response reuses the request's header map, and hyper recycles that for the next
             // request. This saves the largest allocation. A blocking query frees its map instead.
@@ -290,7 +290,7 @@ fn check(
 ) -> Result<(Context, Params), Refusal> {
     context.rules.check_write(request.method(), origin)?;
     reject_cross_origin(request.method(), request.headers(), &context.rules.config)?;
-    let params = Params::new(request.uri()).with_defaults(&context.rules.config, endpoint.path);
+    let params = Params::new(request.uri(), &context.rules.config, endpoint.path);
     refuse_enterprise(&params, request.headers())?;
     for parameter in endpoint.refuses {
         let asked = params.value(parameter.name);

@@ -7,7 +7,6 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody as _};
-use axum::extract::Query as QueryString;
 use axum::http::request::Parts;
 use axum::http::{Method, Uri, header};
 use bytes::{Bytes, BytesMut};
@@ -68,20 +67,17 @@ pub(in crate::http) struct Params {
 
 impl Params {
     /// Parses the query string. Invalid percent-escapes are passed through where possible.
-    pub(in crate::http) fn new(uri: &Uri) -> Self {
-        let pairs = QueryString::<Vec<(String, String)>>::try_from_uri(uri);
+    ///
+    /// `config` has the defaults for parameters that the request omits, such as `?wait`. Some
+    /// defaults apply only to certain endpoints, so this needs the endpoint's `path`.
+    pub(in crate::http) fn new(uri: &Uri, config: &HttpConfig, path: &str) -> Self {
+        let encoded = uri.query().unwrap_or_default();
+        let pairs = form_urlencoded::parse(encoded.as_bytes());
         Self {
-            pairs: pairs.map(|QueryString(pairs)| pairs).unwrap_or_default(),
-            encoded: uri.query().unwrap_or_default().to_owned(),
-            defaults: Defaults::new(&HttpConfig::default(), ""),
+            pairs: pairs.into_owned().collect(),
+            encoded: encoded.to_owned(),
+            defaults: Defaults::new(config, path),
         }
-    }
-
-    /// Loads the defaults for parameters that the request omits, such as `?wait`. Some defaults
-    /// apply only to certain endpoints, so this needs the endpoint's `path`.
-    pub(in crate::http) fn with_defaults(mut self, config: &HttpConfig, path: &str) -> Self {
-        self.defaults = Defaults::new(config, path);
-        self
     }
 
     /// Returns the `discovery_max_stale` setting if it applies to this request. An explicit

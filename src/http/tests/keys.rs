@@ -7,6 +7,7 @@ use proptest::prelude::*;
 
 use super::{assert_rows, get, send};
 use crate::agent::DevAgent;
+use crate::config::HttpConfig;
 use crate::http::Consistency;
 use crate::http::server::request::{Params, decode_path, is_printable};
 
@@ -246,7 +247,8 @@ async fn blocking_read_times_out_with_unchanged_value() {
 
 fn read(query: &str, random: f64) -> Option<crate::api::Options> {
     let uri: Uri = format!("/v1/kv/a?{query}").parse().unwrap();
-    Params::new(&uri).options(random).ok()
+    let params = Params::new(&uri, &HttpConfig::default(), "/v1/kv/");
+    params.options(random).ok()
 }
 
 #[test]
@@ -277,7 +279,7 @@ proptest! {
     #[test]
     fn arbitrary_query_string_does_not_panic(query in "[ -~]{0,60}|[%=&+0-9a-fA-F]{0,60}", random: f64) {
         let Ok(uri) = format!("/v1/kv/a?{query}").parse::<Uri>() else { return Ok(()) };
-        let params = Params::new(&uri);
+        let params = Params::new(&uri, &HttpConfig::default(), "/v1/kv/");
         let _sorted = params.sorted();
         let _number = params.number("cas");
         if let Ok(read) = params.options(random) {
