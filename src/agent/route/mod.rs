@@ -178,11 +178,10 @@ impl Router {
             let deadline = Instant::now() + self.hold + request.wait();
             let mut pause = PAUSE_MIN;
             loop {
-                // The first attempt of a stale read almost never fails, so it saves the lookup of
-                // the leader. If it does fail while there is a leader, the second follows at once.
-                let may_fail = pause > PAUSE_MIN || !request.is_stale();
-                let local = self.local.as_ref().filter(|_| may_fail);
-                let leader = local.and_then(Local::leader);
+                // A new leader ends the pause below, even if it came during the attempt. A stale
+                // read does not go to the leader, so it looks for one only after it has failed.
+                let leader = || self.local.as_ref().and_then(Local::leader);
+                let tried = (!request.is_stale()).then(leader);
                 let last = match self.attempt(&caller, &request, deadline).await {
                     Attempt::Answer(response) => return Ok(response),
                     Attempt::Fatal(error) => {
@@ -195,7 +194,7 @@ impl Router {
                 if Instant::now() + pause >= deadline || self.is_stopping() {
                     return Err(last);
                 }
-                Box::pin(self.wait(pause, leader)).await;
+                Box::pin(self.wait(pause, tried.unwrap_or_else(leader))).await;
                 pause = self.next_pause(pause);
                 request.limit_wait(deadline.saturating_duration_since(Instant::now() + self.hold));
             }
