@@ -1,8 +1,9 @@
 //! How much memory each part of the state takes, and how far it may grow (ADR 54).
 //!
 //! A part may fill four fifths of the room that the other parts leave in the quota. So the part
-//! that a runaway program fills stops first, and every other part can still grow. Callers that write
-//! little may go on to seven eighths, so that they can still add to that part too.
+//! that a runaway program fills stops first, and every other part can still grow. Such a program
+//! also stops at nine tenths of the quota, however many parts it fills. Callers that write little may
+//! go further on both counts, so that they can still add to every part.
 //!
 //! Only the leader applies this rule, before a command enters the log. Applying an entry never
 //! looks at the quota, so all servers reach the same result, and larger data still loads.
@@ -26,12 +27,14 @@ pub(crate) enum Writer {
 }
 
 impl Writer {
-    /// Up to which size this writer may fill a part, if the other parts leave this room.
-    pub(crate) const fn share_of(self, room: usize) -> usize {
+    /// Up to which size this writer may fill a part, if the other parts take `others` bytes.
+    pub(crate) fn limit(self, quota: usize, others: usize) -> usize {
+        let room = |total: usize| total.saturating_sub(others);
         match self {
-            Self::Heavy => room / 5 * 4,
-            Self::Modest => room / 8 * 7,
-            Self::Urgent => room / 16 * 15,
+            Self::Heavy => (room(quota) / 5 * 4).min(room(quota / 10 * 9)),
+            // A share of the room alone would fall below a full part as soon as a second one grows.
+            Self::Modest => (room(quota) / 8 * 7).max(room(quota / 32 * 31).min(quota / 8 * 7)),
+            Self::Urgent => room(quota / 16 * 15),
         }
     }
 }
@@ -103,12 +106,13 @@ impl State {
     pub(crate) fn shares(&self, quota: usize, writer: Writer) -> [Share; 6] {
         // After an upgrade, a restore or a lower quota, one part may exceed the whole quota. It must
         // not take the room of the others.
-        let counted = |part| self.bytes_of(part).min(Writer::Modest.share_of(quota));
+        let most = writer.limit(quota, 0).min(Writer::Modest.limit(quota, 0));
+        let counted = |part| self.bytes_of(part).min(most);
         let all: usize = Part::ALL.into_iter().map(counted).sum();
         Part::ALL.map(|part| Share {
             part,
             bytes: self.bytes_of(part),
-            limit: writer.share_of(quota.saturating_sub(all - counted(part))),
+            limit: writer.limit(quota, all - counted(part)),
         })
     }
 

@@ -42,11 +42,25 @@ fn each_part_that_is_filled_leaves_room_for_the_next() {
         Writer::Heavy
     ));
     fill(&mut state, Writer::Heavy, |n| session(n, "a", &[], false));
-    assert!(is_admitted(&state, &instance(0), Writer::Heavy));
+    assert!(state.bytes_of(Part::Sessions) > QUOTA / 12);
     fill(&mut state, Writer::Modest, instance);
     assert!(state.bytes() <= QUOTA);
     state = state.after(&delete_tree("app/flood/"));
     assert!(is_admitted(&state, &key(1), Writer::Heavy));
+}
+
+#[test]
+fn program_that_fills_several_parts_leaves_room_in_each_for_modest_writers() {
+    let loops: [fn(u128) -> Command; 3] = [key, instance, |n| session(n, "a", &[], false)];
+    for first in 0..loops.len() {
+        let mut state = after(&[on_node("a", None, Vec::new())]);
+        for command in loops.iter().cycle().skip(first).take(loops.len()) {
+            fill(&mut state, Writer::Heavy, command);
+        }
+        for share in state.shares(QUOTA, Writer::Modest) {
+            assert!(share.limit > share.bytes + QUOTA / 16, "{share:?}");
+        }
+    }
 }
 
 #[test]

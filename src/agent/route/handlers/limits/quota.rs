@@ -84,7 +84,7 @@ impl Quota {
             others = self.pending.fetch_add(size, Ordering::Relaxed);
             own = Some(Pending(&self.pending, size));
         }
-        if state.bytes() + (others + size) * GROWTH_MAX > Writer::Heavy.share_of(quota) {
+        if state.bytes() + (others + size) * GROWTH_MAX > Writer::Heavy.limit(quota, 0) {
             Box::pin(self.try_out(state, command, writer(quota), others)).await?;
         }
         Ok(own)
@@ -165,7 +165,7 @@ mod tests {
                 state = state.after(&command);
             }
         }
-        assert!(state.bytes() > Writer::Modest.share_of(1 << 20));
+        assert!(state.bytes() > Writer::Modest.limit(1 << 20, 0));
         assert!(admits(&state, &set("a", "b", None), Writer::Heavy).await);
         assert!(admits(&state, &health(399, 4_000), Writer::Modest).await);
     }
