@@ -191,7 +191,9 @@ impl Router {
                     Attempt::Retry(_) if request.is_poll() => return Err(NodeError::NoLeader),
                     Attempt::Retry(error) => error,
                 };
-                if Instant::now() + pause >= deadline || self.is_stopping() {
+                // A server without a leader holds a request until up to `PAUSE_MAX` before its own
+                // deadline. A further attempt would time out, and blame that server.
+                if Instant::now() + pause.max(PAUSE_MAX) >= deadline || self.is_stopping() {
                     return Err(last);
                 }
                 Box::pin(self.wait(pause, tried.unwrap_or_else(leader))).await;

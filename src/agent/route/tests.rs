@@ -26,6 +26,8 @@ const LONG: Duration = Duration::from_mins(1);
 #[derive(Clone, Copy)]
 enum Act {
     Answers(fn(&Request) -> Response),
+    /// Waits this long for a leader, in vain.
+    Holds(Duration),
     Hangs,
 }
 
@@ -58,6 +60,10 @@ impl Service for Script {
             let act = *self.act.lock().unwrap();
             match act {
                 Act::Answers(answer) => Ok(protocol::encode(&answer(&envelope.request)).unwrap()),
+                Act::Holds(time) => {
+                    sleep(time).await;
+                    Ok(protocol::encode(&Response::Failed(NodeError::NoLeader)).unwrap())
+                }
                 Act::Hangs => std::future::pending().await,
             }
         }
@@ -280,6 +286,14 @@ async fn request_without_leader_is_held_until_timeout() {
     ))
     .await;
     assert!(matches!(answer, Ok(Response::Written(_))), "{answer:?}");
+}
+
+#[tokio::test]
+async fn write_that_a_server_has_held_in_vain_fails_for_lack_of_a_leader() {
+    let hold = Duration::from_secs(2);
+    let (gossip, _servers) = among(&[Act::Holds(hold.saturating_sub(PAUSE_MAX))]).await;
+    let refused = within(router(&gossip, hold).forward(ApiCaller::default(), write())).await;
+    assert!(matches!(refused, Err(NodeError::NoLeader)), "{refused:?}");
 }
 
 #[tokio::test]
