@@ -11,6 +11,7 @@
 
 mod access;
 pub(crate) mod backups;
+mod budget;
 mod cache;
 pub(crate) mod enrolment;
 pub(crate) mod filter;
@@ -33,6 +34,7 @@ pub(crate) use crate::types::ErrorKind;
 pub(crate) use access::{
     AccessControl, Edit, Replication, ReplicationStatus, Resolution, enforce, rehearse,
 };
+pub(crate) use budget::{allocate, overloaded};
 pub(crate) use node::{Consistency, NodeError};
 pub(crate) use reader::{Options, ReadResult, Reader};
 pub(crate) use selected::Selected;
@@ -41,4 +43,4 @@ pub(crate) use selection::Data;
 pub(crate) use selection::{Criteria, Selection, Usage};
 pub(crate) use sharing::{Slot, Slots, Versioned};
 pub(crate) use source::{Outcome, Reading, Select, Source, select_by_queries};
-pub(crate) use workers::{INLINE_BYTES_MAX, ROW_BYTES, Workers, overloaded};
+pub(crate) use workers::{INLINE_BYTES_MAX, ROW_BYTES, Workers};

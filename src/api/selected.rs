@@ -1,18 +1,19 @@
 //! The result of a read, shared by all callers together with its encodings.
 
 use std::any::TypeId;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::OnceCell;
 
+use super::budget::Reservation;
 use super::selection::Data;
-use super::{INLINE_BYTES_MAX, NodeError, Workers};
-use crate::acl::{Kind, Object, Rule};
+use super::{INLINE_BYTES_MAX, NodeError, ROW_BYTES, Selection, Workers, allocate};
+use crate::acl::{Authorizer, Kind, Object, Rule};
 use crate::host::lock;
 use crate::state::acl::View;
-use crate::state::{AclObjects, Answer, Applied, PreparedAnswer};
+use crate::state::{AclObjects, Answer, Applied, PreparedAnswer, State, memory_of};
 use crate::types::encoded_len;
 
 /// How long a large encoding is kept for further callers. The watchers of one change arrive within
@@ -25,7 +26,7 @@ type Encoding = (TypeId, bool);
 /// An encoding that the first caller makes and the others wait for.
 type Cell = Arc<OnceCell<Bytes>>;
 
-/// The result of a [`Selection`](super::Selection).
+/// The result of a [`Selection`].
 #[derive(Debug)]
 pub(crate) struct Selected {
     pub(super) data: Data,
@@ -35,6 +36,7 @@ pub(crate) struct Selected {
     /// The size of `data` on the wire.
     size: usize,
     encodings: Mutex<Vec<(Encoding, Cell)>>,
+    reservation: OnceLock<Reservation>,
 }
 
 impl Selected {
@@ -54,7 +56,58 @@ impl Selected {
             is_filtered,
             missing,
             encodings: Mutex::default(),
+            reservation: OnceLock::new(),
         })
+    }
+
+    /// Runs `selection` on a server's state. The memory of a large result counts until it is dropped.
+    /// A result that shows the same as `old` stays the same object, so that waiting reads compare only
+    /// pointers, and its encodings remain.
+    ///
+    /// # Errors
+    /// Those of [`Selection::run`]; the result is too large, or those of other reads leave no room.
+    pub(crate) fn compute(
+        selection: &Selection,
+        state: &State,
+        authorizer: Option<&Authorizer>,
+        workers: &Workers,
+        old: Option<Arc<Self>>,
+    ) -> Result<Arc<Self>, NodeError> {
+        let replaced = old.as_ref().and_then(|it| it.reservation.get());
+        let reserve = |bytes| workers.reserve_result(bytes, replaced);
+        // The state stores small keys so compactly that a copy can be larger than the state itself.
+        // So keys count before they are copied.
+        let most = workers.result_rows_max();
+        let keys = selection.keys_copied(state, authorizer, most + 1);
+        if keys > most {
+            return Err(NodeError::Invalid(format!(
+                "the prefix has more than {most} keys, which is too many for one read with this \
+                 server's memory; read it in parts, or give the servers more memory"
+            )));
+        }
+        let is_large = keys * ROW_BYTES > INLINE_BYTES_MAX;
+        let planned = is_large.then(|| reserve(keys * ROW_BYTES)).transpose()?;
+        let new = selection.run(state, authorizer)?;
+        drop(planned);
+        if let Some(same) = old.as_ref().filter(|it| it.equals(&new)) {
+            return Ok(Arc::clone(same));
+        }
+        if is_large || new.size > INLINE_BYTES_MAX {
+            let reservation = reserve(new.memory())?;
+            new.reservation.get_or_init(|| reservation);
+        }
+        Ok(new)
+    }
+
+    /// About how many bytes a computed result takes.
+    fn memory(&self) -> usize {
+        match &self.data {
+            // The values are shared with the state.
+            Data::Answer(Answer::Locked(keys)) => {
+                keys.iter().map(|it| ROW_BYTES + it.entry.key.len()).sum()
+            }
+            data => memory_of(data),
+        }
     }
 
     /// The same result with the addresses for other datacenters.
@@ -148,7 +201,7 @@ impl Selected {
     pub(crate) async fn to_wire(self: &Arc<Self>, workers: &Workers) -> Result<Bytes, NodeError> {
         let (size, is_filtered) = (self.size, self.is_filtered);
         let encode = move |data: &Data| {
-            let encoded = postcard::to_extend(&(data, is_filtered), Vec::with_capacity(size + 1));
+            let encoded = postcard::to_extend(&(data, is_filtered), allocate(size + 1)?);
             encoded.map_err(|error| NodeError::Failed(format!("cannot encode the result: {error}")))
         };
         self.encode(workers, false, encode).await
@@ -197,5 +250,49 @@ async fn expire(selected: Weak<Selected>, name: Encoding) {
     tokio::time::sleep(LARGE_LIFETIME).await;
     if let Some(selected) = selected.upgrade() {
         lock(&selected.encodings).retain(|(own, _)| *own != name);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::ErrorKind;
+    use crate::state::Query;
+    use crate::state::tests::{after, set};
+
+    /// A state with this many keys below `app/k/`.
+    fn keys(count: usize) -> State {
+        let key = |n| set(&format!("app/k/{n}"), "", None);
+        after(&(0..count).map(key).collect::<Vec<_>>())
+    }
+
+    fn tree(
+        state: &State,
+        workers: &Workers,
+        old: Option<Arc<Selected>>,
+    ) -> Result<Arc<Selected>, NodeError> {
+        let prefix = "app/".to_owned();
+        let selection = Selection::plain(Query::Tree { prefix });
+        Selected::compute(&selection, state, None, workers, old)
+    }
+
+    #[test]
+    fn recursive_read_returns_one_key_for_each_2_kib_of_memory() {
+        let workers = Workers::with_memory(500 << 11);
+        tree(&keys(500), &workers, None).unwrap();
+        let refused = tree(&keys(501), &workers, None).unwrap_err();
+        assert_eq!(refused.kind(), ErrorKind::Invalid);
+    }
+
+    #[test]
+    fn results_are_refused_until_held_ones_are_dropped() {
+        let (workers, state) = (Workers::with_memory(1 << 20), keys(500));
+        let results = std::iter::repeat_with(|| tree(&state, &workers, None));
+        let mut held: Vec<_> = results.take(10).map_while(Result::ok).collect();
+        let refused = tree(&state, &workers, None).unwrap_err();
+        assert_eq!(refused.kind(), ErrorKind::Overloaded);
+        tree(&keys(499), &workers, held.last().cloned()).unwrap();
+        held.pop();
+        tree(&state, &workers, None).unwrap();
     }
 }

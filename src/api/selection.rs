@@ -315,6 +315,21 @@ impl Selection {
         filter::cost(&self.criteria.filter, rows)
     }
 
+    /// See [`State::keys_copied`].
+    pub(super) fn keys_copied(
+        &self,
+        state: &State,
+        authorizer: Option<&Authorizer>,
+        limit: usize,
+    ) -> usize {
+        match &self.subject {
+            Subject::Query(query) | Subject::Plain(query) => {
+                state.keys_copied(query, &View::new(authorizer), limit)
+            }
+            _ => 0,
+        }
+    }
+
     /// Computes the result, without what is hidden from `authorizer`.
     ///
     /// # Errors

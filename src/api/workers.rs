@@ -1,54 +1,84 @@
 //! Bounds the CPU time and the memory that large results take.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::Semaphore;
 
-use super::{ErrorKind, NodeError};
+use super::NodeError;
+use super::budget::{Budget, Reservation, overloaded};
+use crate::host::memory_limit;
 
 /// Work on up to this many bytes takes less than a millisecond, and runs on the caller's task.
 pub(crate) const INLINE_BYTES_MAX: usize = 64 << 10;
-/// Work on more bytes than this has its own queue, so that it does not delay ordinary lists.
+/// Work on more bytes than this has its own threads and memory, so that it does not keep out
+/// ordinary lists.
 const MEDIUM_BYTES_MAX: usize = 16 << 20;
 /// What visiting one row of the state counts as.
 pub(crate) const ROW_BYTES: usize = 256;
 /// How long work may wait for a thread. Less than `rpc_hold_timeout`, so that a client agent gets
 /// the refusal before it gives up and repeats the request.
 const QUEUE_TIME_MAX: Duration = Duration::from_secs(4);
-/// Once large responses in memory take this many bytes, further ones are refused.
-const HELD_BYTES_MAX: usize = 512 << 20;
-
-/// The error for a request that was not run because of `why`.
-pub(crate) fn overloaded(why: &str) -> NodeError {
-    ErrorKind::Overloaded.error(&format!(": {why}; retry later"))
-}
+/// The responses of one queue may take an eighth of the agent's memory, but within these bounds.
+const RESPONSES_MIN: usize = 32 << 20;
+const RESPONSES_MAX: usize = 512 << 20;
 
 /// Runs large work on a few blocking threads, and accounts for large buffers. Clones share both.
 #[derive(Debug, Clone)]
 pub(crate) struct Workers {
-    medium: Arc<Semaphore>,
-    large: Arc<Semaphore>,
-    held: Arc<AtomicUsize>,
+    medium: Arc<Queue>,
+    large: Arc<Queue>,
+}
+
+/// The threads and the memory for work of a similar size.
+#[derive(Debug)]
+struct Queue {
+    threads: Arc<Semaphore>,
+    /// Encoded results that are being sent or received.
+    responses: Arc<Budget>,
+    /// Results that a server has computed, and that reads encode or wait on.
+    results: Arc<Budget>,
+}
+
+impl Queue {
+    fn new(threads: usize, responses: usize, results: usize) -> Arc<Self> {
+        Arc::new(Self {
+            threads: Arc::new(Semaphore::new(threads)),
+            responses: Budget::new("responses that are being sent", responses),
+            results: Budget::new("the results of other reads", results),
+        })
+    }
 }
 
 impl Default for Workers {
-    /// Half of the cores take medium work, and a quarter large work.
     fn default() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        Self {
-            medium: Arc::new(Semaphore::new(cores.div_ceil(2))),
-            large: Arc::new(Semaphore::new(cores.div_ceil(4))),
-            held: Arc::default(),
-        }
+        Self::with_memory(memory_limit().unwrap_or(usize::MAX))
     }
 }
 
 impl Workers {
     /// Rows beyond this number make no difference to [`Self::run`].
     pub(crate) const ROWS_MAX: usize = MEDIUM_BYTES_MAX / ROW_BYTES + 1;
+
+    /// Half of the cores take medium work, and a quarter large work. Medium results get the most
+    /// memory, because every distinct blocking read holds one.
+    pub(super) fn with_memory(memory: usize) -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let responses = (memory / 8).clamp(RESPONSES_MIN, RESPONSES_MAX);
+        Self {
+            medium: Queue::new(cores.div_ceil(2), responses, memory / 4),
+            large: Queue::new(cores.div_ceil(4), responses, memory / 8),
+        }
+    }
+
+    fn queue(&self, bytes: usize) -> &Queue {
+        if bytes <= MEDIUM_BYTES_MAX {
+            &self.medium
+        } else {
+            &self.large
+        }
+    }
 
     /// Runs `work`, which handles about this many `bytes`.
     ///
@@ -65,15 +95,10 @@ impl Workers {
         if bytes <= INLINE_BYTES_MAX {
             return work();
         }
-        let queue = if bytes <= MEDIUM_BYTES_MAX {
-            &self.medium
-        } else {
-            &self.large
-        };
         // Boxed, so that small requests do not pay for the size of this future.
         let turn = Box::pin(tokio::time::timeout(
             QUEUE_TIME_MAX,
-            Arc::clone(queue).acquire_owned(),
+            Arc::clone(&self.queue(bytes).threads).acquire_owned(),
         ));
         let Ok(Ok(permit)) = turn.await else {
             return Err(overloaded("too many large reads are waiting"));
@@ -82,18 +107,26 @@ impl Workers {
         crate::host::propagate_panic(working.await).unwrap_or_else(|| Err(overloaded("stopping")))
     }
 
-    /// Counts `bytes` as held until the result is dropped. One buffer may have any size.
+    /// Counts a response of this size until the reservation is dropped.
     ///
     /// # Errors
     /// [`overloaded`], if too much is held already.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<Reservation, NodeError> {
-        let add = |held: usize| (held < HELD_BYTES_MAX).then(|| held.saturating_add(bytes));
-        let added = self
-            .held
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, add);
-        added.map_err(|_full| overloaded("responses that are being sent hold 512 MiB"))?;
-        let held = Arc::clone(&self.held);
-        Ok(Reservation { held, bytes })
+        self.queue(bytes).responses.reserve(bytes, None)
+    }
+
+    /// Like [`Self::reserve`] for a computed result, which may take the place of an older one.
+    pub(super) fn reserve_result(
+        &self,
+        bytes: usize,
+        replaced: Option<&Reservation>,
+    ) -> Result<Reservation, NodeError> {
+        self.queue(bytes).results.reserve(bytes, replaced)
+    }
+
+    /// How many rows fit into the memory for large results.
+    pub(super) fn result_rows_max(&self) -> usize {
+        self.large.results.max / ROW_BYTES
     }
 
     /// Runs `encode` on about this many `bytes`. A large result counts as held until its last clone
@@ -111,30 +144,16 @@ impl Workers {
         }
         let workers = self.clone();
         let work = move || {
-            let mut reservation = workers.reserve(0)?;
+            let mut reservation = workers.reserve(bytes)?;
             let mut buffer = encode()?;
             buffer.shrink_to_fit();
-            reservation.bytes = buffer.len();
-            workers.held.fetch_add(buffer.len(), Ordering::AcqRel);
+            reservation.resize(buffer.len());
             Ok(Bytes::from_owner(Held {
                 buffer,
                 _reservation: reservation,
             }))
         };
         self.run(bytes, work).await
-    }
-}
-
-/// Bytes that count as held until this is dropped.
-#[derive(Debug)]
-pub(crate) struct Reservation {
-    held: Arc<AtomicUsize>,
-    bytes: usize,
-}
-
-impl Drop for Reservation {
-    fn drop(&mut self) {
-        self.held.fetch_sub(self.bytes, Ordering::AcqRel);
     }
 }
 
@@ -152,11 +171,12 @@ impl AsRef<[u8]> for Held {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::ErrorKind;
 
     #[tokio::test]
     async fn small_and_medium_work_passes_a_full_queue_of_large_work() {
         let workers = Workers::default();
-        let _busy = workers.large.forget_permits(usize::MAX);
+        let _busy = workers.large.threads.forget_permits(usize::MAX);
         for bytes in [1, MEDIUM_BYTES_MAX] {
             assert_eq!(workers.run(bytes, || Ok(7)).await, Ok(7));
         }
@@ -166,14 +186,26 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn large_responses_are_refused_until_held_ones_are_dropped() {
-        let workers = Workers::default();
-        let encode = |bytes| workers.encode(bytes, move || Ok(vec![0; bytes]));
-        let _others = workers.reserve(HELD_BYTES_MAX - 1).unwrap();
-        let stalled = encode(1 << 20).await.unwrap();
-        encode(1 << 20).await.unwrap_err();
-        encode(100).await.unwrap();
+    async fn responses_are_refused_until_held_ones_are_dropped() {
+        let workers = Workers::with_memory(320 << 20);
+        // The responses are larger than their estimate, as JSON is.
+        let encode = |mib: usize| workers.encode(mib << 20, move || Ok(vec![0; mib << 21]));
+        let stalled = encode(16).await.unwrap();
+        let refused = encode(9).await.unwrap_err();
+        assert_eq!(refused.kind(), ErrorKind::Overloaded);
+        encode(8).await.unwrap();
         drop(stalled);
-        encode(1 << 20).await.unwrap();
+        encode(9).await.unwrap();
+    }
+
+    #[test]
+    fn response_above_the_limit_keeps_out_only_other_large_ones() {
+        let workers = Workers::with_memory(1 << 30);
+        let small = workers.reserve(MEDIUM_BYTES_MAX + 1).unwrap();
+        workers.reserve(200 << 20).unwrap_err();
+        drop(small);
+        let _huge = workers.reserve(200 << 20).unwrap();
+        workers.reserve(MEDIUM_BYTES_MAX + 1).unwrap_err();
+        workers.reserve(MEDIUM_BYTES_MAX).unwrap();
     }
 }

@@ -3,7 +3,7 @@
 use crate::acl::{Authorizer, Level, Resource};
 use crate::api::filter::{self, matching};
 use crate::api::query::Typed;
-use crate::api::{Consistency, Criteria, NodeError, Options, ROW_BYTES, ReadResult, rehearse};
+use crate::api::{Consistency, Criteria, Options, ROW_BYTES, ReadResult, rehearse};
 use crate::http::json::{Encoded, Style};
 use crate::http::server::compression;
 use crate::http::server::endpoint::Context;
@@ -97,13 +97,16 @@ pub(super) async fn reply<T: 'static>(
     encode: impl FnOnce(&T, Style) -> Encoded + Send + 'static,
 ) -> HandlerResult {
     let (workers, is_pretty) = (context.reader.workers(), request.params.has("pretty"));
-    let encode = move |value: &T| encode(value, Style::of(is_pretty));
-    let mut body = found.encode(workers, is_pretty, encode).await?;
-    let is_gzip = request.accepts_gzip && body.len() >= compression::BYTES_MIN;
-    if is_gzip {
-        let failed = || NodeError::Failed("cannot compress the response".to_owned());
-        let compress = move |_: &T| compression::encode(&body).ok_or_else(failed);
-        body = Box::pin(found.encode(workers, is_pretty, compress)).await?;
+    let style = Style::of(is_pretty).for_size(found.reading.data.size());
+    let encode = move |value: &T| encode(value, style);
+    let (mut body, mut is_gzip) = (found.encode(workers, is_pretty, encode).await?, false);
+    if request.accepts_gzip && body.len() >= compression::BYTES_MIN {
+        let plain = body.clone();
+        let compress = move |_: &T| compression::encode(&plain);
+        // Without room for a second copy, the response is sent as it is.
+        if let Ok(compressed) = Box::pin(found.encode(workers, is_pretty, compress)).await {
+            (body, is_gzip) = (compressed, true);
+        }
     }
     let reply = Reply::encoded_json(body, is_gzip).with_filtered(found.is_filtered);
     Ok(reply.with_freshness(&found.reading, request.params.consistency()?))

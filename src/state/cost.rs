@@ -70,6 +70,16 @@ impl State {
         visited.take(limit).count()
     }
 
+    /// How many keys a recursive read copies for one caller; zero for any other query.
+    pub(crate) fn keys_copied(&self, query: &Query, view: &View<'_>, limit: usize) -> usize {
+        match query {
+            Query::Tree { prefix } | Query::KvList { prefix } => {
+                self.kv.shown(prefix, view).take(limit).count()
+            }
+            _ => 0,
+        }
+    }
+
     /// Like [`Self::rows_read`], for applying a command.
     pub(crate) fn rows_written(&self, command: &Command, limit: usize) -> usize {
         match command {

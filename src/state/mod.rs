@@ -320,10 +320,7 @@ impl State {
                 let entry = self.kv.get(key).into_iter();
                 Answer::Locked(entry.map(|entry| self.locked(entry)).collect())
             }
-            Query::Tree { prefix } => {
-                let entries = self.kv.list(prefix).into_iter();
-                Answer::Locked(entries.map(|entry| self.locked(entry)).collect())
-            }
+            Query::Tree { prefix } => Answer::Locked(self.locked_below(prefix, &View::default())),
             Query::CatalogNodes => Answer::CatalogNodes(self.catalog_nodes()),
             Query::Services { node_meta } => {
                 Answer::Services(self.services(node_meta, &View::default()))

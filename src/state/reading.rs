@@ -79,6 +79,12 @@ impl State {
         entry.map(|entry| Arc::clone(&entry.service))
     }
 
+    /// The keys below `prefix` that `view` shows, with their locks.
+    pub(super) fn locked_below(&self, prefix: &str, view: &View<'_>) -> Vec<LockedEntry> {
+        let entries = self.kv.entries(prefix, view);
+        entries.map(|entry| self.locked(entry)).collect()
+    }
+
     pub(super) fn locked(&self, entry: KvEntry) -> LockedEntry {
         let lock = self.tables.locks.get(&entry.key);
         LockedEntry {

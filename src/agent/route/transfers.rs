@@ -15,7 +15,7 @@ use super::Router;
 use crate::agent::protocol::Payload;
 use crate::agent::protocol::call::{self, CallError};
 use crate::agent::protocol::wan::Part;
-use crate::api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Outcome, Select, Selected};
+use crate::api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Outcome, Select, Selected, allocate};
 use crate::host::lock;
 
 /// The size of a chunk. At 3 Mbit/s it still arrives within `rpc_hold_timeout`.
@@ -91,7 +91,7 @@ impl Router {
         len: usize,
     ) -> Result<Arc<Selected>, NodeError> {
         let _held = self.workers.reserve(len)?;
-        let (mut bytes, mut is_reachable) = (Vec::new(), true);
+        let (mut bytes, mut is_reachable) = (allocate(len)?, true);
         while bytes.len() < len {
             let (next, offset) = (call::chunk(id, bytes.len()), bytes.len());
             let chunk = if self.is_remote(caller) {

@@ -15,7 +15,7 @@ pub(super) mod why;
 use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
 
-use crate::api::NodeError;
+use crate::api::{INLINE_BYTES_MAX, NodeError, allocate};
 
 /// Large enough that a small response needs no reallocation.
 const BODY_CAPACITY: usize = 512;
@@ -27,15 +27,28 @@ pub(super) type Encoded = Result<Vec<u8>, NodeError>;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Style {
     is_pretty: bool,
+    capacity: usize,
 }
 
 impl Style {
     pub(super) const fn of(is_pretty: bool) -> Self {
-        Self { is_pretty }
+        Self {
+            is_pretty,
+            capacity: BODY_CAPACITY,
+        }
+    }
+
+    /// Prepares for a result of this size on the wire, with values in base64. Growing a large buffer
+    /// step by step would briefly take three times its size.
+    pub(super) const fn for_size(mut self, bytes: usize) -> Self {
+        if bytes > INLINE_BYTES_MAX {
+            self.capacity = bytes.saturating_add(bytes / 2);
+        }
+        self
     }
 
     pub(super) fn value<T: Serialize + ?Sized>(self, value: &T) -> Encoded {
-        let mut body = Vec::with_capacity(BODY_CAPACITY);
+        let mut body = allocate(self.capacity)?;
         let written = if self.is_pretty {
             let indent = PrettyFormatter::with_indent(b"    ");
             let written = value.serialize(&mut Serializer::with_formatter(&mut body, indent));

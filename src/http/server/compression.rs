@@ -9,13 +9,11 @@ use axum::http::{HeaderMap, HeaderValue, Response};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
+use crate::api::{NodeError, Workers};
+
 /// Minimum body size to compress, in bytes, as in Consul. A smaller body fits into one packet
 /// anyway.
 pub(in crate::http) const BYTES_MIN: usize = 1_400;
-
-/// Bodies up to this size are compressed on the async task. Compressing such a body should take
-/// about a millisecond. Larger bodies are compressed on the blocking thread pool.
-const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// Whether a client accepts gzip.
 pub(in crate::http) fn accepts_gzip(headers: &HeaderMap) -> bool {
@@ -28,8 +26,12 @@ pub(in crate::http) fn accepts_gzip(headers: &HeaderMap) -> bool {
     })
 }
 
-/// Compresses a response, unless it is small, streamed or already encoded.
-pub(in crate::http) async fn compress(response: Response<Body>) -> Response<Body> {
+/// Compresses a response, unless it is small, streamed or already encoded, or `workers` have no
+/// room for a second copy.
+pub(in crate::http) async fn compress(
+    response: Response<Body>,
+    workers: &Workers,
+) -> Response<Body> {
     let is_long = response.body().size_hint().exact() >= u64::try_from(BYTES_MIN).ok();
     if !is_long || response.headers().contains_key(CONTENT_ENCODING) {
         return response;
@@ -40,13 +42,7 @@ pub(in crate::http) async fn compress(response: Response<Body>) -> Response<Body
         return Response::from_parts(parts, Body::empty());
     };
     let plain = whole.clone();
-    let compressed = if whole.len() > INLINE_BYTES_MAX {
-        let task = tokio::task::spawn_blocking(move || encode(&whole)).await;
-        task.ok().flatten()
-    } else {
-        encode(&whole)
-    };
-    let Some(compressed) = compressed else {
+    let Ok(compressed) = workers.encode(whole.len(), move || encode(&whole)).await else {
         return Response::from_parts(parts, Body::from(plain));
     };
     parts.headers.remove(CONTENT_LENGTH);
@@ -56,8 +52,8 @@ pub(in crate::http) async fn compress(response: Response<Body>) -> Response<Body
 }
 
 /// Compresses at the fastest level, because the client is usually on the same host or network.
-pub(in crate::http) fn encode(whole: &[u8]) -> Option<Vec<u8>> {
+pub(in crate::http) fn encode(whole: &[u8]) -> Result<Vec<u8>, NodeError> {
     let mut encoder = GzEncoder::new(Vec::with_capacity(whole.len() / 4), Compression::fast());
-    encoder.write_all(whole).ok()?;
-    encoder.finish().ok()
+    let compressed = encoder.write_all(whole).and_then(|()| encoder.finish());
+    compressed.map_err(|error| NodeError::Failed(format!("cannot compress the response: {error}")))
 }

@@ -171,7 +171,7 @@ impl Context {
             let policy = self.reader.access().and_then(AccessControl::default_policy);
             let answer = with_common_headers(answer, policy.unwrap_or_default());
             if accepts_gzip {
-                Box::pin(compression::compress(answer)).await
+                Box::pin(compression::compress(answer, self.reader.workers())).await
             } else {
                 answer
             }

@@ -95,7 +95,7 @@ async fn reply(
     let body = context
         .reader
         .workers()
-        .encode(bytes, move || encode(&done, json));
+        .encode(bytes, move || encode(&done, json.for_size(bytes)));
     Ok(Reply::encoded_json(body.await?, false).with_status(status))
 }
 

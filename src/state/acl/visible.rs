@@ -226,6 +226,10 @@ impl State {
             return self.answer(query);
         };
         let mut answer = match query {
+            Query::Tree { prefix } => return Answer::Locked(self.locked_below(prefix, view)),
+            Query::KvList { prefix } => {
+                return Answer::Entries(self.kv.entries(prefix, view).collect());
+            }
             Query::KvKeys { prefix, separator } => {
                 Answer::Keys(self.kv.keys(prefix, separator.as_deref(), view))
             }

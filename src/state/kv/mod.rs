@@ -166,7 +166,28 @@ impl Kv {
 
     /// Every key that begins with the prefix, sorted.
     pub(super) fn list(&self, prefix: &str) -> Vec<KvEntry> {
-        self.below(prefix).map(Row::entry).collect()
+        self.entries(prefix, &View::default()).collect()
+    }
+
+    /// Like [`Self::list`], but copies only the entries that `view` shows.
+    pub(super) fn entries<'a>(
+        &'a self,
+        prefix: &'a str,
+        view: &View<'_>,
+    ) -> impl ExactSizeIterator<Item = KvEntry> + use<'a> {
+        // With a known length, the caller's list is allocated once, and no larger than needed.
+        let rows: Vec<&Row> = self.shown(prefix, view).collect();
+        rows.into_iter().map(Row::entry)
+    }
+
+    /// The rows below `prefix` that `view` shows.
+    pub(super) fn shown<'a>(
+        &'a self,
+        prefix: &'a str,
+        view: &View<'_>,
+    ) -> impl Iterator<Item = &'a Row> {
+        self.below(prefix)
+            .filter(|row| view.shows(Resource::Key, row.key()))
     }
 
     /// Returns the keys that begin with `prefix`, sorted.

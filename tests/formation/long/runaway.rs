@@ -1,4 +1,4 @@
-//! Programs that write in a loop, against secured servers with 1.5 GB of memory and no settings for
+//! Programs that write or read in a loop, against secured servers with 1.5 GB of memory and no settings for
 //! limits. `QUORATE_RUNAWAY_SECONDS` shortens each loop, and `QUORATE_PROGRAM` names another build.
 //! Name a release build, because a debug build may not reach the quota in time.
 
@@ -136,6 +136,22 @@ async fn run_loop(at: &Agent, secret: &str, kind: &str, session: &Value, until: 
     refused.get()
 }
 
+/// Reads all keys of a full state under different prefixes, so that no two reads share a response.
+async fn read_all(agents: &[&Agent], secret: &str, until: Instant) {
+    let served = Cell::new(0);
+    let connection = async |n: usize| {
+        let (at, prefix) = (agents[n % agents.len()], &"app/k/"[..4 + n % 3]);
+        while Instant::now() < until {
+            let request = format!("GET kv/{prefix}?recurse");
+            let (status, text) = send(at, secret, &request, String::new()).await;
+            assert!(matches!(status, 200 | 429), "{status} {text:.300}");
+            served.set(served.get() + u64::from(status == 200));
+        }
+    };
+    join_all((0..3 * agents.len()).map(connection)).await;
+    assert!(served.get() > 0, "every read was refused");
+}
+
 /// Holds a lock, and checks that it stays held and that DNS answers.
 async fn stand_by(cluster: &Cluster, at: &Agent, until: Instant) {
     let session = json!({"TTL": "10s", "LockDelay": "1ms"});
@@ -192,6 +208,12 @@ async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
             "{kind}: {refused} refusals; {why}"
         );
         cluster.client(n, &servers[0]).await.signal("INT").await;
+        if kind == "keys" {
+            let until = Instant::now() + Duration::from_secs(seconds / 2);
+            let agents: Vec<&Agent> = servers.iter().chain([&runner]).collect();
+            let reading = read_all(&agents, secret, until);
+            join(reading, stand_by(&cluster, &bystander, until)).await;
+        }
         let peaks: Vec<u64> = servers
             .iter()
             .map(|it| it.status_kib("VmHWM") >> 10)

@@ -323,7 +323,7 @@ impl Reads {
         let is_first_lookup = selection.is_lookup() && slot.latest().is_none();
         let (index, data) = self.shared(&slot, selection, authorizer).await?;
         // Keep only services that exist. Otherwise, made-up names would displace them.
-        if is_first_lookup && !data.is_empty() {
+        if is_first_lookup && !data.is_empty() && data.size() <= LOOKUP_BYTES_MAX {
             let mut lookups = lock(&self.lookups);
             if lookups.bytes > LOOKUP_BYTES_MAX {
                 *lookups = Lookups::default();
@@ -352,7 +352,7 @@ impl Reads {
         }
         let it = selection.filtering(authorizer);
         if selection.rows(&state, it, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
-            return refresh(slot, selection, &state, it);
+            return refresh(slot, selection, &state, it, &self.workers);
         }
         drop(state);
         let compute = || {
@@ -362,7 +362,9 @@ impl Reads {
             async move {
                 let bytes = selection.rows(&raft.shared_state(), it.as_ref(), Workers::ROWS_MAX);
                 let bytes = bytes.saturating_mul(ROW_BYTES);
-                let work = move || refresh(&slot, &selection, &raft.shared_state(), it.as_ref());
+                let own = workers.clone();
+                let work =
+                    move || refresh(&slot, &selection, &raft.shared_state(), it.as_ref(), &own);
                 let (index, data) = workers.run(bytes, work).await?;
                 Ok(Reading {
                     index,
@@ -409,23 +411,20 @@ fn index_for(selection: &Selection, index: u64, authorizer: &Authorizer) -> u64 
     }
 }
 
-/// Brings the slot up to date. A result that shows the same as before stays the same object, so that
-/// waiting reads compare only pointers, and its encodings remain.
+/// Brings the slot up to date.
 fn refresh(
     slot: &Slot,
     selection: &Selection,
     state: &State,
     authorizer: Option<&Authorizer>,
+    workers: &Workers,
 ) -> Result<Versioned, NodeError> {
     let (index, is_versioned) = (selection.index(state), selection.is_versioned());
     let data = match slot.latest() {
         Some((at, old)) if at == index && is_versioned => old,
         latest => {
-            let new = selection.run(state, authorizer)?;
-            latest
-                .map(|(_, old)| old)
-                .filter(|old| old.equals(&new))
-                .unwrap_or(new)
+            let old = latest.map(|(_, old)| old);
+            Selected::compute(selection, state, authorizer, workers, old)?
         }
     };
     let recorded = slot.record(index, Arc::clone(&data));
