@@ -3,7 +3,8 @@
 //! A part may fill four fifths of the room that the other parts leave in the quota. So the part
 //! that a runaway program fills stops first, and every other part can still grow. Such a program
 //! also stops at nine tenths of the quota, however many parts it fills. Callers that write little may
-//! go further on both counts, so that they can still add to every part.
+//! go further on both counts, so that they can still add to every part. A program with many tokens
+//! looks like many such callers, so the last of the room is only for the cluster's own records.
 //!
 //! Only the leader applies this rule, before a command enters the log. Applying an entry never
 //! looks at the quota, so all servers reach the same result, and larger data still loads.
@@ -28,12 +29,18 @@ pub(crate) enum Writer {
 
 impl Writer {
     /// Up to which size this writer may fill a part, if the other parts take `others` bytes.
-    pub(crate) fn limit(self, quota: usize, others: usize) -> usize {
+    pub(crate) fn limit(self, part: Part, quota: usize, others: usize) -> usize {
         let room = |total: usize| total.saturating_sub(others);
+        let up_to = |total| room(total).min(quota / 8 * 7);
         match self {
             Self::Heavy => (room(quota) / 5 * 4).min(room(quota / 10 * 9)),
-            // A share of the room alone would fall below a full part as soon as a second one grows.
-            Self::Modest => (room(quota) / 8 * 7).max(room(quota / 32 * 31).min(quota / 8 * 7)),
+            Self::Modest => match part {
+                Part::Keys | Part::Queries | Part::Events => up_to(quota / 16 * 15),
+                // A share of the room alone would fall below a full part once a second one grows.
+                Part::Catalog | Part::Sessions | Part::Access => {
+                    up_to(quota / 32 * 31).max(room(quota) / 8 * 7)
+                }
+            },
             Self::Urgent => room(quota / 16 * 15),
         }
     }
@@ -106,13 +113,17 @@ impl State {
     pub(crate) fn shares(&self, quota: usize, writer: Writer) -> [Share; 6] {
         // After an upgrade, a restore or a lower quota, one part may exceed the whole quota. It must
         // not take the room of the others.
-        let most = writer.limit(quota, 0).min(Writer::Modest.limit(quota, 0));
-        let counted = |part| self.bytes_of(part).min(most);
+        let most = |part| {
+            writer
+                .limit(part, quota, 0)
+                .min(Writer::Modest.limit(part, quota, 0))
+        };
+        let counted = |part| self.bytes_of(part).min(most(part));
         let all: usize = Part::ALL.into_iter().map(counted).sum();
         Part::ALL.map(|part| Share {
             part,
             bytes: self.bytes_of(part),
-            limit: writer.limit(quota, all - counted(part)),
+            limit: writer.limit(part, quota, all - counted(part)),
         })
     }
 

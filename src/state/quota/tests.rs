@@ -58,8 +58,19 @@ fn program_that_fills_several_parts_leaves_room_in_each_for_modest_writers() {
             fill(&mut state, Writer::Heavy, command);
         }
         for share in state.shares(QUOTA, Writer::Modest) {
-            assert!(share.limit > share.bytes + QUOTA / 16, "{share:?}");
+            assert!(share.limit > share.bytes + QUOTA / 32, "{share:?}");
         }
+    }
+}
+
+#[test]
+fn keys_of_many_modest_writers_leave_room_in_a_large_catalog() {
+    let mut state = after(&[on_node("a", None, Vec::new())]);
+    fill(&mut state, Writer::Heavy, instance);
+    fill(&mut state, Writer::Modest, key);
+    for share in state.shares(QUOTA, Writer::Modest) {
+        let is_kept = matches!(share.part, Part::Catalog | Part::Sessions | Part::Access);
+        assert_eq!(share.limit > share.bytes + QUOTA / 40, is_kept, "{share:?}");
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers};
 use crate::host::lock;
-use crate::state::quota::{Share, Writer};
+use crate::state::quota::{Part, Share, Writer};
 use crate::state::{Command, State, memory_of};
 use crate::types::bytes;
 
@@ -84,7 +84,8 @@ impl Quota {
             others = self.pending.fetch_add(size, Ordering::Relaxed);
             own = Some(Pending(&self.pending, size));
         }
-        if state.bytes() + (others + size) * GROWTH_MAX > Writer::Heavy.limit(quota, 0) {
+        if state.bytes() + (others + size) * GROWTH_MAX > Writer::Heavy.limit(Part::Keys, quota, 0)
+        {
             Box::pin(self.try_out(state, command, writer(quota), others)).await?;
         }
         Ok(own)
@@ -165,7 +166,7 @@ mod tests {
                 state = state.after(&command);
             }
         }
-        assert!(state.bytes() > Writer::Modest.limit(1 << 20, 0));
+        assert!(state.bytes() > Writer::Modest.limit(Part::Catalog, 1 << 20, 0));
         assert!(admits(&state, &set("a", "b", None), Writer::Heavy).await);
         assert!(admits(&state, &health(399, 4_000), Writer::Modest).await);
     }
