@@ -129,9 +129,9 @@ impl Reader {
         }
     }
 
-    /// The threads for large work.
-    pub(crate) fn workers(&self) -> &Workers {
-        self.source.workers()
+    /// The threads for this caller's large work.
+    pub(crate) fn workers(&self) -> Workers {
+        self.source.workers().for_caller(&self.caller)
     }
 
     /// Carries out an operation on enrolment.

@@ -1,13 +1,15 @@
 //! Bounds the CPU time and the memory that large results take.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
-use super::NodeError;
-use super::budget::{Budget, Reservation, overloaded};
+use super::budget::{Budget, CallerId, Reservation, overloaded};
+use super::{ApiCaller, NodeError};
+use crate::acl::Secret;
 use crate::host::memory_limit;
 
 /// Work on up to this many bytes takes less than a millisecond, and runs on the caller's task.
@@ -23,18 +25,24 @@ const QUEUE_TIME_MAX: Duration = Duration::from_secs(4);
 /// The responses of one queue may take an eighth of the agent's memory, but within these bounds.
 const RESPONSES_MIN: usize = 32 << 20;
 const RESPONSES_MAX: usize = 512 << 20;
+/// Callers are hashed to this many lines in front of a queue, so nothing grows with their number.
+const LINES: usize = 256;
 
 /// Runs large work on a few blocking threads, and accounts for large buffers. Clones share both.
 #[derive(Debug, Clone)]
 pub(crate) struct Workers {
-    medium: Arc<Queue>,
-    large: Arc<Queue>,
+    /// For medium and for large work.
+    queues: Arc<[Queue; 2]>,
+    /// Whose work this handle runs.
+    caller: CallerId,
 }
 
 /// The threads and the memory for work of a similar size.
 #[derive(Debug)]
 struct Queue {
     threads: Arc<Semaphore>,
+    /// Only the first of each line waits for a thread, so callers take turns.
+    lines: Vec<Mutex<()>>,
     /// Encoded results that are being sent or received.
     responses: Arc<Budget>,
     /// Results that a server has computed, and that reads encode or wait on.
@@ -42,12 +50,19 @@ struct Queue {
 }
 
 impl Queue {
-    fn new(threads: usize, responses: usize, results: usize) -> Arc<Self> {
-        Arc::new(Self {
+    fn new(threads: usize, responses: usize, results: usize) -> Self {
+        Self {
             threads: Arc::new(Semaphore::new(threads)),
+            lines: std::iter::repeat_with(Mutex::default).take(LINES).collect(),
             responses: Budget::new("responses that are being sent", responses),
-            results: Budget::new("the results of other reads", results),
-        })
+            results: Budget::new("results of reads", results),
+        }
+    }
+
+    async fn thread(&self, caller: CallerId) -> Option<OwnedSemaphorePermit> {
+        let line = usize::try_from(caller >> 32).unwrap_or_default() % LINES;
+        let _first = self.lines.get(line)?.lock().await;
+        Arc::clone(&self.threads).acquire_owned().await.ok()
     }
 }
 
@@ -66,17 +81,29 @@ impl Workers {
     pub(super) fn with_memory(memory: usize) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let responses = (memory / 8).clamp(RESPONSES_MIN, RESPONSES_MAX);
+        let medium = Queue::new(cores.div_ceil(2), responses, memory / 4);
+        let large = Queue::new(cores.div_ceil(4), responses, memory / 8);
         Self {
-            medium: Queue::new(cores.div_ceil(2), responses, memory / 4),
-            large: Queue::new(cores.div_ceil(4), responses, memory / 8),
+            queues: Arc::new([medium, large]),
+            caller: 0,
+        }
+    }
+
+    /// The same workers for one caller, who gets only a share of their time and memory.
+    pub(crate) fn for_caller(&self, caller: &ApiCaller) -> Self {
+        let token = caller.token.as_ref().map(Secret::expose);
+        Self {
+            queues: Arc::clone(&self.queues),
+            caller: BuildHasherDefault::<DefaultHasher>::new().hash_one((token, &caller.origin)),
         }
     }
 
     fn queue(&self, bytes: usize) -> &Queue {
+        let [medium, large] = &*self.queues;
         if bytes <= MEDIUM_BYTES_MAX {
-            &self.medium
+            medium
         } else {
-            &self.large
+            large
         }
     }
 
@@ -98,9 +125,9 @@ impl Workers {
         // Boxed, so that small requests do not pay for the size of this future.
         let turn = Box::pin(tokio::time::timeout(
             QUEUE_TIME_MAX,
-            Arc::clone(&self.queue(bytes).threads).acquire_owned(),
+            self.queue(bytes).thread(self.caller),
         ));
-        let Ok(Ok(permit)) = turn.await else {
+        let Ok(Some(permit)) = turn.await else {
             return Err(overloaded("too many large reads are waiting"));
         };
         let working = tokio::task::spawn_blocking(move || (work(), permit).0);
@@ -112,7 +139,9 @@ impl Workers {
     /// # Errors
     /// [`overloaded`], if too much is held already.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<Reservation, NodeError> {
-        self.queue(bytes).responses.reserve(bytes, None)
+        self.queue(bytes)
+            .responses
+            .reserve(self.caller, bytes, None)
     }
 
     /// Like [`Self::reserve`] for a computed result, which may take the place of an older one.
@@ -121,12 +150,14 @@ impl Workers {
         bytes: usize,
         replaced: Option<&Reservation>,
     ) -> Result<Reservation, NodeError> {
-        self.queue(bytes).results.reserve(bytes, replaced)
+        self.queue(bytes)
+            .results
+            .reserve(self.caller, bytes, replaced)
     }
 
     /// How many rows fit into the memory for large results.
     pub(super) fn result_rows_max(&self) -> usize {
-        self.large.results.max / ROW_BYTES
+        self.queue(usize::MAX).results.max / ROW_BYTES
     }
 
     /// Runs `encode` on about this many `bytes`. A large result counts as held until its last clone
@@ -170,13 +201,17 @@ impl AsRef<[u8]> for Held {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use futures_util::future::{join, join_all};
+
     use super::*;
     use crate::api::ErrorKind;
 
     #[tokio::test]
     async fn small_and_medium_work_passes_a_full_queue_of_large_work() {
         let workers = Workers::default();
-        let _busy = workers.large.threads.forget_permits(usize::MAX);
+        let _busy = workers.queue(usize::MAX).threads.forget_permits(usize::MAX);
         for bytes in [1, MEDIUM_BYTES_MAX] {
             assert_eq!(workers.run(bytes, || Ok(7)).await, Ok(7));
         }
@@ -186,14 +221,34 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn modest_caller_waits_for_one_piece_of_a_greedy_callers_work() {
+        let (workers, order) = (Workers::default(), Arc::new(AtomicUsize::default()));
+        let threads = &workers.queue(0).threads;
+        threads.forget_permits(usize::MAX);
+        let run = async |token| {
+            let (own, order) = (
+                workers.for_caller(&ApiCaller::with_token(token)),
+                Arc::clone(&order),
+            );
+            let work = move || Ok(order.fetch_add(1, Ordering::Relaxed));
+            own.run(MEDIUM_BYTES_MAX, work).await.unwrap()
+        };
+        let all = join_all(["greedy", "greedy", "greedy", "modest"].map(run));
+        let (places, ()) = join(all, async { threads.add_permits(1) }).await;
+        assert_eq!(places, [0, 2, 3, 1]);
+    }
+
+    #[tokio::test]
     async fn responses_are_refused_until_held_ones_are_dropped() {
         let workers = Workers::with_memory(320 << 20);
         // The responses are larger than their estimate, as JSON is.
         let encode = |mib: usize| workers.encode(mib << 20, move || Ok(vec![0; mib << 21]));
-        let stalled = encode(16).await.unwrap();
+        let stalled = encode(6).await.unwrap();
         let refused = encode(9).await.unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::Overloaded);
         encode(8).await.unwrap();
+        let other = workers.for_caller(&ApiCaller::with_token("other"));
+        other.reserve(MEDIUM_BYTES_MAX).unwrap();
         drop(stalled);
         encode(9).await.unwrap();
     }

@@ -96,7 +96,7 @@ pub(super) async fn reply<T: 'static>(
     found: &ReadResult<T>,
     encode: impl FnOnce(&T, Style) -> Encoded + Send + 'static,
 ) -> HandlerResult {
-    let (workers, is_pretty) = (context.reader.workers(), request.params.has("pretty"));
+    let (workers, is_pretty) = (&context.reader.workers(), request.params.has("pretty"));
     let style = Style::of(is_pretty).for_size(found.reading.data.size());
     let encode = move |value: &T| encode(value, style);
     let (mut body, mut is_gzip) = (found.encode(workers, is_pretty, encode).await?, false);

@@ -343,12 +343,13 @@ fn serve(
         let local = router
             .local()
             .ok_or_else(|| Refusal::new("this agent is no server"))?;
+        let workers = router.workers().for_caller(&user);
         let mut response = if is_last_hop {
             local.answer(&user, &request).await
         } else {
             Box::pin(forward(&router, local, user, request)).await
         };
-        let encoded = local.encode_result(&mut response).await;
+        let encoded = local.encode_result(&mut response, &workers).await;
         Ok(encoded.map_or_else(Response::Failed, |()| response))
     }
 }

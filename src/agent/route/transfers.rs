@@ -90,33 +90,54 @@ impl Router {
         id: u64,
         len: usize,
     ) -> Result<Arc<Selected>, NodeError> {
-        let _held = self.workers.reserve(len)?;
-        let (mut bytes, mut is_reachable) = (allocate(len)?, true);
+        let workers = self.workers.for_caller(caller);
+        let mut is_reachable = true;
+        let (_held, mut bytes) = match workers.reserve(len).and_then(|it| Ok((it, allocate(len)?)))
+        {
+            Ok(room) => room,
+            Err(error) => {
+                // Asking for the last byte makes the server drop the result, and frees its room there.
+                let last = len.saturating_sub(1);
+                let _dropped = self.chunk(caller, at, id, last, &mut is_reachable).await;
+                return Err(error);
+            }
+        };
         while bytes.len() < len {
-            let (next, offset) = (call::chunk(id, bytes.len()), bytes.len());
-            let chunk = if self.is_remote(caller) {
-                let relayed = call::relay(at, Part::Result { id, offset });
-                self.ask_for(caller.clone(), relayed).await?
-            } else if is_reachable {
-                match next.send(&self.bulk, at, self.hold).await {
-                    Ok(chunk) => chunk,
-                    Err(CallError::Failed(error)) => return Err(error),
-                    // This agent may reach the leader only through another server.
-                    Err(CallError::Rpc(_) | CallError::Wire(_)) => {
-                        is_reachable = false;
-                        continue;
-                    }
-                }
-            } else {
-                self.ask(next).await?
-            };
+            let chunk = self
+                .chunk(caller, at, id, bytes.len(), &mut is_reachable)
+                .await?;
             if chunk.is_empty() {
                 return Err(NodeError::Failed(format!("{at} sent an incomplete result")));
             }
             bytes.extend_from_slice(&chunk);
         }
-        self.workers
-            .run(len, move || Selected::from_wire(&bytes))
-            .await
+        workers.run(len, move || Selected::from_wire(&bytes)).await
+    }
+
+    /// Fetches one chunk. Clears `is_reachable` if the server at `at` cannot be asked directly.
+    async fn chunk(
+        &self,
+        caller: &ApiCaller,
+        at: SocketAddr,
+        id: u64,
+        offset: usize,
+        is_reachable: &mut bool,
+    ) -> Result<Bytes, NodeError> {
+        if self.is_remote(caller) {
+            let relayed = call::relay(at, Part::Result { id, offset });
+            return self.ask_for(caller.clone(), relayed).await;
+        }
+        if *is_reachable {
+            match call::chunk(id, offset)
+                .send(&self.bulk, at, self.hold)
+                .await
+            {
+                Ok(chunk) => return Ok(chunk),
+                Err(CallError::Failed(error)) => return Err(error),
+                // This agent may reach the leader only through another server.
+                Err(CallError::Rpc(_) | CallError::Wire(_)) => *is_reachable = false,
+            }
+        }
+        self.ask(call::chunk(id, offset)).await
     }
 }

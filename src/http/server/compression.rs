@@ -30,7 +30,7 @@ pub(in crate::http) fn accepts_gzip(headers: &HeaderMap) -> bool {
 /// room for a second copy.
 pub(in crate::http) async fn compress(
     response: Response<Body>,
-    workers: &Workers,
+    workers: Workers,
 ) -> Response<Body> {
     let is_long = response.body().size_hint().exact() >= u64::try_from(BYTES_MIN).ok();
     if !is_long || response.headers().contains_key(CONTENT_ENCODING) {

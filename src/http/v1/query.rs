@@ -163,8 +163,8 @@ async fn execute(context: &Context, request: &ApiRequest, name: &str) -> Handler
         shown.insert("Nodes", json!(instances));
         style.value(&shown)
     };
-    let body = context.reader.workers().encode(size, encode);
-    let reply = Reply::encoded_json(body.await?, false).with_freshness(&reading, consistency);
+    let body = context.reader.workers().encode(size, encode).await?;
+    let reply = Reply::encoded_json(body, false).with_freshness(&reading, consistency);
     let reply = reply.with_filtered(is_filtered);
     Ok(if params.has("cached") {
         reply.with_cache(age.is_some(), age.unwrap_or_default())

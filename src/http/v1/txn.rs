@@ -92,10 +92,8 @@ async fn reply(
     done: TxnDone,
 ) -> HandlerResult {
     let (bytes, json) = (encoded_len(&done), Style::of(params.has("pretty")));
-    let body = context
-        .reader
-        .workers()
-        .encode(bytes, move || encode(&done, json.for_size(bytes)));
+    let workers = context.reader.workers();
+    let body = workers.encode(bytes, move || encode(&done, json.for_size(bytes)));
     Ok(Reply::encoded_json(body.await?, false).with_status(status))
 }
 

@@ -359,11 +359,15 @@ impl Local {
     }
 
     /// Prepares a response for another agent: encodes a result of this server.
-    pub(crate) async fn encode_result(&self, response: &mut Response) -> Result<(), NodeError> {
+    pub(crate) async fn encode_result(
+        &self,
+        response: &mut Response,
+        workers: &Workers,
+    ) -> Result<(), NodeError> {
         if let Response::Selected(reading) = response
             && let Payload::Local(data) = &reading.data
         {
-            let bytes = data.to_wire(&self.workers).await?;
+            let bytes = data.to_wire(workers).await?;
             reading.data = self.transfers.offer(bytes, || self.addr());
         }
         Ok(())

@@ -147,7 +147,10 @@ impl Reads {
             let found = Box::pin(self.next((admitted.0, authorizer), select, 0)).await;
             return found.map_err(failed);
         }
-        let (index, data) = self.current(selection, &authorizer).await.map_err(failed)?;
+        let (index, data) = self
+            .current(admitted.0, selection, &authorizer)
+            .await
+            .map_err(failed)?;
         let index = index_for(selection, index, &authorizer);
         Ok((
             index,
@@ -162,11 +165,11 @@ impl Reads {
         selection.filtering(&strict)?;
         // The guard has counted what the rules alone show to be empty.
         selection.check_visible(&strict).ok()?;
-        let (_, then) = self.current(selection, &strict).await.ok()?;
+        let (_, then) = self.current(caller, selection, &strict).await.ok()?;
         if !then.is_filtered() && !selection.is_txn() {
             return None;
         }
-        let (_, now) = self.current(selection, &authorizer).await.ok()?;
+        let (_, now) = self.current(caller, selection, &authorizer).await.ok()?;
         now.is_lost_in(&then).then(|| {
             // Without a hidden result, the transaction has failed to get a part of a node.
             let nodes = || Rule::new(Resource::Node, "", Level::Read);
@@ -262,7 +265,7 @@ impl Reads {
         let (mut neighbour, mut has_neighbour_changed) = (self.neighbour_changed(selection), false);
         let (mut seen, mut is_over) = (None, false);
         loop {
-            let (index, data) = self.shared(&slot, selection, &authorizer).await?;
+            let (index, data) = self.shared(caller, &slot, selection, &authorizer).await?;
             // Check after computing, so that no result is newer than the rights that it is sent by.
             let before = std::mem::replace(&mut authorizer, self.readmit(caller, selection)?);
             if before.fingerprint() != authorizer.fingerprint() {
@@ -307,6 +310,7 @@ impl Reads {
     /// The current result.
     async fn current(
         &self,
+        caller: &ApiCaller,
         selection: &Selection,
         authorizer: &Authorizer,
     ) -> Result<Versioned, NodeError> {
@@ -321,7 +325,7 @@ impl Reads {
         }
         let slot = self.slot(selection, authorizer);
         let is_first_lookup = selection.is_lookup() && slot.latest().is_none();
-        let (index, data) = self.shared(&slot, selection, authorizer).await?;
+        let (index, data) = self.shared(caller, &slot, selection, authorizer).await?;
         // Keep only services that exist. Otherwise, made-up names would displace them.
         if is_first_lookup && !data.is_empty() && data.size() <= LOOKUP_BYTES_MAX {
             let mut lookups = lock(&self.lookups);
@@ -337,6 +341,7 @@ impl Reads {
     /// The current result, computed once for all holders of `slot`.
     async fn shared(
         &self,
+        caller: &ApiCaller,
         slot: &Arc<Slot>,
         selection: &Selection,
         authorizer: &Authorizer,
@@ -350,13 +355,16 @@ impl Reads {
         {
             return Ok(latest);
         }
-        let it = selection.filtering(authorizer);
+        let (it, workers) = (
+            selection.filtering(authorizer),
+            self.workers.for_caller(caller),
+        );
         if selection.rows(&state, it, INLINE_ROWS_MAX) < INLINE_ROWS_MAX {
-            return refresh(slot, selection, &state, it, &self.workers);
+            return refresh(slot, selection, &state, it, &workers);
         }
         drop(state);
         let compute = || {
-            let (raft, workers) = (self.raft.clone(), self.workers.clone());
+            let raft = self.raft.clone();
             let (slot, selection, it) = (Arc::clone(slot), selection.clone(), it.cloned());
             let reading = self.reading(0, ());
             async move {
