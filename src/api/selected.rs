@@ -71,9 +71,9 @@ impl Selected {
         state: &State,
         authorizer: Option<&Authorizer>,
         workers: &Workers,
-        old: Option<Arc<Self>>,
+        old: Option<&Arc<Self>>,
     ) -> Result<Arc<Self>, NodeError> {
-        let replaced = old.as_ref().and_then(|it| it.reservation.get());
+        let replaced = old.and_then(|it| it.reservation.get());
         let reserve = |bytes| workers.reserve_result(bytes, replaced);
         // The state stores small keys so compactly that a copy can be larger than the state itself.
         // So keys count before they are copied.
@@ -89,7 +89,7 @@ impl Selected {
         let planned = is_large.then(|| reserve(keys * ROW_BYTES)).transpose()?;
         let new = selection.run(state, authorizer)?;
         drop(planned);
-        if let Some(same) = old.as_ref().filter(|it| it.equals(&new)) {
+        if let Some(same) = old.filter(|it| it.equals(&new)) {
             return Ok(Arc::clone(same));
         }
         if is_large || new.size > INLINE_BYTES_MAX {
@@ -269,7 +269,7 @@ mod tests {
     fn tree(
         state: &State,
         workers: &Workers,
-        old: Option<Arc<Selected>>,
+        old: Option<&Arc<Selected>>,
     ) -> Result<Arc<Selected>, NodeError> {
         let prefix = "app/".to_owned();
         let selection = Selection::plain(Query::Tree { prefix });
@@ -291,7 +291,7 @@ mod tests {
         let mut held: Vec<_> = results.take(10).map_while(Result::ok).collect();
         let refused = tree(&state, &workers, None).unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::Overloaded);
-        tree(&keys(499), &workers, held.last().cloned()).unwrap();
+        tree(&keys(499), &workers, held.last()).unwrap();
         held.pop();
         tree(&state, &workers, None).unwrap();
     }

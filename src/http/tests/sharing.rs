@@ -60,7 +60,8 @@ async fn equal_blocking_reads_share_one_request_and_one_encoding() {
     );
     for found in &found {
         let encodings = Arc::clone(&encodings);
-        let body = found.encode(reader.workers(), false, move |entries| {
+        let workers = reader.workers();
+        let body = found.encode(&workers, false, move |entries| {
             encodings.fetch_add(1, Ordering::Relaxed);
             Ok(entries[0].entry.value.to_vec())
         });

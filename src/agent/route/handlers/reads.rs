@@ -431,7 +431,7 @@ fn refresh(
     let data = match slot.latest() {
         Some((at, old)) if at == index && is_versioned => old,
         latest => {
-            let old = latest.map(|(_, old)| old);
+            let old = latest.as_ref().map(|(_, old)| old);
             Selected::compute(selection, state, authorizer, workers, old)?
         }
     };
