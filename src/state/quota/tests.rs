@@ -30,6 +30,10 @@ fn instance(n: u128) -> Command {
     on_node("a", service(&n.to_string(), "web"), Vec::new())
 }
 
+fn new_session(n: u128) -> Command {
+    session(n, "a", &[], false)
+}
+
 #[test]
 fn each_part_that_is_filled_leaves_room_for_the_next() {
     let mut state = after(&[on_node("a", None, Vec::new())]);
@@ -41,7 +45,7 @@ fn each_part_that_is_filled_leaves_room_for_the_next() {
         &set("app/flood/1", &"y".repeat(100), None),
         Writer::Heavy
     ));
-    fill(&mut state, Writer::Heavy, |n| session(n, "a", &[], false));
+    fill(&mut state, Writer::Heavy, new_session);
     assert!(state.bytes_of(Part::Sessions) > QUOTA / 12);
     fill(&mut state, Writer::Modest, instance);
     assert!(state.bytes() <= QUOTA);
@@ -51,7 +55,7 @@ fn each_part_that_is_filled_leaves_room_for_the_next() {
 
 #[test]
 fn program_that_fills_several_parts_leaves_room_in_each_for_modest_writers() {
-    let loops: [fn(u128) -> Command; 3] = [key, instance, |n| session(n, "a", &[], false)];
+    let loops = [key, instance, new_session];
     for first in 0..loops.len() {
         let mut state = after(&[on_node("a", None, Vec::new())]);
         for command in loops.iter().cycle().skip(first).take(loops.len()) {

@@ -214,10 +214,7 @@ async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
             let reading = read_all(&agents, secret, until);
             join(reading, stand_by(&cluster, &bystander, until)).await;
         }
-        let peaks: Vec<u64> = servers
-            .iter()
-            .map(|it| it.status_kib("VmHWM") >> 10)
-            .collect();
+        let peaks = peaks_mib(&servers);
         println!("{kind}: {refused} refusals; the servers have peaked at {peaks:?} MiB");
         if kind == "keys" {
             restart_and_replace(&cluster, &mut servers).await;
@@ -238,6 +235,11 @@ async fn no_loop_ends_a_server_or_costs_another_caller_anything() {
             heal(&cluster, &runner, secret, kind).await;
         }
     }
+}
+
+fn peaks_mib(servers: &[Agent]) -> Vec<u64> {
+    let peaks = servers.iter().map(|it| it.status_kib("VmHWM") >> 10);
+    peaks.collect()
 }
 
 /// Checks that the loop's token can write again after one delete.
