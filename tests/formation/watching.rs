@@ -118,7 +118,8 @@ async fn watch_through_a_pipe_prints_a_line_per_change() {
     assert_eq!(watch.ended().await, (Some(0), String::new()));
 
     let mut watch = Watch::start(&server, &["info", "-why", "-watch"]);
-    assert!(watch.line().await.starts_with("ready: "));
+    // The server may have warned of the killed client, and warnings come first.
+    while !watch.line().await.starts_with("ready: ") {}
     server.kill().await;
     let (code, said) = watch.ended().await;
     assert_eq!(code, Some(1));
