@@ -68,7 +68,7 @@ impl Queue {
 
 impl Default for Workers {
     fn default() -> Self {
-        Self::with_memory(memory_limit().unwrap_or(usize::MAX))
+        Self::with_memory(memory_limit())
     }
 }
 

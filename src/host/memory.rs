@@ -4,12 +4,16 @@ use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
 
+/// The limit to count on if the system tells none, as macOS without resource limits does.
+const ASSUMED: usize = 4 << 30;
+
 /// The smallest of the machine's memory, the limits of the process's control groups, and its own
-/// resource limits, in bytes. `None` if none is known, as on macOS without resource limits.
-pub(crate) fn memory_limit() -> Option<usize> {
+/// resource limits, in bytes.
+pub(crate) fn memory_limit() -> usize {
     let own = [Resource::Data, Resource::As].map(|it| getrlimit(it).current);
     let own = own.into_iter().filter_map(|it| usize::try_from(it?).ok());
-    own.chain(limits_below(Path::new("/"))).min()
+    let all = own.chain(limits_below(Path::new("/")));
+    all.min().unwrap_or(ASSUMED)
 }
 
 /// The limits in the files of Linux.

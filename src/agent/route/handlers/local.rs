@@ -36,9 +36,6 @@ use crate::state::{Answer, Applied, Command, Query, Removal, RestoreStep, Sessio
 use crate::telemetry::AuditLog;
 use crate::types::{NodeName, RaftId, SessionId};
 
-/// The bytes of memory that a server counts on if its system does not tell.
-const MEMORY_ASSUMED: usize = 4 << 30;
-
 /// The request handler for this server's own raft node.
 #[derive(Debug, Clone)]
 pub(crate) struct Local {
@@ -86,12 +83,11 @@ impl Local {
             Arc::clone(&guard),
             stopping.clone(),
         );
-        let memory = memory_limit().unwrap_or(MEMORY_ASSUMED);
         let writes = Arc::new(Writes::new(
             raft.clone(),
             gossip.clone(),
             workers.clone(),
-            memory,
+            memory_limit(),
         ));
         let data_dir = config.data_dir.as_deref();
         let replica = Replica::new(
