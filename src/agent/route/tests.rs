@@ -9,11 +9,12 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::agent::protocol::Envelope;
+use crate::agent::protocol::{Envelope, Payload};
+use crate::api::{Consistency, Reading, Select, Selection};
 use crate::gossip::{GossipConfig, Tuning};
 use crate::host::Real;
 use crate::rpc::{Caller, Identity, Listener, Refusal, Service};
-use crate::state::{Applied, Command};
+use crate::state::{Applied, Command, Query};
 use crate::types::{Announcement, NodeId, RaftId, Reason, Role, ServerRole};
 use crate::why::Said;
 
@@ -407,4 +408,37 @@ async fn client_probes_all_servers_then_only_preferred() {
     within(servers[1].asked().wait_for(|asked| *asked >= 3))
         .await
         .unwrap();
+}
+
+#[tokio::test]
+async fn client_without_room_for_a_result_makes_the_server_drop_it() {
+    const LEN: usize = usize::MAX / 4;
+    let offers = Act::Answers(|request| match request {
+        Request::Chunk { id, offset } => {
+            // A server drops a result when it has sent the last byte.
+            assert_eq!((*id, *offset), (7, LEN - 1));
+            Response::Chunk("x".into())
+        }
+        _ => Response::Selected(Reading {
+            data: Payload::Stored {
+                at: loopback(),
+                id: 7,
+                len: LEN,
+            },
+            index: 1,
+            known_leader: true,
+            last_contact_ms: 0,
+        }),
+    });
+    let (gossip, servers) = among(&[offers]).await;
+    let select = Select {
+        selection: Selection::plain(Query::CatalogNodes),
+        consistency: Consistency::Default,
+        min_index: None,
+        wait: Duration::ZERO,
+        known_index: None,
+    };
+    let refused = within(router(&gossip, LONG).select(&ApiCaller::default(), &select)).await;
+    assert_eq!(refused.unwrap_err().kind(), ErrorKind::Overloaded);
+    assert_eq!(servers[0].count(), 2);
 }

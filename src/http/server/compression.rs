@@ -57,3 +57,21 @@ pub(in crate::http) fn encode(whole: &[u8]) -> Result<Vec<u8>, NodeError> {
     let compressed = encoder.write_all(whole).and_then(|()| encoder.finish());
     compressed.map_err(|error| NodeError::Failed(format!("cannot compress the response: {error}")))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::INLINE_BYTES_MAX;
+
+    #[tokio::test]
+    async fn response_is_sent_uncompressed_while_there_is_no_room_for_a_copy() {
+        let (workers, plain) = (Workers::default(), vec![b'x'; INLINE_BYTES_MAX + 1]);
+        let send = || compress(Response::new(plain.clone().into()), workers.clone());
+        let held: Vec<_> = std::iter::from_fn(|| workers.reserve(plain.len()).ok()).collect();
+        let (parts, body) = send().await.into_parts();
+        assert!(!parts.headers.contains_key(CONTENT_ENCODING));
+        assert_eq!(to_bytes(body, usize::MAX).await.unwrap(), plain);
+        drop(held);
+        assert_eq!(send().await.headers()[CONTENT_ENCODING], "gzip");
+    }
+}
