@@ -76,13 +76,16 @@ impl Selected {
         let replaced = old.and_then(|it| it.reservation.get());
         let reserve = |bytes| workers.reserve_result(bytes, replaced);
         // The state stores small keys so compactly that a copy can be larger than the state itself.
-        // So keys count before they are copied.
-        let most = workers.result_rows_max();
+        // So keys count before they are copied. The usual limit is half of the default quota, and an
+        // operator who raises the quota raises this limit with it.
+        let raised = state.limits().quota.unwrap_or_default() / 2 / ROW_BYTES;
+        let most = workers.result_rows_max().max(raised);
         let keys = selection.keys_copied(state, authorizer, most + 1);
         if keys > most {
             return Err(NodeError::Invalid(format!(
                 "the prefix has more than {most} keys, which is too many for one read with this \
-                 server's memory; read it in parts, or give the servers more memory"
+                 server's memory. Read it in parts, or give the servers more memory. A quota that you \
+                 set with `quorate operator limits set -quota=SIZE` allows one key for each 512 bytes"
             )));
         }
         let is_large = keys * ROW_BYTES > INLINE_BYTES_MAX;
@@ -257,8 +260,9 @@ async fn expire(selected: Weak<Selected>, name: Encoding) {
 mod tests {
     use super::*;
     use crate::api::ErrorKind;
-    use crate::state::Query;
+    use crate::state::limits::{Change, LimitsCommand};
     use crate::state::tests::{after, set};
+    use crate::state::{Command, Query};
 
     /// A state with this many keys below `app/k/`.
     fn keys(count: usize) -> State {
@@ -282,6 +286,22 @@ mod tests {
         tree(&keys(500), &workers, None).unwrap();
         let refused = tree(&keys(501), &workers, None).unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::Invalid);
+    }
+
+    #[test]
+    fn higher_quota_lets_a_recursive_read_return_more_keys() {
+        let workers = Workers::with_memory(500 << 11);
+        let read = |count, quota| {
+            let change = LimitsCommand(Box::new(Change::Quota(Some(quota))));
+            tree(
+                &keys(count).after(&Command::SetLimits(change)),
+                &workers,
+                None,
+            )
+        };
+        read(600, 600 << 9).unwrap();
+        read(601, 600 << 9).unwrap_err();
+        read(500, 1).unwrap();
     }
 
     #[test]
