@@ -375,6 +375,11 @@ impl Raft {
         self.inner.published.is_lock_delayed(key)
     }
 
+    /// How many keys are under a lock delay.
+    pub(crate) fn lock_delay_count(&self) -> usize {
+        self.inner.published.lock_delay_count()
+    }
+
     /// Watches the index of the last entry applied to [`Self::state`]; 0 before the first.
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.inner.published.applied()

@@ -67,6 +67,10 @@ impl Published {
         self.lock_delays.is_active(key)
     }
 
+    pub(super) fn lock_delay_count(&self) -> usize {
+        self.lock_delays.count()
+    }
+
     /// Like [`Self::state`], but shared instead of cloned.
     pub(super) fn shared_state(&self) -> Arc<State> {
         self.state.load_full()

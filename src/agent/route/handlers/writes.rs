@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::limits::{Callers, Quota, Sender};
 use super::reads::{Rejection, barrier, failed};
 use crate::agent::protocol::{Response, upgrade};
-use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers};
+use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers, overloaded};
 use crate::gossip::Gossip;
 use crate::raft::{Freshness, Raft, ServerState, Status, WriteError};
 use crate::state::quota::Writer;
@@ -20,6 +20,10 @@ use crate::types::{MemberStatus, short_list};
 /// How long a revocation waits for the servers that its quorum did not need. Gossip notices a server
 /// that has just died within this time, and the caller waits longer.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A lock delay outlives its session and its key, and takes up to 64 bytes. A heavy writer gets no
+/// lock while there is more than one delay for this many bytes of the quota.
+const QUOTA_PER_LOCK_DELAY: usize = 1 << 10;
 
 /// The writes of one server.
 #[derive(Debug)]
@@ -63,6 +67,15 @@ impl Writes {
                 self.callers.writer(token, node, quota)
             })
         };
+        if !command.locks().is_empty() {
+            let quota = self.quota.of(&self.raft.shared_state());
+            let delays = self.raft.lock_delay_count();
+            if delays > quota / QUOTA_PER_LOCK_DELAY && writer(quota) == Writer::Heavy {
+                return failed(overloaded(&format!(
+                    "{delays} keys are in their lock delay, and this caller has written a lot"
+                )));
+            }
+        }
         match self
             .quota
             .admit(self.raft.shared_state(), command, writer)
@@ -131,7 +144,7 @@ impl Writes {
     /// Rejects a command that some server is too old for, whose results are too large, or that would
     /// take a lock during its lock delay. The returned guards must be held until it is applied.
     /// A command that needs no write access and changes nothing is answered here, so that not just
-    /// anyone can fill the log.
+    /// anyone can fill the log. So is a large transaction that would fail.
     ///
     /// A lock delay starts when the end of the holder's session is applied, and that entry may be in
     /// the log already. So an attempt enters the log only if it would succeed in the applied state,
@@ -150,7 +163,7 @@ impl Writes {
             .map_err(failed)?;
         let (mut turns, locks) = (Vec::new(), command.locks());
         let is_free = self.raft.shared_state().needs_no_write_access(command);
-        if locks.is_empty() && !is_free && !returns_values(command) {
+        if locks.is_empty() && !is_free && !may_be_large(command) {
             return Ok(turns);
         }
         barrier(&self.raft, Freshness::Lease).await?;
@@ -188,16 +201,13 @@ impl Writes {
     }
 }
 
-/// Whether the results of a command can be much larger than the command.
-fn returns_values(command: &Command) -> bool {
-    let is_get = |op: &TxnOp| {
-        matches!(
-            op,
-            TxnOp::Kv {
-                verb: KvVerb::Get | KvVerb::GetOrEmpty | KvVerb::GetTree,
-                ..
-            }
-        )
+/// Whether a command is a transaction whose results or work can be much larger than the command.
+/// One that fails is undone, so a program could make every server repeat that work without end.
+fn may_be_large(command: &Command) -> bool {
+    use KvVerb::{DeleteTree, Get, GetOrEmpty, GetTree};
+    let is_large = |op: &TxnOp| match op {
+        TxnOp::Kv { verb, .. } => matches!(verb, Get | GetOrEmpty | GetTree | DeleteTree),
+        _ => true,
     };
-    matches!(command, Command::Txn(ops) if ops.iter().any(is_get))
+    matches!(command, Command::Txn(ops) if ops.iter().any(is_large))
 }
