@@ -30,7 +30,7 @@ pub(super) struct Budget {
     /// The values, as a plural for the error.
     what: &'static str,
     held: Mutex<Held>,
-    pub(super) max: usize,
+    max: usize,
 }
 
 #[derive(Debug, Default)]

@@ -34,7 +34,7 @@ pub(crate) use crate::types::ErrorKind;
 pub(crate) use access::{
     AccessControl, Edit, Replication, ReplicationStatus, Resolution, enforce, rehearse,
 };
-pub(crate) use budget::{allocate, overloaded};
+pub(crate) use budget::{Reservation, allocate, overloaded};
 pub(crate) use node::{Consistency, NodeError};
 pub(crate) use reader::{Options, ReadResult, Reader};
 pub(crate) use selected::Selected;

@@ -13,8 +13,8 @@ use super::{INLINE_BYTES_MAX, NodeError, ROW_BYTES, Selection, Workers, allocate
 use crate::acl::{Authorizer, Kind, Object, Rule};
 use crate::host::lock;
 use crate::state::acl::View;
-use crate::state::{AclObjects, Answer, Applied, PreparedAnswer, State, memory_of};
-use crate::types::encoded_len;
+use crate::state::{AclObjects, Answer, Applied, PreparedAnswer, State, memory_up_to};
+use crate::types::{bytes::format, encoded_len};
 
 /// How long a large encoding is kept for further callers. The watchers of one change arrive within
 /// this time; afterwards a result that is only watched holds no large buffer.
@@ -33,15 +33,18 @@ pub(crate) struct Selected {
     is_filtered: bool,
     /// A rule that would have shown more. It is not sent to other agents.
     pub(crate) missing: Option<Rule>,
-    /// The size of `data` on the wire.
-    size: usize,
+    /// The size of `data` on the wire. Measuring a result that is too large would take long.
+    size: OnceLock<usize>,
     encodings: Mutex<Vec<(Encoding, Cell)>>,
     reservation: OnceLock<Reservation>,
 }
 
 impl Selected {
     pub(super) fn new(data: Data, is_filtered: bool) -> Arc<Self> {
-        Self::with(data, is_filtered, None)
+        let new = Self::with(data, is_filtered, None);
+        // Measured now, because a large result is decoded on a worker's thread.
+        new.size();
+        new
     }
 
     /// A result that was computed through `view`.
@@ -51,7 +54,7 @@ impl Selected {
 
     fn with(data: Data, is_filtered: bool, missing: Option<Rule>) -> Arc<Self> {
         Arc::new(Self {
-            size: encoded_len(&data),
+            size: OnceLock::new(),
             data,
             is_filtered,
             missing,
@@ -75,41 +78,43 @@ impl Selected {
     ) -> Result<Arc<Self>, NodeError> {
         let replaced = old.and_then(|it| it.reservation.get());
         let reserve = |bytes| workers.reserve_result(bytes, replaced);
-        // The state stores small keys so compactly that a copy can be larger than the state itself.
-        // So keys count before they are copied. The usual limit is half of the default quota, and an
-        // operator who raises the quota raises this limit with it.
-        let raised = state.limits().quota.unwrap_or_default() / 2 / ROW_BYTES;
-        let most = workers.result_rows_max().max(raised);
-        let keys = selection.keys_copied(state, authorizer, most + 1);
-        if keys > most {
-            return Err(NodeError::Invalid(format!(
-                "the prefix has more than {most} keys, which is too many for one read with this \
-                 server's memory. Read it in parts, or give the servers more memory. A quota that you \
-                 set with `quorate operator limits set -quota=SIZE` allows one key for each 512 bytes"
-            )));
+        // Half of the default quota. An operator who raises the quota raises this limit with it.
+        let most = (workers.memory() / 8).max(state.limits().quota.unwrap_or_default() / 2);
+        let rows = selection.rows_copied(state, authorizer, most / ROW_BYTES + 1);
+        let planned = rows.saturating_mul(ROW_BYTES);
+        if planned > most {
+            return Err(too_large(selection, most));
         }
-        let is_large = keys * ROW_BYTES > INLINE_BYTES_MAX;
-        let planned = is_large.then(|| reserve(keys * ROW_BYTES)).transpose()?;
+        let is_large = planned > INLINE_BYTES_MAX;
+        let planned = is_large.then(|| reserve(planned)).transpose()?;
         let new = selection.run(state, authorizer)?;
         drop(planned);
+        // A node or service is shared here, but is repeated in every encoding of the result.
+        let max = if selection.returns_keys() {
+            usize::MAX
+        } else {
+            most.max(state.bytes())
+        };
+        let memory = new.memory(max).ok_or_else(|| too_large(selection, max))?;
+        let is_large = new.size() > INLINE_BYTES_MAX || is_large;
         if let Some(same) = old.filter(|it| it.equals(&new)) {
             return Ok(Arc::clone(same));
         }
-        if is_large || new.size > INLINE_BYTES_MAX {
-            let reservation = reserve(new.memory())?;
+        if is_large {
+            let reservation = reserve(memory)?;
             new.reservation.get_or_init(|| reservation);
         }
         Ok(new)
     }
 
-    /// About how many bytes a computed result takes.
-    fn memory(&self) -> usize {
+    /// About how many bytes a computed result takes, or `None` if that is more than `max`.
+    fn memory(&self, max: usize) -> Option<usize> {
         match &self.data {
             // The values are shared with the state.
             Data::Answer(Answer::Locked(keys)) => {
-                keys.iter().map(|it| ROW_BYTES + it.entry.key.len()).sum()
+                Some(keys.iter().map(|it| ROW_BYTES + it.entry.key.len()).sum())
             }
-            data => memory_of(data),
+            data => memory_up_to(data, max),
         }
     }
 
@@ -160,13 +165,13 @@ impl Selected {
     }
 
     /// The size on the wire, in bytes.
-    pub(crate) const fn size(&self) -> usize {
-        self.size
+    pub(crate) fn size(&self) -> usize {
+        *self.size.get_or_init(|| encoded_len(&self.data))
     }
 
     /// Whether the result is an empty list, or nothing. That takes two tags and a zero.
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.size <= 3
+    pub(crate) fn is_empty(&self) -> bool {
+        self.size() <= 3
     }
 
     /// Whether `stricter`, the same read with fewer rights, is emptied or refused, or lacks all
@@ -188,7 +193,8 @@ impl Selected {
 
     /// Whether both results show the same.
     pub(crate) fn equals(&self, other: &Self) -> bool {
-        (self.size, self.is_filtered) == (other.size, other.is_filtered) && self.data == other.data
+        (self.size(), self.is_filtered) == (other.size(), other.is_filtered)
+            && self.data == other.data
     }
 
     /// Decodes the result of [`Self::to_wire`].
@@ -202,7 +208,7 @@ impl Selected {
 
     /// Encodes the result for another agent.
     pub(crate) async fn to_wire(self: &Arc<Self>, workers: &Workers) -> Result<Bytes, NodeError> {
-        let (size, is_filtered) = (self.size, self.is_filtered);
+        let (size, is_filtered) = (self.size(), self.is_filtered);
         let encode = move |data: &Data| {
             let encoded = postcard::to_extend(&(data, is_filtered), allocate(size + 1)?);
             encoded.map_err(|error| NodeError::Failed(format!("cannot encode the result: {error}")))
@@ -221,15 +227,17 @@ impl Selected {
     where
         F: FnOnce(&Data) -> Result<Vec<u8>, NodeError> + Send + 'static,
     {
-        if Arc::strong_count(self) == 1 && self.size <= INLINE_BYTES_MAX {
+        if Arc::strong_count(self) == 1 && self.size() <= INLINE_BYTES_MAX {
             return encode(&self.data).map(Bytes::from);
         }
         let name = (TypeId::of::<F>(), variant);
         let make = || {
             let own = Arc::clone(self);
             Box::pin(async move {
-                let bytes = workers.encode(own.size, move || encode(&own.data)).await?;
-                if self.size > INLINE_BYTES_MAX {
+                let bytes = workers
+                    .encode(own.size(), move || encode(&own.data))
+                    .await?;
+                if self.size() > INLINE_BYTES_MAX {
                     tokio::spawn(expire(Arc::downgrade(self), name));
                 }
                 Ok(bytes)
@@ -256,13 +264,34 @@ async fn expire(selected: Weak<Selected>, name: Encoding) {
     }
 }
 
+/// The error for a result that would take more than `most` bytes.
+fn too_large(selection: &Selection, most: usize) -> NodeError {
+    let what = if selection.returns_keys() {
+        format!(
+            "the prefix has more than {} keys; read it in parts",
+            most / ROW_BYTES
+        )
+    } else {
+        format!(
+            "the result would take more than {}; each instance repeats its node and that node's \
+             checks, and each check its service, so deregister some",
+            format(most)
+        )
+    };
+    NodeError::Invalid(format!(
+        "too large for one read with this server's memory: {what}. More memory raises this limit, \
+         and so does a higher quota (`quorate operator limits set -quota=SIZE`)"
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::api::ErrorKind;
     use crate::state::limits::{Change, LimitsCommand};
-    use crate::state::tests::{after, set};
-    use crate::state::{Command, Query};
+    use crate::state::tests::{after, check, on_node, service, set};
+    use crate::state::{ChecksOf, Command, Query};
+    use crate::types::Health;
 
     /// A state with this many keys below `app/k/`.
     fn keys(count: usize) -> State {
@@ -302,6 +331,58 @@ mod tests {
         read(600, 600 << 9).unwrap();
         read(601, 600 << 9).unwrap_err();
         read(500, 1).unwrap();
+    }
+
+    /// Reads on a server with 1 MiB of memory.
+    fn read(state: &State, query: Query) -> Result<Arc<Selected>, NodeError> {
+        let (selection, workers) = (Selection::plain(query), Workers::with_memory(1 << 20));
+        Selected::compute(&selection, state, None, &workers, None)
+    }
+
+    fn health_of_app() -> Query {
+        let service = Some("app".to_owned());
+        Query::Instances { service }
+    }
+
+    #[test]
+    fn instances_that_repeat_many_checks_of_their_node_are_refused_before_they_are_copied() {
+        let register = |n: usize| {
+            let id = n.to_string();
+            on_node(
+                "a",
+                service(&id, "app"),
+                vec![check(&id, "", Health::Warning)],
+            )
+        };
+        let state = |count| after(&(0..count).map(register).collect::<Vec<_>>());
+        read(&state(5), health_of_app()).unwrap();
+        let state = state(50);
+        for query in [health_of_app(), Query::Instances { service: None }] {
+            let rows = state.rows_copied(&query, &View::default(), usize::MAX);
+            assert_eq!(rows, 49 * 50);
+            assert_eq!(read(&state, query).unwrap_err().kind(), ErrorKind::Invalid);
+        }
+        assert!(state.rows_read(&health_of_app(), usize::MAX) > 50 * 50);
+        let summary = read(&state, Query::ServiceNames).unwrap().answer();
+        let Some(Answer::Services(summary)) = summary else {
+            panic!("{summary:?}");
+        };
+        assert_eq!(summary[0].instances, [(Health::Warning, 50)].into());
+    }
+
+    #[test]
+    fn checks_that_repeat_a_large_service_are_refused() {
+        let mut large = service("app", "app").unwrap();
+        large.tags = vec!["x".repeat(20_000)];
+        let checks = |count: usize| {
+            let ids = (0..count).map(|n| check(&n.to_string(), "app", Health::Passing));
+            after(&[on_node("a", Some(large.clone()), ids.collect())])
+        };
+        for query in [health_of_app(), Query::Checks(ChecksOf::State(None))] {
+            read(&checks(2), query.clone()).unwrap();
+            let refused = read(&checks(20), query).unwrap_err();
+            assert_eq!(refused.kind(), ErrorKind::Invalid);
+        }
     }
 
     #[test]

@@ -278,6 +278,11 @@ impl Selection {
         )
     }
 
+    /// Whether the result consists of keys and their values, or is that of a transaction.
+    pub(crate) fn returns_keys(&self) -> bool {
+        self.is_prefix() || self.is_single()
+    }
+
     /// Whether computing the result again costs less than finding callers to share it with.
     pub(crate) fn is_single(&self) -> bool {
         self.is_key() || self.is_txn()
@@ -315,8 +320,8 @@ impl Selection {
         filter::cost(&self.criteria.filter, rows)
     }
 
-    /// See [`State::keys_copied`].
-    pub(super) fn keys_copied(
+    /// See [`State::rows_copied`].
+    pub(super) fn rows_copied(
         &self,
         state: &State,
         authorizer: Option<&Authorizer>,
@@ -324,7 +329,7 @@ impl Selection {
     ) -> usize {
         match &self.subject {
             Subject::Query(query) | Subject::Plain(query) => {
-                state.keys_copied(query, &View::new(authorizer), limit)
+                state.rows_copied(query, &View::new(authorizer), limit)
             }
             _ => 0,
         }
@@ -504,17 +509,23 @@ impl Criteria {
 /// Reduces each check's service to what a list of checks shows of it. So a new port is no change.
 fn keep_names_and_tags(checks: &mut [CheckEntry]) {
     let mut last: HashMap<String, Arc<Service>> = HashMap::new();
-    for service in checks.iter_mut().filter_map(|check| check.service.as_mut()) {
+    let mut reduce = |service: &Service| {
         if let Some(same) = last.get(&service.name).filter(|it| it.tags == service.tags) {
-            *service = Arc::clone(same);
-            continue;
+            return Arc::clone(same);
         }
-        *service = Arc::new(Service {
+        let reduced = Arc::new(Service {
             name: service.name.clone(),
             tags: service.tags.clone(),
             ..Service::default()
         });
-        last.insert(service.name.clone(), Arc::clone(service));
+        last.insert(service.name.clone(), Arc::clone(&reduced));
+        reduced
+    };
+    // An instance is reduced only once, however many checks it has.
+    let mut done = HashMap::new();
+    for service in checks.iter_mut().filter_map(|check| check.service.as_mut()) {
+        let reduced = done.entry(Arc::as_ptr(service));
+        *service = Arc::clone(reduced.or_insert_with(|| reduce(service)));
     }
 }
 

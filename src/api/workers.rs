@@ -1,4 +1,4 @@
-//! Bounds the CPU time and the memory that large results take.
+//! Bounds the CPU time and the memory that large results and writes take.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use super::budget::{Budget, CallerId, Reservation, overloaded};
 use super::{ApiCaller, NodeError};
 use crate::acl::Secret;
 use crate::host::memory_limit;
+use crate::state::{Command, memory_of};
 
 /// Work on up to this many bytes takes less than a millisecond, and runs on the caller's task.
 pub(crate) const INLINE_BYTES_MAX: usize = 64 << 10;
@@ -25,6 +26,8 @@ const QUEUE_TIME_MAX: Duration = Duration::from_secs(4);
 /// The responses of one queue may take an eighth of the agent's memory, but within these bounds.
 const RESPONSES_MIN: usize = 32 << 20;
 const RESPONSES_MAX: usize = 512 << 20;
+/// A write of up to this many bytes takes about as much memory as its connection, and does not count.
+const SMALL_WRITE_MAX: usize = 16 << 10;
 /// Callers are hashed to this many lines in front of a queue, so nothing grows with their number.
 const LINES: usize = 256;
 
@@ -33,8 +36,11 @@ const LINES: usize = 256;
 pub(crate) struct Workers {
     /// For medium and for large work.
     queues: Arc<[Queue; 2]>,
+    /// Large writes that wait for raft or for a server.
+    writes: Arc<Budget>,
     /// Whose work this handle runs.
     caller: CallerId,
+    memory: usize,
 }
 
 /// The threads and the memory for work of a similar size.
@@ -85,16 +91,17 @@ impl Workers {
         let large = Queue::new(cores.div_ceil(4), responses, memory / 8);
         Self {
             queues: Arc::new([medium, large]),
+            writes: Budget::new("writes in progress", (memory / 8).max(RESPONSES_MIN)),
             caller: 0,
+            memory,
         }
     }
 
     /// The same workers for one caller, who gets only a share of their time and memory.
     pub(crate) fn for_caller(&self, caller: &ApiCaller) -> Self {
-        let token = caller.token.as_ref().map(Secret::expose);
         Self {
-            queues: Arc::clone(&self.queues),
-            caller: BuildHasherDefault::<DefaultHasher>::new().hash_one((token, &caller.origin)),
+            caller: id_of(caller),
+            ..self.clone()
         }
     }
 
@@ -155,9 +162,25 @@ impl Workers {
             .reserve(self.caller, bytes, replaced)
     }
 
-    /// How many rows fit into the memory for large results.
-    pub(super) fn result_rows_max(&self) -> usize {
-        self.queue(usize::MAX).results.max / ROW_BYTES
+    /// Counts a large write until the reservation is dropped. An operator's restore does not count.
+    ///
+    /// # Errors
+    /// [`overloaded`], if too much is held already.
+    pub(crate) fn reserve_write(
+        &self,
+        caller: &ApiCaller,
+        command: &Command,
+    ) -> Result<Option<Reservation>, NodeError> {
+        let bytes = memory_of(command);
+        if bytes <= SMALL_WRITE_MAX || matches!(command, Command::Restore { .. }) {
+            return Ok(None);
+        }
+        self.writes.reserve(id_of(caller), bytes, None).map(Some)
+    }
+
+    /// The bytes that this agent may use.
+    pub(crate) const fn memory(&self) -> usize {
+        self.memory
     }
 
     /// Runs `encode` on about this many `bytes`. A large result counts as held until its last clone
@@ -186,6 +209,11 @@ impl Workers {
         };
         self.run(bytes, work).await
     }
+}
+
+fn id_of(caller: &ApiCaller) -> CallerId {
+    let token = caller.token.as_ref().map(Secret::expose);
+    BuildHasherDefault::<DefaultHasher>::new().hash_one((token, &caller.origin))
 }
 
 struct Held {
@@ -251,6 +279,19 @@ mod tests {
         other.reserve(MEDIUM_BYTES_MAX).unwrap();
         drop(stalled);
         encode(9).await.unwrap();
+    }
+
+    #[test]
+    fn large_writes_of_one_caller_leave_room_for_those_of_another() {
+        let workers = Workers::with_memory(0);
+        let large = crate::state::tests::set("a", &"x".repeat(1 << 20), None);
+        let write = |token, command| workers.reserve_write(&ApiCaller::with_token(token), command);
+        let writes = std::iter::repeat_with(|| write("greedy", &large));
+        let held: Vec<_> = writes.take(100).map_while(Result::ok).collect();
+        assert_eq!(held.len(), 15);
+        write("modest", &large).unwrap();
+        let small = crate::state::tests::set("a", "x", None);
+        write("greedy", &small).unwrap();
     }
 
     #[test]

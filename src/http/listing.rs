@@ -97,7 +97,7 @@ pub(super) async fn reply<T: 'static>(
     encode: impl FnOnce(&T, Style) -> Encoded + Send + 'static,
 ) -> HandlerResult {
     let (workers, is_pretty) = (&context.reader.workers(), request.params.has("pretty"));
-    let style = Style::of(is_pretty).for_size(found.reading.data.size());
+    let style = Style::of(is_pretty).for_size(found.reading.data.size(), workers.memory());
     let encode = move |value: &T| encode(value, style);
     let (mut body, mut is_gzip) = (found.encode(workers, is_pretty, encode).await?, false);
     if request.accepts_gzip && body.len() >= compression::BYTES_MIN {

@@ -199,10 +199,9 @@ mod tests {
     use super::*;
 
     fn key(name: &str) -> Changes {
-        Changes {
-            topics: vec![Topic::Key(name.into())],
-            ..Changes::default()
-        }
+        let mut changes = Changes::default();
+        changes.topics.push(Topic::Key(name.into()));
+        changes
     }
 
     fn below(prefix: &str) -> Interest {

@@ -3,6 +3,7 @@
 //! The state is divided into topics, such as a single key or a single service. Each blocking query
 //! subscribes to the topics that it reads. A write then wakes only the queries that it may affect.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::key::Key;
@@ -63,11 +64,21 @@ pub(crate) struct Changes {
     pub(crate) lock_delays: Vec<(Key, Duration)>,
     /// Whether the whole state was replaced.
     pub(crate) is_restored: bool,
+    /// The index of a command, and the nodes all of whose services it has marked as changed.
+    whole_nodes: (u64, BTreeSet<Key>),
 }
 
 impl Changes {
     pub(super) fn note(&mut self, topic: Topic) {
         self.topics.push(topic);
+    }
+
+    /// Notes that the command at `index` marks all services of a node. Returns false if it already has.
+    pub(super) fn note_whole_node(&mut self, index: u64, node: &Key) -> bool {
+        if self.whole_nodes.0 != index {
+            self.whole_nodes = (index, BTreeSet::new());
+        }
+        self.whole_nodes.1.insert(node.clone())
     }
 
     /// The current position, for [`Self::roll_back`].
@@ -79,5 +90,6 @@ impl Changes {
     pub(super) fn roll_back(&mut self, (topics, lock_delays): (usize, usize)) {
         self.topics.truncate(topics);
         self.lock_delays.truncate(lock_delays);
+        self.whole_nodes = Default::default();
     }
 }

@@ -108,27 +108,38 @@ where
 /// Estimates the bytes that a value takes in memory. Its encoded length would not do, because a tag
 /// of one letter takes 2 bytes there, and 56 in memory.
 pub(crate) fn memory_of(value: &impl Serialize) -> usize {
-    postcard::serialize_with_flavor(value, Memory(0)).unwrap_or_default()
+    memory_up_to(value, usize::MAX).unwrap_or_default()
+}
+
+/// Like [`memory_of`], but gives up once it has counted more than `max`.
+pub(crate) fn memory_up_to(value: &impl Serialize, max: usize) -> Option<usize> {
+    postcard::serialize_with_flavor(value, Memory { bytes: 0, max }).ok()
 }
 
 /// Postcard writes a string as two pieces, its length and its text, and a number as one. Counting
 /// each piece as an allocation comes close to a string's header and buffer.
-struct Memory(usize);
+struct Memory {
+    bytes: usize,
+    max: usize,
+}
 
 impl Flavor for Memory {
     type Output = usize;
 
     fn try_extend(&mut self, data: &[u8]) -> postcard::Result<()> {
-        self.0 += data.len().next_multiple_of(16) + 8;
+        self.bytes += data.len().next_multiple_of(16) + 8;
+        if self.bytes > self.max {
+            return Err(postcard::Error::SerializeBufferFull);
+        }
         Ok(())
     }
 
     fn try_push(&mut self, _data: u8) -> postcard::Result<()> {
-        self.0 += 2;
+        self.bytes += 2;
         Ok(())
     }
 
     fn finalize(self) -> postcard::Result<usize> {
-        Ok(self.0)
+        Ok(self.bytes)
     }
 }

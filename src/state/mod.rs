@@ -38,7 +38,7 @@ pub use autopilot::{Autopilot, AutopilotEntry};
 pub use catalog::register::SERF_HEALTH;
 pub(crate) use changes::{Changes, Interest, Topic};
 pub use command::{Applied, Command, Deregistration, NodeInfo, NodeRecord, Registration};
-pub(crate) use counted::memory_of;
+pub(crate) use counted::{memory_of, memory_up_to};
 pub use enrolment::EnrolmentCommand;
 pub use events::UserEvent;
 pub(crate) use import::{Import, RowIndexes};

@@ -222,7 +222,13 @@ impl State {
     ) -> Vec<ServiceSummary> {
         let mut summaries: BTreeMap<Key, ServiceSummary> = BTreeMap::new();
         let mut tags: BTreeMap<Key, BTreeSet<String>> = BTreeMap::new();
-        for instance in self.instances(None) {
+        let worst = |node: &Key, id: &str| {
+            let checks = self.tables.catalog.checks_of(node, id);
+            let states = checks.iter().map(|it| it.check.status);
+            states.max().unwrap_or(Health::Passing)
+        };
+        let mut of_nodes: BTreeMap<Key, Health> = BTreeMap::new();
+        for instance in self.instances_without_checks(None) {
             let meta = &instance.node.info.meta;
             let has = |(name, value): &(String, String)| meta.get(name) == Some(value);
             if !view.shows_instance(&instance) || !node_meta.iter().all(has) {
@@ -237,10 +243,14 @@ impl State {
             summary.name.clone_from(&service.name);
             summary.kind.clone_from(&service.kind);
             let node = instance.node.info.name.to_string();
+            let key = lower(&node);
+            let own = worst(&key, &service.id);
+            let of_node = of_nodes.entry(key).or_insert_with_key(|it| worst(it, ""));
+            let health = own.max(*of_node);
             if summary.nodes.last() != Some(&node) {
                 summary.nodes.push(node);
             }
-            let count = summary.instances.entry(instance.health()).or_default();
+            let count = summary.instances.entry(health).or_default();
             *count = count.saturating_add(1);
         }
         for (name, summary) in &mut summaries {

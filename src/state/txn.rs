@@ -8,7 +8,9 @@ use super::catalog::lower;
 use super::changes::{Changes, Topic};
 use super::key::Key;
 use super::session::locking::KeyWrite;
-use super::{Applied, CatalogNode, CheckEntry, LockedEntry, NodeInfo, ServiceEntry, State};
+use super::{
+    Applied, CatalogNode, CheckEntry, LockedEntry, NodeInfo, ServiceEntry, State, memory_of,
+};
 use crate::types::{Check, ErrorKind, Service, SessionId, encoded_len};
 
 /// Maximum size of the results of one transaction, in bytes. They fit into one RPC frame.
@@ -140,7 +142,12 @@ impl Results {
         while let Some(room) = self.room
             && let Some(result) = results.next()
         {
-            self.room = room.checked_sub(size_of::<TxnResult>() + encoded_len(&result));
+            let bytes = match &result {
+                TxnResult::Key(_) => encoded_len(&result),
+                // Many short tags take far more memory than room in a frame.
+                _ => memory_of(&result),
+            };
+            self.room = room.checked_sub(size_of::<TxnResult>() + bytes);
             self.list.push(result);
         }
     }

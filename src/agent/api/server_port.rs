@@ -345,7 +345,10 @@ fn serve(
             .ok_or_else(|| Refusal::new("this agent is no server"))?;
         let workers = router.workers().for_caller(&user);
         let mut response = if is_last_hop {
-            local.answer(&user, &request).await
+            match router.hold_write(&user, &request) {
+                Ok(_held) => local.answer(&user, &request).await,
+                Err(error) => Response::Failed(error),
+            }
         } else {
             Box::pin(forward(&router, local, user, request)).await
         };

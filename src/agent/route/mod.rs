@@ -27,7 +27,7 @@ use crate::agent::peers::Peers;
 use crate::agent::peers::datacenters::Datacenters;
 use crate::agent::protocol::call::Call;
 use crate::agent::protocol::{self, Request, Response, upgrade};
-use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Workers, overloaded};
+use crate::api::{ApiCaller, ErrorKind, INLINE_BYTES_MAX, Reservation, Workers, overloaded};
 use crate::gossip::Gossip;
 use crate::http::NodeError;
 use crate::peers::Probe;
@@ -175,6 +175,7 @@ impl Router {
             if self.local.is_none() {
                 self.limiter.admit_own(&request)?;
             }
+            let _held = self.hold_write(&caller, &request)?;
             let deadline = Instant::now() + self.hold + request.wait();
             let mut pause = PAUSE_MIN;
             loop {
@@ -200,6 +201,18 @@ impl Router {
                 pause = self.next_pause(pause);
                 request.limit_wait(deadline.saturating_duration_since(Instant::now() + self.hold));
             }
+        }
+    }
+
+    /// Counts the memory of a large write while this agent holds it.
+    pub(crate) fn hold_write(
+        &self,
+        caller: &ApiCaller,
+        request: &Request,
+    ) -> Result<Option<Reservation>, NodeError> {
+        match request {
+            Request::Write(command) => self.workers.reserve_write(caller, command),
+            _ => Ok(None),
         }
     }
 

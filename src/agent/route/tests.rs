@@ -144,7 +144,7 @@ fn gossip(n: u8, role: Role) -> Gossip {
         generation: 1,
         version: 0,
         gossip_addr: loopback(),
-        build: "0.1.0".to_owned(),
+        build: env!("CARGO_PKG_VERSION").to_owned(),
         cluster: None,
         role,
     };
@@ -439,6 +439,6 @@ async fn client_without_room_for_a_result_makes_the_server_drop_it() {
         known_index: None,
     };
     let refused = within(router(&gossip, LONG).select(&ApiCaller::default(), &select)).await;
-    assert_eq!(refused.unwrap_err().kind(), ErrorKind::Overloaded);
+    assert_eq!(refused.unwrap_err().kind(), ErrorKind::Invalid);
     assert_eq!(servers[0].count(), 2);
 }

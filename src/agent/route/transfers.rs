@@ -1,7 +1,7 @@
 //! Brings the result of a read from a server to the agent that asked.
 //!
 //! A large result stays at the server, and the agent fetches it in chunks over a second connection.
-//! So it can have any size, and no small response waits behind it.
+//! So it may be larger than a frame, and no small response waits behind it.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -17,12 +17,20 @@ use crate::agent::protocol::call::{self, CallError};
 use crate::agent::protocol::wan::Part;
 use crate::api::{ApiCaller, INLINE_BYTES_MAX, NodeError, Outcome, Select, Selected, allocate};
 use crate::host::lock;
+use crate::types::bytes::format;
 
 /// The size of a chunk. At 3 Mbit/s it still arrives within `rpc_hold_timeout`.
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// A result is dropped if no chunk of it is requested for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Keys take up to three times their size on the wire while an agent decodes and serves them.
+const KEYS_GROWTH: usize = 3;
+/// The same for other results, whose many small fields take far more room in memory and in JSON.
+const OTHER_GROWTH: usize = 32;
+/// Every agent takes a result of this size.
+const ALWAYS_TAKEN: usize = 8 << 20;
 
 type Stored = HashMap<u64, (Bytes, AbortOnDropHandle<()>)>;
 
@@ -66,6 +74,23 @@ impl Transfers {
     }
 }
 
+/// Refuses a result that would use up this agent's memory, which may be far less than a server's.
+fn check_size(select: &Select, len: usize, memory: usize) -> Result<(), NodeError> {
+    let growth = if select.selection.returns_keys() {
+        KEYS_GROWTH
+    } else {
+        OTHER_GROWTH
+    };
+    if len <= ALWAYS_TAKEN.max(memory / growth) {
+        return Ok(());
+    }
+    let [len, memory] = [len, memory].map(format);
+    Err(NodeError::Invalid(format!(
+        "a result of {len} is too large for this agent, which has {memory} of memory; read less at \
+         once, or ask the leader"
+    )))
+}
+
 impl Router {
     /// Routes a read, and fetches its result.
     pub(crate) async fn select(&self, caller: &ApiCaller, select: &Select) -> Outcome {
@@ -78,7 +103,7 @@ impl Router {
             Payload::Local(data) => Some(data),
             Payload::Inline(bytes) => Some(Selected::from_wire(&bytes)?),
             Payload::Stored { at, id, len } => {
-                Some(Box::pin(self.fetch(caller, at, id, len)).await?)
+                Some(Box::pin(self.fetch(caller, select, at, id, len)).await?)
             }
         }))
     }
@@ -86,14 +111,15 @@ impl Router {
     async fn fetch(
         &self,
         caller: &ApiCaller,
+        select: &Select,
         at: SocketAddr,
         id: u64,
         len: usize,
     ) -> Result<Arc<Selected>, NodeError> {
         let workers = self.workers.for_caller(caller);
         let mut is_reachable = true;
-        let (_held, mut bytes) = match workers.reserve(len).and_then(|it| Ok((it, allocate(len)?)))
-        {
+        let room = check_size(select, len, workers.memory()).and_then(|()| workers.reserve(len));
+        let (_held, mut bytes) = match room.and_then(|it| Ok((it, allocate(len)?))) {
             Ok(room) => room,
             Err(error) => {
                 // Asking for the last byte makes the server drop the result, and frees its room there.

@@ -12,10 +12,13 @@ pub(super) mod services;
 pub(super) mod unknown;
 pub(super) mod why;
 
+use std::io::{self, Write as _};
+
 use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
 
 use crate::api::{INLINE_BYTES_MAX, NodeError, allocate};
+use crate::types::bytes::format;
 
 /// Large enough that a small response needs no reallocation.
 const BODY_CAPACITY: usize = 512;
@@ -28,6 +31,51 @@ pub(super) type Encoded = Result<Vec<u8>, NodeError>;
 pub(super) struct Style {
     is_pretty: bool,
     capacity: usize,
+    /// The size above which a response is refused.
+    max: usize,
+}
+
+/// The buffer of a response. It stops growing at `max`, because JSON can be many times as large as
+/// the result: a control character takes six bytes.
+struct Buffer {
+    bytes: Vec<u8>,
+    max: usize,
+}
+
+impl Buffer {
+    #[cold]
+    fn grow(&mut self, more: usize) -> io::Result<()> {
+        let needed = self.bytes.len().saturating_add(more);
+        let wanted = needed.saturating_mul(2).min(self.max);
+        if needed > wanted
+            || self
+                .bytes
+                .try_reserve_exact(wanted - self.bytes.len())
+                .is_err()
+        {
+            return Err(io::ErrorKind::OutOfMemory.into());
+        }
+        Ok(())
+    }
+}
+
+impl io::Write for Buffer {
+    fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
+        self.write_all(buf).map(|()| buf.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, buf: &[u8]) -> io::Result<()> {
+        if buf.len() > self.bytes.capacity() - self.bytes.len() {
+            self.grow(buf.len())?;
+        }
+        self.bytes.extend_from_slice(buf);
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 impl Style {
@@ -35,12 +83,15 @@ impl Style {
         Self {
             is_pretty,
             capacity: BODY_CAPACITY,
+            max: usize::MAX,
         }
     }
 
     /// Prepares for a result of this size on the wire, with values in base64. Growing a large buffer
-    /// step by step would briefly take three times its size.
-    pub(super) const fn for_size(mut self, bytes: usize) -> Self {
+    /// step by step would briefly take three times its size, so it grows only to a quarter of the
+    /// agent's `memory`.
+    pub(super) const fn for_size(mut self, bytes: usize, memory: usize) -> Self {
+        self.max = memory / 4;
         if bytes > INLINE_BYTES_MAX {
             self.capacity = bytes.saturating_add(bytes / 2);
         }
@@ -48,19 +99,25 @@ impl Style {
     }
 
     pub(super) fn value<T: Serialize + ?Sized>(self, value: &T) -> Encoded {
-        let mut body = allocate(self.capacity)?;
+        let (bytes, max) = (allocate(self.capacity)?, self.max);
+        let mut body = Buffer { bytes, max };
         let written = if self.is_pretty {
             let indent = PrettyFormatter::with_indent(b"    ");
             let written = value.serialize(&mut Serializer::with_formatter(&mut body, indent));
-            body.push(b'\n');
-            written
+            written.and_then(|()| body.write_all(b"\n").map_err(serde_json::Error::io))
         } else {
             serde_json::to_writer(&mut body, value)
         };
-        written.map_err(|error| {
-            NodeError::Failed(format!("cannot serialise the response: {error}"))
-        })?;
-        Ok(body)
+        match written {
+            Ok(()) => Ok(body.bytes),
+            Err(error) if error.is_io() => Err(NodeError::Invalid(format!(
+                "a response of more than {} is too large for this agent's memory; read less at once",
+                format(body.bytes.len())
+            ))),
+            Err(error) => Err(NodeError::Failed(format!(
+                "cannot serialise the response: {error}"
+            ))),
+        }
     }
 
     /// Writes a list. See [`Each`].
@@ -80,5 +137,18 @@ pub(super) struct Each<'a, T, J>(pub(super) &'a [T], pub(super) fn(&'a T) -> J);
 impl<T, J: Serialize> Serialize for Each<'_, T, J> {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.0.iter().map(self.1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn response_stops_growing_at_a_quarter_of_the_memory() {
+        let style = Style::of(false).for_size(1_000, 4 * 6_002);
+        let escaped = |count| style.value(&"\u{1}".repeat(count));
+        assert_eq!(escaped(1_000).unwrap().len(), 6_002);
+        assert!(matches!(escaped(1_001), Err(NodeError::Invalid(_))));
     }
 }

@@ -93,7 +93,8 @@ async fn reply(
 ) -> HandlerResult {
     let (bytes, json) = (encoded_len(&done), Style::of(params.has("pretty")));
     let workers = context.reader.workers();
-    let body = workers.encode(bytes, move || encode(&done, json.for_size(bytes)));
+    let json = json.for_size(bytes, workers.memory());
+    let body = workers.encode(bytes, move || encode(&done, json));
     Ok(Reply::encoded_json(body.await?, false).with_status(status))
 }
 

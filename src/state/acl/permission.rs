@@ -15,6 +15,9 @@ use crate::types::{Check, NodeId, Service, SessionId};
 
 type Decision = Result<(), Denial>;
 
+/// While the rights for a transaction are checked, only operations on fewer rows are tried out.
+const TRIED_ROWS_MAX: usize = 256;
+
 impl State {
     /// Checks that `authorizer` may send a command. A transaction gives its first denial.
     pub(crate) fn permit(&self, command: &Command, authorizer: &Authorizer) -> Decision {
@@ -183,7 +186,12 @@ impl State {
             if let Err(denial) = state.permit_op(op, authorizer) {
                 denials.push((at, denial));
             } else if !matches!(op, TxnOp::Kv { .. }) {
-                state.apply(state.last_index() + 1, &Command::Txn(vec![op.clone()]));
+                // This runs for each request, before its turn. Leaving out a large change lets nothing
+                // more through: the later operations then also need the rights for what it replaces.
+                let command = Command::Txn(vec![op.clone()]);
+                if state.rows_written(&command, TRIED_ROWS_MAX) < TRIED_ROWS_MAX {
+                    state.apply(state.last_index() + 1, &command);
+                }
             }
         }
         denials

@@ -90,6 +90,21 @@ impl Query {
     }
 }
 
+/// Where the operations that [`View::shorten`] has kept were in the transaction.
+#[derive(Debug)]
+pub(crate) struct Positions(Vec<u64>);
+
+impl Positions {
+    /// Makes the errors name the operations by those positions.
+    pub(crate) fn restore(&self, applied: &mut Applied) {
+        let Applied::Txn(done) = applied else { return };
+        for (at, _) in &mut done.errors {
+            let before = usize::try_from(*at).ok().and_then(|at| self.0.get(at));
+            *at = before.copied().unwrap_or(*at);
+        }
+    }
+}
+
 /// The state as one caller sees it. Remembers whether it has hidden something.
 #[derive(Debug, Default)]
 pub(crate) struct View<'a> {
@@ -161,6 +176,28 @@ impl<'a> View<'a> {
             TxnResult::Check(it) if it.service.is_some() => self.shows_service_of(it),
             TxnResult::Check(it) => self.shows(Node, &it.node),
         }
+    }
+
+    /// Takes out the reads of a transaction that can return only hidden keys. They would count towards
+    /// the limit on its results, from which a caller could tell whether those keys exist.
+    pub(crate) fn shorten(&self, ops: &[TxnOp]) -> Option<(Vec<TxnOp>, Positions)> {
+        let is_hidden = |op: &TxnOp| match op {
+            TxnOp::Kv { verb, key, .. } => match verb {
+                KvVerb::GetOrEmpty => !self.shows(Key, key),
+                KvVerb::GetTree => self.treats_keys_alike(key) && !self.shows(Key, key),
+                _ => false,
+            },
+            _ => false,
+        };
+        ops.iter().any(is_hidden).then(|| {
+            let kept = ops
+                .iter()
+                .cloned()
+                .zip(0..)
+                .filter(|(op, _)| !is_hidden(op));
+            let (ops, positions) = kept.unzip();
+            (ops, Positions(positions))
+        })
     }
 
     /// Drops the hidden results of a transaction.
@@ -251,13 +288,25 @@ impl State {
                         *verb = KvVerb::GetOrEmpty;
                     }
                 }
-                let refused = self.refuse_txn(&ops, authorizer).map(Answer::Txn);
-                refused.unwrap_or_else(|| self.answer(&Query::Txn(ops)))
+                let refused = self.refuse_txn(&ops, authorizer);
+                Answer::Txn(refused.unwrap_or_else(|| self.read_txn(&ops, view)))
             }
             _ => self.answer(query),
         };
         view.filter(&mut answer);
         answer
+    }
+
+    fn read_txn(&self, ops: &[TxnOp], view: &View<'_>) -> Applied {
+        let (index, changes) = (self.last_index(), &mut Changes::default());
+        let mut run = |ops| self.clone().transact(index, ops, true, changes);
+        let shortened = view.shorten(ops);
+        let Some((ops, positions)) = &shortened else {
+            return run(ops);
+        };
+        let mut applied = run(ops);
+        positions.restore(&mut applied);
+        applied
     }
 
     /// The result of a transaction that `authorizer` may not run. Getting a hidden node, service or check

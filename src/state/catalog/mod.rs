@@ -132,6 +132,10 @@ impl Catalog {
 
     /// Marks every service that has an instance on the node as changed.
     fn services_changed(&mut self, index: u64, node: &Key, changes: &mut Changes) {
+        // Once is enough for a command that changes many checks of the node.
+        if !changes.note_whole_node(index, node) {
+            return;
+        }
         let services = self.services_of(node);
         let names: Vec<Key> = services.map(|entry| lower(&entry.service.name)).collect();
         for name in names {
@@ -378,18 +382,26 @@ impl Catalog {
             .map(|(service, node, id)| (service, node, id))
     }
 
-    fn check_ids(&self, node: &Key, service_id: &str) -> Vec<Key> {
+    /// The ids of the checks of one instance, or of the node itself if `service_id` is empty.
+    pub(super) fn each_check_id<'a>(
+        &'a self,
+        node: &'a Key,
+        service_id: &str,
+    ) -> impl Iterator<Item = &'a Key> + use<'a> {
         let service = Key::from(service_id);
         let from = (node.clone(), service.clone(), Key::from(""));
         let rows = self.checks_of.range(from..);
         rows.map(|(at, ())| at)
-            .take_while(|(at, of, _)| at == node && *of == service)
-            .map(|(_, _, id)| id.clone())
-            .collect()
+            .take_while(move |(at, of, _)| at == node && *of == service)
+            .map(|(_, _, id)| id)
+    }
+
+    fn check_ids(&self, node: &Key, service_id: &str) -> Vec<Key> {
+        self.each_check_id(node, service_id).cloned().collect()
     }
 
     fn has_checks(&self, at: &(Key, Key)) -> bool {
-        !self.check_ids(&at.0, at.1.as_str()).is_empty()
+        self.each_check_id(&at.0, at.1.as_str()).next().is_some()
     }
 
     /// The checks of one service instance, or the node-level checks if `service_id` is empty.

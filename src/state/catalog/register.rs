@@ -90,22 +90,23 @@ impl State {
         {
             self.clear_node(index, &old, changes);
         }
-        let ip = info.address.parse();
-        let record = NodeRecord {
-            id: info.id.unwrap_or(kept),
-            name: info.name.clone(),
-            address: ip.clone().unwrap_or(NO_IP),
-            datacenter: info.datacenter.clone(),
-            meta: info.meta.clone().into_iter().collect(),
-        };
-        let details = NodeDetails {
-            host: ip.is_err().then(|| info.address.clone()),
-            tagged_addresses: info.tagged_addresses.clone(),
-            locality: info.locality.clone(),
-        };
+        let (record, details) = stored_form(info, kept);
         let has_other_details = self.tables.catalog.set_details(&name, details);
         self.write_record(index, &record, has_other_details, changes);
         Ok(())
+    }
+
+    /// Whether [`Self::set_node`] would change an existing node.
+    pub(in crate::state) fn changes_node(&self, info: &NodeInfo) -> bool {
+        let name = lower(info.name.as_str());
+        self.nodes.get(name.as_str()).is_some_and(|old| {
+            let (record, details) = stored_form(info, old.record.id);
+            let (stored, none) = (
+                self.tables.catalog.details(name.as_str()),
+                NodeDetails::default(),
+            );
+            record != old.record || details != *stored.unwrap_or(&none)
+        })
     }
 
     /// Writes a node's `NodeRecord`. Some node data, such as tagged addresses, is stored elsewhere.
@@ -208,6 +209,24 @@ impl State {
             self.end_session(index, id, changes);
         }
     }
+}
+
+/// How a node is stored. It keeps the id `kept` unless it has its own.
+fn stored_form(info: &NodeInfo, kept: NodeId) -> (NodeRecord, NodeDetails) {
+    let ip = info.address.parse();
+    let record = NodeRecord {
+        id: info.id.unwrap_or(kept),
+        name: info.name.clone(),
+        address: ip.clone().unwrap_or(NO_IP),
+        datacenter: info.datacenter.clone(),
+        meta: info.meta.clone().into_iter().collect(),
+    };
+    let details = NodeDetails {
+        host: ip.is_err().then(|| info.address.clone()),
+        tagged_addresses: info.tagged_addresses.clone(),
+        locality: info.locality.clone(),
+    };
+    (record, details)
 }
 
 impl Catalog {

@@ -284,17 +284,20 @@ impl State {
 
     /// See [`Self::rows_read`].
     pub(super) fn rows_of_prepared(&self, read: &PreparedRead, limit: usize) -> usize {
-        match read {
-            PreparedRead::List => self.prepared.rows.len(),
-            PreparedRead::Get(_) | PreparedRead::Explain(_) => 1,
-            PreparedRead::Execute { name, .. } => match self.prepared.resolve(name) {
-                Ok(Some(query)) => {
-                    let service = Some(query.service.service);
-                    self.rows_read(&Query::Instances { service }, limit)
-                }
-                _ => 1,
-            },
+        if matches!(read, PreparedRead::List) {
+            return self.prepared.rows.len();
         }
+        self.query_behind(read)
+            .map_or(1, |query| self.rows_read(&query, limit))
+    }
+
+    /// The lookup that `read` makes, if it executes a prepared query.
+    pub(super) fn query_behind(&self, read: &PreparedRead) -> Option<Query> {
+        let PreparedRead::Execute { name, .. } = read else {
+            return None;
+        };
+        let service = Some(self.prepared.resolve(name).ok()??.service.service);
+        Some(Query::Instances { service })
     }
 }
 

@@ -382,3 +382,76 @@ async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
     let created = format!(r#""acl.token.create","objects":["{id}"]"#);
     assert!(text.contains(&created), "{text}");
 }
+
+/// Locks 128 new keys and ends their session. Returns the response to the locks.
+async fn leave_lock_delays(at: &Agent, token: &Token, round: usize) -> Reply {
+    let session = json!({"Behavior": "delete", "LockDelay": "60s", "NodeChecks": []});
+    let id = put(at, "session/create", session).await["ID"].take();
+    let key = |n| format!("app/{round}/{n}/{}", "x".repeat(200));
+    let lock = |n| json!({"KV": {"Verb": "lock", "Key": key(n), "Session": id}});
+    let locks = (0..128).map(lock).collect();
+    let reply = send(at, &token.secret, "PUT", "txn", &locks).await;
+    let end = format!("session/destroy/{}", id.as_str().unwrap());
+    put(at, &end, Value::Null).await;
+    reply
+}
+
+#[tokio::test]
+async fn lock_delays_of_a_heavy_writer_are_limited() {
+    let world = World::new();
+    let server = server_with(&world, "-log-level=info").await;
+    run(&server, &["operator", "limits", "set", "-quota=2MiB"]).await;
+    let greedy = Token::create(&server, "key_prefix app/ write").await;
+    for round in 0..17 {
+        leave_lock_delays(&server, &greedy, round).await.json();
+    }
+    let refused = leave_lock_delays(&server, &greedy, 17).await;
+    assert_eq!(refused.status, 429, "{refused:?}");
+    assert!(refused.text.contains("2176 keys are in their lock delay"));
+    let other = Token::create(&server, "key_prefix app/ write").await;
+    leave_lock_delays(&server, &other, 18).await.json();
+}
+
+#[tokio::test]
+async fn transaction_that_would_undo_a_recursive_delete_stays_out_of_the_log() {
+    let world = World::new();
+    let server = server_with(&world, "-log-level=info").await;
+    put(&server, "kv/app/kept", json!(1)).await;
+    let index = async || get(&server, ROOT, "kv/app/kept").await.json()[0]["ModifyIndex"].take();
+    let before = index().await.as_u64().unwrap();
+    let ops = json!([
+        {"KV": {"Verb": "delete-tree", "Key": "app/"}},
+        {"KV": {"Verb": "check-index", "Key": "app/none", "Index": 5}},
+    ]);
+    for _ in 0..50 {
+        assert_eq!(send(&server, ROOT, "PUT", "txn", &ops).await.status, 409);
+    }
+    put(&server, "kv/app/kept", json!(2)).await;
+    // The server may have written a few entries of its own.
+    assert!(index().await.as_u64().unwrap() < before + 50);
+}
+
+#[tokio::test]
+async fn hidden_keys_do_not_count_towards_the_results_of_a_transaction() {
+    let world = World::new();
+    let server = server_with(&world, "-log-level=info").await;
+    put(&server, "kv/secret/large", json!("x".repeat(510 << 10))).await;
+    let token = Token::create(&server, "key_prefix app/ write").await;
+    let op = |verb, key| json!({"KV": {"Verb": verb, "Key": key, "Index": 5}});
+    let run = async |read: &Value, last: &Value| {
+        let ops = [read; 127].into_iter().chain([last]).cloned().collect();
+        send(&server, &token.secret, "PUT", "txn", &ops).await
+    };
+    for read in [
+        op("get-tree", "secret/l"),
+        op("get-or-empty", "secret/large"),
+    ] {
+        for last in [op("set", "app/a"), op("get", "app/a")] {
+            assert_eq!(run(&read, &last).await.status, 200);
+        }
+        for last in [op("cas", "app/b"), op("get", "app/b")] {
+            let failed = run(&read, &last).await;
+            assert!(failed.text.contains(r#""OpIndex":127"#), "{failed:?}");
+        }
+    }
+}

@@ -420,7 +420,7 @@ impl Local {
         let mut response = if let Some((id, takes_acls)) = restore {
             Box::pin(self.replica().restore(id, takes_acls)).await
         } else {
-            self.writes.write(command, Some(sender)).await
+            self.write_visible(command, sender, authorizer).await
         };
         if let Response::Written(applied) = &mut response {
             View::new(Some(authorizer)).filter_results(applied);
@@ -433,6 +433,26 @@ impl Local {
         }
         if let (Some(session), Response::Written(Applied::Done)) = (begun, &response) {
             self.timers.renew(session);
+        }
+        response
+    }
+
+    /// Writes a command, but a transaction without its reads of hidden keys.
+    async fn write_visible(
+        &self,
+        command: &Command,
+        sender: Sender<'_>,
+        authorizer: &Authorizer,
+    ) -> Response {
+        let shortened = match command {
+            Command::Txn(ops) => View::new(Some(authorizer)).shorten(ops),
+            _ => None,
+        };
+        let shortened = shortened.map(|(ops, at)| Box::new((Command::Txn(ops), at)));
+        let command = shortened.as_ref().map_or(command, |it| &it.0);
+        let mut response = self.writes.write(command, Some(sender)).await;
+        if let (Some(shortened), Response::Written(applied)) = (&shortened, &mut response) {
+            shortened.1.restore(applied);
         }
         response
     }

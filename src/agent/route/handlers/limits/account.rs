@@ -1,22 +1,21 @@
 //! Does for each request what depends on its sender: limits its rate, makes it wait for its
 //! turn, counts it, and audits it.
 
-use tokio::sync::SemaphorePermit;
-
 use super::rates::Class;
-use super::turns::WORK_MAX;
+use super::turns::Turn;
 use super::{ENROLLED_ELSEWHERE, Sender};
 use crate::acl::{ApiCaller, Authorizer, Pass};
 use crate::agent::protocol::{Payload, Request, Response};
 use crate::agent::route::handlers::audit::{Entry, Outcome};
 use crate::agent::route::handlers::local::Local;
 use crate::agent::route::handlers::reads::{Rejection, failed};
-use crate::api::NodeError;
 use crate::api::limits::Caller;
 use crate::types::encoded_len;
 
 /// Replicating this many bytes takes about as long as a small write.
 const BYTES_PER_WORK: usize = 4 << 10;
+/// A write of this many rows takes milliseconds to apply, during which no other write is applied.
+const VERY_LARGE_ROWS: usize = 4 << 10;
 
 impl Local {
     pub(in crate::agent::route) fn sender<'a>(
@@ -59,12 +58,15 @@ impl Local {
         &self,
         sender: Sender<'_>,
         request: &Request,
-    ) -> Result<Option<SemaphorePermit<'_>>, NodeError> {
+    ) -> Turn<'_> {
         let (Request::Write(command), Some(Class::Write)) = (request, Class::of(request)) else {
             return Ok(None);
         };
-        let work =
-            || self.state().rows_written(command, WORK_MAX) + encoded_len(command) / BYTES_PER_WORK;
+        let rows = self.state().rows_written(command, VERY_LARGE_ROWS);
+        if rows >= VERY_LARGE_ROWS {
+            return Box::pin(self.turns.whole_turn(sender)).await;
+        }
+        let work = || rows + encoded_len(command) / BYTES_PER_WORK;
         // Boxed, so that a read does not pay for the size of this future.
         Box::pin(self.turns.turn(sender, work)).await
     }

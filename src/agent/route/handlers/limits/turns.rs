@@ -1,7 +1,8 @@
 //! Keeps a greedy caller's writes from queueing up in front of everybody else's.
 //!
 //! Raft serves writes in the order of their arrival. So while several callers write, each may
-//! have only a bounded amount of work in raft's queue, and the rest waits here.
+//! have only a bounded amount of work in raft's queue, and the rest waits here. Very large writes
+//! always wait for each other, because a queue of those would take seconds to drain.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Mutex;
@@ -17,13 +18,25 @@ use crate::host::lock;
 /// Callers are hashed to this many queues, so nothing grows with their number or needs removing.
 const QUEUES: usize = 1_024;
 /// How much work a caller may have in progress, in units of one small write.
-pub(super) const WORK_MAX: usize = 16;
+const WORK_MAX: usize = 16;
 /// How long the limit lasts after another caller's last write, for a write of [`WORK_MAX`]. For a
 /// smaller write it ends proportionally sooner, because such writes delay others little, and the
 /// limit can halve their rate.
 const ALONE_AFTER: Duration = Duration::from_secs(1);
 /// Less than `rpc_hold_timeout`, so that a client agent gets the refusal before it gives up.
 const WAIT_MAX: Duration = Duration::from_secs(4);
+
+/// Counts a write as in progress until it is dropped.
+pub(in crate::agent::route) type Turn<'a> = Result<Option<SemaphorePermit<'a>>, NodeError>;
+
+fn queue_of(sender: Sender<'_>) -> usize {
+    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(sender);
+    usize::try_from(hash >> 32).unwrap_or_default() % QUEUES
+}
+
+fn permits(work: usize) -> u32 {
+    u32::try_from(work.clamp(1, WORK_MAX)).unwrap_or(1)
+}
 
 /// The queues of one server.
 #[derive(Debug)]
@@ -53,23 +66,31 @@ impl Default for Turns {
 impl Turns {
     /// Waits until the sender may begin a write, whose work counts until the result is dropped.
     /// `work` is called only if another caller has written lately.
-    pub(super) async fn turn(
-        &self,
-        sender: Sender<'_>,
-        work: impl FnOnce() -> usize,
-    ) -> Result<Option<SemaphorePermit<'_>>, NodeError> {
-        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(sender);
-        let own = usize::try_from(hash >> 32).unwrap_or_default() % QUEUES;
+    pub(super) async fn turn(&self, sender: Sender<'_>, work: impl FnOnce() -> usize) -> Turn<'_> {
+        let own = queue_of(sender);
         let alone_for = self.note_write(own);
-        let Some(queue) = self.queues.get(own).filter(|_| alone_for < ALONE_AFTER) else {
-            return Ok(None);
-        };
-        let [work, most] =
-            [work().clamp(1, WORK_MAX), WORK_MAX].map(|it| u32::try_from(it).unwrap_or(1));
-        if alone_for >= ALONE_AFTER * work / most {
+        if alone_for >= ALONE_AFTER {
             return Ok(None);
         }
-        match timeout(WAIT_MAX, queue.acquire_many(work)).await {
+        let work = work();
+        if alone_for >= ALONE_AFTER * permits(work) / permits(WORK_MAX) {
+            return Ok(None);
+        }
+        self.wait(own, work).await
+    }
+
+    /// Waits until the sender has no other counted write in progress, even if it is alone.
+    pub(super) async fn whole_turn(&self, sender: Sender<'_>) -> Turn<'_> {
+        let own = queue_of(sender);
+        self.note_write(own);
+        self.wait(own, WORK_MAX).await
+    }
+
+    async fn wait(&self, queue: usize, work: usize) -> Turn<'_> {
+        let Some(queue) = self.queues.get(queue) else {
+            return Ok(None);
+        };
+        match timeout(WAIT_MAX, queue.acquire_many(permits(work))).await {
             Ok(Ok(turn)) => Ok(Some(turn)),
             _ => Err(overloaded("too many writes of this caller are waiting")),
         }
@@ -124,6 +145,16 @@ mod tests {
         assert!(!may_begin(&turns, GREEDY, 1));
         drop(large);
         assert!(may_begin(&turns, GREEDY, 1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn very_large_writes_of_a_caller_that_is_alone_wait_for_each_other() {
+        let turns = Turns::default();
+        let first = turns.whole_turn(GREEDY).await.unwrap();
+        turns.whole_turn(GREEDY).await.unwrap_err();
+        assert!(may_begin(&turns, MODEST, 1));
+        drop(first);
+        assert!(turns.whole_turn(GREEDY).await.unwrap().is_some());
     }
 
     #[tokio::test(start_paused = true)]
