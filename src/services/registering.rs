@@ -11,7 +11,7 @@ use super::table::{Moment, Origin, Table};
 use super::{Services, run};
 use crate::acl::{ApiCaller, TokenSetting};
 use crate::definition::{CheckDefinition, Probe, ServiceDefinition};
-use crate::types::{CLOUD_NOTICE, Check, Health};
+use crate::types::{CLOUD_NOTICE, Check, Health, Service};
 
 /// Id of the check that marks a node in maintenance mode.
 pub const NODE_MAINTENANCE: &str = crate::types::NODE_MAINTENANCE;
@@ -52,8 +52,8 @@ impl Services {
     /// `replaces_checks` is set.
     ///
     /// # Errors
-    /// The service has a script check but `enable_script_checks` is off, or the files cannot be
-    /// written.
+    /// The service has a script check but `enable_script_checks` is off, the agent has no room for it,
+    /// or the files cannot be written.
     pub async fn register(&self, definition: ServiceDefinition, replaces_checks: bool) -> Done {
         for check in &definition.checks {
             self.may_run(check, Origin::Api)?;
@@ -62,6 +62,7 @@ impl Services {
         let ServiceDefinition {
             service, checks, ..
         } = definition;
+        self.check_room(Some(&service), &checks)?;
         let mut removed = self.read(|table| table.checks_of(&service.id));
         removed.retain(|id| replaces_checks && checks.iter().all(|check| check.id != *id));
         // Write the checks' files before the service's, in case the agent crashes in between. A
@@ -94,6 +95,7 @@ impl Services {
             let text = format!("ServiceID {service:?} does not exist");
             return Err(ServicesError::NotFound(text));
         }
+        self.check_room(None, std::slice::from_ref(&check))?;
         self.store_and_apply(vec![self.check_file(&check)], |table, at| {
             table.set_check(check.check(), Some(check), self.origin(), at);
         })
@@ -243,6 +245,11 @@ impl Services {
             Origin::File | Origin::Api => return Ok(()),
         };
         Err(ServicesError::Failed(text.to_owned()))
+    }
+
+    fn check_room(&self, service: Option<&Service>, checks: &[CheckDefinition]) -> Done {
+        let checked = self.read(|table| table.check_room(&self.1, service, checks));
+        checked.map_err(ServicesError::Failed)
     }
 
     fn origin(&self) -> (Origin, ApiCaller) {

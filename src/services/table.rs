@@ -10,9 +10,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::counting::Counter;
+use super::room::{Room, check_bytes};
 use crate::acl::{AgentTokens, ApiCaller};
 use crate::definition::{CheckDefinition, Probe};
-use crate::state::{CheckEntry, NodeInfo, SERF_HEALTH};
+use crate::state::{CheckEntry, NodeInfo, SERF_HEALTH, memory_of};
 use crate::types::{Check, Health, Service};
 
 /// Settings for all checks of an agent.
@@ -68,6 +69,8 @@ pub(super) struct ServiceRow {
     /// Who registered it. It is written to the catalog with that token.
     pub(super) caller: ApiCaller,
     pub(super) sync: SyncStatus,
+    /// What it counts as in [`Table::room`].
+    pub(super) bytes: usize,
 }
 
 #[derive(Debug, Clone)]
@@ -90,6 +93,8 @@ pub(super) struct CheckRow {
     /// changes but the status does not, the write is delayed until this time to reduce load.
     pub(super) output_due: Option<Instant>,
     pub(super) critical_since: Option<Instant>,
+    /// What it counts as in [`Table::room`].
+    pub(super) bytes: usize,
 }
 
 /// The services and checks of this agent.
@@ -122,6 +127,7 @@ pub(super) struct Table {
     pub(super) tokens: AgentTokens,
     /// `None` if ACLs are switched off.
     pub(super) alias_rights: Option<super::alias::AliasRights>,
+    pub(super) room: Room,
     last: u64,
 }
 
@@ -146,6 +152,7 @@ impl Table {
             denied: Vec::new(),
             tokens: AgentTokens::default(),
             alias_rights: None,
+            room: Room::default(),
             last: 1,
         }
     }
@@ -172,12 +179,15 @@ impl Table {
         }
         self.gone_services.remove(&service.id);
         let row = ServiceRow {
+            bytes: memory_of(&service),
             service: Arc::new(service),
             origin,
             caller,
             sync,
         };
-        self.services.insert(row.service.id.clone(), row);
+        self.room.taken += row.bytes;
+        let old = self.services.insert(row.service.id.clone(), row);
+        self.room.taken -= old.map_or(0, |old| old.bytes);
     }
 
     /// Adds or replaces a check. A replaced check keeps its state, since a new definition says
@@ -215,7 +225,9 @@ impl Table {
         });
         self.wake_at(expires);
         self.gone_checks.remove(&check.id);
+        let service = self.services.get(&check.service_id).map(|it| &*it.service);
         let row = CheckRow {
+            bytes: definition.as_ref().map_or(0, |it| check_bytes(it, service)),
             check: Arc::new(check),
             definition: definition.map(Arc::new),
             origin,
@@ -228,14 +240,16 @@ impl Table {
             output_due: None,
             critical_since,
         };
-        self.checks.insert(row.check.id.clone(), row);
+        self.room.taken += row.bytes;
+        let old = self.checks.insert(row.check.id.clone(), row);
+        self.room.taken -= old.map_or(0, |old| old.bytes);
         self.refresh_aliases(at);
     }
 
     /// Removes a service with its checks, and returns the ids of the checks; `None` if the service
     /// doesn't exist.
     pub(super) fn remove_service(&mut self, id: &str, at: Moment) -> Option<Vec<String>> {
-        self.services.remove(id)?;
+        self.room.taken -= self.services.remove(id)?.bytes;
         self.queue_service_removal(id);
         let checks = self.checks_of(id);
         for check in &checks {
@@ -256,6 +270,7 @@ impl Table {
         let Some(row) = self.checks.remove(id) else {
             return false;
         };
+        self.room.taken -= row.bytes;
         self.checks_version = self.next();
         self.queue_check_removal(id, &row.check.service_id);
         true

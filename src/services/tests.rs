@@ -688,3 +688,32 @@ async fn files_of_services_and_checks_are_pinned() {
     };
     assert_eq!(restored.read(definitions), written.read(definitions));
 }
+
+#[tokio::test]
+async fn registrations_stop_at_the_agents_limit_and_leave_room_for_another_token() {
+    let services = testing::idle("n1");
+    lock(&services.0.table).room.max = 40_000;
+    let register = async |token, name: &str| {
+        let own = services.for_caller(ApiCaller::with_token(token));
+        own.register(definition(with_ttl(name)), false).await
+    };
+    let mut names = Vec::new();
+    for token in ["greedy", "other"] {
+        let before = names.len();
+        let refused = loop {
+            let name = format!("s{}", names.len());
+            match register(token, &name).await {
+                Ok(()) => names.push(name),
+                Err(error) => break error.to_string(),
+            }
+            assert!(names.len() < 1_000);
+        };
+        assert!(refused.contains("quota exceeded"), "{refused}");
+        assert!(names.len() > before, "{token} found no room");
+    }
+    register("greedy", "s0").await.unwrap();
+    for name in &names {
+        services.deregister(name).await.unwrap();
+    }
+    assert_eq!(services.read(|table| table.room.taken), 0);
+}

@@ -234,7 +234,7 @@ impl From<ServicesError> for Refusal {
     fn from(error: ServicesError) -> Self {
         match error {
             ServicesError::NotFound(text) => Self::not_found(text),
-            ServicesError::Failed(text) => Self::failed(text),
+            ServicesError::Failed(text) => NodeError::Failed(text).into(),
         }
     }
 }
