@@ -27,7 +27,7 @@ pub(crate) enum Scope {
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Report {
     pub(crate) quota: usize,
-    /// Whether an operator has set the quota. Otherwise it follows `memory`.
+    /// Whether an operator has set the quota. Otherwise it follows the servers' memory.
     pub(crate) quota_is_set: bool,
     /// The bytes that the smallest server may use.
     pub(crate) memory: usize,

@@ -37,7 +37,7 @@ pub(in crate::cli) struct Show {
         quorate operator limits set -node=web1 -write-rate=10"
 )]
 pub(in crate::cli) struct Set {
-    /// Memory that the state may take, such as 512MiB; auto is a quarter of the smallest server's
+    /// Memory that the state may take, such as 512MiB; auto is a quarter of the servers' memory
     #[arg(long, value_name = "SIZE", value_parser = quota, conflicts_with_all = ["read_rate", "write_rate"])]
     quota: Option<usize>,
 
@@ -119,7 +119,7 @@ fn lines(report: &Report) -> Vec<String> {
     let origin = if report.quota_is_set {
         "set by an operator"
     } else {
-        "a quarter of that"
+        "a quarter of the memory that most voters have"
     };
     let (size, or_dash) = (bytes::format, |it: &str| {
         if it.is_empty() { "-" } else { it }.to_owned()

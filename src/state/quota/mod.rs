@@ -34,13 +34,9 @@ impl Writer {
         let up_to = |total| room(total).min(quota / 8 * 7);
         match self {
             Self::Heavy => (room(quota) / 5 * 4).min(room(quota / 10 * 9)),
-            Self::Modest => match part {
-                Part::Keys | Part::Queries | Part::Events => up_to(quota / 16 * 15),
-                // A share of the room alone would fall below a full part once a second one grows.
-                Part::Catalog | Part::Sessions | Part::Access => {
-                    up_to(quota / 32 * 31).max(room(quota) / 8 * 7)
-                }
-            },
+            // A share of the room alone would fall below a full part once a second one grows.
+            Self::Modest if part.holds_records() => up_to(quota / 32 * 31).max(room(quota) / 8 * 7),
+            Self::Modest => up_to(quota / 16 * 15),
             Self::Urgent => room(quota / 16 * 15),
         }
     }
@@ -66,6 +62,11 @@ impl Part {
         Self::Queries,
         Self::Events,
     ];
+
+    /// Whether the part holds the cluster's own records, which new machines and locks need.
+    pub(crate) const fn holds_records(self) -> bool {
+        matches!(self, Self::Catalog | Self::Sessions | Self::Access)
+    }
 
     /// What the part holds, as a plural.
     pub(crate) const fn as_str(self) -> &'static str {

@@ -133,33 +133,41 @@ async fn runaway_program_is_refused_and_named_while_others_go_on() {
 #[tokio::test]
 async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
     let world = World::new();
-    let first = server_with(&world, "-hcl=audit { enabled = true }").await;
-    let mut flags = world.flags(2);
-    flags.extend(["-server".to_owned(), acl("deny", "")]);
-    flags.extend(world.list([1]));
-    let capped = ["prlimit", "--data=1500000000"].map(str::to_owned);
-    put(&first, "operator/limits", json!({"Quota": 1_600_000_000})).await;
-    let _second = Agent::start_through(capped.into(), world.addr(2), flags);
-    eventually("the set quota is too large now", || {
-        warning(&first, ROOT, "quota-above-memory")
-    })
-    .await;
+    let start = |n, bytes: usize, more: &[&str]| {
+        let mut flags = [world.flags(n), world.list([1, 2])].concat();
+        flags.extend(["-server".to_owned(), acl("deny", "")]);
+        flags.extend(more.iter().map(|it| (*it).to_owned()));
+        let capped = vec!["prlimit".to_owned(), format!("--data={bytes}")];
+        Agent::start_through(capped, world.addr(n), flags)
+    };
+    let founding = [
+        "-bootstrap-expect=2",
+        "-hcl=audit { enabled = true }",
+        STEADY,
+    ];
+    let [first, _second] = [1, 2].map(|n| start(n, 1_500_000_000, &founding));
+    ready(&first).await;
+    let _third = start(3, 1_000_000_000, &[]);
+    let small = || warning(&first, ROOT, "quota-above-memory");
+    let line = eventually("the default is too large for one", small).await;
+    assert!(line.contains("the server n3"), "{line}");
     let unaudited = eventually("a warning", || warning(&first, ROOT, "audit-lines-lost")).await;
     assert!(
-        unaudited.starts_with("n2 writes no audit log"),
+        unaudited.starts_with("n3 writes no audit log"),
         "{unaudited}"
     );
-    put(&first, "operator/limits", json!({"Quota": 0})).await;
-    eventually("the quota is a quarter of that", || async {
-        let report = get(&first, ROOT, "operator/limits").await.json();
-        (report["Quota"] == 375_000_000 && report["SmallestServer"] == "n2").then_some(())
-    })
-    .await;
+    let report = get(&first, ROOT, "operator/limits").await.json();
+    assert_eq!(report["Quota"], 375_000_000);
+    assert_eq!(report["SmallestServer"], "n3");
+    for (quota, is_too_large) in [(900_000_000, false), (1_100_000_000, true)] {
+        put(&first, "operator/limits", json!({"Quota": quota})).await;
+        eventually("the warning follows a set quota", || async {
+            (small().await.is_some() == is_too_large).then_some(())
+        })
+        .await;
+    }
     for (body, words) in [
-        (
-            json!({"Quota": 2_000_000_000}),
-            "memory of the smallest server",
-        ),
+        (json!({"Quota": 2_000_000_000}), "the servers' memory"),
         (json!({"Quota": 512}), "1 MiB"),
         (json!({"Node": "n1", "WriteRat": 1}), "Give either"),
     ] {

@@ -10,7 +10,7 @@ use crate::state::quota::{Part, Share, Writer};
 use crate::state::{Command, State, memory_of};
 use crate::types::bytes;
 
-/// By default the quota is the smallest server's memory divided by this. A server holds two states
+/// By default the quota is the servers' memory divided by this. A server holds two states
 /// while it installs or writes a snapshot, and three during a restore.
 const MEMORY_PER_QUOTA: usize = 4;
 /// Urgent writes may take the state this part of the quota further.
@@ -25,7 +25,7 @@ const LARGE_BYTES: usize = 16 << 10;
 pub(in crate::agent::route) struct Quota {
     /// The bytes that this server may use.
     pub(super) own_memory: usize,
-    /// The same for the smallest server.
+    /// The bytes that a majority of the voters may use.
     pub(super) memory: AtomicUsize,
     /// The bytes of the large commands that were admitted, and are not applied yet.
     pending: AtomicUsize,
@@ -39,6 +39,14 @@ struct Ceiling {
     bytes: usize,
     /// The quota, and the index of the last restore, for which this was found.
     basis: (usize, u64),
+}
+
+/// Up to how many bytes one writer may take the state although a part is full.
+struct Reserve {
+    urgent: usize,
+    /// With new nodes, services, sessions and ACL objects. A state that was above its quota from the
+    /// start may have no room left for them in any part.
+    records: usize,
 }
 
 /// Counts a command as pending until it is dropped.
@@ -100,14 +108,15 @@ impl Quota {
         pending: usize,
     ) -> Result<(), NodeError> {
         let (quota, command) = (self.of(&state), command.clone());
-        let ceiling = self.ceiling(&state, quota, writer);
+        let Reserve { urgent, records } = self.reserve(&state, quota, writer);
         let work = ROW_BYTES * state.rows_written(&command, Workers::ROWS_MAX);
         let judge = move || {
             let after = state.after(&command);
             let outgrown = |writer| state.outgrown(&after, quota, writer, pending);
-            let has_reserve = || after.bytes() <= ceiling || outgrown(Writer::Urgent).is_none();
+            let has_reserve = || after.bytes() <= urgent || outgrown(Writer::Urgent).is_none();
             match outgrown(writer) {
                 Some(_) if state.is_urgent(&command, &after) && has_reserve() => Ok(()),
+                Some(full) if full.part.holds_records() && after.bytes() <= records => Ok(()),
                 Some(full) => Err(exceeded(full, quota)),
                 None => Ok(()),
             }
@@ -117,17 +126,25 @@ impl Quota {
 
     /// A state that was above its quota from the start has the reserve on top of that size. In any
     /// other, a heavy writer gets none of it, because that would leave the other parts no room.
-    fn ceiling(&self, state: &State, quota: usize, writer: Writer) -> usize {
+    fn reserve(&self, state: &State, quota: usize, writer: Writer) -> Reserve {
         let (mut found, basis) = (lock(&self.ceiling), (quota, state.restore_index()));
         if found.basis != basis || state.bytes() < quota {
             let bytes = state.bytes().max(quota) + quota / RESERVE_DIVISOR;
             *found = Ceiling { bytes, basis };
         }
         let was_above = found.bytes > quota + quota / RESERVE_DIVISOR;
-        if was_above || writer == Writer::Modest {
-            found.bytes
-        } else {
-            0
+        let (is_modest, half) = (writer == Writer::Modest, quota / RESERVE_DIVISOR / 2);
+        Reserve {
+            urgent: if was_above || is_modest {
+                found.bytes
+            } else {
+                0
+            },
+            records: if was_above && is_modest {
+                found.bytes - half
+            } else {
+                0
+            },
         }
     }
 }
@@ -147,6 +164,30 @@ mod tests {
     use super::*;
     use crate::state::tests::{after, check, on_node, set};
     use crate::types::{Check, Health};
+
+    #[tokio::test]
+    async fn state_that_starts_above_its_quota_has_some_room_for_new_nodes() {
+        let quota = Quota::new(MEMORY_PER_QUOTA << 20, Workers::default());
+        let node = |n: usize, bytes| {
+            let mut check: Check = check("c", "", Health::Passing);
+            check.output = "x".repeat(bytes);
+            on_node(&format!("n{n}"), None, vec![check])
+        };
+        let mut state = after(&[set("a", &"x".repeat(2 << 20), None), node(0, 200_000)]);
+        let admits = async |state: &State, command: &Command, writer| {
+            let admitted = quota.admit(state.clone().into(), command, |_| writer).await;
+            admitted.is_ok()
+        };
+        assert!(!admits(&state, &node(1, 0), Writer::Heavy).await);
+        assert!(!admits(&state, &set("b", "", None), Writer::Modest).await);
+        let before = state.bytes();
+        for command in (1..100).map(|n| node(n, 1_000)) {
+            if admits(&state, &command, Writer::Modest).await {
+                state = state.after(&command);
+            }
+        }
+        assert!((28 << 10..=32 << 10).contains(&(state.bytes() - before)));
+    }
 
     #[tokio::test]
     async fn loop_of_urgent_writes_leaves_room_for_the_others() {

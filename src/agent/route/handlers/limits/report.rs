@@ -98,7 +98,7 @@ impl Local {
         match change {
             Change::Quota(Some(quota)) if !(QUOTA_MIN..=memory).contains(quota) => {
                 Err(NodeError::Invalid(format!(
-                    "the quota has to be between 1 MiB and the memory of the smallest server, {}",
+                    "the quota has to be between 1 MiB and the servers' memory, {}",
                     bytes::format(memory)
                 )))
             }

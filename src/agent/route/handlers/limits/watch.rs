@@ -1,5 +1,6 @@
 //! Follows the servers' memory, and warns of a state that is nearly full and of lost audit lines.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -23,7 +24,10 @@ pub(crate) async fn watch(local: Local, warnings: Warnings) {
         tick.tick().await;
         follow_servers(&local, &mut servers).await;
         warnings.set(WarningCode::AuditLinesLost, audit_trouble(&local, &servers));
-        warnings.set(WarningCode::QuotaAboveMemory, above_memory(&local));
+        warnings.set(
+            WarningCode::QuotaAboveMemory,
+            above_memory(&local, &servers),
+        );
 
         let full = fullest_part(&local);
         warnings.set(WarningCode::StateNearlyFull, full.map(nearly_full));
@@ -74,7 +78,7 @@ impl Filling {
 /// What each other server has reported, and in which generation of its process.
 type Reports = BTreeMap<NodeId, (u64, Report)>;
 
-/// Finds the memory of the smallest server. A server is asked once per start, and counts for as long
+/// Finds the memory that the quota follows. A server is asked once per start, and counts for as long
 /// as it is in the raft configuration, because it has to be able to start again.
 async fn follow_servers(local: &Local, known: &mut Reports) {
     let peers = local.raft.status().peers;
@@ -89,24 +93,37 @@ async fn follow_servers(local: &Local, known: &mut Reports) {
             known.insert(server.node_id, (server.generation, report));
         }
     }
-    let quota = &local.writes.quota;
-    let smallest = known
-        .values()
-        .map(|it| it.1.memory)
-        .fold(quota.own_memory, usize::min);
-    quota.memory.store(smallest, Ordering::Relaxed);
+    let (quota, own) = (&local.writes.quota, local.gossip.own().node_id);
+    let voters = peers.iter().filter(|it| it.is_voter);
+    let memory_of = |id| match known.get(&id) {
+        Some((_, report)) => Some(report.memory),
+        None => (id == own).then_some(quota.own_memory),
+    };
+    let mut all: Vec<_> = voters.filter_map(|it| memory_of(it.peer.node_id)).collect();
+    // A majority has at least the median. One small server must not stop the writes of all.
+    all.sort_unstable_by_key(|it| Reverse(*it));
+    let median = all.get(all.len() / 2).copied().unwrap_or(quota.own_memory);
+    quota.memory.store(median, Ordering::Relaxed);
 }
 
-/// A server that has joined since the quota was set may have less memory than that.
-fn above_memory(local: &Local) -> Option<Warning> {
-    let memory = local.writes.quota.memory.load(Ordering::Relaxed);
-    let quota = local.state().limits().quota.filter(|it| *it > memory)?;
-    let [quota, memory] = [quota, memory].map(bytes::format);
-    Some(Warning::new(
-        format!("the quota of {quota} does not protect the smallest server, which has {memory}"),
-        "`quorate operator limits show` names that server. Give it more memory, or run `quorate \
-         operator limits set -quota=auto`.",
-    ))
+/// A server that has joined since the quota was set, or is smaller than most, may not hold a full state.
+fn above_memory(local: &Local, others: &Reports) -> Option<Warning> {
+    let (state, own) = (local.state(), local.gossip.own());
+    let others = others
+        .values()
+        .map(|(_, it)| (it.memory, &*it.smallest_server));
+    let own = (local.writes.quota.own_memory, own.name.as_str());
+    let ((memory, name), quota) = (others.fold(own, Ord::min), local.writes.quota.of(&state));
+    // An operator may choose a tight quota. The default promises room for a restore.
+    let states = if state.limits().quota.is_some() { 1 } else { 3 };
+    (memory / states < quota).then(|| {
+        let [quota, memory] = [quota, memory].map(bytes::format);
+        Warning::new(
+            format!("the quota of {quota} does not protect the server {name}, which has {memory}"),
+            "Give that server more memory, or lower the quota with `quorate operator limits set \
+             -quota=SIZE`.",
+        )
+    })
 }
 
 /// The largest of the parts that have reached three quarters of their limit.
