@@ -361,6 +361,7 @@ async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
         (&*token.secret, "PUT", "txn", txn),
         ("a-guessed-secret", "PUT", "kv/app/b", json!(1)),
         (ROOT, "DELETE", &by_secret, Value::Null),
+        (ROOT, "PUT", "operator/limits", json!({"Quota": 9_000_000})),
         (&*token.secret, "DELETE", "kv/app/?recurse", Value::Null),
     ] {
         send(&client, secret, method, path, &body).await;
@@ -387,8 +388,15 @@ async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
         [id, "kv.delete-tree", ["app/"], "ok"],
     ]);
     assert_eq!(lines_about_keys(&text), wanted);
-    let created = format!(r#""acl.token.create","objects":["{id}"]"#);
-    assert!(text.contains(&created), "{text}");
+    let start = &token.secret[..8];
+    for part in [
+        format!(r#""acl.token.create","objects":["{id}"]"#),
+        format!(r#""acl.token.delete","objects":["{start}"],"result":"not-found""#),
+        format!(r#""operator.rates","objects":["{start}","read-rate=0 write-rate=1"]"#),
+        r#""operator.quota","objects":["9000000"]"#.to_owned(),
+    ] {
+        assert!(text.contains(&part), "no {part} in {text}");
+    }
 }
 
 /// Locks 128 new keys and ends their session. Returns the response to the locks.

@@ -91,6 +91,8 @@ pub(in crate::agent::route) enum Outcome {
     Ok,
     /// The condition of `cas` did not hold, or the lock was not free.
     Mismatch,
+    /// The ACL object to delete did not exist.
+    NotFound,
     Denied,
     OverQuota,
     RateLimited,
@@ -111,6 +113,7 @@ impl Outcome {
                 kind if kind.is_refusal() => Self::Denied,
                 _ => Self::Failed,
             },
+            Response::Acl(None) => Self::NotFound,
             Response::Written(Applied::Mismatch) => Self::Mismatch,
             Response::Written(Applied::Refused(_)) => Self::Failed,
             Response::Written(Applied::Txn(done)) if !done.errors.is_empty() => Self::Failed,
@@ -219,20 +222,32 @@ fn describe_write(command: &Command) -> Description {
         } => ("snapshot.restore", Vec::new()),
         Command::Restore { .. } => ("snapshot.upload", Vec::new()),
         Command::SetAutopilot { .. } => ("operator.autopilot", Vec::new()),
-        Command::SetLimits(change) => match &*change.0 {
-            limits::Change::Quota(_) => ("operator.quota", Vec::new()),
-            // A secret may have been given in place of the accessor.
-            limits::Change::Rates(limits::Subject::Token, id, _) => {
-                ("operator.rates", vec![short(id)])
-            }
-            limits::Change::Rates(_, name, _) => one("operator.rates", name),
-        },
+        Command::SetLimits(change) => describe_limits(&change.0),
         Command::RemoveServer(it) => one("operator.remove-peer", &it.raft_id.to_string()),
         Command::Acl(_) => ("acl.write", Vec::new()),
         Command::Enrolment(it) => (
             "secure-join.enrol",
             it.admitted().map(ToString::to_string).into_iter().collect(),
         ),
+    }
+}
+
+fn describe_limits(change: &limits::Change) -> Description {
+    match change {
+        limits::Change::Quota(bytes) => {
+            let bytes = bytes.map_or_else(|| "auto".to_owned(), |it| it.to_string());
+            ("operator.quota", vec![bytes])
+        }
+        limits::Change::Rates(subject, name, rates) => {
+            let name = match subject {
+                // A secret may have been given in place of the accessor.
+                limits::Subject::Token => short(name),
+                limits::Subject::Node => name.clone(),
+            };
+            let [reads, writes] = [rates.reads, rates.writes].map(|it| it.map_or(0, u32::from));
+            let rates = format!("read-rate={reads} write-rate={writes}");
+            ("operator.rates", vec![name, rates])
+        }
     }
 }
 
