@@ -37,7 +37,7 @@ pub(in crate::cli) struct Show {
         quorate operator limits set -node=web1 -write-rate=10"
 )]
 pub(in crate::cli) struct Set {
-    /// Memory that the state may take, such as 512MiB; auto is a quarter of the servers' memory
+    /// Memory that the state may take, such as 512MiB; auto is a quarter of the smallest server's
     #[arg(long, value_name = "SIZE", value_parser = quota, conflicts_with_all = ["read_rate", "write_rate"])]
     quota: Option<usize>,
 
@@ -118,8 +118,10 @@ fn lines(report: &Report) -> Vec<String> {
     let [used, quota, memory] = [report.bytes, report.quota, report.memory].map(bytes::format);
     let origin = if report.quota_is_set {
         "set by an operator"
+    } else if report.quota > report.memory / 4 {
+        "not lowered for that server, which the state has outgrown"
     } else {
-        "a quarter of the memory that most voters have"
+        "a quarter of that"
     };
     let (size, or_dash) = (bytes::format, |it: &str| {
         if it.is_empty() { "-" } else { it }.to_owned()

@@ -149,20 +149,19 @@ async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
     ready(&first).await;
     let _third = start(3, 1_000_000_000, &[]);
     let small = || warning(&first, ROOT, "quota-above-memory");
-    let line = eventually("the default is too large for one", small).await;
-    assert!(line.contains("the server n3"), "{line}");
     let unaudited = eventually("a warning", || warning(&first, ROOT, "audit-lines-lost")).await;
     assert!(
         unaudited.starts_with("n3 writes no audit log"),
         "{unaudited}"
     );
     let report = get(&first, ROOT, "operator/limits").await.json();
-    assert_eq!(report["Quota"], 375_000_000);
+    assert_eq!(report["Quota"], 250_000_000);
     assert_eq!(report["SmallestServer"], "n3");
-    for (quota, is_too_large) in [(900_000_000, false), (1_100_000_000, true)] {
+    for (quota, is_too_large) in [(1_100_000_000, true), (900_000_000, false)] {
         put(&first, "operator/limits", json!({"Quota": quota})).await;
         eventually("the warning follows a set quota", || async {
-            (small().await.is_some() == is_too_large).then_some(())
+            let is_named = small().await.is_some_and(|it| it.contains("the server n3"));
+            (is_named == is_too_large).then_some(())
         })
         .await;
     }

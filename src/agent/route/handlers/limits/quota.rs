@@ -10,7 +10,7 @@ use crate::state::quota::{Part, Share, Writer};
 use crate::state::{Command, State, memory_of};
 use crate::types::bytes;
 
-/// By default the quota is the servers' memory divided by this. A server holds two states
+/// By default the quota is the smallest server's memory divided by this. A server holds two states
 /// while it installs or writes a snapshot, and three during a restore.
 const MEMORY_PER_QUOTA: usize = 4;
 /// Urgent writes may take the state this part of the quota further.
@@ -27,6 +27,10 @@ pub(in crate::agent::route) struct Quota {
     pub(super) own_memory: usize,
     /// The bytes that a majority of the voters may use.
     pub(super) memory: AtomicUsize,
+    /// The quota unless an operator has set one.
+    default: AtomicUsize,
+    /// The largest default quota of a server that the state has outgrown, or 0.
+    outgrown: AtomicUsize,
     /// The bytes of the large commands that were admitted, and are not applied yet.
     pending: AtomicUsize,
     ceiling: Mutex<Ceiling>,
@@ -63,15 +67,36 @@ impl Quota {
         Self {
             own_memory: memory,
             memory: memory.into(),
+            default: (memory / MEMORY_PER_QUOTA).into(),
+            outgrown: AtomicUsize::default(),
             pending: AtomicUsize::default(),
             ceiling: Mutex::default(),
             workers,
         }
     }
 
+    /// Takes the memory of each server and of a majority of the voters, and the size of the state.
+    ///
+    /// The default quota cannot protect a server that the state has already outgrown, and would only
+    /// stop the writes of all. Such a server counts again once the state is well below its quota,
+    /// because otherwise a delete could stop writes.
+    pub(super) fn follow(&self, servers: &[usize], majority: usize, bytes: usize) {
+        let before = self.outgrown.load(Ordering::Relaxed);
+        let quotas = servers.iter().map(|it| it / MEMORY_PER_QUOTA);
+        let (outgrown, fitting): (Vec<_>, Vec<_>) =
+            quotas.partition(|&it| bytes > if it <= before { it / 2 } else { it + it / 4 });
+        let outgrown = outgrown.into_iter().max().unwrap_or(0);
+        let default = fitting
+            .into_iter()
+            .fold(majority / MEMORY_PER_QUOTA, usize::min);
+        self.outgrown.store(outgrown, Ordering::Relaxed);
+        self.default.store(default, Ordering::Relaxed);
+        self.memory.store(majority, Ordering::Relaxed);
+    }
+
     /// The quota in bytes.
     pub(in crate::agent::route) fn of(&self, state: &State) -> usize {
-        let default = || self.memory.load(Ordering::Relaxed) / MEMORY_PER_QUOTA;
+        let default = || self.default.load(Ordering::Relaxed);
         state.limits().quota.unwrap_or_else(default)
     }
 
@@ -164,6 +189,19 @@ mod tests {
     use super::*;
     use crate::state::tests::{after, check, on_node, set};
     use crate::types::{Check, Health};
+
+    #[test]
+    fn default_follows_the_smallest_server_that_the_state_has_not_outgrown() {
+        let quota = Quota::new(4_000, Workers::default());
+        let with_state = |bytes| {
+            quota.follow(&[4_000, 4_000, 4_000, 2_000, 400], 4_000, bytes);
+            quota.of(&State::default())
+        };
+        // Writes cannot take the state beyond 17/16 of the quota.
+        assert_eq!([0, 107].map(with_state), [100, 100]);
+        assert_eq!([126, 626, 5_000].map(with_state), [500, 1_000, 1_000]);
+        assert_eq!([400, 250, 90, 50].map(with_state), [1_000, 500, 500, 100]);
+    }
 
     #[tokio::test]
     async fn state_that_starts_above_its_quota_has_some_room_for_new_nodes() {

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::is_shared;
@@ -99,14 +98,16 @@ async fn follow_servers(local: &Local, known: &mut Reports) {
         Some((_, report)) => Some(report.memory),
         None => (id == own).then_some(quota.own_memory),
     };
-    let mut all: Vec<_> = voters.filter_map(|it| memory_of(it.peer.node_id)).collect();
-    // A majority has at least the median. One small server must not stop the writes of all.
-    all.sort_unstable_by_key(|it| Reverse(*it));
-    let median = all.get(all.len() / 2).copied().unwrap_or(quota.own_memory);
-    quota.memory.store(median, Ordering::Relaxed);
+    let mut voters: Vec<_> = voters.filter_map(|it| memory_of(it.peer.node_id)).collect();
+    voters.sort_unstable_by_key(|it| Reverse(*it));
+    let median = voters.get(voters.len() / 2).copied();
+    let others = known.values().map(|it| it.1.memory);
+    let all: Vec<_> = others.chain([quota.own_memory]).collect();
+    let majority = median.unwrap_or(quota.own_memory);
+    quota.follow(&all, majority, local.state().bytes());
 }
 
-/// A server that has joined since the quota was set, or is smaller than most, may not hold a full state.
+/// A server may have joined since the quota was set, or be too small for the default to follow it.
 fn above_memory(local: &Local, others: &Reports) -> Option<Warning> {
     let (state, own) = (local.state(), local.gossip.own());
     let others = others
