@@ -352,6 +352,7 @@ async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
     let forged = "app/a\"}\n{\"result\":\"ok";
     let txn = json!([{"KV": {"Verb": "set", "Key": forged, "Value": "dmFsdWU="}}]);
     let by_secret = format!("acl/token/{}", token.secret);
+    send(&server, ROOT, "DELETE", &by_secret, &Value::Null).await;
     for (secret, method, path, body) in [
         (&*token.secret, "PUT", "kv/app/a", json!("a private value")),
         (&*token.secret, "GET", "kv/app/a", Value::Null),
@@ -359,7 +360,6 @@ async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
         (&*token.secret, "GET", "kv/other", Value::Null),
         (&*token.secret, "PUT", "txn", txn),
         ("a-guessed-secret", "PUT", "kv/app/b", json!(1)),
-        (ROOT, "DELETE", &by_secret, Value::Null),
         (ROOT, "PUT", "operator/limits", json!({"Quota": 9_000_000})),
         (&*token.secret, "DELETE", "kv/app/?recurse", Value::Null),
     ] {
