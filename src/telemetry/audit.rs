@@ -21,6 +21,8 @@ const BACKLOG_BYTES_MAX: usize = 8 << 20;
 const BATCH_MAX: usize = 1_024;
 /// The pause after a write. Without it a busy server would wake the thread for nearly every line.
 const BATCH_PAUSE: Duration = Duration::from_millis(10);
+/// A write that takes this long is reported, although no line is dropped yet.
+const WRITE_TIME_MAX: Duration = Duration::from_secs(10);
 /// How long a dropped line is reported.
 const TROUBLE_KEPT: Duration = Duration::from_mins(1);
 
@@ -53,6 +55,8 @@ struct Backlog {
     dropped: AtomicUsize,
     /// Why a line was last dropped, and when.
     trouble: Mutex<Option<(String, Instant)>>,
+    /// When the write began that is in progress.
+    writing_since: Mutex<Option<Instant>>,
 }
 
 impl Backlog {
@@ -112,8 +116,11 @@ impl AuditLog {
         }
     }
 
-    /// Why lines were dropped within the last minute.
+    /// Why lines were dropped within the last minute, or will be.
     pub(crate) fn trouble(&self) -> Option<String> {
+        if lock(&self.backlog.writing_since).is_some_and(|it| it.elapsed() > WRITE_TIME_MAX) {
+            return Some("its disk does not answer".to_owned());
+        }
         let (why, at) = lock(&self.backlog.trouble).clone()?;
         (at.elapsed() < TROUBLE_KEPT).then_some(why)
     }
@@ -129,7 +136,13 @@ fn line_of(entry: &impl Serialize) -> Vec<u8> {
 fn drain(sink: &AuditSink, queued: &Receiver<Vec<u8>>, backlog: &Backlog) {
     let mut file = None;
     let failed = |error| format!("{} cannot be written: {error}", sink.path.display());
-    if let Err(error) = append(&mut file, sink, b"") {
+    let mut write = |text: &[u8]| {
+        *lock(&backlog.writing_since) = Some(Instant::now());
+        let written = append(&mut file, sink, text);
+        *lock(&backlog.writing_since) = None;
+        written
+    };
+    if let Err(error) = write(b"") {
         backlog.drop_lines(0, failed(error));
     }
     for first in queued {
@@ -144,7 +157,7 @@ fn drain(sink: &AuditSink, queued: &Receiver<Vec<u8>>, backlog: &Backlog) {
                 format!("{{\"operation\":\"audit.dropped\",\"lines\":{dropped}}}\n").bytes(),
             );
         }
-        if let Err(error) = append(&mut file, sink, &text) {
+        if let Err(error) = write(&text) {
             backlog.dropped.fetch_add(dropped, Ordering::Relaxed);
             backlog.drop_lines(lines.len(), failed(error));
         }
@@ -207,6 +220,20 @@ mod tests {
     }
 
     #[test]
+    fn write_that_hangs_is_reported_before_a_line_is_dropped() {
+        let log = AuditLog {
+            lines: channel().0,
+            backlog: Arc::default(),
+            refusals_max: None,
+            refusals: (Instant::now(), 0).into(),
+        };
+        for (time, is_reported) in [(Duration::ZERO, false), (WRITE_TIME_MAX * 2, true)] {
+            *lock(&log.backlog.writing_since) = Instant::now().checked_sub(time);
+            assert_eq!(log.trouble().is_some(), is_reported);
+        }
+    }
+
+    #[test]
     fn hung_disk_drops_lines_and_the_file_says_how_many() {
         let dir = tempfile::tempdir().unwrap();
         let (path, rotation) = (dir.path().join("audit.json"), Rotation::default());
@@ -218,7 +245,7 @@ mod tests {
         });
         let (entry, total) = (serde_json::json!({ "key": "a\n".repeat(4_096) }), 1_000);
         (0..total).for_each(|_| log.write(&entry));
-        assert_eq!(log.trouble().unwrap(), "its disk does not keep up");
+        assert!(log.trouble().unwrap().starts_with("its disk does not"));
         drop(log);
         let (mut written, mut dropped) = (0, 0);
         for line in BufReader::new(std::fs::File::open(path).unwrap()).lines() {
