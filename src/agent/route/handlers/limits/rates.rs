@@ -2,6 +2,7 @@
 //! a client sends.
 
 use std::collections::HashMap;
+use std::num::NonZeroU32;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -22,6 +23,9 @@ use crate::telemetry::series;
 const CALLER_BURST: Duration = Duration::from_secs(1);
 /// The same for `limits.request_limits`, as in Consul.
 const SERVER_BURST: Duration = Duration::from_secs(10);
+
+/// A token that sends at most this part of a rate for one [`Purpose`] is served before greedy ones.
+const MODEST_DIVISOR: u32 = 4;
 
 /// What a request counts as.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -72,12 +76,54 @@ fn is_for_repair(query: &Query) -> bool {
     }
 }
 
+/// Tells programs apart that share a token, and an agent's own work from theirs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(in crate::agent::route) enum Purpose {
+    /// What an agent needs to take a failed or stopped service out of DNS.
+    Health,
+    Keys,
+    Other,
+}
+
+impl Purpose {
+    pub(in crate::agent::route) fn of(request: &Request) -> Self {
+        match request {
+            Request::Select(it) => Self::of_read(&it.selection.query()),
+            Request::Read(it) => Self::of_read(&it.query),
+            Request::Write(Command::Register(all)) if all.iter().all(|it| it.service.is_none()) => {
+                Self::Health
+            }
+            Request::Write(Command::Deregister(_)) => Self::Health,
+            Request::Write(Command::KvSet { .. } | Command::KvDelete { .. } | Command::Txn(_)) => {
+                Self::Keys
+            }
+            _ => Self::Other,
+        }
+    }
+
+    const fn of_read(query: &Query) -> Self {
+        match query {
+            Query::NodeItems { .. } => Self::Health,
+            Query::KvGet { .. }
+            | Query::Key { .. }
+            | Query::KvList { .. }
+            | Query::KvKeys { .. }
+            | Query::HeldKeys { .. }
+            | Query::Tree { .. }
+            | Query::Txn(_) => Self::Keys,
+            _ => Self::Other,
+        }
+    }
+}
+
 /// Whose requests share a rate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Bucket {
     Client,
     Server(Class),
     Caller(Subject, String, Class),
+    /// What one token sends of a caller's rate for one purpose.
+    Share(Box<Self>, String, Purpose),
 }
 
 /// The rates at one agent.
@@ -120,7 +166,7 @@ impl Limiter {
     /// that a caller's own limit refuses cost other callers nothing.
     pub(in crate::agent::route) fn admit(
         &self,
-        class: Class,
+        (class, purpose): (Class, Purpose),
         limits: &Limits,
         [token, node]: Sender<'_>,
     ) -> Result<(), NodeError> {
@@ -142,7 +188,7 @@ impl Limiter {
                 _ => name.to_owned(),
             };
             let bucket = Bucket::Caller(subject, owner, class);
-            if !self.take(bucket, Duration::from_secs(1) / rate.get(), CALLER_BURST) {
+            if !self.take_shared(bucket, (token, purpose), rate) {
                 series::RATE_LIMIT_EXCEEDED.count();
                 let who = if subject == Subject::Token {
                     "token"
@@ -174,6 +220,24 @@ impl Limiter {
         Ok(())
     }
 
+    /// A loop keeps a rate used up for all that share it. So a modest sender may borrow from the next
+    /// second, and the loop waits for that much longer.
+    fn take_shared(
+        &self,
+        bucket: Bucket,
+        (token, purpose): (&str, Purpose),
+        rate: NonZeroU32,
+    ) -> bool {
+        let interval = Duration::from_secs(1) / rate.get();
+        let share = Bucket::Share(bucket.clone().into(), token.to_owned(), purpose);
+        let is_modest = self.take(
+            share,
+            interval * MODEST_DIVISOR,
+            CALLER_BURST * MODEST_DIVISOR,
+        );
+        self.take(bucket, interval, CALLER_BURST * (1 + u32::from(is_modest)))
+    }
+
     /// Counts a request, unless that would exceed one in each `interval` by more than `burst`.
     fn take(&self, bucket: Bucket, interval: Duration, burst: Duration) -> bool {
         let (mut all, now) = (lock(&self.used_until), Instant::now());
@@ -197,16 +261,40 @@ fn exceeded(detail: &str) -> NodeError {
 
 #[cfg(test)]
 mod tests {
-    use std::num::NonZeroU32;
-
     use super::*;
     use crate::state::limits::{EACH, Rates};
 
     fn admitted(limiter: &Limiter, limits: &Limits, token: &str, class: Class) -> usize {
         let caller = [token, "web1"];
         (0..1_000)
-            .filter(|_| limiter.admit(class, limits, caller).is_ok())
+            .filter(|_| {
+                limiter
+                    .admit((class, Purpose::Keys), limits, caller)
+                    .is_ok()
+            })
             .count()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn loop_under_a_node_rate_leaves_room_for_other_tokens_and_for_health() {
+        let (reads, writes) = (None, NonZeroU32::new(20));
+        let rate = ((Subject::Node, "web1".to_owned()), Rates { reads, writes });
+        let limits = Limits {
+            rates: std::sync::Arc::new([rate].into()),
+            ..Limits::default()
+        };
+        let limiter = Limiter::default();
+        let mut total = admitted(&limiter, &limits, "loop", Class::Write);
+        assert_eq!(total, 20);
+        for _ in 0..100 {
+            tokio::time::advance(Duration::from_millis(500)).await;
+            total += admitted(&limiter, &limits, "loop", Class::Write) + 2;
+            for (token, purpose) in [("other", Purpose::Keys), ("loop", Purpose::Health)] {
+                let modest = limiter.admit((Class::Write, purpose), &limits, [token, "web1"]);
+                assert!(modest.is_ok());
+            }
+        }
+        assert_eq!(total, 20 + 50 * 20 + 2, "the last two are borrowed");
     }
 
     #[tokio::test(start_paused = true)]
