@@ -27,6 +27,8 @@ pub(in crate::agent::route) struct Quota {
     pub(super) own_memory: usize,
     /// The bytes that a majority of the voters may use.
     pub(super) memory: AtomicUsize,
+    /// The memory and the name of the smallest server, which may be down.
+    pub(super) smallest: Mutex<Option<(usize, String)>>,
     /// The quota unless an operator has set one.
     default: AtomicUsize,
     /// The largest default quota of a server that the state has outgrown, or 0.
@@ -67,6 +69,7 @@ impl Quota {
         Self {
             own_memory: memory,
             memory: memory.into(),
+            smallest: Mutex::default(),
             default: (memory / MEMORY_PER_QUOTA).into(),
             outgrown: AtomicUsize::default(),
             pending: AtomicUsize::default(),
@@ -98,6 +101,17 @@ impl Quota {
     pub(in crate::agent::route) fn of(&self, state: &State) -> usize {
         let default = || self.default.load(Ordering::Relaxed);
         state.limits().quota.unwrap_or_else(default)
+    }
+
+    /// The quota for modest writers. They cannot fill a small server quickly, and it must not stop them.
+    fn of_modest(&self, state: &State) -> usize {
+        let default = || self.memory.load(Ordering::Relaxed) / MEMORY_PER_QUOTA;
+        state.limits().quota.unwrap_or_else(default)
+    }
+
+    /// Whether a server lowers the quota by more than machines of one type differ.
+    pub(super) fn is_lowered(&self, state: &State) -> bool {
+        self.of(state) < self.of_modest(state) / 8 * 7
     }
 
     /// Checks that there is room for a command. Hold the result until the command is applied.
@@ -132,8 +146,12 @@ impl Quota {
         writer: Writer,
         pending: usize,
     ) -> Result<(), NodeError> {
-        let (quota, command) = (self.of(&state), command.clone());
-        let Reserve { urgent, records } = self.reserve(&state, quota, writer);
+        let (of_modest, command) = (self.of_modest(&state), command.clone());
+        let (quota, is_lowered) = match writer {
+            Writer::Heavy => (self.of(&state), self.is_lowered(&state)),
+            Writer::Modest | Writer::Urgent => (of_modest, false),
+        };
+        let Reserve { urgent, records } = self.reserve(&state, of_modest, writer);
         let work = ROW_BYTES * state.rows_written(&command, Workers::ROWS_MAX);
         let judge = move || {
             let after = state.after(&command);
@@ -142,7 +160,7 @@ impl Quota {
             match outgrown(writer) {
                 Some(_) if state.is_urgent(&command, &after) && has_reserve() => Ok(()),
                 Some(full) if full.part.holds_records() && after.bytes() <= records => Ok(()),
-                Some(full) => Err(exceeded(full, quota)),
+                Some(full) => Err(exceeded(full, quota, is_lowered)),
                 None => Ok(()),
             }
         };
@@ -174,12 +192,17 @@ impl Quota {
     }
 }
 
-fn exceeded(full: Share, quota: usize) -> NodeError {
+fn exceeded(full: Share, quota: usize, is_lowered: bool) -> NodeError {
+    let cause = if is_lowered {
+        ", which is so low because one server has less memory than the others"
+    } else {
+        ""
+    };
     let [used, limit, quota] = [full.bytes, full.limit, quota].map(bytes::format);
     ErrorKind::QuotaExceeded.error(&format!(
-        ": {} take {used}, and may take {limit} of the quota of {quota}. Delete some, or raise the \
-         quota with `quorate operator limits set -quota=SIZE`; `quorate operator limits show` names \
-         the heaviest callers",
+        ": {} take {used}, and may take {limit} of the quota of {quota}{cause}. Delete some, or \
+         raise the quota with `quorate operator limits set -quota=SIZE`; `quorate operator limits \
+         show` names the heaviest callers",
         full.part.as_str()
     ))
 }
@@ -201,6 +224,19 @@ mod tests {
         assert_eq!([0, 107].map(with_state), [100, 100]);
         assert_eq!([126, 626, 5_000].map(with_state), [500, 1_000, 1_000]);
         assert_eq!([400, 250, 90, 50].map(with_state), [1_000, 500, 500, 100]);
+    }
+
+    #[tokio::test]
+    async fn small_server_stops_only_heavy_writers_and_their_error_says_so() {
+        let (small, large) = (MEMORY_PER_QUOTA << 20, MEMORY_PER_QUOTA << 24);
+        let quota = Quota::new(large, Workers::default());
+        let state = Arc::new(after(&[set("a", &"x".repeat(1 << 20), None)]));
+        quota.follow(&[large, large, small], large, state.bytes());
+        let key = set("b", "", None);
+        let admit = |writer| quota.admit(Arc::clone(&state), &key, move |_| writer);
+        assert!(admit(Writer::Modest).await.is_ok());
+        let refusal = admit(Writer::Heavy).await.err().unwrap().to_string();
+        assert!(refusal.contains("one server has less memory"), "{refusal}");
     }
 
     #[tokio::test]

@@ -13,6 +13,7 @@ use crate::agent::route::handlers::local::Local;
 use crate::agent::route::handlers::majority;
 use crate::api::limits::{Caller, Prefix, Rate, Report, Scope};
 use crate::api::{NodeError, ROW_BYTES};
+use crate::host::lock;
 use crate::state::limits::{Change, EACH, Rates, Subject};
 use crate::state::quota::Writer;
 use crate::types::{Announcement, bytes};
@@ -51,6 +52,11 @@ impl Local {
         if scope == Scope::Server {
             return Ok(report);
         }
+        // A server that does not answer now still limits the quota.
+        let smallest = lock(&self.writes.quota.smallest).clone();
+        if let Some(smallest) = smallest {
+            (report.memory, report.smallest_server) = smallest;
+        }
         let servers = self.other_servers();
         let answers = join_all(servers.iter().map(|it| self.report_of(it))).await;
         for (server, answer) in servers.iter().zip(answers) {
@@ -59,9 +65,6 @@ impl Local {
                 continue;
             };
             report.callers.extend(theirs.callers);
-            if theirs.memory < report.memory {
-                (report.memory, report.smallest_server) = (theirs.memory, theirs.smallest_server);
-            }
         }
         let state = self.state();
         let (quota, limits) = (self.writes.quota.of(&state), state.limits().clone());

@@ -9,6 +9,7 @@ use crate::agent::common::every;
 use crate::agent::common::warnings::Warnings;
 use crate::agent::route::handlers::local::Local;
 use crate::api::limits::{Caller, Prefix, Report, Scope};
+use crate::host::lock;
 use crate::state::quota::{Part, Share, Writer};
 use crate::types::{NodeId, bytes};
 use crate::why::{Warning, WarningCode};
@@ -23,13 +24,11 @@ pub(crate) async fn watch(local: Local, warnings: Warnings) {
         tick.tick().await;
         follow_servers(&local, &mut servers).await;
         warnings.set(WarningCode::AuditLinesLost, audit_trouble(&local, &servers));
-        warnings.set(
-            WarningCode::QuotaAboveMemory,
-            above_memory(&local, &servers),
-        );
+        warnings.set(WarningCode::QuotaAboveMemory, above_memory(&local));
 
         let full = fullest_part(&local);
-        warnings.set(WarningCode::StateNearlyFull, full.map(nearly_full));
+        let warning = full.map(|it| nearly_full(it, &local));
+        warnings.set(WarningCode::StateNearlyFull, warning);
         if let Some(full) = full {
             let filling = filling.get_or_insert_with(Filling::default);
             filling.update(&local, full, &warnings).await;
@@ -105,16 +104,18 @@ async fn follow_servers(local: &Local, known: &mut Reports) {
     let all: Vec<_> = others.chain([quota.own_memory]).collect();
     let majority = median.unwrap_or(quota.own_memory);
     quota.follow(&all, majority, local.state().bytes());
+    let others = known.values().map(|(_, it)| it);
+    let smallest = others
+        .map(|it| (it.memory, it.smallest_server.clone()))
+        .chain([(quota.own_memory, local.gossip.own().name.to_string())]);
+    *lock(&quota.smallest) = smallest.min();
 }
 
 /// A server may have joined since the quota was set, or be too small for the default to follow it.
-fn above_memory(local: &Local, others: &Reports) -> Option<Warning> {
-    let (state, own) = (local.state(), local.gossip.own());
-    let others = others
-        .values()
-        .map(|(_, it)| (it.memory, &*it.smallest_server));
-    let own = (local.writes.quota.own_memory, own.name.as_str());
-    let ((memory, name), quota) = (others.fold(own, Ord::min), local.writes.quota.of(&state));
+fn above_memory(local: &Local) -> Option<Warning> {
+    let (memory, name) = lock(&local.writes.quota.smallest).clone()?;
+    let state = local.state();
+    let quota = local.writes.quota.of(&state);
     // An operator may choose a tight quota. The default promises room for a restore.
     let states = if state.limits().quota.is_some() { 1 } else { 3 };
     (memory / states < quota).then(|| {
@@ -159,7 +160,15 @@ fn lines_lost(why: &str) -> Warning {
     )
 }
 
-fn nearly_full(full: Share) -> Warning {
+fn nearly_full(full: Share, local: &Local) -> Warning {
+    let quota = &local.writes.quota;
+    let smallest = lock(&quota.smallest).clone();
+    let cause = smallest
+        .filter(|_| quota.is_lowered(&local.state()))
+        .map(|(_, name)| {
+            format!(" from heavy callers, because the server {name} has little memory")
+        })
+        .unwrap_or_default();
     // The limit moves with the other parts. Rounding keeps the warning from being logged each time.
     let unit = if full.limit < 16 << 20 {
         16 << 10
@@ -175,7 +184,7 @@ fn nearly_full(full: Share) -> Warning {
     };
     Warning::new(
         format!(
-            "{part} take {how_much} of the {limit} that the quota leaves them; at that size the servers refuse more"
+            "{part} take {how_much} of the {limit} that the quota leaves them; at that size the servers refuse more{cause}"
         ),
         "Run `quorate operator limits show` to see what takes the room. Delete some of it, or \
          raise the quota with `quorate operator limits set -quota=SIZE`.",
