@@ -56,6 +56,11 @@ impl State {
         }
     }
 
+    /// Whether a service of this name has an instance.
+    pub(crate) fn has_service(&self, name: &str) -> bool {
+        self.rows_of_service(name, 1) > 0
+    }
+
     fn rows_of_service(&self, name: &str, limit: usize) -> usize {
         let (catalog, name) = (&self.tables.catalog, lower(name));
         let mut rows = 0;

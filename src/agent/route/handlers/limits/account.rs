@@ -1,7 +1,7 @@
 //! Does for each request what depends on its sender: limits its rate, makes it wait for its
 //! turn, counts it, and audits it.
 
-use super::rates::{Class, Purpose};
+use super::rates::{Class, Work};
 use super::turns::Turn;
 use super::{ENROLLED_ELSEWHERE, Sender};
 use crate::acl::{ApiCaller, Authorizer, Pass};
@@ -48,7 +48,7 @@ impl Local {
             return Ok(());
         };
         self.limiter
-            .admit((class, Purpose::of(request)), state.limits(), sender)
+            .admit((class, &Work::of(request, &state)), state.limits(), sender)
             .map_err(failed)
     }
 

@@ -16,7 +16,7 @@ use crate::config::{RateConfig, RateMode};
 use crate::host::lock;
 use crate::state::acl::Lookup;
 use crate::state::limits::{Limits, Subject};
-use crate::state::{Command, Query};
+use crate::state::{Command, Query, State};
 use crate::telemetry::series;
 
 /// A token or node may send the requests of this time at once.
@@ -76,44 +76,59 @@ fn is_for_repair(query: &Query) -> bool {
     }
 }
 
-/// Tells programs apart that share a token, and an agent's own work from theirs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(in crate::agent::route) enum Purpose {
-    /// What an agent needs to take a failed or stopped service out of DNS.
-    Health,
-    Keys,
-    Other,
+/// What a request is for. This tells programs apart that share a token, and an agent's own work
+/// from theirs.
+pub(in crate::agent::route) struct Work {
+    purpose: Purpose,
+    /// The registered service that a read looks up. Nothing else tells the clients of DNS apart.
+    service: Option<String>,
 }
 
-impl Purpose {
-    pub(in crate::agent::route) fn of(request: &Request) -> Self {
-        match request {
-            Request::Select(it) => Self::of_read(&it.selection.query()),
-            Request::Read(it) => Self::of_read(&it.query),
+impl Work {
+    pub(in crate::agent::route) fn of(request: &Request, state: &State) -> Self {
+        let purpose = match request {
+            Request::Select(it) => return Self::of_read(&it.selection.query(), state),
+            Request::Read(it) => return Self::of_read(&it.query, state),
             Request::Write(Command::Register(all)) if all.iter().all(|it| it.service.is_none()) => {
-                Self::Health
+                Purpose::Health
             }
-            Request::Write(Command::Deregister(_)) => Self::Health,
+            Request::Write(Command::Deregister(_)) => Purpose::Health,
             Request::Write(Command::KvSet { .. } | Command::KvDelete { .. } | Command::Txn(_)) => {
-                Self::Keys
+                Purpose::Keys
             }
-            _ => Self::Other,
-        }
+            _ => Purpose::Other,
+        };
+        let service = None;
+        Self { purpose, service }
     }
 
-    const fn of_read(query: &Query) -> Self {
-        match query {
-            Query::NodeItems { .. } => Self::Health,
+    fn of_read(query: &Query, state: &State) -> Self {
+        let purpose = match query {
+            Query::NodeItems { .. } => Purpose::Health,
             Query::KvGet { .. }
             | Query::Key { .. }
             | Query::KvList { .. }
             | Query::KvKeys { .. }
             | Query::HeldKeys { .. }
             | Query::Tree { .. }
-            | Query::Txn(_) => Self::Keys,
-            _ => Self::Other,
-        }
+            | Query::Txn(_) => Purpose::Keys,
+            _ => Purpose::Other,
+        };
+        let service = match query {
+            Query::Instances { service } => service.as_deref().filter(|it| state.has_service(it)),
+            _ => None,
+        };
+        let service = service.map(str::to_lowercase);
+        Self { purpose, service }
     }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Purpose {
+    /// What an agent needs to take a failed or stopped service out of DNS.
+    Health,
+    Keys,
+    Other,
 }
 
 /// Whose requests share a rate.
@@ -122,8 +137,8 @@ enum Bucket {
     Client,
     Server(Class),
     Caller(Subject, String, Class),
-    /// What one token sends of a caller's rate for one purpose.
-    Share(Box<Self>, String, Purpose),
+    /// What one token sends of a caller's rate for one purpose, and perhaps for one service.
+    Share(Box<Self>, String, Purpose, Option<String>),
 }
 
 /// The rates at one agent.
@@ -166,7 +181,7 @@ impl Limiter {
     /// that a caller's own limit refuses cost other callers nothing.
     pub(in crate::agent::route) fn admit(
         &self,
-        (class, purpose): (Class, Purpose),
+        (class, work): (Class, &Work),
         limits: &Limits,
         [token, node]: Sender<'_>,
     ) -> Result<(), NodeError> {
@@ -188,7 +203,7 @@ impl Limiter {
                 _ => name.to_owned(),
             };
             let bucket = Bucket::Caller(subject, owner, class);
-            if !self.take_shared(bucket, (token, purpose), rate) {
+            if !self.take_shared(bucket, token, work, rate) {
                 series::RATE_LIMIT_EXCEEDED.count();
                 let who = if subject == Subject::Token {
                     "token"
@@ -222,36 +237,55 @@ impl Limiter {
 
     /// A loop keeps a rate used up for all that share it. So a modest sender may borrow from the next
     /// second, and the loop waits for that much longer.
-    fn take_shared(
-        &self,
-        bucket: Bucket,
-        (token, purpose): (&str, Purpose),
-        rate: NonZeroU32,
-    ) -> bool {
+    fn take_shared(&self, bucket: Bucket, token: &str, work: &Work, rate: NonZeroU32) -> bool {
         let interval = Duration::from_secs(1) / rate.get();
-        let share = Bucket::Share(bucket.clone().into(), token.to_owned(), purpose);
-        let is_modest = self.take(
-            share,
-            interval * MODEST_DIVISOR,
-            CALLER_BURST * MODEST_DIVISOR,
-        );
-        self.take(bucket, interval, CALLER_BURST * (1 + u32::from(is_modest)))
+        let is_modest = |service| {
+            let share = Bucket::Share(bucket.clone().into(), token.into(), work.purpose, service);
+            self.is_modest(share, interval)
+        };
+        let for_service = work.service.is_some() && is_modest(work.service.clone());
+        let borrowed = match (is_modest(None), for_service) {
+            (true, _) => CALLER_BURST,
+            // Less, because a loop over many services must leave room for changes of health.
+            (false, true) => CALLER_BURST / 2,
+            (false, false) => Duration::ZERO,
+        };
+        self.take(bucket, interval, CALLER_BURST + borrowed)
+    }
+
+    /// Whether a share is within its part of a rate. Refused requests count, so a loop never is.
+    fn is_modest(&self, share: Bucket, interval: Duration) -> bool {
+        let (step, burst) = (interval * MODEST_DIVISOR, CALLER_BURST * MODEST_DIVISOR);
+        self.with_bucket(share, |until, now| {
+            let next = now.max(*until) + step;
+            *until = next.min(now + burst);
+            next - now <= burst
+        })
     }
 
     /// Counts a request, unless that would exceed one in each `interval` by more than `burst`.
     fn take(&self, bucket: Bucket, interval: Duration, burst: Duration) -> bool {
+        self.with_bucket(bucket, |until, now| {
+            let next = now.max(*until) + interval;
+            let is_admitted = next - now <= burst.max(interval);
+            if is_admitted {
+                *until = next;
+            }
+            is_admitted
+        })
+    }
+
+    fn with_bucket(
+        &self,
+        bucket: Bucket,
+        count: impl FnOnce(&mut Instant, Instant) -> bool,
+    ) -> bool {
         let (mut all, now) = (lock(&self.used_until), Instant::now());
         if all.len() == all.capacity() {
             // Such a bucket is as good as a new one, so the table holds only recent callers.
             all.retain(|_, until| *until > now);
         }
-        let until = all.entry(bucket).or_insert(now);
-        let next = now.max(*until) + interval;
-        let is_admitted = next - now <= burst.max(interval);
-        if is_admitted {
-            *until = next;
-        }
-        is_admitted
+        count(all.entry(bucket).or_insert(now), now)
     }
 }
 
@@ -264,37 +298,51 @@ mod tests {
     use super::*;
     use crate::state::limits::{EACH, Rates};
 
+    fn work(purpose: Purpose, service: Option<&str>) -> Work {
+        let service = service.map(str::to_owned);
+        Work { purpose, service }
+    }
+
     fn admitted(limiter: &Limiter, limits: &Limits, token: &str, class: Class) -> usize {
         let caller = [token, "web1"];
         (0..1_000)
             .filter(|_| {
                 limiter
-                    .admit((class, Purpose::Keys), limits, caller)
+                    .admit((class, &work(Purpose::Keys, None)), limits, caller)
                     .is_ok()
             })
             .count()
     }
 
     #[tokio::test(start_paused = true)]
-    async fn loop_under_a_node_rate_leaves_room_for_other_tokens_and_for_health() {
-        let (reads, writes) = (None, NonZeroU32::new(20));
+    async fn loops_under_a_node_rate_leave_room_for_other_tokens_health_and_services() {
+        let (reads, writes) = (NonZeroU32::new(20), None);
         let rate = ((Subject::Node, "web1".to_owned()), Rates { reads, writes });
         let limits = Limits {
             rates: std::sync::Arc::new([rate].into()),
             ..Limits::default()
         };
         let limiter = Limiter::default();
-        let mut total = admitted(&limiter, &limits, "loop", Class::Write);
-        assert_eq!(total, 20);
-        for _ in 0..100 {
-            tokio::time::advance(Duration::from_millis(500)).await;
-            total += admitted(&limiter, &limits, "loop", Class::Write) + 2;
-            for (token, purpose) in [("other", Purpose::Keys), ("loop", Purpose::Health)] {
-                let modest = limiter.admit((Class::Write, purpose), &limits, [token, "web1"]);
-                assert!(modest.is_ok());
+        let admits = |token, work: Work| {
+            let caller = [token, "web1"];
+            limiter.admit((Class::Read, &work), &limits, caller).is_ok()
+        };
+        let mut total = 0;
+        for ms in (0..50_000).step_by(10) {
+            let loops = ["a", "b", "c", "d", "e", "f"].into_iter();
+            total += loops
+                .filter(|token| admits(token, work(Purpose::Other, Some("db"))))
+                .count();
+            // The loops have used up their shares after the first seconds.
+            if ms >= 2_000 && ms % 500 == 0 {
+                assert!(admits("a", work(Purpose::Other, Some("web"))), "at {ms} ms");
+                assert!(admits("a", work(Purpose::Health, None)), "at {ms} ms");
+                assert!(admits("quiet", work(Purpose::Other, None)), "at {ms} ms");
+                total += 3;
             }
+            tokio::time::advance(Duration::from_millis(10)).await;
         }
-        assert_eq!(total, 20 + 50 * 20 + 2, "the last two are borrowed");
+        assert!((1_015..=1_020).contains(&total), "{total}");
     }
 
     #[tokio::test(start_paused = true)]
