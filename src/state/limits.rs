@@ -26,6 +26,15 @@ pub(crate) enum Change {
     /// Replaces the rates of the token with this accessor, or of the node with this name. Both are
     /// in lower case.
     Rates(Subject, String, Rates),
+    /// The leader's own decision.
+    Follow(Option<SmallServer>),
+}
+
+/// A server that has much less memory than the others, and lowers the default quota.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct SmallServer {
+    pub(crate) memory: usize,
+    pub(crate) name: String,
 }
 
 /// What a rate applies to.
@@ -48,12 +57,14 @@ type RatesByName = BTreeMap<(Subject, String), Rates>;
 pub(crate) struct Limits {
     pub(crate) quota: Option<usize>,
     pub(crate) rates: Arc<RatesByName>,
+    pub(crate) small_server: Option<Arc<SmallServer>>,
 }
 
 impl Limits {
     pub(super) fn apply(&mut self, change: &Change) -> Applied {
         match change {
             Change::Quota(quota) => self.quota = *quota,
+            Change::Follow(server) => self.small_server = server.clone().map(Arc::new),
             Change::Rates(subject, name, rates) => {
                 let (all, key) = (Arc::make_mut(&mut self.rates), (*subject, name.clone()));
                 all.remove(&key);
@@ -69,6 +80,13 @@ impl Limits {
             }
         }
         Applied::Done
+    }
+
+    /// The server because of which the quota is lower than most need.
+    pub(crate) fn lowered_for(&self) -> Option<&SmallServer> {
+        self.small_server
+            .as_deref()
+            .filter(|_| self.quota.is_none())
     }
 
     /// The rates of a token or node: its own, or else those for each one.

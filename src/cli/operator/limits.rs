@@ -119,7 +119,7 @@ fn lines(report: &Report) -> Vec<String> {
     let origin = if report.quota_is_set {
         "set by an operator"
     } else if report.quota > report.memory / 4 {
-        "not lowered for that server, which the state has outgrown"
+        "not lowered for that server, because the state was too large when it joined"
     } else {
         "a quarter of that"
     };

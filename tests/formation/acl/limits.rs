@@ -145,7 +145,7 @@ async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
         "-hcl=audit { enabled = true }",
         STEADY,
     ];
-    let [first, _second] = [1, 2].map(|n| start(n, 1_500_000_000, &founding));
+    let [first, second] = [1, 2].map(|n| start(n, 1_500_000_000, &founding));
     ready(&first).await;
     let _third = start(3, 1_000_000_000, &[]);
     let small = || warning(&first, ROOT, "quota-above-memory");
@@ -154,9 +154,13 @@ async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
         unaudited.starts_with("n3 writes no audit log"),
         "{unaudited}"
     );
-    let report = get(&first, ROOT, "operator/limits").await.json();
-    assert_eq!(report["Quota"], 250_000_000);
-    assert_eq!(report["SmallestServer"], "n3");
+    for at in [&first, &second] {
+        eventually("the default follows the third", || async {
+            let report = get(at, ROOT, "operator/limits").await.json();
+            (report["Quota"] == 250_000_000 && report["SmallestServer"] == "n3").then_some(())
+        })
+        .await;
+    }
     for (quota, is_too_large) in [(1_100_000_000, true), (900_000_000, false)] {
         put(&first, "operator/limits", json!({"Quota": quota})).await;
         eventually("the warning follows a set quota", || async {

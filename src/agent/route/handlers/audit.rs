@@ -238,6 +238,7 @@ fn describe_limits(change: &limits::Change) -> Description {
             let bytes = bytes.map_or_else(|| "auto".to_owned(), |it| it.to_string());
             ("operator.quota", vec![bytes])
         }
+        limits::Change::Follow(_) => ("operator.quota", Vec::new()),
         limits::Change::Rates(subject, name, rates) => {
             let name = match subject {
                 // A secret may have been given in place of the accessor.

@@ -2,6 +2,7 @@
 
 mod account;
 mod callers;
+mod memory;
 mod quota;
 mod rates;
 mod report;

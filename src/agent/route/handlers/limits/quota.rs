@@ -4,15 +4,14 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
+use super::memory::MEMORY_PER_QUOTA;
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers};
 use crate::host::lock;
+use crate::state::limits::SmallServer;
 use crate::state::quota::{Part, Share, Writer};
 use crate::state::{Command, State, memory_of};
 use crate::types::bytes;
 
-/// By default the quota is the smallest server's memory divided by this. A server holds two states
-/// while it installs or writes a snapshot, and three during a restore.
-const MEMORY_PER_QUOTA: usize = 4;
 /// Urgent writes may take the state this part of the quota further.
 const RESERVE_DIVISOR: usize = 16;
 /// With its indexes, no command adds more to the state than this many times its own size.
@@ -25,14 +24,10 @@ const LARGE_BYTES: usize = 16 << 10;
 pub(in crate::agent::route) struct Quota {
     /// The bytes that this server may use.
     pub(super) own_memory: usize,
-    /// The bytes that a majority of the voters may use.
+    /// The same for most servers.
     pub(super) memory: AtomicUsize,
-    /// The memory and the name of the smallest server, which may be down.
-    pub(super) smallest: Mutex<Option<(usize, String)>>,
-    /// The quota unless an operator has set one.
-    default: AtomicUsize,
-    /// The largest default quota of a server that the state has outgrown, or 0.
-    outgrown: AtomicUsize,
+    /// The smallest server, which may be down.
+    pub(super) smallest: Mutex<Option<SmallServer>>,
     /// The bytes of the large commands that were admitted, and are not applied yet.
     pending: AtomicUsize,
     ceiling: Mutex<Ceiling>,
@@ -70,48 +65,18 @@ impl Quota {
             own_memory: memory,
             memory: memory.into(),
             smallest: Mutex::default(),
-            default: (memory / MEMORY_PER_QUOTA).into(),
-            outgrown: AtomicUsize::default(),
             pending: AtomicUsize::default(),
             ceiling: Mutex::default(),
             workers,
         }
     }
 
-    /// Takes the memory of each server and of a majority of the voters, and the size of the state.
-    ///
-    /// The default quota cannot protect a server that the state has already outgrown, and would only
-    /// stop the writes of all. Such a server counts again once the state is well below its quota,
-    /// because otherwise a delete could stop writes.
-    pub(super) fn follow(&self, servers: &[usize], majority: usize, bytes: usize) {
-        let before = self.outgrown.load(Ordering::Relaxed);
-        let quotas = servers.iter().map(|it| it / MEMORY_PER_QUOTA);
-        let (outgrown, fitting): (Vec<_>, Vec<_>) =
-            quotas.partition(|&it| bytes > if it <= before { it / 2 } else { it + it / 4 });
-        let outgrown = outgrown.into_iter().max().unwrap_or(0);
-        let default = fitting
-            .into_iter()
-            .fold(majority / MEMORY_PER_QUOTA, usize::min);
-        self.outgrown.store(outgrown, Ordering::Relaxed);
-        self.default.store(default, Ordering::Relaxed);
-        self.memory.store(majority, Ordering::Relaxed);
-    }
-
     /// The quota in bytes.
     pub(in crate::agent::route) fn of(&self, state: &State) -> usize {
-        let default = || self.default.load(Ordering::Relaxed);
-        state.limits().quota.unwrap_or_else(default)
-    }
-
-    /// The quota for modest writers. They cannot fill a small server quickly, and it must not stop them.
-    fn of_modest(&self, state: &State) -> usize {
-        let default = || self.memory.load(Ordering::Relaxed) / MEMORY_PER_QUOTA;
-        state.limits().quota.unwrap_or_else(default)
-    }
-
-    /// Whether a server lowers the quota by more than machines of one type differ.
-    pub(super) fn is_lowered(&self, state: &State) -> bool {
-        self.of(state) < self.of_modest(state) / 8 * 7
+        let (limits, usual) = (state.limits(), self.memory.load(Ordering::Relaxed));
+        let small = limits.small_server.as_ref().map_or(usual, |it| it.memory);
+        let default = usual.min(small) / MEMORY_PER_QUOTA;
+        limits.quota.unwrap_or(default)
     }
 
     /// Checks that there is room for a command. Hold the result until the command is applied.
@@ -146,12 +111,8 @@ impl Quota {
         writer: Writer,
         pending: usize,
     ) -> Result<(), NodeError> {
-        let (of_modest, command) = (self.of_modest(&state), command.clone());
-        let (quota, is_lowered) = match writer {
-            Writer::Heavy => (self.of(&state), self.is_lowered(&state)),
-            Writer::Modest | Writer::Urgent => (of_modest, false),
-        };
-        let Reserve { urgent, records } = self.reserve(&state, of_modest, writer);
+        let (quota, command) = (self.of(&state), command.clone());
+        let Reserve { urgent, records } = self.reserve(&state, quota, writer);
         let work = ROW_BYTES * state.rows_written(&command, Workers::ROWS_MAX);
         let judge = move || {
             let after = state.after(&command);
@@ -160,7 +121,7 @@ impl Quota {
             match outgrown(writer) {
                 Some(_) if state.is_urgent(&command, &after) && has_reserve() => Ok(()),
                 Some(full) if full.part.holds_records() && after.bytes() <= records => Ok(()),
-                Some(full) => Err(exceeded(full, quota, is_lowered)),
+                Some(full) => Err(exceeded(full, quota, &state)),
                 None => Ok(()),
             }
         };
@@ -192,8 +153,8 @@ impl Quota {
     }
 }
 
-fn exceeded(full: Share, quota: usize, is_lowered: bool) -> NodeError {
-    let cause = if is_lowered {
+fn exceeded(full: Share, quota: usize, state: &State) -> NodeError {
+    let cause = if state.limits().lowered_for().is_some() {
         ", which is so low because one server has less memory than the others"
     } else {
         ""
@@ -212,32 +173,6 @@ mod tests {
     use super::*;
     use crate::state::tests::{after, check, on_node, set};
     use crate::types::{Check, Health};
-
-    #[test]
-    fn default_follows_the_smallest_server_that_the_state_has_not_outgrown() {
-        let quota = Quota::new(4_000, Workers::default());
-        let with_state = |bytes| {
-            quota.follow(&[4_000, 4_000, 4_000, 2_000, 400], 4_000, bytes);
-            quota.of(&State::default())
-        };
-        // Writes cannot take the state beyond 17/16 of the quota.
-        assert_eq!([0, 107].map(with_state), [100, 100]);
-        assert_eq!([126, 626, 5_000].map(with_state), [500, 1_000, 1_000]);
-        assert_eq!([400, 250, 90, 50].map(with_state), [1_000, 500, 500, 100]);
-    }
-
-    #[tokio::test]
-    async fn small_server_stops_only_heavy_writers_and_their_error_says_so() {
-        let (small, large) = (MEMORY_PER_QUOTA << 20, MEMORY_PER_QUOTA << 24);
-        let quota = Quota::new(large, Workers::default());
-        let state = Arc::new(after(&[set("a", &"x".repeat(1 << 20), None)]));
-        quota.follow(&[large, large, small], large, state.bytes());
-        let key = set("b", "", None);
-        let admit = |writer| quota.admit(Arc::clone(&state), &key, move |_| writer);
-        assert!(admit(Writer::Modest).await.is_ok());
-        let refusal = admit(Writer::Heavy).await.err().unwrap().to_string();
-        assert!(refusal.contains("one server has less memory"), "{refusal}");
-    }
 
     #[tokio::test]
     async fn state_that_starts_above_its_quota_has_some_room_for_new_nodes() {

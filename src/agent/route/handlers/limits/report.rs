@@ -55,7 +55,7 @@ impl Local {
         // A server that does not answer now still limits the quota.
         let smallest = lock(&self.writes.quota.smallest).clone();
         if let Some(smallest) = smallest {
-            (report.memory, report.smallest_server) = smallest;
+            (report.memory, report.smallest_server) = (smallest.memory, smallest.name);
         }
         let servers = self.other_servers();
         let answers = join_all(servers.iter().map(|it| self.report_of(it))).await;

@@ -1,16 +1,18 @@
 //! Follows the servers' memory, and warns of a state that is nearly full and of lost audit lines.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::is_shared;
+use super::{is_shared, memory};
 use crate::agent::common::every;
 use crate::agent::common::warnings::Warnings;
 use crate::agent::route::handlers::local::Local;
 use crate::api::limits::{Caller, Prefix, Report, Scope};
 use crate::host::lock;
+use crate::state::limits::{Change, SmallServer};
 use crate::state::quota::{Part, Share, Writer};
+use crate::state::{Command, LimitsCommand};
 use crate::types::{NodeId, bytes};
 use crate::why::{Warning, WarningCode};
 
@@ -21,8 +23,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn watch(local: Local, warnings: Warnings) {
     let (mut tick, mut servers, mut filling) = (every(POLL_INTERVAL), BTreeMap::new(), None);
     loop {
+        // A loop may fill the state in the second in which a new server is not known yet.
+        let bytes = local.state().bytes();
         tick.tick().await;
-        follow_servers(&local, &mut servers).await;
+        ask_servers(&local, &mut servers).await;
+        follow_memory(&local, &servers, bytes).await;
         warnings.set(WarningCode::AuditLinesLost, audit_trouble(&local, &servers));
         warnings.set(WarningCode::QuotaAboveMemory, above_memory(&local));
 
@@ -76,9 +81,8 @@ impl Filling {
 /// What each other server has reported, and in which generation of its process.
 type Reports = BTreeMap<NodeId, (u64, Report)>;
 
-/// Finds the memory that the quota follows. A server is asked once per start, and counts for as long
-/// as it is in the raft configuration, because it has to be able to start again.
-async fn follow_servers(local: &Local, known: &mut Reports) {
+/// Asks each server of the raft configuration once per start.
+async fn ask_servers(local: &Local, known: &mut Reports) {
     let peers = local.raft.status().peers;
     let is_peer = |id: &_| peers.iter().any(|it| it.peer.node_id == *id);
     known.retain(|id, _| is_peer(id));
@@ -91,29 +95,44 @@ async fn follow_servers(local: &Local, known: &mut Reports) {
             known.insert(server.node_id, (server.generation, report));
         }
     }
+}
+
+/// Finds the memory that the quota follows. The leader writes a small server to the log, so that
+/// the next leader follows it too, although the state may be full by then.
+async fn follow_memory(local: &Local, known: &Reports, bytes_before: usize) {
     let (quota, own) = (&local.writes.quota, local.gossip.own().node_id);
-    let voters = peers.iter().filter(|it| it.is_voter);
+    let peers = local.raft.status().peers;
     let memory_of = |id| match known.get(&id) {
         Some((_, report)) => Some(report.memory),
         None => (id == own).then_some(quota.own_memory),
     };
-    let mut voters: Vec<_> = voters.filter_map(|it| memory_of(it.peer.node_id)).collect();
-    voters.sort_unstable_by_key(|it| Reverse(*it));
-    let median = voters.get(voters.len() / 2).copied();
-    let others = known.values().map(|it| it.1.memory);
-    let all: Vec<_> = others.chain([quota.own_memory]).collect();
-    let majority = median.unwrap_or(quota.own_memory);
-    quota.follow(&all, majority, local.state().bytes());
-    let others = known.values().map(|(_, it)| it);
-    let smallest = others
-        .map(|it| (it.memory, it.smallest_server.clone()))
-        .chain([(quota.own_memory, local.gossip.own().name.to_string())]);
-    *lock(&quota.smallest) = smallest.min();
+    let servers = peers.iter().map(|it| memory::Server {
+        name: it.peer.name.clone(),
+        is_voter: it.is_voter,
+        memory: memory_of(it.peer.node_id),
+    });
+    let servers: Vec<_> = servers.collect();
+    let usual = memory::usual(&servers).unwrap_or(quota.own_memory);
+    quota.memory.store(usual, Ordering::Relaxed);
+
+    let now = local.state().limits().small_server.as_deref().cloned();
+    let bytes = local.state().bytes().min(bytes_before);
+    let wanted = memory::to_follow(&servers, now.as_ref(), bytes);
+    let answered = servers.into_iter().filter_map(|it| {
+        let (memory, name) = (it.memory?, it.name);
+        Some(SmallServer { memory, name })
+    });
+    *lock(&quota.smallest) = answered.chain(now.clone()).min();
+    if wanted != now && local.is_leader() {
+        let command = Command::SetLimits(LimitsCommand(Change::Follow(wanted).into()));
+        // The next poll tries again.
+        local.writes.write_beyond_quota(&command).await;
+    }
 }
 
 /// A server may have joined since the quota was set, or be too small for the default to follow it.
 fn above_memory(local: &Local) -> Option<Warning> {
-    let (memory, name) = lock(&local.writes.quota.smallest).clone()?;
+    let SmallServer { memory, name } = lock(&local.writes.quota.smallest).clone()?;
     let state = local.state();
     let quota = local.writes.quota.of(&state);
     // An operator may choose a tight quota. The default promises room for a restore.
@@ -161,13 +180,8 @@ fn lines_lost(why: &str) -> Warning {
 }
 
 fn nearly_full(full: Share, local: &Local) -> Warning {
-    let quota = &local.writes.quota;
-    let smallest = lock(&quota.smallest).clone();
-    let cause = smallest
-        .filter(|_| quota.is_lowered(&local.state()))
-        .map(|(_, name)| {
-            format!(" from heavy callers, because the server {name} has little memory")
-        })
+    let cause = (local.state().limits().lowered_for())
+        .map(|it| format!(", because the server {} has little memory", it.name))
         .unwrap_or_default();
     // The limit moves with the other parts. Rounding keeps the warning from being logged each time.
     let unit = if full.limit < 16 << 20 {

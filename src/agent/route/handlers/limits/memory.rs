@@ -1,0 +1,104 @@
+//! Decides whose memory the default quota follows (ADR 54).
+//!
+//! The quota should protect every server. But a small server that joins a large state would stop
+//! the writes of all, so it counts only if the lower quota leaves room.
+
+use crate::state::limits::SmallServer;
+
+/// By default the quota is a server's memory divided by this. A server holds two states while it
+/// installs or writes a snapshot, and three during a restore.
+pub(super) const MEMORY_PER_QUOTA: usize = 4;
+
+/// A server in the raft configuration.
+pub(super) struct Server {
+    pub(super) name: String,
+    pub(super) is_voter: bool,
+    /// In bytes; `None` until the server has answered.
+    pub(super) memory: Option<usize>,
+}
+
+/// Whether `memory` is less than `usual` by more than machines of one type differ.
+const fn is_much_less(memory: usize, usual: usize) -> bool {
+    memory < usual / 8 * 7
+}
+
+/// The memory of the smallest server that has about as much as most voters, or more.
+pub(super) fn usual(servers: &[Server]) -> Option<usize> {
+    let voters = servers.iter().filter(|it| it.is_voter);
+    let mut voters: Vec<_> = voters.filter_map(|it| it.memory).collect();
+    voters.sort_unstable();
+    let median = *voters.get(voters.len().checked_sub(1)? / 2)?;
+    let all = servers.iter().filter_map(|it| it.memory);
+    all.filter(|it| !is_much_less(*it, median)).min()
+}
+
+/// The small server that the quota should follow for a state of `bytes`, if it follows `now` so far.
+pub(super) fn to_follow(
+    servers: &[Server],
+    now: Option<&SmallServer>,
+    bytes: usize,
+) -> Option<SmallServer> {
+    let usual = usual(servers).unwrap_or(0);
+    let counted = |server: &Server| {
+        // It counts while it is down too, because it has to be able to start again.
+        if let Some(now) = now.filter(|it| it.name == server.name)
+            && server
+                .memory
+                .is_none_or(|it| !is_much_less(it, now.memory) && !is_much_less(now.memory, it))
+        {
+            return Some(now.clone());
+        }
+        let memory = server.memory.filter(|it| is_much_less(*it, usual))?;
+        let stops_nobody = bytes <= memory / MEMORY_PER_QUOTA / 2
+            || now.is_some_and(|it| !is_much_less(memory, it.memory));
+        let name = server.name.clone();
+        stops_nobody.then_some(SmallServer { memory, name })
+    };
+    servers.iter().filter_map(counted).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Voters named by their position; 0 stands for one that has not answered.
+    fn voters(memories: &[usize]) -> Vec<Server> {
+        let server = |(n, memory): (usize, &usize)| Server {
+            name: n.to_string(),
+            is_voter: true,
+            memory: Some(*memory).filter(|it| *it > 0),
+        };
+        memories.iter().enumerate().map(server).collect()
+    }
+
+    #[test]
+    fn usual_memory_leaves_out_only_a_minority_that_is_much_smaller() {
+        let of = |memories: &[usize]| usual(&voters(memories));
+        assert_eq!(of(&[4_000, 3_900, 4_000]), Some(3_900));
+        assert_eq!(of(&[4_000, 800, 4_000]), Some(4_000));
+        assert_eq!(of(&[4_000, 800, 800]), Some(800));
+        assert_eq!(of(&[0]), None);
+    }
+
+    #[test]
+    fn small_server_counts_if_that_stops_nobody_and_then_until_it_is_gone() {
+        let (memory, name) = (800, "0".to_owned());
+        let small = SmallServer { memory, name };
+        let (none, counted) = (None, Some(&small));
+        for (memories, now, bytes, wanted) in [
+            ([800, 4_000, 4_000], none, 100, Some(800)),
+            ([800, 4_000, 4_000], none, 101, None),
+            ([800, 4_000, 4_000], counted, 9_000, Some(800)),
+            // After a restart, the leader knows only some servers.
+            ([0, 4_000, 4_000], counted, 200, Some(800)),
+            ([800, 0, 0], counted, 200, Some(800)),
+            // The server was resized, or replaced.
+            ([4_000, 4_000, 4_000], counted, 200, None),
+            ([400, 4_000, 4_000], counted, 200, None),
+            ([4_000, 790, 4_000], counted, 200, Some(790)),
+        ] {
+            let found = to_follow(&voters(&memories), now, bytes);
+            assert_eq!(found.map(|it| it.memory), wanted, "{memories:?}, {bytes}");
+        }
+    }
+}
