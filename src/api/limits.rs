@@ -54,6 +54,16 @@ pub(crate) struct Prefix {
     pub(crate) bytes: usize,
 }
 
+impl Prefix {
+    /// Keeps an operator from deleting `jobs/` in place of `/jobs/`.
+    pub(crate) fn slash_note(&self) -> Option<&'static str> {
+        self.name.starts_with('/').then_some(
+            "`quorate kv` drops a leading slash, so give a prefix that has one with one more: \
+             //a/ for /a/.",
+        )
+    }
+}
+
 /// What one token has asked through the agent of one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]

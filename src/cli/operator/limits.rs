@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use serde_json::json;
 
-use crate::api::limits::Report;
+use crate::api::limits::{Prefix, Report};
 use crate::cli::connect::{AgentOptions, ServerOptions};
 use crate::cli::format::{Format, print_json};
 use crate::cli::table::columns;
@@ -114,15 +114,19 @@ impl Show {
     }
 }
 
-fn lines(report: &Report) -> Vec<String> {
-    let [used, quota, memory] = [report.bytes, report.quota, report.memory].map(bytes::format);
-    let origin = if report.quota_is_set {
+/// Why the quota has its size.
+const fn origin(report: &Report) -> &'static str {
+    if report.quota_is_set {
         "set by an operator"
     } else if report.quota > report.memory / 4 {
         "not lowered for that server, because the state was too large when it joined"
     } else {
         "a quarter of that"
-    };
+    }
+}
+
+fn lines(report: &Report) -> Vec<String> {
+    let [used, quota, memory] = [report.bytes, report.quota, report.memory].map(bytes::format);
     let (size, or_dash) = (bytes::format, |it: &str| {
         if it.is_empty() { "-" } else { it }.to_owned()
     });
@@ -134,6 +138,7 @@ fn lines(report: &Report) -> Vec<String> {
         .prefixes
         .iter()
         .map(|it| [it.name.clone(), it.keys.to_string(), size(it.bytes)]);
+    let slash_note = report.prefixes.iter().find_map(Prefix::slash_note);
     let callers = report.callers.iter().map(|it| {
         let [requests, refused] = [it.requests, it.refused].map(|it| it.to_string());
         [
@@ -157,10 +162,11 @@ fn lines(report: &Report) -> Vec<String> {
                 "Memory:  {memory} on the smallest server, {}",
                 report.smallest_server
             ),
-            format!("Quota:   {quota}, {origin}"),
+            format!("Quota:   {quota}, {}", origin(report)),
         ],
         table(["Part", "Size", "Limit"], parts),
         table(["Prefix", "Keys", "Size"], prefixes),
+        Vec::from_iter(slash_note.map(str::to_owned)),
         table(
             [
                 "AccessorID",

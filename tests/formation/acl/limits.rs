@@ -131,6 +131,38 @@ async fn runaway_program_is_refused_and_named_while_others_go_on() {
 }
 
 #[tokio::test]
+async fn advice_leads_to_no_prefix_but_the_one_that_fills_the_state() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    put(&server, "operator/limits", json!({"Quota": 1 << 20})).await;
+    let fill = async |key: &str, count| {
+        for n in 0..count {
+            let value = json!("x".repeat(32 << 10));
+            put(&server, &format!("kv/{key}{n}"), value).await;
+        }
+    };
+    let filled_by = || warning(&server, ROOT, "state-filled-by");
+    fill("config/", 2).await;
+    fill("job-", 20).await;
+    let line = eventually("a warning", filled_by).await;
+    assert!(!line.contains("prefix"), "{line}");
+
+    run(&server, &["kv", "delete", "-recurse", "job-"]).await;
+    fill("/config/", 20).await;
+    eventually("the prefix is named", || async {
+        filled_by().await.filter(|it| it.ends_with(" /config/"))
+    })
+    .await;
+    for words in [&["info", "-why"][..], &["operator", "limits", "show"]] {
+        let text = run(&server, words).await;
+        assert!(text.contains("drops a leading slash"), "{text}");
+    }
+    run(&server, &["kv", "delete", "-recurse", "//config/"]).await;
+    let left = get(&server, ROOT, "kv/?keys").await.json();
+    assert_eq!(left, json!(["config/0", "config/1"]));
+}
+
+#[tokio::test]
 async fn servers_notice_one_with_less_memory_or_without_an_audit_log() {
     let world = World::new();
     let start = |n, bytes: usize, more: &[&str]| {

@@ -10,6 +10,7 @@ use crate::agent::route::handlers::audit::{Entry, Outcome};
 use crate::agent::route::handlers::local::Local;
 use crate::agent::route::handlers::reads::{Rejection, failed};
 use crate::api::limits::Caller;
+use crate::state::Command;
 use crate::types::encoded_len;
 
 /// Replicating this many bytes takes about as long as a small write.
@@ -114,7 +115,9 @@ impl Local {
         response: &Response,
         outcome: Outcome,
     ) {
-        let is_write = outcome == Outcome::Ok && request.is_change();
+        // Whoever restores a backup has not written what is in it.
+        let is_restore = matches!(request, Request::Write(Command::Restore { .. }));
+        let is_write = outcome == Outcome::Ok && request.is_change() && !is_restore;
         let counts = Caller {
             requests: 1,
             refused: matches!(

@@ -17,6 +17,8 @@ use crate::types::{NodeId, bytes};
 use crate::why::{Warning, WarningCode};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How much of a prefix a warning shows.
+const PREFIX_CHARS_MAX: usize = 200;
 
 /// Runs until the agent stops.
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
@@ -69,7 +71,9 @@ impl Filling {
             // A caller that has written less than this cannot have filled the state.
             let heavy = callers.filter(|it| it.bytes_written >= full.bytes / 256);
             self.writer = heavy.max_by_key(|it| it.bytes_written);
-            let prefix = report.prefixes.first().filter(|_| full.part == Part::Keys);
+            // Keys without a common folder leave an innocent prefix as the largest.
+            let has_filled = |it: &&Prefix| full.part == Part::Keys && it.bytes > full.bytes / 2;
+            let prefix = report.prefixes.first().filter(has_filled);
             warnings.set(
                 WarningCode::StateFilledBy,
                 filled_by(self.writer.as_ref(), prefix),
@@ -213,18 +217,27 @@ fn filled_by(writer: Option<&Caller>, prefix: Option<&Prefix>) -> Option<Warning
             it.node
         ),
     });
-    let prefix = prefix.map(|it| {
+    let folder = prefix.map(|it| {
+        let name = it.name.escape_debug().to_string();
+        let is_cut = name.chars().nth(PREFIX_CHARS_MAX).is_some();
+        let rest = if is_cut { " (shortened)" } else { "" };
+        format!("most of the keys' size is under the prefix {name:.PREFIX_CHARS_MAX$}{rest}")
+    });
+    let deletion = prefix.map_or(String::new(), |it| {
+        let slash = it.slash_note().map(|it| format!(" {it}"));
         format!(
-            "the largest prefix is {:.200}",
-            it.name.escape_debug().to_string()
+            " If nobody needs those keys, `quorate kv delete -recurse PREFIX` deletes them.{}",
+            slash.unwrap_or_default()
         )
     });
-    let found: Vec<String> = writer.into_iter().chain(prefix).collect();
+    let found: Vec<String> = writer.into_iter().chain(folder).collect();
     (!found.is_empty()).then(|| {
         Warning::new(
             found.join("; "),
-            "If that program has run away, stop it, or slow it down with `quorate operator limits \
-             set -accessor-id=ID -write-rate=1`. `quorate kv delete -recurse PREFIX` deletes keys.",
+            format!(
+                "If that program has run away, stop it, or slow it down with `quorate operator \
+                 limits set -write-rate=1` and `-accessor-id=ID` or `-node=NAME`.{deletion}"
+            ),
         )
     })
 }
