@@ -3,13 +3,16 @@
 //! Raft serves writes in the order of their arrival. So while several callers write, each may
 //! have only a bounded amount of work in raft's queue, and the rest waits here. Very large writes
 //! always wait for each other, because a queue of those would take seconds to drain.
+//!
+//! Writes that have waited begin in rounds. If each began as soon as another had ended, they would
+//! reach raft one by one, and their many small syncs would use up the disks and CPUs instead.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Sender;
 use crate::api::{NodeError, overloaded};
@@ -18,7 +21,9 @@ use crate::host::lock;
 /// Callers are hashed to this many queues, so nothing grows with their number or needs removing.
 const QUEUES: usize = 1_024;
 /// How much work a caller may have in progress, in units of one small write.
-const WORK_MAX: usize = 16;
+const WORK_MAX: usize = 32;
+/// The time between two rounds: longer than a write takes on a fast disk, so the servers get a pause.
+const ROUND: Duration = Duration::from_millis(4);
 /// How long the limit lasts after another caller's last write, for a write of [`WORK_MAX`]. For a
 /// smaller write it ends proportionally sooner, because such writes delay others little, and the
 /// limit can halve their rate.
@@ -43,6 +48,8 @@ fn permits(work: usize) -> u32 {
 pub(in crate::agent::route) struct Turns {
     queues: Vec<Semaphore>,
     latest: Mutex<Option<Latest>>,
+    /// When the latest round began, or the next one will.
+    round: Mutex<Instant>,
 }
 
 /// The latest write.
@@ -59,6 +66,7 @@ impl Default for Turns {
         Self {
             queues: (0..QUEUES).map(|_| Semaphore::new(WORK_MAX)).collect(),
             latest: Mutex::default(),
+            round: Instant::now().into(),
         }
     }
 }
@@ -90,10 +98,22 @@ impl Turns {
         let Some(queue) = self.queues.get(queue) else {
             return Ok(None);
         };
-        match timeout(WAIT_MAX, queue.acquire_many(permits(work))).await {
-            Ok(Ok(turn)) => Ok(Some(turn)),
-            _ => Err(overloaded("too many writes of this caller are waiting")),
+        if let Ok(turn) = queue.try_acquire_many(permits(work)) {
+            return Ok(Some(turn));
         }
+        let Ok(Ok(turn)) = timeout(WAIT_MAX, queue.acquire_many(permits(work))).await else {
+            return Err(overloaded("too many writes of this caller are waiting"));
+        };
+        sleep_until(self.next_round()).await;
+        Ok(Some(turn))
+    }
+
+    fn next_round(&self) -> Instant {
+        let (now, mut round) = (Instant::now(), lock(&self.round));
+        if *round <= now {
+            *round = now.max(*round + ROUND);
+        }
+        *round
     }
 
     /// Returns how long ago the latest write for another queue came.
@@ -118,7 +138,8 @@ impl Turns {
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt as _;
-    use tokio::time::advance;
+    use futures_util::future::join_all;
+    use tokio::time::{advance, sleep};
 
     use super::*;
     use crate::api::ErrorKind;
@@ -145,6 +166,21 @@ mod tests {
         assert!(!may_begin(&turns, GREEDY, 1));
         drop(large);
         assert!(may_begin(&turns, GREEDY, 1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn writes_that_have_waited_begin_together() {
+        let (turns, start) = (Turns::default(), Instant::now());
+        assert!(may_begin(&turns, MODEST, 1));
+        let write = async |n| {
+            let _turn = turns.turn(GREEDY, || 1).await.unwrap();
+            let began = start.elapsed();
+            sleep(Duration::from_millis(1) * (1 + n % 3)).await;
+            began
+        };
+        let began = join_all((0..3 * permits(WORK_MAX)).map(write)).await;
+        let rounds = [0, 1, 2].map(|n| [ROUND * n; WORK_MAX]);
+        assert_eq!(began, rounds.concat());
     }
 
     #[tokio::test(start_paused = true)]
