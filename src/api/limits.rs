@@ -76,6 +76,8 @@ pub(crate) struct Caller {
     pub(crate) refused: usize,
     pub(crate) bytes_written: usize,
     pub(crate) bytes_read: usize,
+    /// By how much its writes have made the state grow; negative if they have freed more.
+    pub(crate) bytes_added: isize,
 }
 
 /// The limit of a token or a node, in requests per second at each server.
@@ -96,12 +98,19 @@ impl Caller {
         self.refused += more.refused;
         self.bytes_written += more.bytes_written;
         self.bytes_read += more.bytes_read;
+        self.bytes_added += more.bytes_added;
+    }
+
+    /// The bytes that it has added to the state, or 0 if it has freed more.
+    pub(crate) fn growth(&self) -> usize {
+        usize::try_from(self.bytes_added).unwrap_or(0)
     }
 
     /// Sorts the heaviest caller first. A request costs a server about as much as sending 4 KiB, and
-    /// a byte that is written goes to every server and its disk.
-    pub(crate) const fn rank(&self) -> Reverse<usize> {
-        Reverse(self.requests * 4_096 + self.bytes_written * 8 + self.bytes_read)
+    /// a byte that is written goes to every server and its disk. One that stays there weighs most.
+    pub(crate) fn rank(&self) -> Reverse<usize> {
+        let traffic = self.requests * 4_096 + self.bytes_written * 8 + self.bytes_read;
+        Reverse(traffic + self.growth() * 64)
     }
 }
 

@@ -28,7 +28,7 @@ use super::pace::Pace;
 use super::read_batch::ReadBatches;
 use super::status::{Contact, Metrics, Status, StatusWatch};
 use super::stores::open_stores;
-use super::type_config::{Peer, Proposal, TypeConfig, encoded_len};
+use super::type_config::{Peer, Proposal, TypeConfig, Written, encoded_len};
 use super::view::{self, RaftView};
 use super::watchers::Watch;
 use super::{RaftConfig, ServerState, age, lease};
@@ -228,6 +228,11 @@ impl Raft {
     /// # Cancel safety
     /// The command may still be written after the future is dropped.
     pub async fn write(&self, command: Command) -> Result<Applied, WriteError> {
+        Ok(self.write_measuring(command).await?.0)
+    }
+
+    /// Like [`Self::write`], and also returns by how many bytes the state has grown.
+    pub(crate) async fn write_measuring(&self, command: Command) -> Result<Written, WriteError> {
         let bytes = encoded_len(&command);
         if bytes > COMMAND_BYTES_MAX {
             let max = COMMAND_BYTES_MAX;
@@ -248,7 +253,7 @@ impl Raft {
         committing.await.unwrap_or(uncertain)
     }
 
-    async fn commit(&self, command: Arc<Command>) -> Result<Applied, WriteError> {
+    async fn commit(&self, command: Arc<Command>) -> Result<Written, WriteError> {
         self.may_lead()
             .map_err(|leader| WriteError::NotLeader { leader })?;
         self.await_lease().await;

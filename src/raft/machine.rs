@@ -19,7 +19,7 @@ use super::compaction::LogSizes;
 use super::delays::LockDelays;
 use super::snapshot::{SnapshotError, SnapshotStore};
 use super::type_config::{
-    Entry, LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig,
+    Entry, LogId, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, TypeConfig, Written,
 };
 use super::watchers::{Watch, Watchers};
 use crate::state::{Applied, Changes, Query, State};
@@ -183,20 +183,22 @@ impl RaftStateMachine<TypeConfig> for Machine {
     {
         let mut batches = entries.ready_chunks(APPLY_BATCH);
         while let Some(batch) = batches.next().await {
-            let mut answers: Vec<(ApplyResponder<TypeConfig>, Applied)> = Vec::new();
+            let mut answers: Vec<(ApplyResponder<TypeConfig>, Written)> = Vec::new();
             let mut changes = Changes::default();
             for item in batch {
                 let (entry, responder) = item?;
+                let before = self.state.bytes();
                 let applied = self
                     .apply_one(entry, responder.is_some(), &mut changes)
                     .await;
-                answers.extend(responder.map(|responder| (responder, applied)));
+                let growth = self.state.bytes().wrapping_sub(before).cast_signed();
+                answers.extend(responder.map(|responder| (responder, (applied, growth))));
             }
             self.published.lock_delays.record(&changes);
             self.published.publish(self.state.clone(), self.applied);
             self.published.watchers.wake(&changes);
-            for (responder, applied) in answers {
-                responder.send(applied);
+            for (responder, written) in answers {
+                responder.send(written);
             }
         }
         Ok(())

@@ -48,11 +48,14 @@ impl fmt::Display for Proposal {
     }
 }
 
+/// The result of a command, and by how many bytes the command has made the state grow.
+pub(super) type Written = (Applied, isize);
+
 openraft::declare_raft_types!(
     /// Our instantiation of openraft.
     pub(super) TypeConfig:
         D = Proposal,
-        R = Applied,
+        R = Written,
         NodeId = RaftId,
         Node = Peer,
         Term = u64,

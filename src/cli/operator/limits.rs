@@ -50,11 +50,11 @@ pub(in crate::cli) struct Set {
     node: Option<String>,
 
     /// Reads per second at each server
-    #[arg(long, value_name = "COUNT")]
+    #[arg(long, value_name = "COUNT", value_parser = rate)]
     read_rate: Option<NonZeroU32>,
 
     /// Writes per second
-    #[arg(long, value_name = "COUNT")]
+    #[arg(long, value_name = "COUNT", value_parser = rate)]
     write_rate: Option<NonZeroU32>,
 
     #[command(flatten)]
@@ -71,6 +71,11 @@ fn quota(text: &str) -> Result<usize, &'static str> {
         .then_some(0)
         .or_else(size)
         .ok_or("use auto, or a size such as 512MiB or 2GiB")
+}
+
+fn rate(text: &str) -> Result<NonZeroU32, &'static str> {
+    let hint = "use a whole number from 1; to remove the limit, leave the flag out";
+    text.parse().ok().ok_or(hint)
 }
 
 impl Set {
@@ -146,6 +151,7 @@ fn lines(report: &Report) -> Vec<String> {
             it.node.clone(),
             requests,
             refused,
+            size(it.growth()),
             size(it.bytes_written),
             size(it.bytes_read),
         ]
@@ -173,6 +179,7 @@ fn lines(report: &Report) -> Vec<String> {
                 "Node",
                 "Requests",
                 "Refused",
+                "Added",
                 "Written",
                 "Read",
             ],

@@ -34,9 +34,9 @@ function limitsPanel() {
       ` The state takes ${size(Bytes)} of ${size(Quota)}.`),
     Prefixes.length > 0 && table("Largest prefixes", ["Prefix", "Keys", "Size"], Prefixes.map((one, at) =>
       h("tr", { key: at }, h("th", { scope: "row" }, one.Prefix), ...numbers(one.Keys, size(one.Bytes))))),
-    Callers.length > 0 && table("Heaviest callers", ["Token", "Node", "Requests", "Refused", "Written", "Read"], Callers.map((one, at) =>
+    Callers.length > 0 && table("Heaviest callers", ["Token", "Node", "Requests", "Refused", "Added", "Written", "Read"], Callers.map((one, at) =>
       h("tr", { key: at }, h("th", { scope: "row" }, one.AccessorID || "none"), h("td", {}, one.Node),
-        ...numbers(one.Requests, one.Refused, size(one.BytesWritten), size(one.BytesRead))))));
+        ...numbers(one.Requests, one.Refused, size(Math.max(one.BytesAdded, 0)), size(one.BytesWritten), size(one.BytesRead))))));
 }
 
 /** The servers of another datacenter, as its leader sees them. */

@@ -131,6 +131,37 @@ async fn runaway_program_is_refused_and_named_while_others_go_on() {
 }
 
 #[tokio::test]
+async fn neither_overwriting_nor_restoring_counts_as_filling_the_state() {
+    let world = World::new();
+    let server = server(&world, "deny").await;
+    let greedy = Token::create(&server, "key_prefix app/ write").await;
+    put(&server, "operator/limits", json!({"Quota": 1 << 20})).await;
+    // This writes twice as much as the quota lets the flood write.
+    for _ in 0..64 {
+        put(&server, "kv/status", json!("x".repeat(32 << 10))).await;
+    }
+    assert_eq!(flood(&server, &greedy).await.status, 507);
+    eventually("the warning names the flood", || async {
+        let line = warning(&server, ROOT, "state-filled-by").await;
+        line.filter(|it| it.contains(accessor(&greedy)))
+    })
+    .await;
+
+    let dir = tempfile::tempdir().unwrap();
+    let backup = dir.path().join("backup").display().to_string();
+    run(&server, &["snapshot", "save", &backup]).await;
+    let all = "kv/app/?recurse";
+    let deleted = send(&server, &greedy.secret, "DELETE", all, &json!(null)).await;
+    assert_eq!(deleted.status, 200);
+    run(&server, &["snapshot", "restore", &backup]).await;
+    let report = get(&server, ROOT, "operator/limits").await.json();
+    assert_eq!(report["Prefixes"][0]["Prefix"], "app/flood/");
+    let callers = report["Callers"].as_array().unwrap().iter();
+    let most = callers.map(|it| it["BytesAdded"].as_i64().unwrap()).max();
+    assert!(most.unwrap() < 64 << 10, "{report}");
+}
+
+#[tokio::test]
 async fn advice_leads_to_no_prefix_but_the_one_that_fills_the_state() {
     let world = World::new();
     let server = server(&world, "deny").await;

@@ -81,13 +81,17 @@ impl Writes {
             .admit(self.raft.shared_state(), command, writer)
             .await
         {
-            Ok(_pending) => self.write_beyond_quota(command).await,
+            Ok(_pending) => self.commit(command, sender).await,
             Err(error) => failed(error),
         }
     }
 
     /// Like [`Self::write`], for what an operator cannot do without.
     pub(super) async fn write_beyond_quota(&self, command: &Command) -> Response {
+        self.commit(command, None).await
+    }
+
+    async fn commit(&self, command: &Command, sender: Option<Sender<'_>>) -> Response {
         let _turns = if upgrade::is_universal(command) {
             Vec::new()
         } else {
@@ -96,7 +100,14 @@ impl Writes {
                 Err(response) => return response,
             }
         };
-        match self.raft.write(command.clone()).await {
+        let written = self.raft.write_measuring(command.clone()).await;
+        // Whoever restores a backup has not added what is in it.
+        if let (Ok((_, growth)), Some([token, node])) = (&written, sender)
+            && !matches!(command, Command::Restore { .. })
+        {
+            self.callers.count_growth(token, node, *growth);
+        }
+        match written.map(|(applied, _growth)| applied) {
             // The keys grew after the dry run.
             Ok(Applied::Refused(text))
                 if ErrorKind::of_message(&text) == ErrorKind::ResultsTooLarge =>

@@ -73,6 +73,17 @@ impl Callers {
         }
     }
 
+    /// Counts the bytes by which a write of this caller has made the state grow or shrink.
+    pub(in crate::agent::route) fn count_growth(&self, accessor: &str, node: &str, bytes: isize) {
+        if bytes != 0 {
+            let counts = Caller {
+                bytes_added: bytes,
+                ..Caller::default()
+            };
+            self.add(accessor, node, &counts);
+        }
+    }
+
     fn add(&self, accessor: &str, node: &str, counts: &Caller) {
         let key = self.hasher.hash_one((accessor, node));
         let mut periods = lock(&self.periods);
@@ -115,15 +126,15 @@ impl Callers {
         }
     }
 
-    /// Sets the bytes that each caller has written back to zero.
-    pub(super) fn forget_written(&self) {
+    /// Sets the bytes that each caller has added back to zero.
+    pub(super) fn forget_added(&self) {
         let periods = &mut *lock(&self.periods);
         for caller in periods
             .current
             .values_mut()
             .chain(periods.previous.values_mut())
         {
-            caller.bytes_written = 0;
+            caller.bytes_added = 0;
         }
     }
 

@@ -24,12 +24,13 @@ const PREFIX_CHARS_MAX: usize = 200;
 #[expect(clippy::infinite_loop, reason = "the task set ends it with the agent")]
 pub(crate) async fn watch(local: Local, warnings: Warnings) {
     let (mut tick, mut servers, mut filling) = (every(POLL_INTERVAL), BTreeMap::new(), None);
+    let mut replay = Replay::default();
     loop {
         // A loop may fill the state in the second in which a new server is not known yet.
-        let bytes = local.state().bytes();
+        let before = replay.state_bytes(&local);
         tick.tick().await;
         ask_servers(&local, &mut servers).await;
-        follow_memory(&local, &servers, bytes).await;
+        follow_memory(&local, &servers, replay.state_bytes(&local).min(before)).await;
         warnings.set(WarningCode::AuditLinesLost, audit_trouble(&local, &servers));
         warnings.set(WarningCode::QuotaAboveMemory, above_memory(&local));
 
@@ -41,9 +42,33 @@ pub(crate) async fn watch(local: Local, warnings: Warnings) {
             filling.update(&local, full, &warnings).await;
         } else if filling.take().is_some() {
             // Otherwise the same caller would be blamed when another fills the state next.
-            local.writes.callers.forget_written();
+            local.writes.callers.forget_added();
             warnings.set(WarningCode::StateFilledBy, None);
         }
+    }
+}
+
+/// The log that a server had when it started. Until that is applied, a large state looks small.
+#[derive(Default)]
+struct Replay {
+    last_index: Option<u64>,
+}
+
+impl Replay {
+    /// The size of the state, or the largest possible one while that is not known.
+    fn state_bytes(&mut self, local: &Local) -> usize {
+        let status = local.raft.status();
+        if self.is_done(status.applied, status.last_log.map(|(index, _term)| index)) {
+            local.state().bytes()
+        } else {
+            usize::MAX
+        }
+    }
+
+    fn is_done(&mut self, applied: Option<u64>, last: Option<u64>) -> bool {
+        // A new leader may have cut off the end of that log.
+        self.last_index = self.last_index.or(last).min(last);
+        applied >= self.last_index
     }
 }
 
@@ -53,7 +78,7 @@ struct Filling {
     polls: usize,
     /// The size of the fullest part at the last report.
     reported_bytes: usize,
-    /// The caller that had written the most in any report. It outlasts the servers' counts.
+    /// The caller that had added the most in any report. It outlasts the servers' counts.
     writer: Option<Caller>,
 }
 
@@ -68,9 +93,9 @@ impl Filling {
         {
             self.reported_bytes = full.bytes;
             let callers = report.callers.into_iter().chain(self.writer.take());
-            // A caller that has written less than this cannot have filled the state.
-            let heavy = callers.filter(|it| it.bytes_written >= full.bytes / 256);
-            self.writer = heavy.max_by_key(|it| it.bytes_written);
+            // A caller that has added less than this cannot have filled the state.
+            let heavy = callers.filter(|it| it.growth() >= full.bytes / 64);
+            self.writer = heavy.max_by_key(Caller::growth);
             // Keys without a common folder leave an innocent prefix as the largest.
             let has_filled = |it: &&Prefix| full.part == Part::Keys && it.bytes > full.bytes / 2;
             let prefix = report.prefixes.first().filter(has_filled);
@@ -103,7 +128,7 @@ async fn ask_servers(local: &Local, known: &mut Reports) {
 
 /// Finds the memory that the quota follows. The leader writes a small server to the log, so that
 /// the next leader follows it too, although the state may be full by then.
-async fn follow_memory(local: &Local, known: &Reports, bytes_before: usize) {
+async fn follow_memory(local: &Local, known: &Reports, bytes: usize) {
     let (quota, own) = (&local.writes.quota, local.gossip.own().node_id);
     let peers = local.raft.status().peers;
     let memory_of = |id| match known.get(&id) {
@@ -120,7 +145,6 @@ async fn follow_memory(local: &Local, known: &Reports, bytes_before: usize) {
     quota.memory.store(usual, Ordering::Relaxed);
 
     let now = local.state().limits().small_server.as_deref().cloned();
-    let bytes = local.state().bytes().min(bytes_before);
     let wanted = memory::to_follow(&servers, now.as_ref(), bytes);
     let answered = servers.into_iter().filter_map(|it| {
         let (memory, name) = (it.memory?, it.name);
@@ -211,9 +235,9 @@ fn nearly_full(full: Share, local: &Local) -> Warning {
 
 fn filled_by(writer: Option<&Caller>, prefix: Option<&Prefix>) -> Option<Warning> {
     let writer = writer.map(|it| match it.accessor.as_str() {
-        token if is_shared(token) => format!("the node {} has written the most", it.node),
+        token if is_shared(token) => format!("the node {} has added the most", it.node),
         token => format!(
-            "the token {token} has written the most, through the node {}",
+            "the token {token} has added the most, through the node {}",
             it.node
         ),
     });
@@ -240,4 +264,18 @@ fn filled_by(writer: Option<&Caller>, prefix: Option<&Prefix>) -> Option<Warning
             ),
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replay_ends_with_the_log_that_the_server_had_at_its_start() {
+        assert!(Replay::default().is_done(None, None));
+        let mut replay = Replay::default();
+        let done = [(2, 9), (7, 9), (8, 8), (8, 12)]
+            .map(|(applied, last)| replay.is_done(Some(applied), Some(last)));
+        assert_eq!(done, [false, false, true, true]);
+    }
 }
