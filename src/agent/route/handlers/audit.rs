@@ -10,7 +10,8 @@ use crate::agent::protocol::{Request, Response};
 use crate::api::enrolment::Operation;
 use crate::api::{Edit, ErrorKind};
 use crate::state::{
-    Applied, ChecksOf, Command, PreparedWrite, Query, Registration, RestoreStep, TxnOp, limits,
+    Applied, ChecksOf, Command, PreparedWrite, Query, Registration, RestoreStep, State, TxnOp,
+    limits,
 };
 use crate::telemetry::{AuditLog, rfc3339};
 
@@ -27,6 +28,9 @@ const ID_CHARS: usize = 8;
 pub(in crate::agent::route) struct Entry<'a> {
     #[serde(skip)]
     log: Option<&'a AuditLog>,
+    /// Whether anybody could have caused this line, also if the request is not refused.
+    #[serde(skip)]
+    needs_no_rights: bool,
     time: String,
     accessor_id: String,
     node: String,
@@ -41,10 +45,18 @@ impl<'a> Entry<'a> {
         now_ms: u64,
         [accessor, node]: [&str; 2],
         request: &Request,
+        state: &State,
     ) -> Self {
         let (operation, objects) = describe(request);
         Self {
             log: Some(log),
+            needs_no_rights: match request {
+                Request::Write(command) => state.needs_no_write_access(command),
+                _ => matches!(
+                    request,
+                    Request::Acl(Edit::Bootstrap(_) | Edit::Login { .. })
+                ),
+            },
             time: rfc3339(now_ms),
             accessor_id: accessor.to_owned(),
             node: node.to_owned(),
@@ -60,7 +72,7 @@ impl<'a> Entry<'a> {
     /// Without an outcome, the server that handles the request writes the line.
     pub(super) fn finish(&mut self, response: &Response, outcome: Option<Outcome>) {
         if let Response::Acl(Some(object)) = response {
-            self.objects = names_of(object);
+            (self.objects, self.needs_no_rights) = (names_of(object), false);
         }
         match outcome {
             Some(outcome) => self.result = outcome,
@@ -78,6 +90,7 @@ impl Drop for Entry<'_> {
             }
             // Anybody can make a login fail, or a transaction that needs no rights.
             (Some(log), Outcome::Failed) => log.write_refusal(self),
+            (Some(log), _) if self.needs_no_rights => log.write_refusal(self),
             (Some(log), _) => log.write(self),
             (None, _) => {}
         }

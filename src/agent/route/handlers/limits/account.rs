@@ -84,6 +84,7 @@ impl Local {
             self.guard().now_ms(),
             sender,
             request,
+            &self.state(),
         )))
     }
 
