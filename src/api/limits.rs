@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::acl::{Authorizer, Level, Resource};
 use crate::state::limits::{EACH, Subject};
-use crate::state::quota::Share;
+use crate::state::quota::{Part, Share};
 
 /// Replaces a name that the reader has no right to see.
 const HIDDEN: &str = "<hidden>";
@@ -37,6 +37,8 @@ pub(crate) struct Report {
     pub(crate) prefixes: Vec<Prefix>,
     /// The heaviest callers of the last five to ten minutes.
     pub(crate) callers: Vec<Caller>,
+    /// The tokens whose data takes the most room, as far as the servers know.
+    pub(crate) adders: Vec<Adder>,
     pub(crate) rates: Vec<Rate>,
     /// The servers whose callers are missing, because they did not answer.
     pub(crate) silent_servers: Vec<String>,
@@ -76,8 +78,19 @@ pub(crate) struct Caller {
     pub(crate) refused: usize,
     pub(crate) bytes_written: usize,
     pub(crate) bytes_read: usize,
-    /// By how much its writes have made the state grow; negative if they have freed more.
-    pub(crate) bytes_added: isize,
+}
+
+/// What one token has added to a part of the state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Adder {
+    #[serde(rename = "AccessorID")]
+    pub(crate) accessor: String,
+    /// The node of its latest write.
+    pub(crate) node: String,
+    pub(crate) part: Part,
+    /// At least this much of it is still there.
+    pub(crate) bytes: usize,
 }
 
 /// The limit of a token or a node, in requests per second at each server.
@@ -98,19 +111,12 @@ impl Caller {
         self.refused += more.refused;
         self.bytes_written += more.bytes_written;
         self.bytes_read += more.bytes_read;
-        self.bytes_added += more.bytes_added;
-    }
-
-    /// The bytes that it has added to the state, or 0 if it has freed more.
-    pub(crate) fn growth(&self) -> usize {
-        usize::try_from(self.bytes_added).unwrap_or(0)
     }
 
     /// Sorts the heaviest caller first. A request costs a server about as much as sending 4 KiB, and
-    /// a byte that is written goes to every server and its disk. One that stays there weighs most.
-    pub(crate) fn rank(&self) -> Reverse<usize> {
-        let traffic = self.requests * 4_096 + self.bytes_written * 8 + self.bytes_read;
-        Reverse(traffic + self.growth() * 64)
+    /// a byte that is written goes to every server and its disk.
+    pub(crate) const fn rank(&self) -> Reverse<usize> {
+        Reverse(self.requests * 4_096 + self.bytes_written * 8 + self.bytes_read)
     }
 }
 
@@ -132,6 +138,10 @@ impl Report {
             hide(Resource::Key, &mut it.name);
         }
         for it in &mut self.callers {
+            hide(Resource::Acl, &mut it.accessor);
+            hide(Resource::Node, &mut it.node);
+        }
+        for it in &mut self.adders {
             hide(Resource::Acl, &mut it.accessor);
             hide(Resource::Node, &mut it.node);
         }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::ErrorMessage;
 use crate::host::Location;
+use crate::state::quota::Growth;
 use crate::state::{Applied, Command, State};
 pub(super) use crate::types::encoded_len;
 use crate::types::{NodeId, RaftId};
@@ -48,8 +49,8 @@ impl fmt::Display for Proposal {
     }
 }
 
-/// The result of a command, and by how many bytes the command has made the state grow.
-pub(super) type Written = (Applied, isize);
+/// The result of a command, and how the command has changed the state's size.
+pub(super) type Written = (Applied, Growth);
 
 openraft::declare_raft_types!(
     /// Our instantiation of openraft.

@@ -132,9 +132,7 @@ const fn origin(report: &Report) -> &'static str {
 
 fn lines(report: &Report) -> Vec<String> {
     let [used, quota, memory] = [report.bytes, report.quota, report.memory].map(bytes::format);
-    let (size, or_dash) = (bytes::format, |it: &str| {
-        if it.is_empty() { "-" } else { it }.to_owned()
-    });
+    let size = bytes::format;
     let parts = report
         .parts
         .iter()
@@ -151,7 +149,6 @@ fn lines(report: &Report) -> Vec<String> {
             it.node.clone(),
             requests,
             refused,
-            size(it.growth()),
             size(it.bytes_written),
             size(it.bytes_read),
         ]
@@ -173,13 +170,13 @@ fn lines(report: &Report) -> Vec<String> {
         table(["Part", "Size", "Limit"], parts),
         table(["Prefix", "Keys", "Size"], prefixes),
         Vec::from_iter(slash_note.map(str::to_owned)),
+        adders(report),
         table(
             [
                 "AccessorID",
                 "Node",
                 "Requests",
                 "Refused",
-                "Added",
                 "Written",
                 "Read",
             ],
@@ -188,6 +185,18 @@ fn lines(report: &Report) -> Vec<String> {
         table(["Limited", "Name", "ReadRate", "WriteRate"], rates),
     ]
     .concat()
+}
+
+fn or_dash(accessor: &str) -> String {
+    if accessor.is_empty() { "-" } else { accessor }.to_owned()
+}
+
+fn adders(report: &Report) -> Vec<String> {
+    let rows = report.adders.iter().map(|it| {
+        let (part, added) = (it.part.as_str().to_owned(), bytes::format(it.bytes));
+        [or_dash(&it.accessor), it.node.clone(), part, added]
+    });
+    table(["AccessorID", "LastNode", "Part", "AddedAtLeast"], rows)
 }
 
 /// An empty line and a table, unless it has no rows.

@@ -2,15 +2,18 @@
 //!
 //! A part may fill four fifths of the room that the other parts leave in the quota. So the part
 //! that a runaway program fills stops first, and every other part can still grow. Such a program
-//! also stops at nine tenths of the quota, however many parts it fills. Callers that write little may
+//! also stops at nine tenths of the quota, however many parts it fills. Callers that add little may
 //! go further on both counts, so that they can still add to every part. A program with many tokens
 //! looks like many such callers, so the last of the room is only for the cluster's own records.
 //!
 //! Only the leader applies this rule, before a command enters the log. Applying an entry never
 //! looks at the quota, so all servers reach the same result, and larger data still loads.
 
+mod parts;
+
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::parts::{ByPart, Growth};
 use super::acl::Change;
 use super::{Command, KvVerb, Registration, State, TxnOp, TxnVerb};
 use crate::types::{CLOUD_NOTICE, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
@@ -18,7 +21,7 @@ use crate::types::{CLOUD_NOTICE, NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 /// The largest value with which a lock may use the reserve, in bytes.
 const LOCK_VALUE_MAX: usize = 1 << 10;
 
-/// How much the sender of a command has written lately, and how urgent the command is.
+/// How much the sender of a command has added lately, and how urgent the command is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Writer {
     Heavy,
@@ -43,7 +46,7 @@ impl Writer {
 }
 
 /// A group of tables.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Part {
     Keys,
     Catalog,
@@ -108,6 +111,11 @@ impl State {
     /// About how many bytes of memory the state takes. Takes constant time.
     pub(crate) fn bytes(&self) -> usize {
         Part::ALL.into_iter().map(|it| self.bytes_of(it)).sum()
+    }
+
+    /// The bytes of each part.
+    pub(crate) fn sizes(&self) -> ByPart<usize> {
+        ByPart::new(|it| self.bytes_of(it))
     }
 
     /// The size and the limit of each part.

@@ -141,6 +141,7 @@ async fn neither_overwriting_nor_restoring_counts_as_filling_the_state() {
         put(&server, "kv/status", json!("x".repeat(32 << 10))).await;
     }
     assert_eq!(flood(&server, &greedy).await.status, 507);
+    put(&server, "kv/new", json!("x".repeat(64 << 10))).await;
     eventually("the warning names the flood", || async {
         let line = warning(&server, ROOT, "state-filled-by").await;
         line.filter(|it| it.contains(accessor(&greedy)))
@@ -150,15 +151,16 @@ async fn neither_overwriting_nor_restoring_counts_as_filling_the_state() {
     let dir = tempfile::tempdir().unwrap();
     let backup = dir.path().join("backup").display().to_string();
     run(&server, &["snapshot", "save", &backup]).await;
-    let all = "kv/app/?recurse";
-    let deleted = send(&server, &greedy.secret, "DELETE", all, &json!(null)).await;
-    assert_eq!(deleted.status, 200);
     run(&server, &["snapshot", "restore", &backup]).await;
     let report = get(&server, ROOT, "operator/limits").await.json();
     assert_eq!(report["Prefixes"][0]["Prefix"], "app/flood/");
-    let callers = report["Callers"].as_array().unwrap().iter();
-    let most = callers.map(|it| it["BytesAdded"].as_i64().unwrap()).max();
-    assert!(most.unwrap() < 64 << 10, "{report}");
+    let mut adders = report["Adders"].as_array().unwrap().iter();
+    assert!(adders.all(|it| it["Part"] != "Keys"), "{report}");
+    eventually("the warning names only the prefix", || async {
+        let line = warning(&server, ROOT, "state-filled-by").await;
+        line.filter(|it| !it.contains("token"))
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -463,6 +465,28 @@ async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
     ] {
         assert!(text.contains(&part), "no {part} in {text}");
     }
+}
+
+#[tokio::test]
+async fn requests_that_need_no_rights_cannot_rotate_the_audit_log_away() {
+    let world = World::new();
+    let path = world.path("audit.json");
+    let sink = format!("path = {path:?} rotate_bytes = 32768 rotate_max_files = 1");
+    let audit = format!(r#"-hcl=audit {{ enabled = true sink "file" {{ {sink} }} }}"#);
+    let server = server_with(&world, &audit).await;
+    put(&server, "kv/first", json!(1)).await;
+    let destroy = "session/destroy/00000000-0000-4000-8000-000000000001";
+    for _ in 0..300 {
+        let reply = send(&server, "", "PUT", destroy, &Value::Null).await;
+        assert_eq!(reply.status, 200);
+    }
+    put(&server, "kv/last", json!(1)).await;
+    let text = eventually("the last line is written", || async {
+        let text = std::fs::read_to_string(&path).ok();
+        text.filter(|it| it.contains(r#"["last"]"#))
+    })
+    .await;
+    assert!(text.contains(r#"["first"]"#), "{text}");
 }
 
 /// Locks 128 new keys and ends their session. Returns the response to the locks.

@@ -7,13 +7,13 @@ use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 
-use super::limits::{Callers, Quota, Sender};
+use super::limits::{Adders, Callers, Quota, Sender};
 use super::reads::{Rejection, barrier, failed};
 use crate::agent::protocol::{Response, upgrade};
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers, overloaded};
 use crate::gossip::Gossip;
 use crate::raft::{Freshness, Raft, ServerState, Status, WriteError};
-use crate::state::quota::Writer;
+use crate::state::quota::{ByPart, Writer};
 use crate::state::{Applied, Command, KvVerb, TxnOp};
 use crate::types::{MemberStatus, short_list};
 
@@ -21,7 +21,7 @@ use crate::types::{MemberStatus, short_list};
 /// that has just died within this time, and the caller waits longer.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A lock delay outlives its session and its key, and takes up to 64 bytes. A heavy writer gets no
+/// A lock delay outlives its session and its key, and takes up to 64 bytes. A busy caller gets no
 /// lock while there is more than one delay for this many bytes of the quota.
 const QUOTA_PER_LOCK_DELAY: usize = 1 << 10;
 
@@ -33,6 +33,7 @@ pub(crate) struct Writes {
     workers: Workers,
     pub(super) quota: Quota,
     pub(super) callers: Callers,
+    pub(super) adders: Adders,
     /// Lets one attempt to lock a key be in the log at a time. Indexed by a hash of the key.
     turns: [Mutex<()>; 256],
 }
@@ -42,6 +43,7 @@ impl Writes {
         Self {
             quota: Quota::new(memory, workers.clone()),
             callers: Callers::default(),
+            adders: Adders::default(),
             raft,
             gossip,
             workers,
@@ -62,15 +64,15 @@ impl Writes {
         if self.raft.role() == ServerState::Follower {
             return Response::NotLeader;
         }
-        let writer = |quota| {
-            sender.map_or(Writer::Modest, |[token, node]| {
-                self.callers.writer(token, node, quota)
-            })
+        let writer = |quota| match sender {
+            Some(sender) => self.adders.writer(sender, quota),
+            None => ByPart::new(|_| Writer::Modest),
         };
         if !command.locks().is_empty() {
             let quota = self.quota.of(&self.raft.shared_state());
             let delays = self.raft.lock_delay_count();
-            if delays > quota / QUOTA_PER_LOCK_DELAY && writer(quota) == Writer::Heavy {
+            let is_busy = |it| self.callers.is_busy(it, quota);
+            if delays > quota / QUOTA_PER_LOCK_DELAY && sender.is_some_and(is_busy) {
                 return failed(overloaded(&format!(
                     "{delays} keys are in their lock delay, and this caller has written a lot"
                 )));
@@ -82,7 +84,10 @@ impl Writes {
             .await
         {
             Ok(_pending) => self.commit(command, sender).await,
-            Err(error) => failed(error),
+            Err(error) => {
+                sender.inspect(|it| self.adders.note_refusal(*it));
+                failed(error)
+            }
         }
     }
 
@@ -101,11 +106,8 @@ impl Writes {
             }
         };
         let written = self.raft.write_measuring(command.clone()).await;
-        // Whoever restores a backup has not added what is in it.
-        if let (Ok((_, growth)), Some([token, node])) = (&written, sender)
-            && !matches!(command, Command::Restore { .. })
-        {
-            self.callers.count_growth(token, node, *growth);
+        if let (Ok((_, growth)), Some(sender)) = (&written, sender) {
+            self.adders.count(sender, growth);
         }
         match written.map(|(applied, _growth)| applied) {
             // The keys grew after the dry run.

@@ -7,20 +7,17 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::is_shared;
+use super::growth::heavy_bytes;
+use super::{Sender, is_shared};
 use crate::api::limits::Caller;
 use crate::host::lock;
-use crate::state::quota::Writer;
 
 /// The table covers the current period and the one before it.
 const PERIOD: Duration = Duration::from_mins(5);
 /// How many callers a period holds, at about 200 bytes each. Then the lighter half goes.
 const CALLERS_MAX: usize = 2_048;
-/// A modest caller has written less than this part of the quota, or than this many bytes.
-const MODEST_DIVISOR: usize = 1_024;
-const MODEST_BYTES_MIN: usize = 256 << 10;
-/// It has also had fewer refusals than this.
-const MODEST_REFUSALS_MAX: usize = 100;
+/// A caller with this many refusals is busy, although it writes nothing.
+const BUSY_REFUSALS: usize = 100;
 
 /// The callers of one server.
 #[derive(Debug)]
@@ -73,17 +70,6 @@ impl Callers {
         }
     }
 
-    /// Counts the bytes by which a write of this caller has made the state grow or shrink.
-    pub(in crate::agent::route) fn count_growth(&self, accessor: &str, node: &str, bytes: isize) {
-        if bytes != 0 {
-            let counts = Caller {
-                bytes_added: bytes,
-                ..Caller::default()
-            };
-            self.add(accessor, node, &counts);
-        }
-    }
-
     fn add(&self, accessor: &str, node: &str, counts: &Caller) {
         let key = self.hasher.hash_one((accessor, node));
         let mut periods = lock(&self.periods);
@@ -103,14 +89,12 @@ impl Callers {
         periods.current.entry(key).or_insert_with(new).add(counts);
     }
 
-    /// Judges a token, or the node of a shared one, by what it has written in both periods. A loop stays
-    /// heavy while it is refused, although it writes nothing then.
-    pub(in crate::agent::route) fn writer(
+    /// Whether a token, or the node of a shared one, has written or been refused a lot in both periods.
+    pub(in crate::agent::route) fn is_busy(
         &self,
-        accessor: &str,
-        node: &str,
+        [accessor, node]: Sender<'_>,
         quota: usize,
-    ) -> Writer {
+    ) -> bool {
         // A program that runs away on one machine of a scaling group does so on all.
         let node = if is_shared(accessor) { node } else { "" };
         let (key, periods) = (self.hasher.hash_one((accessor, node)), lock(&self.periods));
@@ -118,24 +102,7 @@ impl Callers {
         for period in [&periods.current, &periods.previous] {
             period.get(&key).inspect(|it| sum.add(it));
         }
-        let most = MODEST_BYTES_MIN.max(quota / MODEST_DIVISOR);
-        if sum.bytes_written < most && sum.refused < MODEST_REFUSALS_MAX {
-            Writer::Modest
-        } else {
-            Writer::Heavy
-        }
-    }
-
-    /// Sets the bytes that each caller has added back to zero.
-    pub(super) fn forget_added(&self) {
-        let periods = &mut *lock(&self.periods);
-        for caller in periods
-            .current
-            .values_mut()
-            .chain(periods.previous.values_mut())
-        {
-            caller.bytes_added = 0;
-        }
+        sum.bytes_written >= heavy_bytes(quota) || sum.refused >= BUSY_REFUSALS
     }
 
     /// Both periods. A caller may occur twice.
@@ -192,14 +159,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn token_is_heavy_by_its_writes_through_all_agents() {
+    async fn token_is_busy_by_its_writes_through_all_agents() {
         let (callers, mut write) = (Callers::default(), Caller::default());
-        write.bytes_written = MODEST_BYTES_MIN / 2;
+        write.bytes_written = heavy_bytes(0) / 2;
         for (accessor, node) in [("a", "web1"), ("a", "web2"), ("", "web1"), ("", "web2")] {
             callers.count(accessor, node, &write);
         }
-        let writers = ["a", "b", ""].map(|it| callers.writer(it, "web1", 0));
-        assert_eq!(writers, [Writer::Heavy, Writer::Modest, Writer::Modest]);
+        let are_busy = ["a", "b", ""].map(|it| callers.is_busy([it, "web1"], 0));
+        assert_eq!(are_busy, [true, false, false]);
         assert_eq!(callers.all().len(), 4);
     }
 }

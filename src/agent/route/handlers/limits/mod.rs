@@ -2,6 +2,8 @@
 
 mod account;
 mod callers;
+mod filling;
+mod growth;
 mod memory;
 mod quota;
 mod rates;
@@ -10,6 +12,7 @@ mod turns;
 mod watch;
 
 pub(super) use callers::Callers;
+pub(super) use growth::Adders;
 pub(super) use quota::Quota;
 pub(crate) use rates::Limiter;
 pub(super) use turns::Turns;

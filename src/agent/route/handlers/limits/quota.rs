@@ -8,7 +8,7 @@ use super::memory::MEMORY_PER_QUOTA;
 use crate::api::{ErrorKind, NodeError, ROW_BYTES, Workers};
 use crate::host::lock;
 use crate::state::limits::SmallServer;
-use crate::state::quota::{Part, Share, Writer};
+use crate::state::quota::{ByPart, Part, Share, Writer};
 use crate::state::{Command, State, memory_of};
 use crate::types::bytes;
 
@@ -85,7 +85,7 @@ impl Quota {
         &self,
         state: Arc<State>,
         command: &Command,
-        writer: impl FnOnce(usize) -> Writer,
+        writer: impl FnOnce(usize) -> ByPart<Writer>,
     ) -> Result<Option<Pending<'_>>, NodeError> {
         if !command.counts_towards_quota() {
             return Ok(None);
@@ -108,14 +108,22 @@ impl Quota {
         &self,
         state: Arc<State>,
         command: &Command,
-        writer: Writer,
+        writers: ByPart<Writer>,
         pending: usize,
     ) -> Result<(), NodeError> {
         let (quota, command) = (self.of(&state), command.clone());
-        let Reserve { urgent, records } = self.reserve(&state, quota, writer);
+        let ceiling = self.ceiling(&state, quota);
         let work = ROW_BYTES * state.rows_written(&command, Workers::ROWS_MAX);
         let judge = move || {
             let after = state.after(&command);
+            let (before, sizes) = (state.sizes(), after.sizes());
+            let is_heavy = |it| sizes[it] > before[it] && writers[it] == Writer::Heavy;
+            let writer = if Part::ALL.into_iter().any(is_heavy) {
+                Writer::Heavy
+            } else {
+                Writer::Modest
+            };
+            let Reserve { urgent, records } = Reserve::new(ceiling, quota, writer);
             let outgrown = |writer| state.outgrown(&after, quota, writer, pending);
             let has_reserve = || after.bytes() <= urgent || outgrown(Writer::Urgent).is_none();
             match outgrown(writer) {
@@ -128,24 +136,27 @@ impl Quota {
         self.workers.run(work, judge).await
     }
 
-    /// A state that was above its quota from the start has the reserve on top of that size. In any
-    /// other, a heavy writer gets none of it, because that would leave the other parts no room.
-    fn reserve(&self, state: &State, quota: usize, writer: Writer) -> Reserve {
+    /// A state that was above its quota from the start has the reserve on top of that size.
+    fn ceiling(&self, state: &State, quota: usize) -> usize {
         let (mut found, basis) = (lock(&self.ceiling), (quota, state.restore_index()));
         if found.basis != basis || state.bytes() < quota {
             let bytes = state.bytes().max(quota) + quota / RESERVE_DIVISOR;
             *found = Ceiling { bytes, basis };
         }
-        let was_above = found.bytes > quota + quota / RESERVE_DIVISOR;
+        found.bytes
+    }
+}
+
+impl Reserve {
+    /// In a state that began below its quota, a heavy writer gets no reserve, because that would leave
+    /// the other parts no room.
+    fn new(ceiling: usize, quota: usize, writer: Writer) -> Self {
+        let was_above = ceiling > quota + quota / RESERVE_DIVISOR;
         let (is_modest, half) = (writer == Writer::Modest, quota / RESERVE_DIVISOR / 2);
-        Reserve {
-            urgent: if was_above || is_modest {
-                found.bytes
-            } else {
-                0
-            },
+        Self {
+            urgent: if was_above || is_modest { ceiling } else { 0 },
             records: if was_above && is_modest {
-                found.bytes - half
+                ceiling - half
             } else {
                 0
             },
@@ -184,7 +195,8 @@ mod tests {
         };
         let mut state = after(&[set("a", &"x".repeat(2 << 20), None), node(0, 200_000)]);
         let admits = async |state: &State, command: &Command, writer| {
-            let admitted = quota.admit(state.clone().into(), command, |_| writer).await;
+            let writer = |_| ByPart::new(|_| writer);
+            let admitted = quota.admit(state.clone().into(), command, writer).await;
             admitted.is_ok()
         };
         assert!(!admits(&state, &node(1, 0), Writer::Heavy).await);
@@ -207,7 +219,8 @@ mod tests {
             on_node("a", None, vec![check])
         };
         let admits = async |state: &State, command: &Command, writer| {
-            let admitted = quota.admit(state.clone().into(), command, |_| writer).await;
+            let writer = |_| ByPart::new(|_| writer);
+            let admitted = quota.admit(state.clone().into(), command, writer).await;
             admitted.is_ok()
         };
         let mut state = after(&(0..400).map(|n| health(n, 0)).collect::<Vec<_>>());

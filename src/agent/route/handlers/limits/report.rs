@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use futures_util::future::join_all;
 
 use super::callers::heaviest;
+use super::growth::largest;
 use crate::acl::{Authorizer, Kind};
 use crate::agent::common::members::other_servers;
 use crate::agent::protocol::{Response, call, upgrade};
@@ -42,7 +43,9 @@ impl Local {
 
     /// Any server can report, also without a leader.
     pub(super) async fn limits(&self, scope: Scope) -> Result<Report, NodeError> {
-        let mut report = Report {
+        let adders = self.writes.adders.all(&self.raft.freed());
+        let report = Report {
+            adders: largest(adders, CALLERS_PER_SERVER, usize::saturating_add),
             memory: self.writes.quota.own_memory,
             smallest_server: self.gossip.own().name.to_string(),
             callers: heaviest(self.writes.callers.all(), CALLERS_PER_SERVER),
@@ -52,6 +55,11 @@ impl Local {
         if scope == Scope::Server {
             return Ok(report);
         }
+        self.complete(report).await
+    }
+
+    /// Adds the other servers' counts, and the state's sizes, to this server's report.
+    async fn complete(&self, mut report: Report) -> Result<Report, NodeError> {
         // A server that does not answer now still limits the quota.
         let smallest = lock(&self.writes.quota.smallest).clone();
         if let Some(smallest) = smallest {
@@ -65,12 +73,13 @@ impl Local {
                 continue;
             };
             report.callers.extend(theirs.callers);
+            report.adders.extend(theirs.adders);
         }
         let state = self.state();
         let (quota, limits) = (self.writes.quota.of(&state), state.limits().clone());
         let (bytes, parts) = (state.bytes(), state.shares(quota, Writer::Heavy).into());
         let work = ROW_BYTES * state.key_count();
-        let largest = self
+        let prefixes = self
             .workers()
             .run(work, move || Ok(state.largest_prefixes(SHOWN)))
             .await?;
@@ -85,11 +94,12 @@ impl Local {
             quota_is_set: limits.quota.is_some(),
             bytes,
             parts,
-            prefixes: largest
+            prefixes: prefixes
                 .into_iter()
                 .map(|(name, keys, bytes)| Prefix { name, keys, bytes })
                 .collect(),
             callers: heaviest(report.callers, SHOWN),
+            adders: largest(report.adders, SHOWN, usize::saturating_add),
             rates: rates.collect(),
             ..report
         })
