@@ -78,11 +78,8 @@ impl Router {
             }
             None => return Attempt::Fatal(no_path()),
         };
-        let since = upgrade::request_since(request);
-        let is_older = |it: &Member| it.says.gossip_addr == to && !upgrade::runs(since, &it.says);
-        if since > upgrade::V0_4 && wan.table(|table| table.live_servers(&name).any(is_older)) {
-            let advice = format!("; upgrade the server of {name} at {to} first");
-            return Attempt::Fatal(ErrorKind::TooOld.error(&advice));
+        if let Err(error) = check_version(wan, &name, to, request) {
+            return Attempt::Fatal(error);
         }
         let target = Target {
             datacenter: name.to_string(),
@@ -101,21 +98,33 @@ impl Router {
         let is_bulk = payload.len() > INLINE_BYTES_MAX || request.is_bulk();
         let pools = wan.pools(&name);
         let pool = if is_bulk { pools.bulk } else { pools.small };
-        // Like `send`, but shorter than the wait of a client, which should hear of a failure.
-        let mut patience = deadline.saturating_duration_since(Instant::now()) + PAUSE_MAX * 2;
-        if request.is_change() {
-            patience += self.hold / 2;
-        }
+        let in_flight = match local.windows.enter(caller, request, payload.len()).await {
+            Ok(in_flight) => in_flight,
+            Err(error) => return Attempt::Fatal(error),
+        };
         series::CROSS_DC.count();
         let is_read = !request.is_change();
         let answer = tokio::select! {
-            answer = pool.call(to, payload, patience) => answer,
+            answer = pool.call(to, payload, self.patience(request, deadline)) => answer,
             () = wan.lost(clusters.0, to), if is_read => return Attempt::Retry(NodeError::NoLeader),
             () = local.stopping().cancelled(), if is_read => {
                 return Attempt::Retry(NodeError::NoLeader);
             }
         };
+        if let (Some(in_flight), Ok(answer)) = (in_flight, &answer) {
+            in_flight.answered(answer.len());
+        }
         conclude(wan, name, to, request, answer)
+    }
+
+    /// Like the timeout of `send`, but shorter than the wait of a client, which should hear of a failure.
+    fn patience(&self, request: &Request, deadline: Instant) -> Duration {
+        let patience = deadline.saturating_duration_since(Instant::now()) + PAUSE_MAX * 2;
+        if request.is_change() {
+            patience + self.hold / 2
+        } else {
+            patience
+        }
     }
 
     /// Passes a request to a server of this cluster that still reaches the caller's datacenter.
@@ -242,6 +251,22 @@ impl Router {
     ) -> futures_util::future::BoxFuture<'a, crate::api::Outcome> {
         Box::pin(self.select(caller, select))
     }
+}
+
+/// Refuses a request that the server at `to` is too old for.
+fn check_version(
+    wan: &Datacenters,
+    name: &Datacenter,
+    to: SocketAddr,
+    request: &Request,
+) -> Result<(), NodeError> {
+    let since = upgrade::request_since(request);
+    let is_older = |it: &Member| it.says.gossip_addr == to && !upgrade::runs(since, &it.says);
+    if since > upgrade::V0_4 && wan.table(|table| table.live_servers(name).any(is_older)) {
+        let advice = format!("; upgrade the server of {name} at {to} first");
+        return Err(ErrorKind::TooOld.error(&advice));
+    }
+    Ok(())
 }
 
 /// This server's definition of a query. A follower may be a moment behind the leader's result.

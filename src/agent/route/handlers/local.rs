@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::acl::{AclAdmin, Guard, Logins, Replica, is_open};
 use super::audit::Outcome;
-use super::limits::{Limiter, Sender, Turns};
+use super::limits::{Limiter, Sender, Turns, Windows};
 use super::reads::{Reads, Rejection, barrier};
 use super::session_timers::SessionTimers;
 use super::snapshots::Snapshots;
@@ -59,6 +59,7 @@ pub(crate) struct Local {
     session_ttl_min: Duration,
     pub(in crate::agent::route) limiter: Arc<Limiter>,
     pub(super) turns: Arc<Turns>,
+    pub(in crate::agent::route) windows: Arc<Windows>,
     pub(super) audit_log: Option<Arc<AuditLog>>,
     pub(crate) backups: Arc<BackupStatus>,
 }
@@ -123,6 +124,7 @@ impl Local {
             session_ttl_min: config.session_ttl_min,
             limiter: Arc::default(),
             turns: Arc::default(),
+            windows: Arc::default(),
             backups: Arc::new(BackupStatus::new(&config.backup)),
             audit_log: config
                 .audit

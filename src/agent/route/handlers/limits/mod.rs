@@ -4,6 +4,7 @@ mod account;
 mod callers;
 mod filling;
 mod growth;
+mod link;
 mod memory;
 mod quota;
 mod rates;
@@ -13,6 +14,7 @@ mod watch;
 
 pub(super) use callers::Callers;
 pub(super) use growth::Adders;
+pub(super) use link::Windows;
 pub(super) use quota::Quota;
 pub(crate) use rates::Limiter;
 pub(super) use turns::Turns;

@@ -29,7 +29,7 @@ const ROUND: Duration = Duration::from_millis(4);
 /// limit can halve their rate.
 const ALONE_AFTER: Duration = Duration::from_secs(1);
 /// Less than `rpc_hold_timeout`, so that a client agent gets the refusal before it gives up.
-const WAIT_MAX: Duration = Duration::from_secs(4);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// Counts a write as in progress until it is dropped.
 pub(in crate::agent::route) type Turn<'a> = Result<Option<SemaphorePermit<'a>>, NodeError>;
