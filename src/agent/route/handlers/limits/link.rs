@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use super::turns::WAIT_MAX;
 use crate::acl::Secret;
 use crate::agent::protocol::Request;
+use crate::agent::protocol::wan::{Part, WanRequest};
 use crate::api::{ApiCaller, NodeError, overloaded};
 use crate::state::Command;
 
@@ -31,17 +32,19 @@ struct Window {
     room: Semaphore,
     /// The size of a response is not known in advance, so each counts like the latest.
     response_bytes: AtomicUsize,
+    /// The same for the chunks in which large results follow.
+    chunk_bytes: AtomicUsize,
 }
 
 /// Counts a request as being on the link until it is dropped.
 pub(in crate::agent::route) struct InFlight<'a> {
-    window: &'a Window,
+    latest_bytes: &'a AtomicUsize,
     _room: SemaphorePermit<'a>,
 }
 
 impl InFlight<'_> {
     pub(in crate::agent::route) fn answered(self, bytes: usize) {
-        self.window.response_bytes.store(bytes, Ordering::Relaxed);
+        self.latest_bytes.store(bytes, Ordering::Relaxed);
     }
 }
 
@@ -50,14 +53,15 @@ impl Default for Windows {
         let window = |_| Window {
             room: Semaphore::new(WINDOW_BYTES),
             response_bytes: FIRST_RESPONSE_BYTES.into(),
+            chunk_bytes: WINDOW_BYTES.into(),
         };
         Self((0..WINDOWS).map(window).collect())
     }
 }
 
 impl Windows {
-    /// Waits until the caller has room for a request of this many bytes. Blocking queries, renewals
-    /// and an operator's restore do not count.
+    /// Waits until the caller has room for a request of this many bytes. Blocking queries, renewals,
+    /// backups and restores do not count.
     pub(in crate::agent::route) async fn enter(
         &self,
         caller: &ApiCaller,
@@ -67,6 +71,7 @@ impl Windows {
         let counts = match request {
             Request::Write(command) => !matches!(command, Command::Restore { .. }),
             Request::Select(select) => select.min_index.is_none(),
+            Request::Wan(WanRequest::Relay(relay)) => matches!(relay.1, Part::Result { .. }),
             _ => false,
         };
         let token = caller.token.as_ref().map(Secret::expose);
@@ -76,11 +81,16 @@ impl Windows {
         let Some(window) = self.0.get(at).filter(|_| counts) else {
             return Ok(None);
         };
-        let bytes = bytes + window.response_bytes.load(Ordering::Relaxed);
+        let latest_bytes = if request.is_relay() {
+            &window.chunk_bytes
+        } else {
+            &window.response_bytes
+        };
+        let bytes = bytes + latest_bytes.load(Ordering::Relaxed);
         let bytes = u32::try_from(bytes.min(WINDOW_BYTES)).unwrap_or(0);
         match timeout(WAIT_MAX, window.room.acquire_many(bytes)).await {
             Ok(Ok(room)) => Ok(Some(InFlight {
-                window,
+                latest_bytes,
                 _room: room,
             })),
             _ => Err(overloaded(&format!(
@@ -113,5 +123,20 @@ mod tests {
         large.answered(WINDOW_BYTES / 2);
         let _first = enter(&greedy, 1).await.unwrap();
         assert!(enter(&greedy, 1).await.is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn chunks_of_large_results_count_too() {
+        let (at, part) = (
+            ([127, 0, 0, 1], 8300).into(),
+            Part::Result { id: 1, offset: 0 },
+        );
+        let chunk = Request::Wan(WanRequest::Relay(Box::new((at, part))));
+        let (windows, caller) = (Windows::default(), ApiCaller::default());
+        let first = windows.enter(&caller, &chunk, 1).await.unwrap().unwrap();
+        assert!(windows.enter(&caller, &chunk, 1).await.is_err());
+        first.answered(WINDOW_BYTES / 4);
+        let _second = windows.enter(&caller, &chunk, 1).await.unwrap();
+        assert!(windows.enter(&caller, &chunk, 1).await.is_ok());
     }
 }
