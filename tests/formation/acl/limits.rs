@@ -437,6 +437,9 @@ async fn audit_log_has_a_line_for_each_write_and_refusal_and_no_secret() {
     let rate = json!({"AccessorID": token.secret, "WriteRate": 1});
     let refused = send(&client, ROOT, "PUT", "operator/limits", &rate).await;
     assert!(refused.text.contains("no such token"), "{}", refused.text);
+    let removal = json!({"Node": "misspelt"});
+    let refused = send(&client, ROOT, "PUT", "operator/limits", &removal).await;
+    assert!(refused.text.contains("no such token"), "{}", refused.text);
     let text = eventually("the last line is written", || async {
         std::fs::read_to_string(&path)
             .ok()

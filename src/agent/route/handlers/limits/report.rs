@@ -15,7 +15,7 @@ use crate::agent::route::handlers::majority;
 use crate::api::limits::{Caller, Prefix, Rate, Report, Scope};
 use crate::api::{NodeError, ROW_BYTES};
 use crate::host::lock;
-use crate::state::limits::{Change, EACH, Rates, Subject};
+use crate::state::limits::{Change, EACH, Subject};
 use crate::state::quota::Writer;
 use crate::types::{Announcement, bytes};
 
@@ -66,6 +66,10 @@ impl Local {
             (report.memory, report.smallest_server) = (smallest.memory, smallest.name);
         }
         let servers = self.other_servers();
+        let (own, peers) = (self.gossip.own().node_id, self.raft.status().peers);
+        let is_asked = |id| id == own || servers.iter().any(|it| it.node_id == id);
+        let failed = peers.into_iter().filter(|it| !is_asked(it.peer.node_id));
+        report.silent_servers.extend(failed.map(|it| it.peer.name));
         let answers = join_all(servers.iter().map(|it| self.report_of(it))).await;
         for (server, answer) in servers.iter().zip(answers) {
             let Some(theirs) = answer else {
@@ -116,11 +120,7 @@ impl Local {
                 )))
             }
             // The name is not quoted, because it may be the token's secret.
-            Change::Rates(subject, name, rates)
-                if *rates != Rates::default()
-                    && self.is_leader()
-                    && !self.knows(*subject, name) =>
-            {
+            Change::Rates(subject, name, _) if self.is_leader() && !self.knows(*subject, name) => {
                 Err(NodeError::Invalid(
                     "this datacenter knows no such token or node; give an AccessorID or a Node as \
                      `quorate operator limits show` lists them"
@@ -142,7 +142,11 @@ impl Local {
             Subject::Token => it.accessor.eq_ignore_ascii_case(name),
             Subject::Node => it.node.eq_ignore_ascii_case(name),
         };
-        name == EACH || is_stored || callers.iter().any(has_called)
+        let has_rate = state
+            .limits()
+            .rates
+            .contains_key(&(subject, name.to_owned()));
+        name == EACH || has_rate || is_stored || callers.iter().any(has_called)
     }
 
     pub(super) fn other_servers(&self) -> Vec<Arc<Announcement>> {
