@@ -19,7 +19,7 @@ use super::table::Table;
 use super::{CatalogFor, Services};
 use crate::acl::{ApiCaller, TokenSetting};
 use crate::state::{Applied, Command, NodeInfo, NodeItems, SERF_HEALTH};
-use crate::types::{ErrorKind, FleetInterval, Health, NodeId, encoded_len, short_list};
+use crate::types::{ErrorKind, FleetInterval, Health, NodeId, short_list};
 
 /// The base interval between anti-entropy runs. Each run compares all local services and checks
 /// with the catalog. Random jitter can make the actual wait up to twice as long.
@@ -42,12 +42,6 @@ const RETRY_EVERY: FleetInterval = FleetInterval {
 /// Backoff after the catalog rejected a write. The backoff is long because a retry can only
 /// succeed after the catalog changes or an operator intervenes.
 const REJECTED_BACKOFF: Duration = Duration::from_secs(15);
-
-/// Each comparison sends all rejected writes again. So each of them delays it by this much, and by
-/// as much again for every [`REJECTED_BYTES`], up to [`REJECTED_BACKOFF_MAX`].
-const REJECTED_DELAY: Duration = Duration::from_millis(250);
-const REJECTED_BYTES: usize = 64 << 10;
-const REJECTED_BACKOFF_MAX: Duration = Duration::from_mins(10);
 
 /// How many rejected writes a message names.
 pub(super) const SHOWN: usize = 3;
@@ -110,8 +104,6 @@ impl Progress {
 struct SyncState {
     is_compared: bool,
     compare_at: Option<Instant>,
-    /// When the first write since the latest comparison was rejected, and the delay for all of them.
-    rejected: Option<(Instant, Duration)>,
     /// How many syncs in a row have failed.
     failures: u32,
     last_error: Option<String>,
@@ -129,21 +121,6 @@ impl SyncState {
         let most = RETRY_EVERY.backoff(agents, self.failures);
         self.failures = self.failures.saturating_add(1);
         most.mul_f64(rand::rng().random_range(0.5..=1.0))
-    }
-
-    fn note_rejected(&mut self, command: &Command) {
-        let units = u32::try_from(1 + encoded_len(command) / REJECTED_BYTES).unwrap_or(1);
-        let (_, delay) = self
-            .rejected
-            .get_or_insert_with(|| (Instant::now(), Duration::ZERO));
-        *delay = REJECTED_BACKOFF_MAX.min(*delay + REJECTED_DELAY * units);
-    }
-
-    /// When to try the rejected writes again.
-    fn retry_at(&self) -> Instant {
-        let soonest = Instant::now() + REJECTED_BACKOFF;
-        self.rejected
-            .map_or(soonest, |(since, delay)| soonest.max(since + delay))
     }
 }
 
@@ -313,10 +290,10 @@ impl Services {
                 table.refused = None;
                 table.compare(found.as_ref());
             });
-            (state.is_compared, state.rejected) = (true, None);
+            state.is_compared = true;
             state.compare_at = Some(next_comparison(catalog.agents()));
         }
-        let (mut lines, denied) = self.write_all(catalog_for, state).await?;
+        let (mut lines, denied) = self.write_all(catalog_for).await?;
         let refused = (!lines.is_empty()).then(|| summary(&lines));
         if refused != state.refused
             && let Some(error) = &refused
@@ -324,7 +301,7 @@ impl Services {
             error!(target: "agent.anti_entropy", %error, "catalog rejected an update");
         }
         if refused.is_some() {
-            state.compare_at = Some(state.retry_at());
+            state.compare_at = Some(Instant::now() + REJECTED_BACKOFF);
         }
         // Only a comparison tries everything again, so only after one is a denial known to be over.
         let of_acls: BTreeSet<&String> = denied.iter().map(|(line, _)| line).collect();
@@ -342,30 +319,23 @@ impl Services {
 
     /// Writes all pending local changes to the catalog. Returns a line for each that was rejected,
     /// and those that ACLs denied.
-    async fn write_all(
-        &self,
-        catalog_for: &CatalogFor,
-        state: &mut SyncState,
-    ) -> Result<(Vec<String>, Denials), String> {
-        let (mut one_at_a_time, mut has_found_cause) = (false, false);
+    async fn write_all(&self, catalog_for: &CatalogFor) -> Result<(Vec<String>, Denials), String> {
+        let mut one_at_a_time = false;
         let (mut refused, mut denials) = (Vec::new(), Denials::new());
         while let Some(batch) = self.read(|table| table.next_batch(one_at_a_time)) {
             let catalog = catalog_for(self.read(|table| table.tokens.identify(&batch.caller)));
-            let mut is_rate = false;
             let (why, denied) = match catalog.write(batch.command.clone()).await {
                 Ok(Applied::Refused(why)) => (why, None),
                 Ok(_) => {
                     log(&batch.marks);
                     self.change(|table, _| table.confirm(&batch.marks));
-                    // Batches begin again only now, or each rejected service would be sent many times.
-                    one_at_a_time &= !std::mem::take(&mut has_found_cause);
                     continue;
                 }
                 // A service that finds no room, or a token that has used up its rate, must not hold up
                 // the health of the others. Splitting a batch does not help against a rate.
                 Err(why) if ErrorKind::of_message(&why) == ErrorKind::QuotaExceeded => (why, None),
                 Err(why) if ErrorKind::of_message(&why) == ErrorKind::RateLimited => {
-                    is_rate = true;
+                    one_at_a_time = true;
                     (why, None)
                 }
                 Err(why) => {
@@ -376,8 +346,7 @@ impl Services {
                     (format!("{why} ({})", denied.cause()), Some(denied))
                 }
             };
-            state.note_rejected(&batch.command);
-            if one_at_a_time || is_rate {
+            if one_at_a_time {
                 let line = format!("{}: {why}", named(&batch));
                 denials.extend(denied.map(|denied| (line.clone(), denied)));
                 refused.push(line);
@@ -386,7 +355,7 @@ impl Services {
                     table.postpone(&batch.marks);
                 });
             }
-            (has_found_cause, one_at_a_time) = (one_at_a_time && !is_rate, !is_rate);
+            one_at_a_time = !one_at_a_time;
         }
         Ok((refused, denials))
     }

@@ -717,23 +717,3 @@ async fn registrations_stop_at_the_agents_limit_and_leave_room_for_another_token
     }
     assert_eq!(services.read(|table| table.room.taken), 0);
 }
-
-#[tokio::test(start_paused = true)]
-async fn many_rejected_services_are_tried_again_less_often() {
-    let World {
-        services, catalog, ..
-    } = &World::new().await;
-    *catalog.denied.lock().unwrap() = Some("flood");
-    for n in 0..200 {
-        let service = definition(with_ttl(&format!("flood{n}")));
-        services.register(service, false).await.unwrap();
-    }
-    services.synced().await.unwrap_err();
-    let looks = *catalog.looks.lock().unwrap();
-    sleep(Duration::from_secs(45)).await;
-    assert_eq!(*catalog.looks.lock().unwrap(), looks);
-
-    *catalog.denied.lock().unwrap() = None;
-    sleep(Duration::from_mins(10)).await;
-    assert_eq!(catalog.items("n1").unwrap().services.len(), 200);
-}
