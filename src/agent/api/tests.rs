@@ -197,7 +197,10 @@ async fn equal_blocking_reads_of_different_callers_share_one_computation() {
     for (selection, value) in [(key.into_selection(), "1"), (tree.into_selection(), "2")] {
         let read = |caller, min_index| source.select(caller, select(&selection, min_index));
         let index = read(&callers[0], None).await.unwrap().index;
-        let [one, other] = callers.each_ref().map(|caller| read(caller, Some(index)));
+        let [mut one, mut other] = callers.each_ref().map(|caller| read(caller, Some(index)));
+        assert!(poll!(&mut one).is_pending() && poll!(&mut other).is_pending());
+        // The leader admits reads in order, so after this one both are blocking.
+        read(&callers[0], None).await.unwrap();
         let (one, other, _) = tokio::join!(one, other, node.apply(set("k/new", value, None)));
         let [one, other] = [one, other].map(|found| found.unwrap().data.unwrap());
         assert!(Arc::ptr_eq(&one, &other), "{selection:?}");
