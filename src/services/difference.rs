@@ -8,16 +8,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::table::{SyncStatus, Table};
+use super::table::{CheckRow, SyncStatus, Table};
 use crate::acl::{ApiCaller, Level, Resource, Rule, TokenSetting};
 use crate::state::{Command, Deregistration, NodeItems, Registration, SERF_HEALTH};
+use crate::types::encoded_len;
 
 /// Id of the service that the leader registers for each server.
 pub(super) const SERVER_SERVICE: &str = "consul";
 
 /// Maximum number of services in one command, so that log entries stay small.
 const SERVICES_MAX: usize = 64;
-/// Maximum number of checks in one command.
+/// Maximum number of checks in one command, apart from those that come with their service.
 const CHECKS_MAX: usize = 256;
 /// Maximum size of a command in bytes, unless it has only one service and one check. This is a
 /// quarter of what a log entry may hold.
@@ -41,6 +42,49 @@ pub(super) enum Mark {
     GoneCheck(String),
 }
 
+/// A kind of pending change. Each token has a queue of each kind, and a command has the changes of
+/// one queue. So a rejected change holds back only those of its own token and kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Queue {
+    Removals,
+    /// The node's own data.
+    Node,
+    /// Services, with their checks.
+    Services,
+    /// Checks of the node, or of services that the catalog has.
+    Checks,
+    PostponedServices,
+    PostponedChecks,
+}
+
+impl Queue {
+    /// Lower ranks are written first. Within a rank, the oldest change is.
+    const fn rank(self) -> u8 {
+        match self {
+            Self::Removals | Self::Node | Self::Services | Self::Checks => 0,
+            Self::PostponedChecks => 1,
+            Self::PostponedServices => 2,
+        }
+    }
+}
+
+/// A service or check that has to be written.
+struct Pending<'a> {
+    id: &'a String,
+    version: u64,
+    queue: Queue,
+    caller: &'a ApiCaller,
+}
+
+impl Pending<'_> {
+    fn mark(&self) -> Mark {
+        match self.queue {
+            Queue::Checks | Queue::PostponedChecks => Mark::Check(self.id.clone(), self.version),
+            _ => Mark::Service(self.id.clone(), self.version),
+        }
+    }
+}
+
 /// A command that updates the catalog, and the local items to mark as synced once the command is
 /// applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,6 +93,18 @@ pub(super) struct Batch {
     pub(super) marks: Vec<Mark>,
     /// Whose token writes it. The node and all removals belong to the agent itself.
     pub(super) caller: ApiCaller,
+    pub(super) queue: Queue,
+}
+
+impl Batch {
+    /// Whether the command has nothing that could be sent apart from the rest.
+    pub(super) fn is_single(&self) -> bool {
+        match &self.command {
+            Command::Register(_) if self.queue == Queue::Node => self.marks.len() == 1,
+            Command::Register(all) => all.len() == 1,
+            _ => true,
+        }
+    }
 }
 
 impl Table {
@@ -60,7 +116,7 @@ impl Table {
     /// `one_at_a_time` limits the command to one service. The caller sets it after a larger command
     /// was rejected, to find the service that caused the rejection.
     pub(super) fn next_batch(&self, one_at_a_time: bool) -> Option<Batch> {
-        let caller = ApiCaller::of(TokenSetting::Agent);
+        let (caller, queue) = (ApiCaller::of(TokenSetting::Agent), Queue::Removals);
         if let Some(id) = self.gone_services.first() {
             let checks = self
                 .gone_checks
@@ -74,6 +130,7 @@ impl Table {
                 command,
                 marks,
                 caller,
+                queue,
             });
         }
         if let Some(id) = self.gone_checks.keys().next() {
@@ -83,6 +140,7 @@ impl Table {
                 command,
                 marks,
                 caller,
+                queue,
             });
         }
         self.registrations(one_at_a_time)
@@ -96,17 +154,59 @@ impl Table {
         })
     }
 
-    /// Builds a command that registers the unsynced services and checks of one token. If the node's
+    /// All unsynced services, and the unsynced checks that can be written without their service.
+    fn pending(&self) -> impl Iterator<Item = Pending<'_>> {
+        let services = self.services.iter().filter(|it| !it.1.sync.is_synced());
+        let services = services.map(|(id, row)| {
+            let queues = (Queue::Services, Queue::PostponedServices);
+            (id, row.sync, &row.caller, queues)
+        });
+        let checks = self.checks.iter().filter(|it| !it.1.sync.is_synced());
+        let checks = checks.filter(|it| !self.waits_for_service(it.1));
+        let checks = checks.map(|(id, row)| {
+            let queues = (Queue::Checks, Queue::PostponedChecks);
+            (id, row.sync, &row.caller, queues)
+        });
+        let all = services.chain(checks);
+        all.map(|(id, sync, caller, (first, again))| Pending {
+            id,
+            version: sync.changed,
+            queue: if sync.was_postponed() { again } else { first },
+            caller,
+        })
+    }
+
+    /// Whether a check is written only together with its service, or after it. While the catalog
+    /// rejects a new definition of a service, it still gets the health of the former one.
+    fn waits_for_service(&self, row: &CheckRow) -> bool {
+        let service = self.services.get(&row.check.service_id);
+        service
+            .is_some_and(|it| !(it.is_listed && (it.sync.is_synced() || it.sync.was_postponed())))
+    }
+
+    fn has_token_of(&self, one: &ApiCaller, other: &ApiCaller) -> bool {
+        self.tokens.token_of(one) == self.tokens.token_of(other)
+    }
+
+    /// The changes in one queue of a token. The node takes along what has not been tried yet.
+    fn queued(&self, caller: &ApiCaller, queue: Queue) -> Vec<Pending<'_>> {
+        let is_in = |own: Queue| own == queue || queue == Queue::Node && own.rank() == 0;
+        let all = self.pending();
+        all.filter(|it| is_in(it.queue) && self.has_token_of(it.caller, caller))
+            .collect()
+    }
+
+    /// Builds a command that registers the first services or checks of the next queue. If the node's
     /// own data is unsynced, that comes first, with whatever has the agent's token.
     fn registrations(&self, one_at_a_time: bool) -> Option<Batch> {
-        let services = self.services.values().map(|row| (row.sync, &row.caller));
-        let checks = self.checks.values().map(|row| (row.sync, &row.caller));
-        let agent = ApiCaller::of(TokenSetting::Agent);
-        let mut all = std::iter::once((self.node_sync, &agent))
-            .chain(services)
-            .chain(checks);
-        let caller = all.find(|(sync, _)| !sync.is_synced())?.1.clone();
-        let mut groups = self.groups(&caller);
+        let (caller, queue) = if self.node_sync.is_synced() {
+            let all = self.pending();
+            let next = all.min_by_key(|it| (it.queue.rank(), it.version))?;
+            (next.caller.clone(), next.queue)
+        } else {
+            (ApiCaller::of(TokenSetting::Agent), Queue::Node)
+        };
+        let mut groups = self.groups(&caller, queue);
         if one_at_a_time {
             groups.truncate(usize::from(self.node_sync.is_synced()));
         }
@@ -125,6 +225,7 @@ impl Table {
             command: Command::Register(registrations),
             marks: marks.concat(),
             caller,
+            queue,
         })
     }
 
@@ -141,39 +242,44 @@ impl Table {
         }
     }
 
-    /// Builds one registration per service from the unsynced services and health checks. Node-level
-    /// checks go into a separate registration, which comes first. Each registration comes with a
-    /// list of the items to mark as synced once it is written.
-    fn groups(&self, caller: &ApiCaller) -> Vec<(Registration, Vec<Mark>)> {
-        let token = self.tokens.token_of(caller);
-        let is_due =
-            |sync: SyncStatus, own| !sync.is_synced() && self.tokens.token_of(own) == token;
-        let mut groups: BTreeMap<&str, (Registration, _)> = BTreeMap::new();
-        let services = self.services.iter();
-        let services = services.filter(|(_, row)| is_due(row.sync, &row.caller));
-        for (id, row) in services.take(SERVICES_MAX) {
-            let mut registration = self.registration();
-            registration.service = Some((*row.service).clone());
-            let mark = Mark::Service(id.clone(), row.sync.changed);
-            groups.insert(id, (registration, vec![mark]));
+    /// Builds one registration per service from the oldest changes of a queue, in their order. The
+    /// node's checks get a registration of their own. Each registration comes with a list of the
+    /// items to mark as synced once it is written.
+    fn groups(&self, caller: &ApiCaller, queue: Queue) -> Vec<(Registration, Vec<Mark>)> {
+        let mut queued = self.queued(caller, queue);
+        if queued.len() > CHECKS_MAX {
+            queued.select_nth_unstable_by_key(CHECKS_MAX, |it| it.version);
+            queued.truncate(CHECKS_MAX);
         }
-        let checks = self.checks.iter();
-        let checks = checks.filter(|(_, row)| is_due(row.sync, &row.caller));
-        for (id, row) in checks.take(CHECKS_MAX) {
-            let service = row.check.service_id.as_str();
-            let owner = self.services.get(service);
-            let waits = owner.is_some_and(|owner| !owner.sync.is_synced());
-            if waits && !groups.contains_key(service) {
-                // This health check belongs to a service that did not fit into this command. The
-                // service must be registered first, so leave the check for a later command.
-                continue;
+        let (mut groups, mut checks) = (BTreeMap::<&str, _>::new(), Vec::new());
+        queued.sort_unstable_by_key(|it| it.version);
+        for pending in queued {
+            let mark = pending.mark();
+            if let Mark::Check(..) = mark {
+                checks.extend(self.checks.get(pending.id));
+            } else if groups.len() < SERVICES_MAX {
+                let mut registration = self.registration();
+                registration.service = self
+                    .services
+                    .get(pending.id)
+                    .map(|it| (*it.service).clone());
+                groups.insert(pending.id, (pending.version, registration, vec![mark]));
             }
-            let group = groups.entry(service);
-            let (registration, marks) = group.or_insert_with(|| (self.registration(), Vec::new()));
-            registration.checks.push((*row.check).clone());
-            marks.push(Mark::Check(id.clone(), row.sync.changed));
         }
-        groups.into_values().collect()
+        checks.extend(self.checks.values().filter(|row| {
+            (!row.sync.is_synced() || row.sync.was_postponed())
+                && groups.contains_key(row.check.service_id.as_str())
+                && self.has_token_of(&row.caller, caller)
+        }));
+        for row in checks {
+            let new = || (row.sync.changed, self.registration(), Vec::new());
+            let (_, registration, marks) = groups.entry(&row.check.service_id).or_insert_with(new);
+            registration.checks.push((*row.check).clone());
+            marks.push(Mark::Check(row.check.id.clone(), row.sync.changed));
+        }
+        let mut groups: Vec<_> = groups.into_values().collect();
+        groups.sort_by_key(|it| it.0);
+        groups.into_iter().map(|it| (it.1, it.2)).collect()
     }
 
     fn registration(&self) -> Registration {
@@ -190,8 +296,7 @@ impl Table {
         self.gone_services.is_empty()
             && self.gone_checks.is_empty()
             && self.node_sync.is_synced()
-            && self.services.values().all(|row| row.sync.is_synced())
-            && self.checks.values().all(|row| row.sync.is_synced())
+            && self.pending().next().is_none()
     }
 
     /// Records that the node data, services and checks in `marks` were written to the catalog. An
@@ -199,15 +304,16 @@ impl Table {
     pub(super) fn confirm(&mut self, marks: &[Mark]) {
         for mark in marks {
             match mark {
-                Mark::Node(version) => self.node_sync.synced = *version,
+                Mark::Node(version) => self.node_sync.confirm(*version),
                 Mark::Service(id, version) => {
                     if let Some(row) = self.services.get_mut(id) {
-                        row.sync.synced = *version;
+                        row.sync.confirm(*version);
+                        row.is_listed = true;
                     }
                 }
                 Mark::Check(id, version) => {
                     if let Some(row) = self.checks.get_mut(id) {
-                        row.sync.synced = *version;
+                        row.sync.confirm(*version);
                         row.output_due = None;
                     }
                 }
@@ -221,21 +327,74 @@ impl Table {
         }
     }
 
-    /// Sets aside what the catalog has rejected until the next comparison, so that it does not block
-    /// later batches.
-    pub(super) fn postpone(&mut self, marks: &[Mark]) {
-        self.confirm(marks);
-        let is_removal = |mark: &&Mark| matches!(mark, Mark::GoneService(_) | Mark::GoneCheck(_));
-        let room = REFUSED_REMOVALS_MAX.saturating_sub(self.refused_removals.len());
-        let removals = marks.iter().filter(is_removal).take(room);
-        self.refused_removals.extend(removals.cloned());
+    /// Sets aside what the catalog has rejected until the next retry, so that it does not block
+    /// later batches. It goes to the end of its queue, so that each change gets its turn. Checks
+    /// that came with a new definition of a listed service stay pending, and are sent without it.
+    pub(super) fn postpone(&mut self, batch: &Batch) {
+        let is_of_services = !matches!(batch.queue, Queue::Checks | Queue::PostponedChecks);
+        for mark in &batch.marks {
+            let version = Some(self.next());
+            if let Mark::Check(id, _) = mark
+                && is_of_services
+                && self
+                    .checks
+                    .get(id)
+                    .is_some_and(|it| !self.waits_for_service(it))
+            {
+                continue;
+            }
+            self.postpone_one(mark, version);
+        }
     }
 
-    /// Marks the local data as unsynced wherever it differs from the catalog. `found` is what the
-    /// catalog holds for this node, or `None` if the node is not registered.
-    ///
-    /// Pending removals stay, because ACLs may have hidden their entries from `found`.
-    pub(super) fn compare(&mut self, found: Option<&NodeItems>) {
+    /// Sets aside the rest of a batch's queue too, in its order. Returns how many changes that were.
+    pub(super) fn postpone_queue(&mut self, batch: &Batch) -> usize {
+        let marks: Vec<Mark> = match batch.queue {
+            Queue::Removals => {
+                let services = self.gone_services.iter().cloned().map(Mark::GoneService);
+                let checks = self.gone_checks.keys().cloned().map(Mark::GoneCheck);
+                services.chain(checks).collect()
+            }
+            Queue::Node => Vec::new(),
+            queue => {
+                let queued = self.queued(&batch.caller, queue);
+                let ids: BTreeSet<&String> = queued.iter().map(|it| it.id).collect();
+                let unlisted = self.checks.iter().filter(|(_, row)| {
+                    let service = &row.check.service_id;
+                    ids.contains(service)
+                        && self.services.get(service).is_some_and(|it| !it.is_listed)
+                });
+                let checks = unlisted.map(|(id, row)| Mark::Check(id.clone(), row.sync.changed));
+                queued.iter().map(Pending::mark).chain(checks).collect()
+            }
+        };
+        for mark in &marks {
+            self.postpone_one(mark, None);
+        }
+        marks.len()
+    }
+
+    fn postpone_one(&mut self, mark: &Mark, new_version: Option<u64>) {
+        let (sync, sent) = match mark {
+            Mark::Node(sent) => (Some(&mut self.node_sync), sent),
+            Mark::Service(id, sent) => (self.services.get_mut(id).map(|it| &mut it.sync), sent),
+            Mark::Check(id, sent) => (self.checks.get_mut(id).map(|it| &mut it.sync), sent),
+            Mark::GoneService(_) | Mark::GoneCheck(_) => {
+                self.confirm(std::slice::from_ref(mark));
+                if self.refused_removals.len() < REFUSED_REMOVALS_MAX {
+                    self.refused_removals.push(mark.clone());
+                }
+                return;
+            }
+        };
+        if let Some(sync) = sync.filter(|it| it.changed == *sent) {
+            let version = new_version.unwrap_or(*sent);
+            (sync.changed, sync.synced, sync.postponed) = (version, version, version);
+        }
+    }
+
+    /// Makes the postponed removals and checks pending again.
+    pub(super) fn retry_health(&mut self) {
         for mark in std::mem::take(&mut self.refused_removals) {
             match mark {
                 Mark::GoneService(id) => self.queue_service_removal(&id),
@@ -243,6 +402,22 @@ impl Table {
                 Mark::Node(_) | Mark::Service(..) | Mark::Check(..) => {}
             }
         }
+        retry(self.checks.values_mut().map(|it| &mut it.sync));
+    }
+
+    /// Makes everything that was postponed pending again.
+    pub(super) fn retry_all(&mut self) {
+        self.refused = None;
+        self.retry_health();
+        let services = self.services.values_mut().map(|it| &mut it.sync);
+        retry(services.chain([&mut self.node_sync]));
+    }
+
+    /// Marks the local data as unsynced wherever it differs from the catalog. `found` is what the
+    /// catalog holds for this node, or `None` if the node is not registered.
+    ///
+    /// Pending removals stay, because ACLs may have hidden their entries from `found`.
+    pub(super) fn compare(&mut self, found: Option<&NodeItems>) {
         let Some(found) = found else {
             self.mark_all_unsynced();
             return;
@@ -258,7 +433,7 @@ impl Table {
     fn mark_all_unsynced(&mut self) {
         self.node_sync.synced = 0;
         for row in self.services.values_mut() {
-            row.sync.synced = 0;
+            (row.sync.synced, row.is_listed) = (0, false);
         }
         for row in self.checks.values_mut() {
             row.sync.synced = 0;
@@ -282,7 +457,8 @@ impl Table {
             row.sync = after_comparison(row.sync, row.service == *remote);
         }
         for (id, row) in &mut self.services {
-            if !remote_ids.contains(id.as_str()) {
+            row.is_listed = remote_ids.contains(id.as_str());
+            if !row.is_listed {
                 row.sync.synced = 0;
             }
         }
@@ -342,16 +518,19 @@ fn truncate_to_bytes(groups: &mut Vec<(Registration, Vec<Mark>)>) {
     }
 }
 
-fn encoded_len(registration: &Registration) -> usize {
-    let size = postcard::ser_flavors::Size::default();
-    postcard::serialize_with_flavor(registration, size).unwrap_or(usize::MAX)
-}
-
 /// Returns the new sync status of a local item after comparing it with the catalog's copy. The
 /// item counts as synced only if `is_same` is true.
-const fn after_comparison(sync: SyncStatus, is_same: bool) -> SyncStatus {
-    SyncStatus {
-        changed: sync.changed,
-        synced: if is_same { sync.changed } else { 0 },
+const fn after_comparison(mut sync: SyncStatus, is_same: bool) -> SyncStatus {
+    if is_same {
+        sync.confirm(sync.changed);
+    } else {
+        sync.synced = 0;
+    }
+    sync
+}
+
+fn retry<'a>(all: impl Iterator<Item = &'a mut SyncStatus>) {
+    for sync in all.filter(|it| it.was_postponed()) {
+        sync.synced = 0;
     }
 }

@@ -19,6 +19,7 @@ mod files;
 mod permission;
 mod registering;
 mod restore;
+mod retry;
 mod room;
 mod run;
 mod sync;

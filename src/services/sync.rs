@@ -14,7 +14,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, error, info, warn};
 
 use super::denied::{Denials, Denied};
-use super::difference::{Batch, Mark};
+use super::difference::{Batch, Mark, Queue};
+use super::retry::{Budgets, Retries};
 use super::table::Table;
 use super::{CatalogFor, Services};
 use crate::acl::{ApiCaller, TokenSetting};
@@ -38,10 +39,6 @@ const RETRY_EVERY: FleetInterval = FleetInterval {
     least: Duration::from_secs(2),
     per_second: 100,
 };
-
-/// Backoff after the catalog rejected a write. The backoff is long because a retry can only
-/// succeed after the catalog changes or an operator intervenes.
-const REJECTED_BACKOFF: Duration = Duration::from_secs(15);
 
 /// How many rejected writes a message names.
 pub(super) const SHOWN: usize = 3;
@@ -104,6 +101,7 @@ impl Progress {
 struct SyncState {
     is_compared: bool,
     compare_at: Option<Instant>,
+    retries: Retries,
     /// How many syncs in a row have failed.
     failures: u32,
     last_error: Option<String>,
@@ -203,6 +201,7 @@ impl Services {
             state.failures = 0;
             self.complete(request, outcome);
             let compare_at = state.compare_at.unwrap_or_else(Instant::now);
+            let retry_at = state.retries.next().filter(|_| !state.waits_for_upgrade);
             let has_work = async {
                 while state.waits_for_upgrade || self.read(Table::is_synced) {
                     let _self_holds_the_sender = changes.changed().await;
@@ -214,7 +213,7 @@ impl Services {
                 // Awaiting `changed` marks the channel's value as seen. Mark it as unseen again, so
                 // that the next loop iteration runs the requested comparison.
                 Ok(()) = compare_requests.changed() => compare_requests.mark_changed(),
-                () = sleep_until(compare_at) => {}
+                () = sleep_until(retry_at.unwrap_or(compare_at).min(compare_at)) => {}
             }
         }
     }
@@ -272,44 +271,32 @@ impl Services {
             return Ok(());
         }
         self.change(|table, _| table.set_node(catalog.node()));
-        let is_comparing = !state.is_compared;
+        let is_comparing = !state.is_compared || state.retries.needs_comparison();
         if is_comparing {
-            let (node, id) = self.read(|table| (table.node.name.to_string(), table.node.id));
-            let found = match catalog.look(node, None).await {
-                // Writing the node is refused too, and reports why.
-                Err(why) if ErrorKind::of_message(&why).is_refusal() => None,
-                found => found?.1,
-            };
-            if let Some(holder) = found.as_ref().filter(|it| is_of_live_other(it, id)) {
-                let address = &holder.node.info.address;
-                return Err(format!(
-                    "the catalog still lists another node with this name as alive, at {address}"
-                ));
-            }
-            self.change(|table, _| {
-                table.refused = None;
-                table.compare(found.as_ref());
-            });
+            self.compare(&*catalog).await?;
             state.is_compared = true;
             state.compare_at = Some(next_comparison(catalog.agents()));
         }
-        let (mut lines, denied) = self.write_all(catalog_for).await?;
+        let is_retrying = state.retries.take_all(is_comparing);
+        if is_retrying {
+            self.change(|table, _| table.retry_all());
+        } else if state.retries.take_health() {
+            self.change(|table, _| table.retry_health());
+        }
+        let (mut lines, denied) = self.write_all(catalog_for, &mut state.retries).await?;
         let refused = (!lines.is_empty()).then(|| summary(&lines));
         if refused != state.refused
             && let Some(error) = &refused
         {
             error!(target: "agent.anti_entropy", %error, "catalog rejected an update");
         }
-        if refused.is_some() {
-            state.compare_at = Some(Instant::now() + REJECTED_BACKOFF);
-        }
-        // Only a comparison tries everything again, so only after one is a denial known to be over.
+        // Only a retry of everything shows that a denial is over.
         let of_acls: BTreeSet<&String> = denied.iter().map(|(line, _)| line).collect();
         lines.retain(|it| !of_acls.contains(it));
-        if !denied.is_empty() || is_comparing {
+        if !denied.is_empty() || is_retrying {
             self.change(|table, _| table.denied = denied);
         }
-        if !lines.is_empty() || is_comparing {
+        if !lines.is_empty() || is_retrying {
             self.change(|table, _| table.refused_otherwise = lines);
         }
         state.refused = refused;
@@ -317,45 +304,75 @@ impl Services {
         Ok(())
     }
 
+    /// Marks as unsynced what differs from the catalog.
+    async fn compare(&self, catalog: &dyn Catalogue) -> Result<(), String> {
+        let (node, id) = self.read(|table| (table.node.name.to_string(), table.node.id));
+        let found = match catalog.look(node, None).await {
+            // Writing the node is refused too, and reports why.
+            Err(why) if ErrorKind::of_message(&why).is_refusal() => None,
+            found => found?.1,
+        };
+        if let Some(holder) = found.as_ref().filter(|it| is_of_live_other(it, id)) {
+            let address = &holder.node.info.address;
+            return Err(format!(
+                "the catalog still lists another node with this name as alive, at {address}"
+            ));
+        }
+        self.change(|table, _| table.compare(found.as_ref()));
+        Ok(())
+    }
+
     /// Writes all pending local changes to the catalog. Returns a line for each that was rejected,
     /// and those that ACLs denied.
-    async fn write_all(&self, catalog_for: &CatalogFor) -> Result<(Vec<String>, Denials), String> {
-        let mut one_at_a_time = false;
+    async fn write_all(
+        &self,
+        catalog_for: &CatalogFor,
+        retries: &mut Retries,
+    ) -> Result<(Vec<String>, Denials), String> {
+        let (mut one_at_a_time, mut budgets) = (false, Budgets::default());
         let (mut refused, mut denials) = (Vec::new(), Denials::new());
         while let Some(batch) = self.read(|table| table.next_batch(one_at_a_time)) {
-            let catalog = catalog_for(self.read(|table| table.tokens.identify(&batch.caller)));
-            let (why, denied) = match catalog.write(batch.command.clone()).await {
+            let caller = self.read(|table| table.tokens.identify(&batch.caller));
+            let (token, catalog) = (caller.token.clone(), catalog_for(caller));
+            let (why, kind) = match catalog.write(batch.command.clone()).await {
                 Ok(Applied::Refused(why)) => (why, None),
                 Ok(_) => {
                     log(&batch.marks);
                     self.change(|table, _| table.confirm(&batch.marks));
+                    one_at_a_time = false;
                     continue;
                 }
-                // A service that finds no room, or a token that has used up its rate, must not hold up
-                // the health of the others. Splitting a batch does not help against a rate.
-                Err(why) if ErrorKind::of_message(&why) == ErrorKind::QuotaExceeded => (why, None),
-                Err(why) if ErrorKind::of_message(&why) == ErrorKind::RateLimited => {
-                    one_at_a_time = true;
-                    (why, None)
-                }
-                Err(why) => {
-                    let kind = ErrorKind::of_message(&why);
-                    let Some(denied) = self.read(|table| Denied::new(kind, &batch, table)) else {
-                        return Err(why);
-                    };
-                    (format!("{why} ({})", denied.cause()), Some(denied))
-                }
+                Err(why) => match ErrorKind::of_message(&why) {
+                    kind @ (ErrorKind::QuotaExceeded | ErrorKind::RateLimited) => (why, Some(kind)),
+                    kind if kind.is_refusal() => (why, Some(kind)),
+                    _ => return Err(why),
+                },
             };
-            if one_at_a_time {
-                let line = format!("{}: {why}", named(&batch));
-                denials.extend(denied.map(|denied| (line.clone(), denied)));
-                refused.push(line);
-                self.change(|table, _| {
-                    table.refused = Some(summary(&refused));
-                    table.postpone(&batch.marks);
-                });
+            // Splitting a batch does not help against a rate.
+            if !one_at_a_time && kind != Some(ErrorKind::RateLimited) && !batch.is_single() {
+                one_at_a_time = true;
+                continue;
             }
-            one_at_a_time = !one_at_a_time;
+            retries.schedule(&batch, kind, catalog.agents());
+            let denied = kind.and_then(|kind| self.read(|table| Denied::new(kind, &batch, table)));
+            let cause = denied.as_ref().map(|it| format!(" ({})", it.cause()));
+            let mut line = format!("{}: {why}{}", named(&batch), cause.unwrap_or_default());
+            let is_spent = budgets.spend(token, &batch, kind);
+            self.change(|table, _| {
+                table.postpone(&batch);
+                let waiting = is_spent.then(|| table.postpone_queue(&batch));
+                let mut at = (refused.len(), denials.len());
+                if let Some(waiting @ 1..) = waiting {
+                    // Only the first lines are shown, and this one stands for many.
+                    (line, at) = (format!("{line} ({waiting} more changes wait)"), (0, 0));
+                }
+                if let Some(denied) = denied {
+                    denials.insert(at.1, (line.clone(), denied));
+                }
+                refused.insert(at.0, line);
+                table.refused = Some(summary(&refused));
+            });
+            one_at_a_time = !is_spent && batch.queue != Queue::Node;
         }
         Ok((refused, denials))
     }

@@ -49,16 +49,26 @@ pub(super) struct Moment {
 }
 
 /// Tracks whether the catalog has the latest version of a service, check or node. `changed` is
-/// the current local version. `synced` is the version last written to the catalog.
+/// the current local version. `synced` is the version last written to the catalog, or postponed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct SyncStatus {
     pub(super) changed: u64,
     pub(super) synced: u64,
+    /// The version that was postponed, and has not been written since.
+    pub(super) postponed: u64,
 }
 
 impl SyncStatus {
     pub(super) const fn is_synced(self) -> bool {
         self.changed == self.synced
+    }
+
+    pub(super) const fn confirm(&mut self, version: u64) {
+        (self.synced, self.postponed) = (version, 0);
+    }
+
+    pub(super) const fn was_postponed(self) -> bool {
+        self.changed == self.postponed
     }
 }
 
@@ -69,6 +79,8 @@ pub(super) struct ServiceRow {
     /// Who registered it. It is written to the catalog with that token.
     pub(super) caller: ApiCaller,
     pub(super) sync: SyncStatus,
+    /// Whether the catalog has this service, perhaps with a former definition.
+    pub(super) is_listed: bool,
     /// What it counts as in [`Table::room`].
     pub(super) bytes: usize,
 }
@@ -110,7 +122,7 @@ pub(super) struct Table {
     /// The checks that still have to be removed from the catalog. Maps each check id to its
     /// service id.
     pub(super) gone_checks: BTreeMap<String, String>,
-    /// The removals that the catalog has rejected since the last comparison.
+    /// The removals that the catalog has rejected since the last retry.
     pub(super) refused_removals: Vec<super::difference::Mark>,
     /// The time at which to wake up for the next timed action, such as a TTL expiry. This time may
     /// be earlier than needed.
@@ -118,7 +130,7 @@ pub(super) struct Table {
     /// The version of the set of checks. Changes when a check is added, redefined or removed.
     pub(super) checks_version: u64,
     /// Describes the last write that the catalog rejected. This field is cleared whenever the
-    /// agent compares all of its services and checks with the catalog.
+    /// agent tries all rejected writes again.
     pub(super) refused: Option<String>,
     /// Like `refused`, for writes that ACLs denied. It stays while they are tried again.
     pub(super) denied: super::denied::Denials,
@@ -138,7 +150,7 @@ impl Table {
             node,
             node_sync: SyncStatus {
                 changed: 1,
-                synced: 0,
+                ..SyncStatus::default()
             },
             services: BTreeMap::new(),
             checks: BTreeMap::new(),
@@ -173,7 +185,7 @@ impl Table {
 
     pub(super) fn set_service(&mut self, service: Service, (origin, caller): (Origin, ApiCaller)) {
         let old = self.services.get(&service.id);
-        let mut sync = old.map(|old| old.sync).unwrap_or_default();
+        let (mut sync, is_listed) = old.map(|old| (old.sync, old.is_listed)).unwrap_or_default();
         if old.is_none_or(|old| *old.service != service || old.caller != caller) {
             sync.changed = self.next();
         }
@@ -184,6 +196,7 @@ impl Table {
             origin,
             caller,
             sync,
+            is_listed,
         };
         self.room.taken += row.bytes;
         let old = self.services.insert(row.service.id.clone(), row);

@@ -97,6 +97,8 @@ pub(super) struct FakeCatalog {
     pub(super) limited: Mutex<Option<&'static str>>,
     /// Every command that was written.
     pub(super) written: Mutex<Vec<Command>>,
+    /// How many writes were denied or limited.
+    pub(super) rejections: Mutex<usize>,
     /// How often a node was read.
     pub(super) looks: Mutex<usize>,
 }
@@ -109,6 +111,7 @@ impl Default for FakeCatalog {
             denied: Mutex::default(),
             limited: Mutex::default(),
             written: Mutex::default(),
+            rejections: Mutex::default(),
             looks: Mutex::default(),
         }
     }
@@ -185,6 +188,7 @@ impl Catalogue for FakeCatalog {
                     .unwrap()
                     .is_some_and(|it| format!("{command:?}").contains(it))
                 {
+                    *self.rejections.lock().unwrap() += 1;
                     return Err(kind.message(""));
                 }
             }

@@ -552,6 +552,85 @@ async fn write_beyond_its_rate_holds_up_no_other_and_is_repeated() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn many_rejected_services_cost_few_writes_and_each_gets_its_turn() {
+    let world = World::new().await;
+    let (catalog, runaway) = (&world.catalog, ApiCaller::with_token("runaway"));
+    let runaway = world.services.for_caller(runaway);
+    *catalog.denied.lock().unwrap() = Some("loop-");
+    let names = (0..100).map(|n| format!("loop-a{n}"));
+    for name in names.chain(["loop-z".to_owned()]) {
+        let service = definition(with_ttl(&name));
+        runaway.register(service, false).await.unwrap();
+    }
+    runaway.synced().await.unwrap_err();
+    let counts = || [&catalog.rejections, &catalog.looks].map(|it| *it.lock().unwrap());
+    let [rejections, looks] = counts();
+    sleep(Duration::from_secs(46)).await;
+    assert_eq!(counts(), [rejections + 3 * 17, looks]);
+    let (denied, _advice) = world.services.denied(false).unwrap();
+    assert!(denied.contains("more changes wait"), "{denied}");
+
+    *catalog.denied.lock().unwrap() = Some("loop-a");
+    sleep(Duration::from_mins(2)).await;
+    assert_eq!(world.service_ids(), ["loop-z"]);
+    *catalog.denied.lock().unwrap() = None;
+    sleep(Duration::from_secs(16)).await;
+    assert_eq!(
+        (world.items().checks.len(), world.service_ids().len()),
+        (101, 101)
+    );
+    assert_eq!(world.services.denied(false), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn limited_change_of_health_is_repeated_soon_and_before_rejected_services() {
+    let world = World::new().await;
+    let (catalog, services) = (&world.catalog, &world.services);
+    world.register(with_ttl("web")).await;
+    *catalog.limited.lock().unwrap() = Some("n1");
+    let register = async |name: &str| {
+        let service = definition(with_ttl(name));
+        services.register(service, false).await.unwrap();
+        services.synced().await.unwrap_err();
+    };
+    register("first").await;
+    let updated = services.update_ttl("service:web", Health::Warning, "");
+    updated.await.unwrap();
+    services.synced().await.unwrap_err();
+
+    // Further rejections put off neither retry.
+    *catalog.limited.lock().unwrap() = None;
+    *catalog.denied.lock().unwrap() = Some("loop-");
+    for second in (2..=16).step_by(2) {
+        sleep(Duration::from_secs(2)).await;
+        register(&format!("loop-{second}")).await;
+        let has_health = world.health("service:web").unwrap().0 == Health::Warning;
+        let has_service = world.service_ids() == ["first", "web"];
+        let expected = (second > 5, second > 15);
+        assert_eq!((has_health, has_service), expected, "after {second} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn service_keeps_its_health_while_its_new_definition_is_rejected() {
+    let world = World::new().await;
+    let services = &world.services;
+    world.register(with_ttl("web")).await;
+    *world.catalog.denied.lock().unwrap() = Some("new-tag");
+    let changed = json!({"Name": "web", "Tags": ["new-tag"], "Check": {"TTL": "30s"}});
+    services.register(definition(changed), false).await.unwrap();
+    for (status, seconds) in [(Health::Passing, 16), (Health::Critical, 0)] {
+        services
+            .update_ttl("service:web", status, "")
+            .await
+            .unwrap();
+        services.synced().await.unwrap_err();
+        assert_eq!(world.health("service:web").unwrap().0, status);
+        sleep(Duration::from_secs(seconds)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn denial_is_reported_behind_three_other_refusals() {
     let world = World::new().await;
     let names = ["a", "b", "c", "d"];

@@ -85,7 +85,7 @@ pub(crate) async fn run(parts: Arc<Parts>) {
         let sync = parts.services.denied(has_grant);
         let sync = sync.map(|(line, advice)| Warning::new(line, advice));
         warnings.set(WarningCode::AclSyncDenied, sync);
-        let advice = "Remove that cause on a server. This agent tries again every 15 s.";
+        let advice = "Remove that cause on a server. This agent tries again by itself.";
         let refused = parts.services.refused().map(|it| Warning::new(it, advice));
         warnings.set(WarningCode::SyncRefused, refused);
         warnings.set(WarningCode::AclDnsDenied, dns(&parts).await);
