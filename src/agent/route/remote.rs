@@ -293,6 +293,16 @@ fn conclude(
             Attempt::Retry(NodeError::NoLeader),
             Some((TroubleKind::Refused, cause)),
         ),
+        // The advice in these errors would otherwise be followed in the wrong datacenter.
+        Ok(Ok(Response::Failed(error)))
+            if matches!(
+                error.kind(),
+                ErrorKind::QuotaExceeded | ErrorKind::RateLimited
+            ) =>
+        {
+            let text = format!("{error} (in {name}, so add `-datacenter={name}`)");
+            (Attempt::Fatal(NodeError::Failed(text)), None)
+        }
         Ok(Ok(response)) => (classify(response), None),
         Ok(Err(error)) => {
             let text = format!("invalid response from {to}: {error}");
